@@ -20,6 +20,7 @@ from pathlib import Path
 from clients.connection import REDIS_VERSION, Connection, ServerState
 from commands import ANY, CONNECTION, Reply, Words, command
 from meter import by_shown_name
+from security.ports import most_clients
 from settings import Member
 from status import NodeStatus
 
@@ -58,7 +59,7 @@ def _clients(status: NodeStatus, server: ServerState) -> _Fields:
     clients = list(server.connections.values())
     return {
         "connected_clients": len(clients),
-        "maxclients": server.settings.limits.max_clients,
+        "maxclients": most_clients(server.settings.limits.max_clients),
         "blocked_clients": sum(client.busy for client in clients),
         "pubsub_clients": sum(client.subscribed for client in clients),
         "pending_requests": status.pending_requests,

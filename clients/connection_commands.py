@@ -38,6 +38,7 @@ from commands import (
 )
 from machine.arguments import SYNTAX_ERROR
 from meter import KEPT_COMMANDS, SLOW_S
+from security.ports import most_clients
 from security.users import WRONG_PASS, User
 
 _connection = partial(command, kind=CONNECTION, group="connection")
@@ -380,7 +381,7 @@ def _config_get(connection: Connection, words: Words) -> Reply:
         "bind": server.host,
         "cluster-enabled": "yes",
         "databases": "1",
-        "maxclients": str(limits.max_clients),
+        "maxclients": str(most_clients(limits.max_clients)),
         "maxmemory": "0",
         "maxmemory-policy": "noeviction",
         "port": str(server.port),

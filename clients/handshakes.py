@@ -14,11 +14,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from clients.connection import close_gently, shown_address
+from security import ports
 from security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
 from sockets import Stream
 
 DEADLINE_S = 10.0
-LEAST = 100  # handshakes for which there is room, however many clients are connected
+LEAST = 100  # handshakes for which there is room, however many clients are connected, if descriptors allow
 _NEW_A_TURN = 32
 _SPEAK_TLS = b"-ERR this port speaks TLS: use redis-cli --tls\r\n"
 
@@ -56,7 +57,7 @@ class Handshakes:
         if self._certificates is None:
             self._on_client(sock, address)
             return
-        if len(self._clients) >= max(LEAST, self._room()):
+        if len(self._clients) >= max(min(LEAST, ports.share()), self._room()):
             text = "broken off, to make room: too many TLS handshakes are under way"
             self._drop(next(iter(self._clients.values())), text)
         sock.setblocking(False)

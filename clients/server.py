@@ -10,9 +10,7 @@ interpreter's lock behind both.
 
 from __future__ import annotations
 
-import errno
 import logging
-import os
 import select
 import socket
 import threading
@@ -26,6 +24,8 @@ from clients.connection import Backend, ServerState, close_gently, shown_address
 from clients.handler import Handler, OnFatal
 from clients.handshakes import Handshakes
 from meter import Meter
+from security import ports
+from security.quiet_log import QuietLog
 from security.tls import Certificates
 from security.users import Users
 from settings import Settings
@@ -37,8 +37,6 @@ log = logging.getLogger(__name__)
 
 _BACKLOG = 1024
 _ACCEPTED_A_TURN = 32  # then the handshakes under way go on: so a crowd does not push itself out
-_OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
-_RETRY_S = 0.1  # after running out of descriptors
 _JOIN_GRACE_S = 2.0
 _FULL = b"-ERR max number of clients reached\r\n"
 
@@ -62,6 +60,8 @@ class ClientServer:
         on_client(socket, address): gets each client that has connected, and gives it to serve(); None: serve
         does. users: who may say what; None: everything. certificates: for TLS, None is without."""
         self._state = ServerState(backend, settings, users, meter)
+        self._max_clients = settings.limits.max_clients
+        self._quiet_log = QuietLog(log)
         self._host = host
         self._wanted_port = port
         self._on_fatal = on_fatal
@@ -85,7 +85,12 @@ class ClientServer:
         return len(self._state.connections)
 
     def start(self) -> None:
-        """Listens and starts the threads. Raises ListenError when the address is taken or is not ours."""
+        """Raises the process's limit of descriptors, listens and starts the threads. Raises ListenError when
+        the address is taken or is not ours."""
+        ports.raise_limit(self._max_clients)
+        most = ports.most_clients(self._max_clients)
+        if most < self._max_clients:
+            log.warning("this node takes only %d clients: %s", most, self._how_to_take_more())
         self._listener = listen(self._host, self._wanted_port, "clients", _BACKLOG)
         self._listener.setblocking(False)
         self._state.host, self._state.port = self._host, self._listener.getsockname()[1]
@@ -116,14 +121,15 @@ class ClientServer:
         """Takes over a connected socket as one more client; refuses one too many. Returns at once."""
         shown = shown_address(address)
         with self._lock:
-            full = len(self._state.connections) >= self._state.settings.limits.max_clients
+            full = self._room() <= 0
             if self._running and not full:
                 self._state.meter.clients_accepted += 1
                 self._handler.adopt(sock, shown, next(self._state.numbers))
                 return
         if full:
             self._state.meter.clients_rejected += 1
-            self._state.warn("full", shown, f"refused: {self.connected} clients are connected")
+            text = f"{shown} refused: {self.connected} clients are connected; {self._how_to_take_more()}"
+            self._quiet_log.warning("full", "client port", text)
             sock.setblocking(False)
             try:
                 sock.send(_FULL)
@@ -137,17 +143,25 @@ class ClientServer:
         if self._handler.subscriptions.wants(name):  # hardly ever: a close publishes 10,000 outcomes
             self._handler.publish(name, payload.encode())
 
+    def _room(self) -> int:
+        return ports.most_clients(self._max_clients) - self.connected
+
+    def _how_to_take_more(self) -> str:
+        if ports.most_clients(self._max_clients) == self._max_clients:
+            return "raise limits.max_clients"
+        return (
+            f"the process may open {ports.limit()} files, and limits.max_clients ({self._max_clients}) needs "
+            f"{ports.needed(self._max_clients)}: raise `ulimit -n`, or LimitNOFILE under systemd"
+        )
+
     def _run_acceptor(self) -> None:
         assert self._listener is not None  # start() made it
         try:
             with self._listener as listener, select.epoll() as epoll:
                 epoll.register(listener, select.EPOLLIN)
                 epoll.register(self._wake_read, select.EPOLLIN)
-                most = self._state.settings.limits.max_clients
                 handshakes = Handshakes(
-                    *(epoll, self._certificates, self._on_client),
-                    room=lambda: most - self.connected,
-                    warn=self._state.warn,
+                    epoll, self._certificates, self._on_client, self._room, self._state.warn
                 )
                 while self._running:
                     handshakes.advance(epoll.poll(handshakes.expire()))
@@ -161,17 +175,10 @@ class ClientServer:
         for _ in range(_ACCEPTED_A_TURN):
             if not self._running:
                 return
-            try:
-                sock, address = listener.accept()
-            except BlockingIOError:
+            accepted = ports.accept(listener, "client port", self._quiet_log)
+            if accepted is None:
                 return
-            except OSError as error:
-                if error.errno not in _OUT_OF_RESOURCES:
-                    log.info("a client left while it was accepted: %s", error.strerror)
-                    continue
-                log.error("cannot accept a client: %s", os.strerror(error.errno or 0))
-                select.select([self._wake_read], [], [], _RETRY_S)  # the listener stays readable: do not spin
-                return
+            sock, address = accepted
             _tune(sock)
             handshakes.begin(sock, address)
 

@@ -7,9 +7,7 @@ or read costs memory only, which is bounded.
 
 from __future__ import annotations
 
-import errno
 import logging
-import os
 import select
 import socket
 import threading
@@ -29,6 +27,7 @@ from clients.request import BUSY, Request
 from commands import Error
 from database.report import Records
 from meter import Meter
+from security import ports
 from security.quiet_log import QuietLog
 from security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
 from security.users import Users
@@ -45,8 +44,6 @@ MAX_UNSENT_BYTES = 1 << 20  # answers to pipelined requests that the client does
 _BACKLOG = 64
 _READ_BYTES = 16 << 10
 _SEND_BYTES = 64 << 10
-_OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
-_RETRY_S = 0.1  # after running out of descriptors
 _READERS = 4  # threads that wait for MongoDB, at most
 
 Respond = Callable[[str, str, Header], Page | Later]
@@ -265,7 +262,7 @@ class HttpServer:
                 while not self._stopping:
                     for fd, events in self._epoll.poll(self._wait_s()):
                         if fd == listener.fileno():
-                            self._accept_all(listener)
+                            self._accept(listener)
                         elif fd == self._wake_up.fd:
                             self._wake_up.clear()
                         elif fd in self._clients:
@@ -285,25 +282,19 @@ class HttpServer:
         ]
         return max(0.0, min(due) - time.monotonic())
 
-    def _accept_all(self, listener: socket.socket) -> None:
-        while not self._stopping:
-            try:
-                sock, (host, *_) = listener.accept()
-            except BlockingIOError:
-                return
-            except OSError as error:
-                if error.errno in _OUT_OF_RESOURCES:
-                    log.error("cannot accept an HTTP client: %s", os.strerror(error.errno or 0))
-                    select.select([self._wake_up.fd], [], [], _RETRY_S)  # the listener stays readable
-                    return
-                continue  # the client left meanwhile
-            while len(self._clients) >= self._max_connections:
-                self._close(next(iter(self._clients.values())))
-            sock.setblocking(False)
-            exchange = Exchange(partial(self._respond, sock.fileno()))
-            deadline_s = time.monotonic() + self._deadline_s
-            self._clients[sock.fileno()] = _Client(sock, host, exchange, deadline_s)
-            self._poll().register(sock, select.EPOLLIN)
+    def _accept(self, listener: socket.socket) -> None:
+        """One in a turn, so that a crowd does not push out those whose requests have come."""
+        accepted = ports.accept(listener, "HTTP port", self._quiet_log)
+        if accepted is None:
+            return
+        sock, (host, _) = accepted
+        while len(self._clients) >= min(self._max_connections, ports.share()):
+            self._close(next(iter(self._clients.values())))
+        sock.setblocking(False)
+        exchange = Exchange(partial(self._respond, sock.fileno()))
+        deadline_s = time.monotonic() + self._deadline_s
+        self._clients[sock.fileno()] = _Client(sock, host, exchange, deadline_s)
+        self._poll().register(sock, select.EPOLLIN)
 
     def _respond(self, fd: int, method: str, target: str, header: Header) -> Page | Later:
         client = self._clients[fd]

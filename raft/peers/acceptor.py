@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 import logging
 import socket
 import threading
@@ -20,14 +19,12 @@ from raft.peers.handshake import (
     receive,
     wrap_incoming,
 )
+from security import ports
 from security.quiet_log import QuietLog
 from security.tls import Certificates
 from sockets import Stream
 
 MAX_HANDSHAKES = 32
-# accept() says one of these when the node is short of something for a moment, or the dialer has gone again
-_PASSING = {errno.ECONNABORTED, errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EPROTO}
-_PASSING_PAUSE_S = 0.1
 
 _logger = logging.getLogger(__name__)
 
@@ -92,16 +89,14 @@ class Acceptor:
         try:
             while not self._stopping.is_set():
                 try:
-                    sock, address = self._listener.accept()
-                except OSError as error:
+                    accepted = ports.accept(self._listener, "raft port", self._quiet_log)
+                except OSError:
                     if self._stopping.is_set():
                         return
-                    if error.errno not in _PASSING:
-                        raise
-                    self._quiet_log.warning("accept", "raft port", str(error))
-                    self._stopping.wait(_PASSING_PAUSE_S)
-                    continue
-                self._begin(sock, str(address[0]))
+                    raise
+                if accepted is not None:
+                    sock, (host, _) = accepted
+                    self._begin(sock, host)
         except Exception as error:  # noqa: BLE001  a node nobody can reach is a zombie: let it stop
             self._on_fatal(self._thread.name, error)
 
@@ -111,10 +106,11 @@ class Acceptor:
         thread = threading.Thread(
             target=self._shake, args=(sock, host), name=f"raft-handshake-{self._started}", daemon=True
         )
+        most = min(self._max_handshakes, ports.share() // 2)
         with self._lock:
-            self._make_room()
+            self._make_room(most)
             # Who was broken off ends in a moment; should threads not get on at all, this is the bound.
-            room = len(self._handshakes) < 2 * self._max_handshakes and not self._stopping.is_set()
+            room = len(self._handshakes) < 2 * most and not self._stopping.is_set()
             if room:
                 self._handshakes[thread] = sock, host
         if room:
@@ -122,18 +118,18 @@ class Acceptor:
         else:
             sock.close()
 
-    def _make_room(self) -> None:
+    def _make_room(self, most: int) -> None:
         """Under the lock: break off a handshake if as many as there may be are under way."""
         going_on = {
             thread: host for thread, (_, host) in self._handshakes.items() if thread not in self._broken_off
         }
-        if len(going_on) < self._max_handshakes:
+        if len(going_on) < most:
             return
         busiest = Counter(going_on.values()).most_common(1)[0][0]
         oldest = next(thread for thread, host in going_on.items() if host == busiest)
         self._broken_off.add(oldest)
         shut_down(self._handshakes[oldest][0])
-        text = f"broken off, to make room: {self._max_handshakes} handshakes are under way"
+        text = f"broken off, to make room: {most} handshakes are under way"
         self._quiet_log.warning("too many", busiest, text)
 
     def _shake(self, sock: socket.socket, host: str) -> None:

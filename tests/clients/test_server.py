@@ -221,7 +221,7 @@ def test_one_client_too_many_is_refused_and_does_not_fill_the_log(
     wire.ping()
     for _ in range(10):
         assert harness.connect().until_closed() == b"-ERR max number of clients reached\r\n"
-    assert caplog.text.count("client 127.0.0.1: refused: 1 clients are connected") == 1
+    assert caplog.text.count("refused: 1 clients are connected") == 1
     wire.sock.close()
     for _ in range(10):
         eventually(lambda: harness.server.connected == 0)

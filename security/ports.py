@@ -1,0 +1,69 @@
+"""What the three ports have in common: how they accept, and how many file descriptors each may take.
+
+A node that cannot open its next log file ends. So the limit of the process is divided: OWN for the node, one
+share() each for HTTP connections, handshakes on the raft port and TLS handshakes of clients, and the rest for
+clients. The limit is read each time, so that `prlimit` helps a running node. Any thread.
+"""
+
+from __future__ import annotations
+
+import errno
+import resource
+import socket
+import time
+from contextlib import suppress
+
+from security.quiet_log import QuietLog
+
+OWN = 64  # log, snapshots, peers, MongoDB, listeners
+FULL_SHARE = 128
+_LEAST_SHARE = 8  # a browser opens six connections
+_SHARES = 3
+_PARTS = 32  # a share is one such part of a low limit
+_BROKEN_LISTENER = (errno.EBADF, errno.EINVAL, errno.ENOTSOCK)
+_PAUSE_S = 0.01
+
+
+def limit() -> int:
+    """How many descriptors this process may have open."""
+    return resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+
+
+def needed(max_clients: int) -> int:
+    """The limit that has room for so many clients, and for full shares."""
+    return max(OWN + _SHARES * FULL_SHARE + max_clients, _PARTS * FULL_SHARE)
+
+
+def raise_limit(max_clients: int) -> None:
+    """Raises the limit to what is needed, as far as the system allows."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with suppress(OSError, ValueError):  # a sandbox may forbid it
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(needed(max_clients), hard)), hard))
+
+
+def share() -> int:
+    """How many descriptors HTTP may take; likewise each of the two kinds of handshakes."""
+    return max(_LEAST_SHARE, min(FULL_SHARE, limit() // _PARTS))
+
+
+def most_clients(max_clients: int) -> int:
+    """How many clients may be connected: limits.max_clients, or fewer under a low limit."""
+    return min(max_clients, max(_LEAST_SHARE, limit() - OWN - _SHARES * share()))
+
+
+def accept(listener: socket.socket, name: str, log: QuietLog) -> tuple[socket.socket, tuple[str, int]] | None:
+    """The next connection with its host and port; None: there is none now. name: the port's, for the log.
+
+    Raises OSError only if the listener itself is broken. Every other error passes: the machine is short of
+    something, or Linux reports what the network did to the new connection (accept(2))."""
+    try:
+        sock, (host, port, *_) = listener.accept()
+    except BlockingIOError:
+        return None
+    except OSError as error:
+        if error.errno in _BROKEN_LISTENER:
+            raise
+        log.warning("accept", name, f"cannot accept a connection, and tries again: {error.strerror}")
+        time.sleep(_PAUSE_S)  # the listener may stay readable
+        return None
+    return sock, (host, port)

@@ -98,6 +98,8 @@ def _client(options: argparse.Namespace, settings: Settings) -> str:
     ca, key, member = options.dir / "ca.pem", path.with_suffix(".key"), settings.cluster.nodes[0]
     return (
         f"Wrote {path} and {key}: they log in as {user}, without a secret.\n"
+        f"Copy both beside ca.pem wherever {user} works; an operator's to each node's machine too, "
+        f"for `status` and `replace`.\n"
         f"Browsers import the same as {path.with_suffix('.p12')}, with the password {user}.\n"
         f"In the users file, for an operator, who may do everything:\n"
         f"user {user} on ~* &* +@all\n"

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import os
 import re
-import socket
-import ssl
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -19,6 +17,9 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
+from cli.options import PROGRAM
+from cli.tls_problems import client_files, shown_at, tls_problem, wrong_certificate
+from security.pem import for_openssl
 from settings import ConfigError, Member, SecuritySettings, Settings, load_settings
 
 Address = tuple[str, int]
@@ -57,7 +58,7 @@ class Link:
     ) -> None:
         self.address = address
         self._timeout_s = timeout_s
-        if security.tls.migrating and not _speaks_tls(address, timeout_s):
+        if security.tls.migrating and not shown_at(address, timeout_s):
             security = OPEN  # this node was not started with the new settings yet
         self._security = security
         self._answered = False
@@ -153,18 +154,19 @@ class Link:
                 )
             if user is None:  # NOAUTH
                 return "wants a login: write the name of a user into security.login.user"
-            return f"refuses security.login: {user} is off, not in its users file, or wants a secret"
+            unknown = f"refuses security.login: {user} is off, not in its users file, or wants a secret"
+            return wrong_certificate(self.address, self._timeout_s, self._security, trusted=True) or unknown
         if isinstance(error, redis.TimeoutError):
             return "no answer in time"
         cause = error.__cause__ or error.__context__
-        if isinstance(cause, ssl.SSLCertVerificationError):
-            return f"its certificate does not fit security.tls.ca: {cause.verify_message}"
-        if isinstance(cause, ssl.SSLError) and cause.library in ("X509", "PEM"):
-            return f"security.tls.ca, or the certificate of {user} beside it, cannot be used: {cause.reason}"
-        if tls and isinstance(cause, ssl.SSLError | ConnectionResetError) and not self._answered:
-            return "does not speak TLS: is security.client_tls true in its config.yaml?"
+        if (
+            tls
+            and not self._answered
+            and (problem := tls_problem(self.address, self._timeout_s, self._security, cause))
+        ):
+            return problem
         refused = isinstance(cause, ConnectionRefusedError)
-        if not (tls or refused or self._answered) and _speaks_tls(self.address, self._timeout_s):
+        if not (tls or refused or self._answered) and shown_at(self.address, self._timeout_s):
             return "speaks TLS: security.client_tls has to be true here too"
         if isinstance(cause, OSError) and cause.strerror:
             return cause.strerror.lower()
@@ -187,26 +189,21 @@ def login_options(security: SecuritySettings) -> dict[str, Any]:
         return found
     if not security.tls.ca:
         raise ConfigError("security.tls.ca", "is missing: client_tls wants the cluster's ca.pem")
-    files = {"ssl_ca_certs": Path(security.tls.ca)}
-    if user is not None and secret is None:
-        certificate = files["ssl_ca_certs"].with_name(f"client-{user}.pem")
-        files |= {"ssl_certfile": certificate, "ssl_keyfile": certificate.with_suffix(".key")}
-    for name, file in files.items():
+    for option, file in client_files(security).items():
         if not os.access(file, os.R_OK):
-            key = "security.tls.ca" if name == "ssl_ca_certs" else "security.login.user"
-            raise ConfigError(key, f"wants the file {file}, which is not here or not yours to read")
-    return {**found, **{name: str(file) for name, file in files.items()}, "ssl": True}
-
-
-def _speaks_tls(address: Address, timeout_s: float) -> bool:
-    """Whether a server there speaks TLS. Its certificate is not checked."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    try:
-        with socket.create_connection(address, timeout_s) as sock, context.wrap_socket(sock):
-            return True
-    except OSError:
-        return False
+            key, made_by = "security.login.user", f"certs client {user}"
+            if option == "ssl_ca_certs":
+                key, made_by = "security.tls.ca", "certs init"
+            raise ConfigError(
+                key,
+                f"wants the file {file}, which is not here or not yours to read: copy it from the machine "
+                f"that has ca.key, where `{PROGRAM} {made_by}` makes it",
+            )
+        try:
+            found[option] = for_openssl(file, "key" if option == "ssl_keyfile" else "certificate")
+        except OSError:  # it may be half copied just now: the connection fails, and says why
+            found[option] = str(file)
+    return {**found, "ssl": True}
 
 
 def error_text(answer: Any) -> str | None:

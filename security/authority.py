@@ -12,11 +12,12 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from security.pem import UnfitFileError, read_certificates, read_key
 
 CA_DAYS = 3650
 DAYS = 825  # of the certificates that a CA signs
@@ -68,16 +69,12 @@ def make_certificate(
 
 def _load_ca(directory: Path, now: datetime) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey]:
     file, key_file = directory / "ca.pem", directory / "ca.key"
-    data, key_data = file.read_bytes(), key_file.read_bytes()
     try:
-        ca = x509.load_pem_x509_certificate(data)
-    except ValueError:
-        raise ValueError(f"{file} holds no certificate") from None
-    try:
-        key = serialization.load_pem_private_key(key_data, password=None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):  # TypeError: it wants a password
-        raise ValueError(f"{key_file} holds no key that can be read") from None
-    if not isinstance(key, ec.EllipticCurvePrivateKey) or key.public_key() != ca.public_key():
+        cas, key = read_certificates(file), read_key(key_file)
+    except UnfitFileError as error:
+        raise ValueError(str(error)) from None
+    ca = next((each for each in cas if each.public_key() == key.public_key()), None)
+    if ca is None or not isinstance(key, ec.EllipticCurvePrivateKey):
         raise ValueError(f"{key_file} is not the key of {file}")
     if ca.not_valid_after_utc <= now:
         raise ValueError(f"{file} ended on {ca.not_valid_after_utc:%Y-%m-%d}: make a new CA with --dir")

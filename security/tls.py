@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import errno
 import logging
+import re
 import socket
 import ssl
 import threading
@@ -20,12 +21,15 @@ from urllib.parse import quote, unquote
 
 from cryptography import x509
 
+from security.pem import UnfitFileError, for_openssl, read_certificates
 from settings import TlsSettings
 from sockets import Buffer, receive, send
 
 FIRST_BYTE = b"\x16"  # of every TLS connection
 RECORD_BYTES = 17 * 1024  # the largest piece that TLS encrypts in one, with what it adds
 _PIECE_BYTES = 48 * 1024  # what is encrypted at a time: sockets.py sends up to 64 KiB without a pause
+_NAME = re.compile(r"super-node://([^/]*)/(node|client)/([^/]*)")
+_NOT_NOW = (9, 10)  # OpenSSL's codes for a certificate that is not valid yet, or any more
 
 log = logging.getLogger(__name__)
 
@@ -266,6 +270,41 @@ def client_name(cluster: str, user: str) -> str:
     return f"super-node://{quote(cluster, safe='')}/client/{quote(user, safe='')}"
 
 
+class Holder(NamedTuple):
+    """Whom a certificate is for. kind: "node" or "client"; name: the node's id, or the user."""
+
+    cluster: str
+    kind: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name} of cluster {self.cluster!r}"
+
+    @property
+    def cure(self) -> str:
+        """How it gets a new certificate."""
+        return (
+            f"where ca.key is, move {self.kind}-{self.name}.* away, "
+            f"type `super_node.py certs {self.kind} {self.name}`, and copy the new files over the old ones"
+        )
+
+
+def holders(certificate: x509.Certificate) -> list[Holder]:
+    """Whom the certificate names; nobody if it was not made for super node."""
+    try:
+        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except (x509.ExtensionNotFound, ValueError):
+        return []
+    uris = names.get_values_for_type(x509.UniformResourceIdentifier)
+    return [Holder(*map(unquote, found.groups())) for uri in uris if (found := _NAME.fullmatch(uri))]
+
+
+def out_of_date(certificate: x509.Certificate) -> str | None:
+    """When the certificate is valid, in words, unless that is now."""
+    begin, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
+    return None if begin <= datetime.now(UTC) <= end else f"is valid from {begin} until {end}, not now"
+
+
 class Files(NamedTuple):
     """Where a node's certificate, its key and the CAs are, all in PEM. Two CAs may stand in one file: so a CA
     can be changed."""
@@ -302,14 +341,15 @@ class Contexts(NamedTuple):
 class Certificates:
     """A node's TLS on all ports. `current` is replaced when the files have changed; a context in use never
     changes. Any thread reads `current`; one thread calls refresh(). migrating: a client without TLS is
-    served as well."""
+    served as well. holder: whom the certificate has to be for."""
 
-    def __init__(self, files: Files, *, migrating: bool = False) -> None:
+    def __init__(self, files: Files, *, migrating: bool = False, holder: Holder | None = None) -> None:
         """Raises OSError: a file cannot be used, and why."""
         self._files = files
+        self._holder = holder
         self._seen = files.stamp()
         self.migrating = migrating
-        self.current = load(files)
+        self.current = load(files, holder)
 
     @property
     def expires_s(self) -> float:
@@ -323,34 +363,33 @@ class Certificates:
             return
         self._seen = stamp
         try:
-            self.current = load(self._files)
+            self.current = load(self._files, self._holder)
         except OSError as error:
             log.error("the changed certificate is not used, the one before stays in force: %s", error)
         else:
             log.info("the changed certificate is in force, until %s", self.current.expires)
 
 
-def certificates_of(settings: TlsSettings, node_id: int) -> Certificates | None:
-    """What `security.tls` names for this node; None: it has no TLS. Raises OSError."""
+def certificates_of(settings: TlsSettings, node_id: int, cluster: str | None = None) -> Certificates | None:
+    """What `security.tls` names for this node of the cluster; None: it has no TLS. Raises as load()."""
     if settings.cert is None:
         return None
     names = (settings.cert, settings.key or "", settings.ca or "")
     files = Files(*(Path(name.replace("{id}", str(node_id))) for name in names))
+    holder = None if cluster is None else Holder(cluster, "node", str(node_id))
     try:
-        return Certificates(files, migrating=settings.migrating)
+        return Certificates(files, migrating=settings.migrating, holder=holder)
     except OSError as error:
-        raise OSError(f"security.tls: {error}") from error
+        raise type(error)(f"security.tls: {error}") from error
 
 
-def load(files: Files) -> Contexts:
-    """Raises OSError: a file cannot be used, and why."""
-    try:
-        certificate = x509.load_pem_x509_certificate(files.cert.read_bytes())
-    except ValueError:
-        raise OSError(f"{files.cert} holds no certificate in PEM") from None
-    begin, expires = certificate.not_valid_before_utc, certificate.not_valid_after_utc
-    if not begin <= datetime.now(UTC) <= expires:
-        raise OSError(f"{files.cert} is valid from {begin} until {expires}, not now: make a new certificate")
+def load(files: Files, holder: Holder | None = None) -> Contexts:
+    """holder: whom the certificate has to be for. Raises OSError: a file cannot be used, and why;
+    UnfitFileError unless it is missing or the clock may be wrong."""
+    certificate = read_certificates(files.cert)[0]
+    if problem := out_of_date(certificate):
+        raise OSError(f"{files.cert} {problem}: {holder.cure if holder else 'make a new certificate'}")
+    cert, key, ca = map(for_openssl, files, ("certificate", "key", "certificate"))
 
     def context(server: bool, oldest: ssl.TLSVersion, verify: ssl.VerifyMode) -> ssl.SSLContext:
         made = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
@@ -359,22 +398,49 @@ def load(files: Files) -> Contexts:
         made.verify_mode = verify
         made.options |= ssl.OP_NO_RENEGOTIATION
         try:
-            made.load_cert_chain(files.cert, files.key, password="")  # or OpenSSL asks at the terminal
-        except OSError as error:
-            raise OSError(f"{files.key} is no key for {files.cert}: {reason(error)}") from None
+            made.load_cert_chain(cert, key, password="")  # or OpenSSL asks at the terminal
+        except ssl.SSLError as error:
+            raise UnfitFileError(f"{files.key} is no key for {files.cert}: {reason(error)}") from None
         try:
-            made.load_verify_locations(files.ca)
-        except OSError as error:
-            raise OSError(f"{files.ca} holds no CA's certificate in PEM: {reason(error)}") from None
+            made.load_verify_locations(ca)
+        except ssl.SSLError as error:
+            raise UnfitFileError(f"{files.ca} is damaged, copy it again: {reason(error)}") from None
         if server:
             made.num_tickets = 0  # nobody here resumes a session
         return made
 
     newest, usual = ssl.TLSVersion.TLSv1_3, ssl.TLSVersion.TLSv1_2
-    return Contexts(
+    contexts = Contexts(
         dial=context(False, newest, ssl.CERT_REQUIRED),
         peers=context(True, newest, ssl.CERT_REQUIRED),
         clients=context(True, usual, ssl.CERT_OPTIONAL),
         anybody=context(True, usual, ssl.CERT_NONE),
-        expires=expires,
+        expires=certificate.not_valid_after_utc,
     )
+    # A node without peers may show its clients a certificate from elsewhere, which names nobody.
+    if holder is not None and (named := holders(certificate)):
+        if holder not in named:
+            setting = "security.tls.cert" if named[0].cluster == holder.cluster else "cluster.name"
+            raise UnfitFileError(
+                f"{files.cert} is for {named[0]}, this is {holder}. If {setting} is right: {holder.cure}"
+            )
+        _check_signature(contexts, files, holder)
+    return contexts
+
+
+def _check_signature(contexts: Contexts, files: Files, holder: Holder) -> None:
+    """The node dials itself, in memory: so OpenSSL judges its certificate as it will for the peers."""
+    there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
+    dialer = contexts.dial.wrap_bio(back, there)
+    dialed = contexts.peers.wrap_bio(there, back, server_side=True)
+    try:
+        for side in (dialer, dialed, dialer):
+            with suppress(ssl.SSLWantReadError):
+                side.do_handshake()
+    except ssl.SSLCertVerificationError as error:
+        if error.verify_code in _NOT_NOW:
+            raise OSError(f"{files.ca}: {error.verify_message}: set the clock, or change the CA") from None
+        raise UnfitFileError(
+            f"{files.cert} is not signed by a CA in {files.ca} ({error.verify_message}): one of them is "
+            f"another cluster's. If {files.ca} is right: {holder.cure}"
+        ) from None

@@ -13,6 +13,7 @@ import ssl
 import subprocess
 import sys
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -25,9 +26,10 @@ from cli.client import OPEN, login_options
 from cli.status import ask_node
 from demo.protection import MONITOR
 from machine.rules import NEWEST
-from security.authority import make_ca
+from security.authority import make_ca, make_certificate
+from security.tls import client_name, node_name
 from settings import ConfigError, LoginSettings, SecuritySettings, load_settings
-from tests.support.cluster import ROOT, Cluster, running
+from tests.support.cluster import NAME, ROOT, Cluster, running
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
@@ -77,13 +79,34 @@ def test_each_refusal_names_the_key_that_mends_it(cluster: Cluster, tmp_path: Pa
         (wrong, f"refuses security.login: {MONITOR} has another secret"),
         (cluster.protection.of("w-1"), "NOPERM this user has no permissions to run the 'raft|info' command"),
         (foreign, "does not fit security.tls.ca"),
-        (spoiled, "security.tls.ca, or the certificate of monitor beside it, cannot be used"),
     ):
         told = str(problem(cluster, settings))
         assert key in told
         assert "0000" not in told
-    with pytest.raises(ConfigError, match=r"security\.login\.user: wants the file .*client-nobody\.pem"):
+    assert "no-ca holds no certificate" in str(problem(cluster, spoiled))
+    with pytest.raises(ConfigError, match=r"login\.user: wants .*client-nobody\.pem.*certs client nobody"):
         problem(cluster, cluster.protection.of("nobody"))
+
+
+@pytest.mark.parametrize(
+    ("name", "own_ca", "age_days", "says"),
+    [
+        (client_name("before", "admin"), True, 0, "is for client admin of cluster 'before'"),
+        (node_name(NAME, 1), True, 0, "is for node 1 of"),
+        (client_name(NAME, "admin"), False, 0, "another CA"),
+        (client_name(NAME, "admin"), True, 1000, "not now"),
+    ],
+)
+def test_a_wrong_certificate_of_a_client_is_told_as_what_it_is(
+    cluster: Cluster, tmp_path: Path, name: str, own_ca: bool, age_days: int, says: str
+) -> None:
+    make_ca(tmp_path, NAME)
+    for file in ("ca.pem", "ca.key") if own_ca else ():
+        shutil.copy(cluster.directory / "certs" / file, tmp_path)
+    make_certificate(tmp_path, "client-admin", name, now=datetime.now(UTC) - timedelta(days=age_days))
+    ca = shutil.copy(cluster.directory / "certs" / "ca.pem", tmp_path)
+    told = str(problem(cluster, replace(cluster.security, tls=replace(cluster.security.tls, ca=ca))))
+    assert says in told and "client-admin.pem" in told and "certs client admin" in told
 
 
 def test_the_cashier_of_the_manual_pays(

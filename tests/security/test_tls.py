@@ -19,7 +19,9 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
-from security.tls import RECORD_BYTES, Contexts, TlsSocket, load
+from security.pem import UnfitFileError
+from security.tls import RECORD_BYTES, Contexts, TlsSocket, certificates_of, client_name, load, node_name
+from settings import TlsSettings
 from tests.support.certificates import Authority
 
 Pair = tuple[socket.socket, socket.socket]
@@ -196,6 +198,38 @@ def test_files_that_cannot_be_used_are_named_once_and_change_nothing(
         load(files)
 
 
+@pytest.mark.parametrize(
+    ("name", "says"),
+    [
+        (node_name("be/fore", 1), "is for node 1 of cluster 'be/fore', this is node 1 of cluster 'test'"),
+        (node_name("test", 2), "is for node 2 of"),
+        (client_name("test", "1"), "is for client 1 of"),
+        (node_name("test", 1), "is not signed by"),
+    ],
+)
+def test_somebody_elses_certificate_is_refused_at_start_and_at_renewal(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, name: str, says: str
+) -> None:
+    authority = Authority(tmp_path)
+    files = authority.files("node-1", node_name("test", 1))
+    settings = TlsSettings(cert=str(files.cert), key=str(files.key), ca=str(files.ca))
+    certificates = certificates_of(settings, 1, "test")
+    assert certificates is not None
+    before = certificates.current
+    wrong = (Authority(tmp_path / "other") if "signed" in says else authority).files("wrong", name)
+    wrong.cert.replace(files.cert)
+    wrong.key.replace(files.key)
+    certificates.refresh()
+    assert certificates.current is before and says in caplog.text
+    with pytest.raises(UnfitFileError, match=rf"node-1\.pem {says}.*certs node 1"):
+        certificates_of(settings, 1, "test")
+
+
+def test_a_certificate_from_elsewhere_serves_a_node_without_peers(tmp_path: Path) -> None:
+    cert, key, ca = map(str, Authority(tmp_path).files("bought", "https://example.org"))
+    assert certificates_of(TlsSettings(cert=cert, key=key, ca=ca), 1, "test")
+
+
 def test_an_encrypted_key_is_refused_and_nobody_is_asked(tmp_path: Path) -> None:
     """OpenSSL would ask at the terminal, where a daemon has nobody."""
     authority = Authority(tmp_path / "certs")
@@ -204,7 +238,7 @@ def test_an_encrypted_key_is_refused_and_nobody_is_asked(tmp_path: Path) -> None
     key = load_pem_private_key(files.key.read_bytes(), None)
     locked = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, BestAvailableEncryption(b"secret"))
     files.key.write_bytes(locked)
-    with pytest.raises(OSError, match=r"node-1\.key is no key for"):
+    with pytest.raises(OSError, match=r"node-1\.key .* has a password"):
         load(files)
 
 

@@ -1,0 +1,107 @@
+"""Finds out why a client's TLS with a node has failed, and says it with the cure."""
+
+from __future__ import annotations
+
+import socket
+import ssl
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.exceptions import InvalidSignature
+
+from security.pem import read_certificates, read_key
+from security.tls import Holder, holders, out_of_date
+from settings import SecuritySettings
+
+_OTHER_HOST = (62, 64)  # OpenSSL's codes for a certificate that lacks the name, or the address
+
+
+def tls_problem(
+    address: tuple[str, int], timeout_s: float, security: SecuritySettings, cause: BaseException | None
+) -> str | None:
+    """What keeps TLS with this node from working; None if it is something else."""
+    if isinstance(cause, ssl.SSLCertVerificationError):
+        if cause.verify_code in _OTHER_HOST and (node := _node(address, timeout_s)):
+            return f"its certificate was made for another host than {address[0]}: {node.cure}"
+        return f"its certificate does not fit security.tls.ca: {cause.verify_message}"
+    if not isinstance(cause, ssl.SSLError | ConnectionResetError | BrokenPipeError | None):
+        return None
+    if problem := _unusable(client_files(security)):
+        return problem
+    if cause is not None and not shown_at(address, timeout_s):
+        return "does not speak TLS: is security.client_tls true in its config.yaml?"
+    return wrong_certificate(address, timeout_s, security, trusted=False)
+
+
+def wrong_certificate(
+    address: tuple[str, int], timeout_s: float, security: SecuritySettings, *, trusted: bool
+) -> str | None:
+    """Why the user's certificate cannot log it in at this node, if so. trusted: it passed the handshake.
+
+    The node's certificate tells the cluster's name: a follower's machine has no config.yaml."""
+    files = client_files(security)
+    if "ssl_certfile" not in files or (node := _node(address, timeout_s)) is None:
+        return None
+    file, ca = files["ssl_certfile"], files["ssl_ca_certs"]
+    try:
+        chain, cas = read_certificates(file), read_certificates(ca)
+    except OSError as error:
+        return str(error)
+    wanted, named = Holder(node.cluster, "client", security.login.user or ""), holders(chain[0])
+    problem = out_of_date(chain[0])
+    if wanted not in named:
+        problem = f"is for {named[0] if named else 'another program'}, not for {wanted}"
+    elif not trusted and not any(_has_signed(each, chain[-1]) for each in cas):
+        problem = f"is signed by another CA than that of {ca}"
+    return problem and f"{file} {problem}: {wanted.cure}"
+
+
+def _node(address: tuple[str, int], timeout_s: float) -> Holder | None:
+    """Who the node says it is. Nothing proves it: for the text of errors alone."""
+    try:
+        return holders(x509.load_der_x509_certificate(shown_at(address, timeout_s)))[0]
+    except (ValueError, IndexError, x509.InvalidVersion):
+        return None
+
+
+def client_files(security: SecuritySettings) -> dict[str, Path]:
+    """The files that a client needs for TLS, by redis-py's names for them."""
+    if not (security.client_tls and security.tls.ca):
+        return {}
+    files = {"ssl_ca_certs": Path(security.tls.ca)}
+    if security.login.user is not None and security.login.secret is None:
+        certificate = files["ssl_ca_certs"].with_name(f"client-{security.login.user}.pem")
+        files |= {"ssl_certfile": certificate, "ssl_keyfile": certificate.with_suffix(".key")}
+    return files
+
+
+def _unusable(files: dict[str, Path]) -> str | None:
+    """Which of a client's files cannot be used, and why."""
+    try:
+        read_certificates(files["ssl_ca_certs"])
+        if "ssl_certfile" in files:
+            certificate, key = files["ssl_certfile"], files["ssl_keyfile"]
+            if read_certificates(certificate)[0].public_key() != read_key(key).public_key():
+                return f"{key} is no key for {certificate}: copy both again"
+    except OSError as error:
+        return str(error)
+    return None
+
+
+def _has_signed(ca: x509.Certificate, certificate: x509.Certificate) -> bool:
+    try:
+        certificate.verify_directly_issued_by(ca)
+    except (ValueError, TypeError, InvalidSignature):
+        return False
+    return True
+
+
+def shown_at(address: tuple[str, int], timeout_s: float) -> bytes:
+    """The certificate of the server there, in DER and not checked; empty if it speaks no TLS."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    try:
+        with socket.create_connection(address, timeout_s) as sock, context.wrap_socket(sock) as tls:
+            return tls.getpeercert(binary_form=True) or b""
+    except OSError:
+        return b""

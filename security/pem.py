@@ -1,0 +1,102 @@
+"""Reads files of certificates and keys, however they were saved: with any line ends, indented, in UTF-16,
+joined from several files, or in DER. OpenSSL alone refuses some of these, and skips a CA in others.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import functools
+import os
+import re
+from contextlib import suppress
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
+
+# PEM is ASCII. Without these bytes it reads the same in every encoding, even where a file mixes them.
+_NOT_TEXT = bytes([0, *range(0x80, 0xA0), *range(0xA1, 0x100)])
+_SPACES = bytes.maketrans(b"\r\xa0", b"\n ")
+# A block begins a line, or follows another block: one behind a # is commented out.
+_BLOCK = re.compile(
+    rb'(?:^|(?<=-----))[ \t"]*-----BEGIN ([A-Z0-9 ]+)-----(?:([^-]*)-----END \1-----)?', re.MULTILINE
+)
+_LOCKED = re.compile(rb"BEGIN ENCRYPTED|Proc-Type: *4,ENCRYPTED")
+_PKCS12 = re.compile(rb"\x30(\x82..|\x80)\x02\x01\x03", re.DOTALL)
+_MFD_CLOEXEC = 1
+
+
+class UnfitFileError(OSError):
+    """A file does not hold what it should: reading it again does not help. The text names it."""
+
+
+def read_certificates(path: Path) -> list[x509.Certificate]:
+    """All certificates in the file, at least one. Raises OSError."""
+    pem = _as_pem(path, path.read_bytes(), "certificate")
+    try:
+        return x509.load_pem_x509_certificates(pem)
+    except (ValueError, x509.InvalidVersion):
+        raise UnfitFileError(f"{path} holds no certificate: it is damaged, copy it again") from None
+
+
+def read_key(path: Path) -> PrivateKeyTypes:
+    """The private key in the file. Raises OSError."""
+    pem = _as_pem(path, path.read_bytes(), "key")
+    try:
+        return serialization.load_pem_private_key(pem, password=None)
+    except (ValueError, UnsupportedAlgorithm):
+        raise UnfitFileError(f"{path} holds no key: it is damaged, copy it again") from None
+
+
+def for_openssl(path: Path, what: str) -> str:
+    """The name under which OpenSSL, which takes keys from files alone, finds the file's content as it wants
+    it. what: "certificate" or "key". Raises OSError."""
+    data = path.read_bytes()
+    pem = _as_pem(path, data, what)
+    return str(path) if pem == data else _in_memory(pem)
+
+
+@functools.cache
+def _in_memory(pem: bytes) -> str:
+    """A file that is on no disk. It stays open, since redis-py reads it whenever it connects."""
+    descriptor = ctypes.CDLL(None, use_errno=True).memfd_create(b"pem", _MFD_CLOEXEC)  # conda's `os` lacks it
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    os.write(descriptor, pem)
+    return f"/proc/self/fd/{descriptor}"
+
+
+def _as_pem(path: Path, data: bytes, what: str) -> bytes:
+    """The file's blocks as OpenSSL writes them. Raises UnfitFileError unless one of them is a `what`."""
+    text = _from_der(data) or data.translate(_SPACES, _NOT_TEXT)
+    blocks = [(label.decode(), b"".join(body.split()).decode()) for label, body in _BLOCK.findall(text)]
+    if _PKCS12.match(data):
+        cause = f"it is PKCS #12, which `openssl pkcs12 -nodes -in {path}` turns into PEM"
+    elif what == "key" and _LOCKED.search(text):
+        cause = f"it has a password, which `openssl pkey -in {path}` takes off"
+    elif not blocks:
+        cause = "no line begins with -----BEGIN" if text.strip() else "it is empty"
+    elif not all(body for _, body in blocks):
+        cause = "it is cut off or damaged, copy it again"
+    elif not any(label.endswith(what.upper()) for label, _ in blocks):
+        cause = f"it is a {blocks[0][0]}"
+    else:
+        return "".join(_block(label, body) for label, body in blocks).encode()
+    raise UnfitFileError(f"{path} holds no {what} that can be used: {cause}")
+
+
+def _block(label: str, body: str) -> str:
+    return "\n".join([f"-----BEGIN {label}-----", *re.findall(".{1,64}", body), f"-----END {label}-----\n"])
+
+
+def _from_der(data: bytes) -> bytes | None:
+    """The PEM of a certificate or key in DER, which Windows exports by default."""
+    with suppress(ValueError, x509.InvalidVersion):
+        return x509.load_der_x509_certificate(data).public_bytes(serialization.Encoding.PEM)
+    with suppress(ValueError, TypeError, UnsupportedAlgorithm):  # TypeError: it wants a password
+        return serialization.load_der_private_key(data, password=None).private_bytes(
+            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+        )
+    return None

@@ -497,7 +497,7 @@ class RaftNode:
             self._watched_disk.calls, self.disk.wait, limit_ms(self.settings.raft.election_timeout_ms[1])
         )
         while not self._stopping.wait(watch.interval_ms / 1000):
-            hangs = watch.look(self.clock.monotonic_ms())
+            hangs = watch.look(time.monotonic() * 1000)
             if hangs is not None:
                 self._abandoned = True
                 if self.disk.wait.take():
@@ -556,6 +556,7 @@ class RaftNode:
         self.router.flush()
         self._carry_out_effects()
         self.applier.advance()
+        self._notice_role()  # a leader that has removed itself has no lease any more
         self.router.reads.serve(self.at_ms)
         if housekeeping:
             self._keep_house_after_effects()

@@ -56,6 +56,27 @@ def refuse_disks(before: Configuration, after: Configuration) -> str | None:
     return None
 
 
+def refuse_removal(state: CoreState, node_id: int) -> str | None:
+    """Leader: why the member cannot go now. A configuration counts from the moment it is appended (thesis
+    4.1): if no quorum of its voters answers, nobody can commit it, and nobody can undo it."""
+    changed = state.configuration.without(node_id)
+    if not changed.voters:
+        return "the last voter cannot be removed"
+    silent = [voter for voter in changed.voters if voter != state.node_id and not _answers(state, voter)]
+    if node_id not in state.configuration.voters or changed.has_quorum(set(changed.voters) - set(silent)):
+        return None
+    who = ", ".join(map(str, silent))
+    return f"without node {node_id} there would be no quorum: node {who} does not answer"
+
+
+def _answers(state: CoreState, peer: int) -> bool:
+    """Whether it has answered in this term, within an election timeout, and since its connection broke. The
+    time alone does not tell: a new leader begins as if it had just heard everybody."""
+    progress = state.progress[peer]
+    since = max(state.now - state.options.election_timeout_max_ms, progress.disconnected_ms)
+    return progress.acked_round > 0 and progress.last_contact_ms > since
+
+
 def caught_up(state: CoreState, learner: int) -> bool:
     """Leader: whether the learner keeps pace, so that its vote would not hold up commits (thesis 4.2.1): it
     did in the last round, answers, and has not been at the present round for longer than a round may take."""

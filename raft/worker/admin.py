@@ -29,10 +29,10 @@ from commands import (
 )
 from raft.core.configuration import Configuration, Server
 from raft.core.core import RaftCore
-from raft.core.reconfiguration import caught_up
+from raft.core.reconfiguration import caught_up, refuse_removal
 from raft.core.state import CoreState, Role
 from raft.storage.snapshots import RawReader, SnapshotStore
-from raft.worker.requests import NOT_LEADER
+from raft.worker.requests import NO_SPACE, NOT_LEADER
 from settings import Member
 
 
@@ -63,17 +63,17 @@ class Transfers:
         if refusal is not None:
             request.answer(slot, Error(refusal))
         else:
-            self._under_way = request
+            request.may_have_run, self._under_way = True, request
 
     def advance(self) -> None:
-        """Answer a transfer that was given up. Call once a turn."""
+        """Answer once another node leads, or the transfer was given up. Call once a turn."""
         state = self._core.state
-        if self._under_way is not None and state.role is Role.LEADER and state.transfer_target is None:
+        if self._under_way is None or state.leader_id is None:
+            return
+        if state.role is not Role.LEADER:
+            self._finish(OK)  # another election may have come first, which is as good
+        elif state.transfer_target is None:
             self._finish(Error("ERR the other node did not take over in time; the leader has not changed"))
-
-    def leadership_lost(self) -> None:
-        """The transfer has succeeded (or another election came first, which is as good)."""
-        self._finish(OK)
 
     def _finish(self, reply: Reply) -> None:
         request, self._under_way = self._under_way, None
@@ -273,12 +273,16 @@ class Membership:
             if request.remaining:  # else it was given up
                 self._begin(request, now)
 
-    def leadership_lost(self) -> None:
-        """What is in the log may yet be committed by another leader; the rest was not begun."""
+    def give_up(self) -> None:
+        """Wait no longer for the change that is in the log: it may yet be committed."""
         self.answer_committed()  # this leader may have removed itself
         if self._under_way is not None:
             self._under_way[1].give_up(NOT_LEADER)
             self._under_way = None
+
+    def leadership_lost(self) -> None:
+        """What is in the log may yet be committed by another leader; the rest was not begun."""
+        self.give_up()
         wanted, self._wanted = self._wanted, deque()
         for request in wanted:
             self._hold(request)
@@ -297,6 +301,11 @@ class Membership:
         changed = configuration.with_identities(heard, self._new_cluster_id)
         return changed != configuration and isinstance(self._core.change_configuration(changed, now), int)
 
+    def _has_room(self, wanted: Configuration) -> bool:
+        """Whether this leader, and a majority of those voters, have space on their disks."""
+        full = {peer for peer, progress in self._state.progress.items() if progress.full}
+        return not self._state.room.low and wanted.has_quorum(set(wanted.voters) - full)
+
     def _begin(self, request: Request, now: float) -> None:
         """Append the change, or answer why there is none."""
         try:
@@ -304,6 +313,9 @@ class Membership:
             wanted = COMMANDS[b" ".join(words[:2]).upper()].function(self._state, words)
         except RefusedError as refused:
             request.fail(refused.error)
+            return
+        if wanted is not None and not self._has_room(wanted):
+            request.fail(NO_SPACE)
             return
         outcome = None if wanted is None else self._core.change_configuration(wanted, now)
         if outcome is None:
@@ -353,28 +365,12 @@ def promote(state: CoreState, words: Words) -> Configuration | None:
     return configuration.with_voter(node_id)
 
 
-def _is_silent(state: CoreState, peer: int) -> bool:
-    """Whether nothing was heard of it for an election timeout, or since its connection broke."""
-    progress = state.progress[peer]
-    since = max(state.now - state.options.election_timeout_max_ms, progress.disconnected_ms)
-    return progress.last_contact_ms <= since
-
-
 @_change("RAFT REMOVE id", words=3, help="Removes a member")
 def remove(state: CoreState, words: Words) -> Configuration | None:
-    """Refused where it would leave no quorum of voters that answer: nobody could undo that."""
     node_id = _member(state, words)
-    changed = state.configuration.without(node_id)
-    if not changed.voters:
-        raise RefusedError("ERR the last voter cannot be removed")
-    if node_id in state.configuration.voters:
-        silent = [voter for voter in changed.voters if voter != state.node_id and _is_silent(state, voter)]
-        if not changed.has_quorum(voter for voter in changed.voters if voter not in silent):
-            who = ", ".join(map(str, silent))
-            raise RefusedError(
-                f"ERR without node {node_id} there would be no quorum: node {who} does not answer"
-            )
-    return changed
+    if refusal := refuse_removal(state, node_id):
+        raise RefusedError(f"ERR {refusal}")
+    return state.configuration.without(node_id)
 
 
 def _member(state: CoreState, words: Words) -> int:

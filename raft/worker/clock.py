@@ -139,8 +139,8 @@ class SystemClock:
     """The machine's clocks."""
 
     def monotonic_ms(self) -> float:
-        """See Clock."""
-        return time.monotonic() * 1000.0
+        """See Clock. time.monotonic() stands while the machine is suspended: a lease would outlive that."""
+        return time.clock_gettime(time.CLOCK_BOOTTIME) * 1000.0
 
     def wall_ms(self) -> int:
         """See Clock."""

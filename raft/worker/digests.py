@@ -6,15 +6,12 @@ on memory that keeps what it was given; this finds out when either fails. At int
 entry and sends it to all others. Each judges by itself, once it has its own:
 
 * a majority of the voters has one digest and this node another: this node has diverged;
-* no majority has one (two nodes, or all differ), and nobody is left who could make one: who differs from the
-  leader of that entry's term has diverged; the leader says so and goes on, for somebody has to;
-* a voter that took no digest (it is catching up, or could not fork) may be the one that knows better: no
-  verdict without a majority until the next comparison.
+* no majority has one (two nodes, all differ, a voter is away or took no digest): there is no verdict. Each
+  says so and goes on, for a leader's data is as likely to be damaged as any other.
 
 Whoever has diverged raises DivergedError, which ends the node: it must not serve, vote, lead or hand
 on its state. A voter whose report is missing is asked for it; after WAIT_MS it counts as absent. Learners
-report and judge themselves, but are not counted. A single peer can end nobody by what it reports, but for the
-leader in the second case.
+report and judge themselves, but are not counted.
 """
 
 from __future__ import annotations
@@ -59,13 +56,12 @@ class DivergedError(Exception):
 
 @dataclass(slots=True)
 class _Round:
-    """One comparison on this node. leader: of the entry's term, if it is known. began, ask_at: monotonic ms.
+    """One comparison on this node. began, ask_at: monotonic ms.
 
     settled: judged; only a majority that shows itself later can still change that.
     """
 
     index: int
-    leader: int | None
     digest: str
     began: float
     ask_at: float
@@ -94,7 +90,6 @@ class DigestComparison:
         self._now = core.state.now
         self._next_ms = self._now + self._interval_ms
         self._last_index = 0  # of the last entry with ~DIGEST that was applied
-        self._leader: int | None = None  # of the term of the entry whose digest is being taken
         self._rounds: dict[int, _Round] = {}  # oldest first
         self._forgotten = 0  # rounds up to this index are over
         self._heard: dict[int, dict[int, str]] = {}  # by peer and index, ROUNDS_KEPT a peer at most
@@ -119,14 +114,11 @@ class DigestComparison:
 
     def applied(self, live: bool) -> None:
         """The entry just applied holds ~DIGEST. live: this node is not catching up. Raises InvariantError."""
-        state, index = self._state, self._machine.applied_index
-        self._last_index = index
+        self._last_index = self._machine.applied_index
         if not live:
             return
         # Everyone counts from here: a new leader does not hurry either.
         self._next_ms = max(self._next_ms, self._now + self._interval_ms)
-        if self._digesting.running is None:
-            self._leader = state.leader_id if state.term == self._machine.applied_term else None
         taken = self._digesting.begin()
         if taken is not None:
             self._take(taken)
@@ -188,7 +180,7 @@ class DigestComparison:
         self._next_ms = max(self._next_ms, now + taken.cost_s * 1000 * SHARE)
         self.takes_ms = 2000 * taken.cost_s  # others want the processor too
         log.debug("digest at %d: %s, in %.1f ms", taken.index, taken.digest, taken.cost_s * 1000)
-        self._rounds[taken.index] = _Round(taken.index, self._leader, taken.digest, now, now + ASK_MS)
+        self._rounds[taken.index] = _Round(taken.index, taken.digest, now, now + ASK_MS)
         while len(self._rounds) > ROUNDS_KEPT:
             self._forgotten = next(iter(self._rounds))
             del self._rounds[self._forgotten]
@@ -223,7 +215,7 @@ class DigestComparison:
         majority = next((d for d, who in by_digest.items() if configuration.has_quorum(who)), None)
         if majority is not None:
             if majority != ours.digest:
-                raise self._diverged(ours, majority, f"nodes {by_digest[majority]}, a majority,")
+                raise self._diverged(ours, majority, by_digest[majority])
             ours.settled = True
             self.agreed_index = max(self.agreed_index, ours.index)
             self._name_others(ours, said)
@@ -243,22 +235,12 @@ class DigestComparison:
         ours.settled = True
         if len(by_digest) == 1:
             return
-        silent = [voter for voter in configuration.voters if said.get(voter) in (NONE, LATER)]
-        me, leader = self._state.node_id, ours.leader
-        leaders = NONE if leader is None else said.get(leader, NONE)
-        if silent or leaders in (NONE, LATER):
-            log.error(
-                "the members' states differ at index %d (%s), no majority agrees, nodes %s took no digest: "
-                "no verdict before the next comparison", ours.index, _shown(by_digest), silent or [leader],
-            )  # fmt: skip
-        elif leader == me:
-            log.critical(
-                "the members' states differ at index %d (%s) and no majority agrees: this node leads, so its "
-                "state counts, the others end. It may be the wrong one: compare the data before they return",
-                ours.index, _shown(by_digest),
-            )  # fmt: skip
-        elif leaders != ours.digest:
-            raise self._diverged(ours, leaders, f"node {leader}, the leader (no majority has one digest),")
+        silent = [voter for voter in configuration.voters if said.get(voter, NONE) in (NONE, LATER)]
+        cure = "compare their data, then `super_node.py restore` a snapshot of the node that is right"
+        log.error(
+            "the members' states differ at index %d (%s), and there is no verdict without a majority: %s",
+            ours.index, _shown(by_digest), f"the next comparison needs nodes {silent}" if silent else cure,
+        )  # fmt: skip
 
     def _ask(self, ours: _Round, waiting: list[int]) -> None:
         if self._now < ours.ask_at:
@@ -277,13 +259,13 @@ class DigestComparison:
                     "by itself; what to do then stands in its log", peer, ours.index, digest, ours.digest,
                 )  # fmt: skip
 
-    def _diverged(self, ours: _Round, theirs: str, who: str) -> DivergedError:
+    def _diverged(self, ours: _Round, theirs: str, who: list[int]) -> DivergedError:
         me = self._state.node_id
         return DivergedError(
             f"the state of node {me} has diverged: at index {ours.index} its digest is {ours.digest}, but "
-            f"that of {who} is {theirs}. It stops, so that nobody is served from it. Do not start it again "
-            f"on this data: `super_node.py replace --id {me}` keeps it for analysis, and has the others give "
-            "this node everything again"
+            f"that of nodes {who}, a majority, is {theirs}. It stops, so that nobody is served from it. Do "
+            f"not start it again on this data: `super_node.py replace --id {me}` keeps it for analysis, and "
+            "has the others give this node everything again"
         )
 
 

@@ -128,7 +128,7 @@ class FullDisk:
             what = f"the disk of {whose} is full: writes are refused until there is space"
             self._meter.tell(FULL_DISK, what, logging.ERROR, log)
         if now - self._blocked_since >= 2 * self._patience_ms:
-            self._router.proposals.give_up()
+            self._router.give_up_uncommitted()
         if low and now >= self._hand_over_at:
             self._hand_over_at = now + 2 * self._patience_ms
             self._core.transfer(None, now)

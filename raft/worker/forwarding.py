@@ -221,6 +221,14 @@ class Forwarding:
         else:
             request.fail(Error(reply.error))
 
+    def answer_transfers(self) -> None:
+        """RAFT TRANSFER has succeeded once another node leads than the one that was asked: the answer of that
+        one may never come."""
+        for request_id, (to, request) in list(self._controls.items()):
+            if self._state.leader_id not in (None, to) and _is_transfer(request):
+                del self._controls[request_id]
+                request.answer(request.operations[0][0], OK)
+
     def _refused(self, session: _Session, request_id: int, error: str) -> None:
         if request_id == session.newest:
             session.asked = False
@@ -252,12 +260,9 @@ class Forwarding:
     def leader_lost(self, leader: int, *, for_good: bool = False) -> None:
         """leader leads or is connected no more: what it has goes to the next one, too. for_good: this node
         was removed, no next one will answer it, and its clients had better ask elsewhere at once."""
-        for request_id in [number for number, (to, _) in self._controls.items() if to == leader]:
-            request = self._controls.pop(request_id)[1]
-            command = worker_command(request)
-            if command is not None and command.function is transfer:
-                request.answer(request.operations[0][0], OK)  # another leader is all that was wanted
-            else:
+        for request_id, (to, request) in list(self._controls.items()):
+            if to == leader and (for_good or not _is_transfer(request)):
+                del self._controls[request_id]
                 request.give_up(NOT_TAKEN)
         for session in list(self._busy):
             if session.copies.get(session.newest) == leader:
@@ -307,6 +312,11 @@ class Forwarding:
     def _new_name(self) -> bytes:
         self._names += 1
         return f"~{self._origin}.{self._names}".encode()
+
+
+def _is_transfer(request: Request) -> bool:
+    command = worker_command(request)
+    return command is not None and command.function is transfer
 
 
 # --- the leader's side ------------------------------------------------------------------------------------

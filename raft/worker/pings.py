@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Container, Iterable
 from dataclasses import dataclass, field
 
@@ -66,7 +67,7 @@ class PingBoard:
             self._round_trips[peer] = Histogram(0.0001, 16)
         self._round_trips[peer].add(pings.round_trip_ms / 1000)
         others = [heard for heard in self.heard if heard.peer != peer]
-        self.heard = (*others, Heard(peer, pings.round_trip_ms, now / 1000, figures))
+        self.heard = (*others, Heard(peer, pings.round_trip_ms, time.monotonic(), figures))
 
     def refused(self, peer: int) -> None:
         """Nobody listens at the peer's address: it is dead, and silent without waiting for more pings."""

@@ -198,7 +198,6 @@ class RequestRouter:
     def leadership_lost(self) -> None:
         """This node led and does not any more."""
         self.proposals.give_up()
-        self.transfers.leadership_lost()
         self.membership.leadership_lost()
         self.reads.leadership_lost()
         self._held_under = (0, None)  # the next leader may be known already: it is asked at once
@@ -211,6 +210,7 @@ class RequestRouter:
         """Answer what has waited long enough. Cheap when nothing waits."""
         self.backups.expire(self._now)
         self.reads.advance(self._now)
+        self.forwarding.answer_transfers()
         if self.requests.give_up_late(self._now, self._refusal):
             self._held = [request for request in self._held if request.remaining]
             self.forwarding.forget_given_up()
@@ -227,7 +227,12 @@ class RequestRouter:
             self._hold(request)
         self.expire()
         if waited_ms >= 2 * self._hold_ms:
-            self.proposals.give_up()
+            self.give_up_uncommitted()
+
+    def give_up_uncommitted(self) -> None:
+        """Full disks keep what is in the log from being committed: its clients hear INDETERMINATE."""
+        self.proposals.give_up()
+        self.membership.give_up()
 
     def next_deadline(self) -> float:
         """Monotonic ms of the earliest deadline; infinity if nothing waits."""

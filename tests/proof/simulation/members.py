@@ -165,6 +165,11 @@ class Members:
         return self._order(leader, wanted) if 1 <= len(wanted.voters) <= 7 else ""
 
     def _order(self, leader: Node, wanted: Configuration) -> str:
+        state = leader.running.state
+        if any(
+            reconfiguration.refuse_removal(state, n) for n in state.configuration.voters if not wanted.has(n)
+        ):
+            return ""
         if not isinstance(leader.change_configuration(wanted), int):
             return ""
         learners = f", learners {list(wanted.learners)}" if wanted.learners else ""

@@ -9,7 +9,7 @@ from raft.core.messages import AppendEntries, AppendEntriesResponse, EntryKind
 from raft.core.state import Role
 from raft.peers.messages import Forward
 from raft.worker.admin import MAX_WAITING
-from raft.worker.requests import NOT_TAKEN
+from raft.worker.requests import NO_SPACE, NOT_TAKEN
 from tests.raft.worker.runtime_support import Bench, Waiter, is_error
 
 OK = b"+OK\r\n"
@@ -199,6 +199,43 @@ def test_a_member_whose_connection_has_just_broken_does_not_count() -> None:
     bench.network.disconnects.append(3)
     refused = ask(bench, "RAFT REMOVE 2")
     assert refused.answer == b"-ERR without node 2 there would be no quorum: node 3 does not answer\r\n"
+
+
+@pytest.mark.parametrize("living", [1, 2])
+def test_a_new_leader_counts_only_those_who_have_answered_in_its_term(living: int) -> None:
+    bench = elected()
+    acknowledge(bench, 2)
+    assert (ask(bench, f"RAFT REMOVE {living}").answer or b"").endswith(b"node 3 does not answer\r\n")
+    acknowledge(bench, 3)
+    ask(bench, f"RAFT REMOVE {living}")
+    assert not bench.state.configuration.has(living)
+
+
+def are_full(bench: Bench, *peers: int) -> None:
+    answer = AppendEntriesResponse(bench.state.term, True, 0, bench.state.round, full=True)
+    bench.turn(*((peer, answer) for peer in peers), after_ms=50)
+
+
+@pytest.mark.parametrize(("change", "full"), [(add(4), (2, 3)), ("RAFT REMOVE 2", (3,))])
+def test_a_change_is_refused_if_its_majority_has_no_space(change: str, full: tuple[int, ...]) -> None:
+    bench = leader()
+    are_full(bench, *full)
+    assert ask(bench, change).answer == f"-{NO_SPACE}\r\n".encode()
+    assert bench.state.configuration == bench.founding
+
+
+def test_the_member_whose_full_disk_holds_all_up_can_be_removed() -> None:
+    bench = leader(voters=2)
+    are_full(bench, 2)
+    assert ask(bench, "RAFT REMOVE 2").answer == OK
+
+
+def test_a_change_that_met_full_disks_is_answered() -> None:
+    bench = leader()
+    asked = ask(bench, add(4))
+    for _ in range(30):
+        are_full(bench, 2, 3)
+    assert is_error(asked.answer, "INDETERMINATE")
 
 
 def test_a_leader_that_removes_itself_says_ok_once_it_is_committed() -> None:

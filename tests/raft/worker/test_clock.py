@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import time
 from itertools import product
 
 import pytest
@@ -193,3 +194,13 @@ def test_the_machines_clocks() -> None:
     clock = SystemClock()
     assert clock.monotonic_ms() <= clock.monotonic_ms()
     assert clock.wall_ms() > 1_700_000_000_000
+
+
+def test_the_monotonic_clock_counts_the_time_that_the_machine_slept(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Else a lease would outlive the sleep. clock_gettime(2): only CLOCK_BOOTTIME goes on."""
+    clock, awake = SystemClock(), time.clock_gettime
+    before_ms = clock.monotonic_ms()
+    monkeypatch.setattr(
+        time, "clock_gettime", lambda kind: awake(kind) + 3600 * (kind == time.CLOCK_BOOTTIME)
+    )
+    assert clock.monotonic_ms() - before_ms >= 3_600_000

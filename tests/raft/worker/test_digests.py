@@ -215,46 +215,23 @@ def test_who_is_no_member_any_more_is_not_named(caplog: pytest.LogCaptureFixture
 
 
 @pytest.mark.parametrize("leader", [ME, 2])
-def test_of_two_nodes_the_leader_goes_on(leader: int, caplog: pytest.LogCaptureFixture) -> None:
-    one = One(voters=(1, 2), leader=leader)
+@pytest.mark.parametrize("others", [(B,), (B, C), (B, B, A)])
+def test_without_a_majority_nobody_ends(
+    leader: int, others: tuple[str, ...], caplog: pytest.LogCaptureFixture
+) -> None:
+    one = One(voters=tuple(range(1, len(others) + 2)), leader=leader)
     one.apply(10, A)
-    one.hear(2, 10, B)
-    if leader == ME:
-        one.poll()
-        (record,) = caplog.records
-        assert record.levelno == logging.CRITICAL and "index 10" in record.getMessage()
-        one.poll(WAIT_MS)
-        assert len(caplog.records) == 1
-        assert one.digests.agreed_index == 0
-    else:
-        assert "node 2, the leader" in one.diverged()
-
-
-def test_without_a_majority_who_agrees_with_the_leader_goes_on() -> None:
-    one = One(voters=(1, 2, 3, 4))
-    one.apply(10, A)
-    one.hear(2, 10, A)
-    one.hear(3, 10, B)
-    one.hear(4, 10, B)
+    for peer, digest in enumerate(others, start=2):
+        one.hear(peer, 10, digest)
     one.poll()
     one.poll(WAIT_MS)
+    (record,) = caplog.records
+    assert "index 10" in record.getMessage() and "no verdict" in record.getMessage()
+    assert one.digests.agreed_index == 0
 
 
-def test_it_is_the_leader_of_the_entrys_term_that_counts(caplog: pytest.LogCaptureFixture) -> None:
-    """Two nodes that each took the other for the leader would both end."""
-    one = One(voters=(1, 2), leader=ME)
-    one.apply(10, A)
-    one.state.leader_id, one.state.term = 2, 8
-    one.hear(2, 10, B)
-    one.poll()
-    assert [record.levelno for record in caplog.records] == [logging.CRITICAL]
-    one.apply(20, A)  # an entry of term 7, in term 8: who led then is not known any more
-    one.hear(2, 20, B)
-    one.poll()
-    assert "no verdict" in caplog.records[-1].getMessage()
-
-
-def test_a_voter_that_is_silent_is_asked_and_then_counts_as_absent() -> None:
+def test_a_voter_that_is_silent_is_asked_and_nobody_ends_without_it(caplog: pytest.LogCaptureFixture) -> None:
+    """The leader may be the one with damaged data."""
     one = One()
     one.apply(10, A)
     one.hear(2, 10, B)
@@ -263,17 +240,8 @@ def test_a_voter_that_is_silent_is_asked_and_then_counts_as_absent() -> None:
     for _ in range(4):
         one.poll(ASK_MS)
         assert one.asked() == [(3, 10)]
-    assert "node 2, the leader" in diverged_within(one, WAIT_MS)
-
-
-def diverged_within(one: One, ms: float) -> str:
-    until = one.now + ms
-    while one.now < until:
-        try:
-            one.poll(10)
-        except DivergedError as error:
-            return str(error)
-    raise AssertionError("no verdict")
+    one.poll(WAIT_MS)
+    assert "no verdict" in caplog.text and "[3]" in caplog.text
 
 
 def test_a_voter_that_needs_longer_is_waited_for(caplog: pytest.LogCaptureFixture) -> None:
@@ -339,7 +307,6 @@ def test_who_asks_is_answered() -> None:
 
 @pytest.mark.parametrize("liar", [2, 3])
 def test_no_single_peer_ends_anyone_by_rubbish(liar: int) -> None:
-    """Node 3 leads in neither case; a leader's word alone counts only where no majority can be had."""
     one, honest = One(leader=ME), 5 - liar
     for index in range(10, 2000, 10):
         for wrong in (index - 1, index, index + 10, 2**63, 0, -index):

@@ -180,6 +180,18 @@ def test_a_lease_that_confirmed_a_read_ends_with_its_leadership(lease_reads: boo
     assert waiter.answer == (None if lease_reads else b"$1\r\n1\r\n")
 
 
+def test_a_leader_that_leaves_in_the_turn_does_not_answer_by_its_lease() -> None:
+    """It has told its successor to campaign at once: after a pause that one may have newer values."""
+    bench = leader(lease_reads=True)
+    bench.ack(3)
+    bench.ask([b"RAFT", b"REMOVE", b"1"])
+    bench.ack(2)
+    waiter = bench.submit(GET)
+    bench.ack(3)
+    assert bench.state.role is Role.FOLLOWER
+    assert is_error(waiter.answer, "CLUSTERDOWN")
+
+
 def test_a_leader_whose_transfer_failed_goes_on_serving_reads() -> None:
     """Its lease is void for the rest of the term: a quorum confirms each read, and none is thrown away."""
     bench = leader(lease_reads=True)

@@ -165,13 +165,27 @@ def breathe() -> None:
     """
 
 
+def _bound(host: str, port: int, backlog: int | None = None) -> socket.socket:
+    """A TCP socket on host:port, which listens if it has a backlog. "::" takes IPv4 too. Raises OSError."""
+    family, kind, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
+    sock = socket.socket(family, kind)
+    try:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if family == socket.AF_INET6:
+            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        sock.bind(address)
+        if backlog is not None:
+            sock.listen(backlog)
+    except BaseException:
+        sock.close()
+        raise
+    return sock
+
+
 def try_port(host: str, port: int) -> int:
     """Whether a server could listen on host:port now: raises OSError if not. Returns the port, for port 0 one
     that is free."""
-    family, kind, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
-    with socket.socket(family, kind) as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        probe.bind(address)
+    with _bound(host, port) as probe:
         return int(probe.getsockname()[1])
 
 
@@ -183,10 +197,7 @@ def listen(host: str, port: int, whom: str, backlog: int) -> socket.socket:
     """A listening, blocking TCP socket on host:port (port 0: any). whom: for the error's text. Raises
     ListenError, e.g. if the address is taken or is not ours. Any thread."""
     try:
-        family, _, _, _, address = socket.getaddrinfo(
-            host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
-        )[0]
-        return socket.create_server(address, family=family, backlog=backlog)  # sets SO_REUSEADDR
+        return _bound(host, port, backlog)
     except OSError as error:
         raise ListenError(f"cannot listen for {whom} on {host}:{port}: {error.strerror or error}") from error
 

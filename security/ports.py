@@ -66,4 +66,6 @@ def accept(listener: socket.socket, name: str, log: QuietLog) -> tuple[socket.so
         log.warning("accept", name, f"cannot accept a connection, and tries again: {error.strerror}")
         time.sleep(_PAUSE_S)  # the listener may stay readable
         return None
+    if "." in host:  # a listener on "::" sees 10.0.0.1 as ::ffff:10.0.0.1
+        host = host.removeprefix("::ffff:")
     return sock, (host, port)

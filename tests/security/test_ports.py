@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import logging
 import os
 import resource
 import socket
@@ -13,6 +14,8 @@ import pytest
 
 from raft import RaftNode
 from security import ports
+from security.quiet_log import QuietLog
+from sockets import listen, try_port
 from tests.support.nodes import Nodes
 from tests.support.waiting import eventually
 
@@ -62,3 +65,22 @@ def test_the_shares_leave_the_node_its_own(limit: int, monkeypatch: pytest.Monke
 def test_the_limit_that_the_log_asks_for_is_enough(clients: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resource, "getrlimit", lambda _: (ports.needed(clients),) * 2)
     assert (ports.most_clients(clients), ports.share()) == (clients, ports.FULL_SHARE)
+
+
+def test_all_addresses_of_ipv6_include_those_of_ipv4() -> None:
+    with listen("::", 0, "a test", 1) as listener:
+        port = listener.getsockname()[1]
+        with socket.create_connection(("127.0.0.1", port), 10) as client:
+            accepted = ports.accept(listener, "a port", QuietLog(logging.getLogger(__name__)))
+            assert accepted is not None
+            accepted[0].close()
+            assert accepted[1] == client.getsockname()
+
+
+def test_a_port_that_is_taken_for_ipv4_is_not_free_on_all_addresses() -> None:
+    with listen("127.0.0.1", 0, "a test", 1) as listener:
+        port = listener.getsockname()[1]
+        with pytest.raises(OSError, match="in use"):
+            try_port("::", port)
+        with pytest.raises(OSError, match="in use"):
+            listen("::", port, "a test", 1).close()

@@ -236,6 +236,13 @@ def _detach(pipe: int, parent: int, nice: int) -> None:
     os.close(nothing)
     with contextlib.suppress(OSError):
         os.nice(nice)
+    # When memory runs out the kernel ends the largest process, the node, unless another one offers itself.
+    with contextlib.suppress(OSError):
+        score = os.open("/proc/self/oom_score_adj", os.O_WRONLY)
+        try:
+            os.write(score, b"1000")
+        finally:
+            os.close(score)
 
 
 def _reporter(pipe: int) -> Report:

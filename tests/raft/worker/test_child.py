@@ -286,3 +286,12 @@ def test_no_descriptor_and_no_child_is_left_behind() -> None:
         end_of(start(raise_it(ValueError("x"))))
         start(lambda _: time.sleep(60)).cancel()
     assert len(names(OPEN)) == before
+
+
+def test_the_child_is_the_first_to_end_when_memory_runs_out() -> None:
+    score = Path("/proc/self/oom_score_adj")
+    before = score.read_bytes()
+    child = fork_result(score.read_bytes)
+    children.append(child)
+    assert end_of(child).result is Result.DONE
+    assert (child.result, score.read_bytes()) == (b"1000\n", before)

@@ -129,7 +129,8 @@ def _error_stats(_status: NodeStatus, server: ServerState) -> _Fields:
 
 
 def _replication(status: NodeStatus, _server: ServerState) -> _Fields:
-    """Raft in Redis' words: the leader is the master, log indexes are offsets."""
+    """Raft in Redis' words: the leader is the master, log indexes are offsets, and lag is the seconds since
+    a member has last answered."""
     leads = status.role == "leader"
     fields: _Fields = {
         "role": "master" if leads else "slave",
@@ -143,10 +144,11 @@ def _replication(status: NodeStatus, _server: ServerState) -> _Fields:
         fields["master_link_status"] = "up" if leader is not None else "down"
     else:
         others = (member for member in status.members if member.id != status.node_id)
+        heard_s = {each.peer: each.heard_monotonic_s for each in status.heard}
         for number, member in enumerate(others):
             state = "down" if member.id in status.silent else "online"
             offset = _offset(status, member)
-            lag = max(0, status.last_log_index - offset)
+            lag = max(0, int(time.monotonic() - heard_s.get(member.id, status.started_monotonic_s)))
             fields[f"slave{number}"] = (
                 f"ip={member.host},port={member.client_port},state={state},offset={offset},lag={lag}"
             )
@@ -318,10 +320,12 @@ def _shard(status: NodeStatus) -> list[Member]:
 
 @_command("CLUSTER SLOTS", words=2, help="Answers the slot ranges and their nodes")
 def _cluster_slots(connection: Connection, _words: Words) -> Reply:
+    """CLUSTER SLOTS: without silent replicas, as in Redis, since clients connect to every node in it."""
     status = connection.server.backend.status()
     nodes: list[Reply] = [
         [member.host, member.client_port, cluster_id(status.cluster_name, member.id), []]
         for member in _shard(status)
+        if member.id == status.leader_id or member.id not in status.silent
     ]
     return [[0, _LAST_SLOT, *nodes]] if nodes else []
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any
+from unittest.mock import ANY
 
 import pytest
 import redis
@@ -13,7 +15,7 @@ from redis.cluster import LoadBalancingStrategy, RedisCluster
 
 from clients.cluster_commands import cluster_id
 from settings import Member
-from status import VERSION
+from status import VERSION, Figures, Heard
 from tests.clients.clients_support import DEADLINE_S, Harness, Wire, make_status, resp
 
 
@@ -105,7 +107,7 @@ def test_cluster_slots_and_shards(client: redis.Redis, harness: Harness) -> None
     assert all(len(one) == 40 and int(one, 16) for one in ids)
     harness.backend.current = make_status(role="follower", leader_id=2, silent=(3,))
     assert client.execute_command("CLUSTER MYID") == ids[0]
-    nodes = [["127.0.0.1", 7200 + n, ids[n - 1], []] for n in (2, 1, 3)]  # the leader first
+    nodes = [["127.0.0.1", 7200 + n, ids[n - 1], []] for n in (2, 1)]  # the leader first; 3 is silent
     assert asked(client, "CLUSTER", "SLOTS") == [[0, 16383, *nodes]]
     (shard,) = map(as_map, asked(client, "CLUSTER", "SHARDS"))
     assert shard["slots"] == [0, 16383]
@@ -168,7 +170,7 @@ def test_info(client: redis.Redis, harness: Harness) -> None:
     assert info["total_commands_processed"] > 0
     assert info["db0"] == {"keys": 3, "expires": 1, "avg_ttl": 0}
     assert info["slave0"]["state"] == "down"
-    assert info["slave1"] == {"ip": "127.0.0.1", "port": 7203, "state": "online", "offset": 40, "lag": 2}
+    assert info["slave1"] == {"ip": "127.0.0.1", "port": 7203, "state": "online", "offset": 40, "lag": ANY}
 
 
 def test_info_of_a_follower_and_by_section(client: redis.Redis, harness: Harness) -> None:
@@ -250,3 +252,12 @@ def test_info_has_what_dashboards_for_redis_read(client: redis.Redis, harness: H
     assert info["total_net_input_bytes"] > 50 < info["total_net_output_bytes"]
     assert info["mem_fragmentation_ratio"] > 0
     assert "cmdstat_get" not in client.info()
+
+
+def test_lag_is_the_seconds_since_a_member_has_answered(
+    client: redis.Redis, harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("clients.cluster_commands.time", SimpleNamespace(monotonic=lambda: 160.0))
+    harness.backend.current = make_status(started_monotonic_s=100.0, heard=(Heard(2, 1.0, 152.5, Figures()),))
+    info: Any = client.info("replication")
+    assert (info["slave0"]["lag"], info["slave1"]["lag"]) == (7, 60)

@@ -21,7 +21,7 @@ groups:
 
       # A rolling restart of three nodes makes three changes.
       - alert: SuperNodeLeaderChanges
-        expr: increase(max by (job) (supernode_server_leader_changes_seen_total)[15m:1m]) >= 4
+        expr: max by (job) (increase(supernode_server_leader_changes_seen_total[15m])) >= 4
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -85,8 +85,11 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: MongoDB takes less than the cluster writes; {{ $value }} rows wait, and more every minute"
 
+      # The number is the whole cluster's, and lower on a node that catches up: increase() would count it again.
       - alert: SuperNodeRowsDropped
-        expr: max by (job) (increase(supernode_outbox_dropped_rows_total[1h])) > 0
+        expr: |
+          max by (job) (supernode_outbox_dropped_rows_total)
+          - min_over_time(max by (job) (max_over_time(supernode_outbox_dropped_rows_total[15m]))[1h:1m]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: MongoDB was away too long and will lack outcomes, days or bans: {{ $value | humanize }} rows in the last hour"

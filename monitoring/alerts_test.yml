@@ -54,6 +54,14 @@ tests:
             exp_annotations:
               summary: "super-node: the leader changes again and again; look at disks, network and load"
 
+  - name: the node that has seen most leaders restarts
+    interval: 1m
+    input_series:
+      - {series: 'supernode_server_leader_changes_seen_total{job="super-node", instance="a"}', values: "20x20 1x20"}
+      - {series: 'supernode_server_leader_changes_seen_total{job="super-node", instance="b"}', values: "9x41"}
+    alert_rule_test:
+      - {alertname: SuperNodeLeaderChanges, eval_time: 30m}
+
   - name: a tenth of all fsyncs takes between 0.128 and 0.256 s
     interval: 1m
     input_series:
@@ -172,6 +180,15 @@ tests:
             exp_annotations:
               summary: "super-node: MongoDB was away too long and will lack outcomes, days or bans: 120 rows in the last hour"
       - {alertname: SuperNodeRowsDropped, eval_time: 75m}
+
+  - name: rows were dropped long ago; a new node learns of them, then all nodes restart and apply their logs
+    interval: 1m
+    input_series:
+      - {series: 'supernode_outbox_dropped_rows_total{job="super-node", instance="a"}', values: "127x30 7 127x20"}
+      - {series: 'supernode_outbox_dropped_rows_total{job="super-node", instance="b"}', values: "_x10 0 127x19 7 127x20"}
+    alert_rule_test:
+      - {alertname: SuperNodeRowsDropped, eval_time: 20m}
+      - {alertname: SuperNodeRowsDropped, eval_time: 40m}
 
   - name: a certificate ends in ten days
     interval: 1m

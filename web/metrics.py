@@ -83,8 +83,10 @@ def _server(status: NodeStatus, meter: Meter) -> Iterator[Metric]:
     yield _count(
         "server_leader_changes_seen", "Leaders that this node has followed or been", meter.leader_changes
     )
-    yield _count("server_proposals_committed", "Log entries that a majority has", status.commit_index)
-    yield _count("server_proposals_applied", "Log entries that this node has applied", status.applied_index)
+    # Counters only because users' programs know them so: a restart sets an index back, but not to zero.
+    use = "Not for rate(): use the gauge supernode_raft_"
+    yield _count("server_proposals_committed", f"{use}commit_index", status.commit_index)
+    yield _count("server_proposals_applied", f"{use}applied_index", status.applied_index)
     failed = sum(meter.errors.get(code, 0) for code in _NOT_EXECUTED)
     yield _count(
         "server_proposals_failed", "Commands refused or lost for want of a leader, or of room", failed

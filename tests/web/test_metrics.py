@@ -112,6 +112,14 @@ def test_alerts_and_panels_name_metrics_that_exist(nodes: Nodes) -> None:
         assert {each.removesuffix("_bucket") for each in named} <= known, name
 
 
+@pytest.mark.parametrize("name", ["alerts.yml", "grafana.json"])
+def test_rates_are_taken_only_of_what_one_process_counts_from_zero(name: str) -> None:
+    """Prometheus takes any fall for a new start from zero."""
+    for counted in re.findall(r"(?:rate|increase)\((\w+)", (MONITORING / name).read_text()):
+        assert counted.endswith(("_total", "_bucket"))
+        assert not re.search("proposals_committed|proposals_applied|dropped_rows", counted)
+
+
 @pytest.mark.needs_tool("promtool")
 def test_each_alert_fires_when_it_should() -> None:
     rules, cases = (MONITORING / name for name in ("alerts.yml", "alerts_test.yml"))

@@ -8,6 +8,7 @@ or read costs memory only, which is bounded.
 from __future__ import annotations
 
 import logging
+import re
 import select
 import socket
 import threading
@@ -16,7 +17,9 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from email.utils import formatdate
 from functools import partial
+from http import HTTPStatus
 from typing import Any
 
 import h11
@@ -45,6 +48,8 @@ _BACKLOG = 64
 _READ_BYTES = 16 << 10
 _SEND_BYTES = 64 << 10
 _READERS = 4  # threads that wait for MongoDB, at most
+_ABSOLUTE_URL = re.compile(r"https?://(?P<host>[^/?#]+)/?(?P<rest>.*)", re.IGNORECASE)
+_CONTINUE = h11.InformationalResponse(status_code=100, headers=[], reason="Continue")
 
 Respond = Callable[[str, str, Header], Page | Later]
 log = logging.getLogger(__name__)
@@ -105,6 +110,8 @@ class Exchange:
             return False
         if isinstance(event, h11.Request):
             self._request, self._body_bytes = event, 0
+            if self._protocol.they_are_waiting_for_100_continue:
+                self.unsent += self._protocol.send(_CONTINUE) or b""
         elif isinstance(event, h11.Data):
             self._body_bytes += len(event.data)
             if self._body_bytes > MAX_BODY_BYTES:
@@ -119,7 +126,13 @@ class Exchange:
         request = self._request
         assert request is not None  # h11: a message begins with its Request
         method, target = request.method.decode("ascii"), request.target.decode("latin-1")
-        self._give(self._respond(method, target, self._header))
+        url = _ABSOLUTE_URL.fullmatch(target)
+
+        def header(name: bytes) -> str:
+            """The host of an absolute URL replaces Host (RFC 9112, 3.2.2)."""
+            return url["host"] if url and name == b"host" else self._header(name)
+
+        self._give(self._respond(method, f"/{url['rest']}" if url else target, header))
 
     def _give(self, page: Page | Later) -> None:
         if isinstance(page, Later):
@@ -130,7 +143,8 @@ class Exchange:
             self._wrong_secrets += 1
             if self._wrong_secrets == MOST_WRONG_SECRETS:
                 page = page._replace(headers=(*page.headers, ("Connection", "close")))
-        self._send(page, with_body=self._request.method != b"HEAD")
+        self._send(page)
+        self._request = None
         self.answered += 1
         if self._protocol.our_state is h11.DONE and self._protocol.their_state is h11.DONE:
             self._protocol.start_next_cycle()
@@ -143,17 +157,20 @@ class Exchange:
         if self._protocol.our_state in (h11.IDLE, h11.SEND_RESPONSE):
             self._send(Page(code, TEXT, f"{reason}\n".encode("utf-8", "replace"), (("Connection", "close"),)))
 
-    def _send(self, page: Page, *, with_body: bool = True) -> None:
+    def _send(self, page: Page) -> None:
         headers = [
-            ("Content-Type", page.kind),
-            ("Content-Length", str(len(page.body))),
+            ("Date", formatdate(usegmt=True)),
             ("X-Content-Type-Options", "nosniff"),
             *page.headers,
         ]
+        if page.code != HTTPStatus.NOT_MODIFIED:  # a cache would take these for those of the file that it has
+            headers += [("Content-Type", page.kind), ("Content-Length", str(len(page.body)))]
         if not any(name == "Cache-Control" for name, _ in page.headers):
             headers.append(("Cache-Control", "no-store"))
-        events: list[h11.Event] = [h11.Response(status_code=page.code, headers=headers)]
-        events += [h11.Data(data=page.body)] if with_body else []
+        reason = HTTPStatus(page.code).phrase
+        events: list[h11.Event] = [h11.Response(status_code=page.code, headers=headers, reason=reason)]
+        if self._request is None or self._request.method != b"HEAD":
+            events.append(h11.Data(data=page.body))
         for event in (*events, h11.EndOfMessage()):
             self.unsent += self._protocol.send(event) or b""
 

@@ -88,7 +88,9 @@ class Site:
         file = self._files.get(_shown_at(path))
         if file is None:
             return answer(path, status, time.monotonic())
-        return file._replace(code=304, body=b"") if header(b"if-none-match") == file.headers[0][1] else file
+        # A proxy that compresses a file puts W/ before its tag.
+        kept = {tag.strip().removeprefix("W/") for tag in header(b"if-none-match").split(",")}
+        return file._replace(code=304, body=b"") if kept & {"*", file.headers[0][1]} else file
 
     def _refuse(self, words: Words, authorization: str, address: str, certificate_user: str) -> Page | None:
         """Why a client with these credentials (or none) may not say this command, and so not see its page."""

@@ -9,6 +9,7 @@ import ssl
 import time
 from base64 import b64encode
 from contextlib import ExitStack
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 from queue import Queue
 
@@ -353,3 +354,54 @@ def test_three_wrong_secrets_end_the_connection(serve: Serve, tmp_path: Path) ->
         sock.sendall(guess * 10)
         said = b"".join(iter(lambda: sock.recv(65536), b""))
     assert said.count(b"HTTP/1.1 401 ") == 3 and said.count(b"Connection: close") == 1
+
+
+def said(server: HttpServer, request: str) -> http.client.HTTPResponse:
+    """The head of the answer to a request, whose lines end in \\n here."""
+    with dial(server) as sock, http.client.HTTPResponse(sock) as response:
+        sock.sendall(request.replace("\n", "\r\n").encode())
+        response.begin()
+        return response
+
+
+def test_a_client_that_asks_before_it_sends_a_body_is_told_to_go_on(server: HttpServer) -> None:
+    with dial(server) as sock:
+        sock.sendall(
+            b"GET /status HTTP/1.1\r\nHost: [::1]\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n"
+        )
+        assert sock.recv(1000) == b"HTTP/1.1 100 Continue\r\n\r\n"
+        sock.sendall(b"{}")
+        assert sock.recv(1000).startswith(b"HTTP/1.1 200 OK\r\n")
+
+
+@pytest.mark.parametrize(
+    ("target", "host", "code"),
+    [
+        ("http://localhost:7301/status?a=b", "other.example", 200),
+        ("HTTPS://[::1]", "localhost", 200),
+        ("http://localhost?a=/b", "localhost", 200),
+        ("http://other.example/status", "localhost", 421),
+        ("http:///status", "other.example", 421),
+        ("//localhost/status", "other.example", 421),
+    ],
+)
+def test_an_absolute_url_names_host_and_path(server: HttpServer, target: str, host: str, code: int) -> None:
+    assert said(server, f"GET {target} HTTP/1.1\nHost: {host}\n\n").status == code
+
+
+@pytest.mark.parametrize("line", ["GET /status HTTP/1.0", "nonsense"])
+def test_answers_have_a_date(server: HttpServer, line: str) -> None:
+    before = int(time.time())
+    date = said(server, f"{line}\n\n").getheader("Date", "")
+    assert before <= parsedate_to_datetime(date).timestamp() <= time.time()
+
+
+@pytest.mark.parametrize("form", ["{}", "W/{}", '"other", {}', "*"])
+def test_not_modified_tells_a_cache_no_other_length(server: HttpServer, form: str) -> None:
+    tag = said(server, "GET / HTTP/1.0\n\n").getheader("ETag")
+    again = said(server, f"GET / HTTP/1.0\nIf-None-Match: {form.format(tag)}\n\n")
+    assert (again.status, again.getheader("ETag"), again.getheader("Content-Length")) == (304, tag, None)
+
+
+def test_head_with_a_broken_body_is_refused(server: HttpServer) -> None:
+    assert said(server, "HEAD / HTTP/1.1\nHost: localhost\nTransfer-Encoding: chunked\n\nxyz\n").status == 400

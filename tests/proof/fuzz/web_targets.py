@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from typing import TypeVar
 
@@ -62,7 +63,7 @@ def _exchanged(stream: bytes, step: int, ends: int) -> tuple[int, bytes, bool]:
         exchange.receive(b"")
     check(exchange.answered == len(asked), "a request without an answer")
     _read_as_a_client(bytes(exchange.unsent), asked, exchange.closing)
-    return exchange.answered, bytes(exchange.unsent), exchange.closing
+    return exchange.answered, re.sub(rb"Date: .*\n", b"", bytes(exchange.unsent)), exchange.closing
 
 
 def _read_as_a_client(sent: bytes, asked: list[str], closing: bool) -> None:
@@ -76,6 +77,7 @@ def _read_as_a_client(sent: bytes, asked: list[str], closing: bool) -> None:
         while not isinstance(event := client.next_event(), h11.EndOfMessage):
             check(event is not h11.NEED_DATA, "an answer without its end")
         sent = client.trailing_data[0]
+    sent = sent.removeprefix(b"HTTP/1.1 100 Continue\r\n\r\n")
     check(
         not sent or (closing and sent.startswith((b"HTTP/1.1 4", b"HTTP/1.1 501"))),
         f"{sent[:60]!r} behind the answers",
@@ -85,6 +87,9 @@ def _read_as_a_client(sent: bytes, asked: list[str], closing: bool) -> None:
 def _http_seeds() -> Iterator[bytes]:
     for head in (b"\xff\x00", b"\x06\x01", b"\x00\x00"):
         yield head + b"GET /status HTTP/1.1\r\nHost: a\r\n\r\nHEAD /health/ready HTTP/1.1\r\nHost: a\r\n\r\n"
+        yield (
+            head + b"HEAD http://a/status HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"
+        )
         yield head + b"POST /x?y=1 HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nabcGET / HTTP/1.0\r\n\r\n"
         yield (
             head

@@ -23,6 +23,7 @@ from cli.options import command_line
 from database.client import DatabaseConfigError, check_uri
 from machine.rules import OtherReleaseError
 from raft.storage.errors import DamageError
+from security.pem import UnfitFileError
 from settings import ConfigError, Settings, load_settings
 from sockets import end_with_parent, try_port
 from status import VERSION, how_it_runs
@@ -117,7 +118,7 @@ def supervise(node: Node, signals: NodeSignals, replace: str) -> int:
             what += f". Check the disk, then type `{replace}`: the other nodes give this one everything again"
         log.critical("cannot start: %s", what, exc_info=_unexpected(error))
         _stop(node)
-        return 2 if isinstance(error, OtherReleaseError) else 1
+        return 2 if isinstance(error, OtherReleaseError | UnfitFileError) else 1
     gc.freeze()  # else a small collection looks at the whole register once: 0.7 s for a million followers
     refresh_at = time.monotonic() + REFRESH_S
     while not signals.requested and not node.wait(0.2):

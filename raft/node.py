@@ -5,7 +5,7 @@
     election            watch_elections       nothing: calls start_election when no leader is heard
     heartbeat           watch_heartbeats      nothing: calls send_heartbeat in time while this node leads
     ping                ping_nodes            nothing: has the worker ping the members
-    meter               measure               the node's figures and their history
+    meter               measure               the node's figures and their history; confirmed.json
     disk-watch          watch_disk            nothing, until the worker hangs in its disk: then the requests
     clients-acceptor    ClientServer          the listening socket; gives each client to handle_client
     clients-1           Handler               the clients' sockets and parsers
@@ -33,22 +33,27 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from threading import get_ident
 
+from msgspec.structs import replace
+
 from clients.request import NEVER, Request
 from clients.server import ClientServer
 from database.report import Records
 from machine.rules import OtherReleaseError
 from meter import BAN, CERTIFICATE, CLOCK, LOOK_S, NO_QUORUM, Meter
-from raft.core.configuration import Configuration, encode_configuration
+from raft.core.configuration import Configuration, Server, encode_configuration
 from raft.core.core import RaftCore
 from raft.core.effects import Effects, Envelope
 from raft.core.invariants import ProtocolViolation
 from raft.core.messages import AppendEntries, Entry, InstallSnapshotResponse, RequestVote
 from raft.core.state import Role
+from raft.peers.confirmations import Confirmations
 from raft.peers.members import peer_addresses
 from raft.peers.messages import DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
 from raft.peers.network import PeerNetwork
+from raft.storage.confirmed import ConfirmedFile
 from raft.storage.disk import WatchedDisk
 from raft.storage.node_storage import NodeStorage
+from raft.worker.advice import why_no_election, why_unreachable
 from raft.worker.clock import Clock, LogClock, SystemClock
 from raft.worker.digests import DigestComparison
 from raft.worker.disk_trouble import DiskWatch, FullDisk, limit_ms
@@ -134,6 +139,7 @@ class RaftNode:
         self.meter = Meter()
         self.certificates: Certificates | None = None  # with TLS, from open() on
         self._tell_end_at_ms = 0.0  # when to tell again that the certificate ends soon
+        self.confirmations = Confirmations()  # open() reads those of earlier runs
         # The worker's.
         self._owner = get_ident()  # the thread that takes the turns
         self._posted: deque[Event] = deque()
@@ -164,9 +170,10 @@ class RaftNode:
         me, state = self.member, self.core.state
         log.info(
             "node %d of %r is up: clients on %s:%d, peers on port %d, HTTP on port %d, term %d, "
-            "log up to %d, data in %s",
+            "log up to %d, data in %s, listening on %s",
             *(self.node_id, self.settings.cluster.name, me.host, me.client_port, me.raft_port, me.http_port),
             *(state.term, state.log.last_index, self.settings.storage.node_dir(self.node_id)),
+            self._peer_network.address[0],
         )
         self._run("raft-worker", lambda: raft_node_worker(self))
         self._run("election", self.watch_elections)
@@ -175,12 +182,18 @@ class RaftNode:
         self._run("ping", self.ping_nodes)
         self._run("meter", self.measure)
         self._projector.start()
+        self._check_address()
+
+    def _check_address(self) -> None:
+        reason = why_unreachable(self.settings.cluster, self.member, self._peer_network.address[0])
+        if reason is not None:
+            log.warning("%s", reason)
 
     def open(self) -> None:
         """Open the data directory and make all parts on it. Nothing runs yet; stop() closes it."""
         settings, me, cluster = self.settings, self.member, self.settings.cluster.name
         host = settings.cluster.listen or me.host  # to listen on
-        self.certificates = certificates_of(settings.security.tls, self.node_id)
+        self.certificates = certificates_of(settings.security.tls, self.node_id, cluster)
         for_clients = self.certificates if settings.security.client_tls else None
         with ExitStack() as opened:
             storage = NodeStorage.open(
@@ -193,12 +206,18 @@ class RaftNode:
                 disk=self._watched_disk,
             )
             opened.callback(storage.close)
-            network = PeerNetwork(
+            self._confirmed = ConfirmedFile(settings.storage.node_dir(self.node_id))
+            self.confirmations = Confirmations(
+                storage.identity.identity, self._confirmed.marks, syncs=settings.storage.fsync
+            )
+            self._peer_network = network = PeerNetwork(
                 *(self.node_id, cluster, {}, me.host, me.raft_port, self.on_fatal),
                 run_id=self.run_id,
                 identity=storage.identity.identity,
                 listen_on=host,
                 certificates=self.certificates,
+                listed={each.id: (each.host, each.raft_port) for each in settings.cluster.nodes},
+                confirmations=self.confirmations,
             )
             opened.callback(network.close)
             self._clients = ClientServer(
@@ -266,6 +285,8 @@ class RaftNode:
             later_configurations=storage.log.configurations(),
         )
         core.state.room = storage.log.room
+        self.confirmations.own = core.state.term, core.state.log.last_index
+        self._server = replace(servers_of([self.member])[0], identity=core.state.identity)
         warn_of_differences(settings.cluster.nodes, core.state.configuration, node_id)
         network.set_members(peer_addresses(core.state), core.state.committed_configuration.cluster_id)
         network.require_rules(machine.rules)
@@ -330,6 +351,7 @@ class RaftNode:
             self.meter,
             self.router.requests,
             network,
+            self.confirmations,
             has_responded=self.has_responded,
         )
         self._log_clock = LogClock(self.clock, self.meter)
@@ -341,8 +363,10 @@ class RaftNode:
         self.publish_status()
 
     def refresh(self) -> None:
-        """Take a renewed certificate; tell once a day of one that ends soon. The main thread calls it each
-        minute."""
+        """Take a renewed certificate; tell once a day of one that ends soon, and of an address at which
+        the others do not find this node. The main thread calls it each minute."""
+        if self._running and self._board.current.silent:
+            self._check_address()
         if self.certificates is None:
             return
         self.certificates.refresh()
@@ -467,10 +491,11 @@ class RaftNode:
                 return
 
     def measure(self) -> None:
-        """Meter thread: takes the node's figures, and notices when there is no quorum for longer than an
-        election takes."""
+        """Meter thread: takes the node's figures, keeps what its peers have confirmed, and notices when there
+        is no quorum for longer than an election takes."""
         directory = self.settings.storage.node_dir(self.node_id)
         lost, enough = 0, 2 + int(2 * self.settings.raft.election_timeout_ms[1] / 1000 / LOOK_S)  # looks
+        advised = None
         while True:
             status, disk = self._board.current, os.statvfs(directory)
             reason = None if status.role == "removed" else why_no_quorum(status)
@@ -479,6 +504,14 @@ class RaftNode:
             lost = 0 if reason is None else lost + 1
             if lost == enough:
                 self.meter.tell(NO_QUORUM, f"no quorum: {reason}; writes are refused")
+            advice, state = None, self.core.state
+            if lost >= enough and not status.refusal:
+                advice = why_no_election(
+                    state.configuration, self.node_id, status.silent, founded=state.founded
+                )
+            if advice is not None and advice != advised:
+                self.meter.tell(NO_QUORUM, advice)
+            advised = advice
             known = Figures(
                 clients=self._clients.connected,
                 disk_free_bytes=disk.f_bavail * disk.f_frsize,
@@ -487,7 +520,9 @@ class RaftNode:
                 users_digest=self.users.digest,
             )
             self.meter.look(time.monotonic(), known)
-            if self._stopping.wait(LOOK_S):
+            stops = self._stopping.wait(LOOK_S)
+            self._confirmed.save(self.confirmations.marks)
+            if stops:
                 return
 
     def watch_disk(self) -> None:
@@ -600,11 +635,9 @@ class RaftNode:
             elif isinstance(message, ForwardReply):
                 self.router.forwarding.on_reply(sender, message)
             elif isinstance(message, Ping):
-                pong = Pong(message.nonce, message.sent_ms, self.meter.figures, self.clock.wall_ms())
-                self.network.queue(sender, pong)
+                self._answer_ping(sender, message)
             elif isinstance(message, Pong):
-                self.pings.answered(sender, message.nonce, self.now, message.figures, message.wall_ms)
-                self._judge_clock()
+                self._take_pong(sender, message)
             elif isinstance(message, DigestReport):
                 self.digests.on_report(sender, message)
             else:
@@ -614,6 +647,26 @@ class RaftNode:
         except ProtocolViolation as violation:
             text = f"{violation} (is its version the same as ours?)"
             self._violations.write(logging.ERROR, "protocol", f"dropped a message of node {sender}", text)
+
+    def _answer_ping(self, sender: int, ping: Ping) -> None:
+        state = self.core.state
+        confirmed = self.storage.hard_state.term, min(state.commit_index, state.durable_index)
+        told = self.meter.figures, self.clock.wall_ms(), state.identity, confirmed, self._moved_to()
+        self.network.queue(sender, Pong(ping.nonce, ping.sent_ms, *told))
+
+    def _take_pong(self, sender: int, pong: Pong) -> None:
+        self.pings.answered(sender, pong.nonce, self.now, pong.figures, pong.wall_ms)
+        self.confirmations.note(self.core.state, pong.identity, pong.confirmed)
+        self.router.membership.moved(pong.moved_to)
+        self._judge_clock()
+
+    def _moved_to(self) -> Server | None:
+        """This node as its config.yaml has it, if the log has it elsewhere. Not before a member has found it
+        there: it may be an address that only this machine knows."""
+        configuration = self.core.state.configuration
+        if configuration.server(self.node_id) == self._server:
+            return None
+        return self._server if self.network.reached or not configuration.peers(self.node_id) else None
 
     def _take_events(self) -> None:
         """Broken connections, and what other threads have posted."""
@@ -661,6 +714,7 @@ class RaftNode:
         self.installs.advance(now)
         self.full_disk.advance(now)
         self.router.transfers.advance()
+        self.router.membership.moved(self._moved_to())
         self.router.membership.advance(now)
         if state.role is Role.LEADER and state.transfer_target is None:
             self._propose_own_commands()
@@ -693,6 +747,7 @@ class RaftNode:
         now, state = self.now, self.core.state
         self.housekeeping_ms, self._settled = now + HOUSEKEEPING_MS, not self.summary.advance()
         self.storage.log.check_alive()
+        self.confirmations.note_replication(state)
         self.router.expire()
         if self.snapshots.busy and not self.installs.loading:
             with self.disk.wait:
@@ -717,6 +772,7 @@ class RaftNode:
 
     def _carry_out(self, effects: Effects) -> None:
         """In the order that makes them safe: raft/core/effects.py."""
+        self.confirmations.own = self.core.state.term, self.core.state.log.last_index
         if effects.hard_state is not None:
             self.disk.save_hard_state(effects.hard_state)
         for news in effects.news:

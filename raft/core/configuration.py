@@ -118,6 +118,11 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
             cluster_id=self.cluster_id or cluster_id,
         )
 
+    def with_addresses(self, moved: Iterable[Server]) -> Configuration:
+        """These members are elsewhere now. One counts only with the data directory that is recorded."""
+        now = {(server.id, server.identity): server for server in moved}
+        return structs.replace(self, servers=tuple(now.get((it.id, it.identity), it) for it in self.servers))
+
 
 def _less(ids: tuple[int, ...], node_id: int) -> tuple[int, ...]:
     return tuple(each for each in ids if each != node_id)

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from machine.rules import FIRST
 from raft.peers.handshake import (
     DEADLINE_S,
+    Address,
     HandshakeError,
     Hello,
     NoTlsError,
@@ -61,15 +62,18 @@ class Dialer:
     by a pause (Backoff); a connection that breaks is dialed again at once if it had lived for STABLE_S, else
     after the next pause, so that a peer that accepts and drops is not dialed in a hot loop.
 
-    The dialer's thread calls hello() for what to say at each dial; check(answer), which raises HandshakeError
-    if somebody else has answered; and on_refusal(cause) when the peer refuses this node.
+    addresses: where the peer may be, tried in this order; any thread may replace them. address: the one at
+    which it was reached last, which is tried before the others.
+
+    The dialer's thread calls hello(address) for what to say at each dial; check(answer), which raises
+    HandshakeError if somebody else has answered; and on_refusal(cause) when the peer refuses this node.
     """
 
     def __init__(
         self,
         peer_id: int,
-        address: tuple[str, int],
-        hello: Callable[[], Hello],
+        addresses: tuple[Address, ...],
+        hello: Callable[[Address], Hello],
         check: Callable[[Welcome], None],
         handover: Handover,
         quiet_log: QuietLog,
@@ -78,7 +82,8 @@ class Dialer:
         certificates: Certificates | None,
     ) -> None:
         self.peer_id = peer_id
-        self.address = address
+        self.addresses = addresses
+        self.address = self._dialed = addresses[0]
         self._hello = hello
         self._check = check
         self._handover = handover
@@ -152,8 +157,17 @@ class Dialer:
             return not self._stopped
 
     def _dial(self) -> Outgoing | None:
-        """One attempt: the connection, ready for the worker, or None (the reason is logged)."""
-        host, port = self.address
+        """One attempt at each address: the connection, ready for the worker, or None."""
+        for address in dict.fromkeys((self.address, *self.addresses)):
+            connection = self._dial_at(address)
+            if connection is not None:
+                self.address = address
+                return connection
+        return None
+
+    def _dial_at(self, where: Address) -> Outgoing | None:
+        """The connection, or None (the reason is logged)."""
+        host, port = self._dialed = where
         try:
             candidates = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
             for number, (family, kind, protocol, _, address) in enumerate(candidates, start=1):
@@ -168,7 +182,7 @@ class Dialer:
             who = f"node {self.peer_id} at {host}:{port}"
             self._quiet_log.write(failure.level, failure.cause, who, str(failure))
         except OSError as error:
-            if error.errno == errno.ECONNREFUSED:
+            if error.errno == errno.ECONNREFUSED and where == self.address:
                 self._handover.put_refused(self.peer_id)
             if not self._stopped:
                 cause = errno.errorcode.get(error.errno or 0, type(error).__name__)
@@ -203,7 +217,7 @@ class Dialer:
             sock.settimeout(CONNECT_TIMEOUT_S)
             sock.connect(address)
             peer = wrap_outgoing(sock, certificates)
-            welcome = introduce(peer, self._hello(), DEADLINE_S)
+            welcome = introduce(peer, self._hello(self._dialed), DEADLINE_S)
             self._check(welcome)
             peer.setblocking(False)
         except BaseException:

@@ -41,6 +41,10 @@ DEADLINE_S = 2.0
 USER_TIMEOUT_MS = 2000
 _KEEPALIVE = ((socket.TCP_KEEPIDLE, 2), (socket.TCP_KEEPINTVL, 1), (socket.TCP_KEEPCNT, 3))  # seconds, count
 
+Address = tuple[str, int]  # a host and a raft port
+Mark = tuple[int, int]  # a term and a log index
+NOTHING: Mark = (0, 0)
+
 
 class PeerAddress(NamedTuple):
     """Where a peer's raft port is. identity: the name of its data directory as this node's configuration has
@@ -57,7 +61,8 @@ class Hello(msgspec.Struct, frozen=True):
     identity: the name of its data directory. cluster_id: the cluster's random name, "" while it knows none.
     host, raft_port: where it listens itself. to_identity: the identity that it has recorded for the node it
     dials, "" for none: so a node that has lost its disk is told in both directions. newest_rules: that it can
-    apply (machine/rules.py).
+    apply (machine/rules.py). confirmed: what to_identity has confirmed to it (raft/peers/confirmations.py).
+    dialed: the address at which it has reached the other node.
     """
 
     cluster: str
@@ -71,6 +76,8 @@ class Hello(msgspec.Struct, frozen=True):
     raft_port: int = 0
     to_identity: str = ""
     newest_rules: int = FIRST
+    confirmed: Mark = NOTHING
+    dialed: Address = ("", 0)
 
 
 class Welcome(msgspec.Struct, frozen=True):
@@ -81,6 +88,7 @@ class Welcome(msgspec.Struct, frozen=True):
     identity: str = ""
     cluster_id: str = ""
     newest_rules: int = FIRST
+    confirmed: Mark = NOTHING
 
 
 class _Protocol(msgspec.Struct, frozen=True):

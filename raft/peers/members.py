@@ -3,6 +3,9 @@
 A guest is a node that this one does not know as a member, let in because this node has no living leader: it
 may be the leader, added while this node was away. Its address comes from its hello, so that it can be
 answered.
+
+A member may have moved. It is dialed where the log has it, where config.yaml lists it, and where its own
+hello says that it is; the handshake shows whether the right node has answered.
 """
 
 from __future__ import annotations
@@ -17,8 +20,18 @@ from typing import NamedTuple
 
 from machine.rules import FIRST, NEWEST
 from raft.core.state import CoreState
+from raft.peers.confirmations import Confirmations
 from raft.peers.dialer import Dialer, Handover
-from raft.peers.handshake import PROTOCOL_VERSION, HandshakeError, Hello, PeerAddress, Welcome
+from raft.peers.handshake import (
+    NOTHING,
+    PROTOCOL_VERSION,
+    Address,
+    HandshakeError,
+    Hello,
+    Mark,
+    PeerAddress,
+    Welcome,
+)
 from raft.peers.links import PeerStatistics
 from security.quiet_log import QuietLog
 from security.tls import Certificates
@@ -44,6 +57,7 @@ class Peers:
     handover.review() and asks keeps() and dialer() which connections may stay.
 
     rules: the version in force, as far as this node has applied the log. Who cannot apply them is refused.
+    reached: whether a member has dialed this node at the address that it takes for its own.
     """
 
     def __init__(
@@ -55,14 +69,19 @@ class Peers:
         on_fatal: Callable[[str, BaseException], None],
         clock: Callable[[], float] = time.monotonic,
         certificates: Certificates | None = None,
+        *,
+        listed: Mapping[int, Address],
+        confirmations: Confirmations,
     ) -> None:
+        self._listed = listed
+        self._confirmations = confirmations
         self._own = own
         self._handover = handover
         self._quiet_log = quiet_log
         self._on_fatal = on_fatal
         self._clock = clock
         self._certificates = certificates
-        self.cluster_heard = self.other_data_wanted = False
+        self.cluster_heard = self.other_data_wanted = self.reached = False
         self.rules = FIRST
         self._leader_id: int | None = None
         self._open_to_strangers = False
@@ -72,6 +91,7 @@ class Peers:
         self._dialers: dict[int, Dialer] = {}
         self._retired: list[Dialer] = []
         self._heard: dict[int, str] = {}
+        self._announced: dict[int, Address] = {}  # by the members themselves
         self._statistics: dict[int, PeerStatistics] = {}
         self._next_expiry_s = 0.0
         self._running = False
@@ -81,8 +101,8 @@ class Peers:
         with self._lock:
             self._own = self._own._replace(raft_port=raft_port)
             self._running = True
-            for peer_id, member in self._members.items():
-                self._dial(peer_id, (member.host, member.raft_port))
+            for peer_id in self._members:
+                self._dial(peer_id, self._addresses(peer_id))
 
     def set_members(self, members: Mapping[int, PeerAddress], cluster_id: str) -> None:
         """See PeerNetwork.set_members."""
@@ -100,7 +120,7 @@ class Peers:
                 if peer_id in before and before[peer_id].identity and not member.identity:
                     self._retire(peer_id)  # removed and added again: forget its old identity
                     self._heard.pop(peer_id, None)
-                self._dial(peer_id, (member.host, member.raft_port))
+                self._dial(peer_id, self._addresses(peer_id))
             self._prune()
         self._handover.review()
 
@@ -139,12 +159,13 @@ class Peers:
             check_rules(hello.from_id, hello.newest_rules, self.rules)
             if hello.from_id in self._members:
                 check_identity(hello.from_id, self._recorded(hello.from_id), hello.identity)
-                return own.welcome()
-            new = self._admit_guest(hello, source)
+                self._note_addresses(hello)
+            new = hello.from_id not in self._members and self._admit_guest(hello, source)
+        self._check_own_data(hello.confirmed if hello.to_identity else NOTHING)
         if new:
             text = "node %d: is no member here, let in as a guest; answered at %s:%d"
             _logger.info(text, hello.from_id, *answer_address(hello, source))
-        return own.welcome()
+        return own.welcome(self._confirmations.of(hello.identity))
 
     def check_welcome(self, welcome: Welcome) -> None:
         """Raises HandshakeError unless the node that answered is the one meant. Dialer threads."""
@@ -154,6 +175,25 @@ class Peers:
         check_cluster_id(welcome.node_id, welcome.cluster_id, own)
         check_identity(welcome.node_id, recorded, welcome.identity)
         check_rules(welcome.node_id, welcome.newest_rules, self.rules)
+        self._check_own_data(welcome.confirmed)
+
+    def _check_own_data(self, confirmed: Mark) -> None:
+        """Raises HandshakeError (identity), and ends all connections, if this node has less than that."""
+        self._confirmations.compare(confirmed)
+        if self._confirmations.set_back:
+            with self._lock:
+                for dialer in self._dialers.values():
+                    dialer.stop()
+            self._handover.review()
+            node_id = self._own.node_id
+            raise HandshakeError("identity", f"node {node_id} {SET_BACK}: {how_to_replace(node_id)}")
+
+    def _note_addresses(self, hello: Hello) -> None:
+        """Under the lock: where a member says that it is, and where it has found this node."""
+        self.reached |= hello.dialed == (self._own.host, self._own.raft_port)
+        if hello.host not in _ANY_HOST and 0 < hello.raft_port < 65536:
+            self._announced[hello.from_id] = hello.host, hello.raft_port
+            self._dial(hello.from_id, self._addresses(hello.from_id))
 
     def _hear(self, cluster: str, cluster_id: str) -> None:
         if cluster_id and cluster == self._own.cluster:
@@ -165,9 +205,10 @@ class Peers:
         if cause in ("sender", "guests", "identity", "rules"):
             self.cluster_heard = True
 
-    def _hello(self, peer_id: int) -> Hello:
+    def _hello(self, peer_id: int, dialed: Address) -> Hello:
         with self._lock:
-            return self._own.hello(peer_id, self._expected(peer_id))
+            expected = self._expected(peer_id)
+            return self._own.hello(peer_id, expected, self._confirmations.of(expected), dialed)
 
     def _admit_guest(self, hello: Hello, source: str) -> bool:
         """Under the lock. True for a new one. One that is there already may come again while the door is
@@ -180,7 +221,7 @@ class Peers:
             raise refuse_stranger(peer_id, self._own, len(self._guests))
         address = answer_address(hello, source)
         self._guests[peer_id] = _Guest(address, now)
-        self._dial(peer_id, address)
+        self._dial(peer_id, (address,))
         return not known
 
     # ---- the worker's questions ----------------------------------------------------------------------------
@@ -195,7 +236,7 @@ class Peers:
             check_identity(peer_id, recorded, identity)
         except HandshakeError:
             return False
-        return known
+        return known and not self._confirmations.set_back
 
     def dialer(self, peer_id: int) -> Dialer | None:
         """Who dials the peer, None if nobody does."""
@@ -262,18 +303,31 @@ class Peers:
         recorded = "" if member is None else member.identity
         return self._heard.get(peer_id, recorded) if self._trusted(peer_id) else recorded
 
-    def _dial(self, peer_id: int, address: tuple[str, int]) -> None:
-        """See to it that the peer is dialed, and at this address."""
+    def _addresses(self, peer_id: int) -> tuple[Address, ...]:
+        """Where a member may be, the likeliest first: that on which two sources agree, else the log's."""
+        member = self._members[peer_id]
+        logged = member.host, member.raft_port
+        listed, announced = self._listed.get(peer_id), self._announced.get(peer_id)
+        if announced == logged:
+            return (logged,)
+        found = (announced, logged) if announced == listed else (logged, announced, listed)
+        return tuple(dict.fromkeys(each for each in found if each is not None))
+
+    def _dial(self, peer_id: int, addresses: tuple[Address, ...]) -> None:
+        """See to it that the peer is dialed, and at these addresses."""
+        if self._confirmations.set_back:
+            return
         current = self._dialers.get(peer_id)
         if current is not None:
-            if current.address == address:
+            if current.addresses == addresses or current.address == addresses[0]:
+                current.addresses = addresses
                 return
             self._retire(peer_id)
             self._handover.review()
         self._statistics.setdefault(peer_id, PeerStatistics())
         dialer = self._dialers[peer_id] = Dialer(
             peer_id,
-            address,
+            addresses,
             partial(self._hello, peer_id),
             self.check_welcome,
             self._handover,
@@ -294,7 +348,7 @@ class Peers:
     def _prune(self) -> None:
         """Nothing is remembered of who is gone: these tables must not grow with strangers."""
         known = self._members.keys() | self._guests.keys()
-        for table in (self._heard, self._statistics):
+        for table in (self._heard, self._announced, self._statistics):
             for peer_id in table.keys() - known:
                 del table[peer_id]
 
@@ -303,6 +357,7 @@ class Peers:
 # numbers and end with what the operator does next.
 
 _ANY_HOST = frozenset({"", "0.0.0.0", "::"})  # to listen everywhere: nobody else can dial that
+SET_BACK = "has less than it once confirmed, as after a return to an older image or copy of its disk"
 
 
 class Credentials(NamedTuple):
@@ -316,7 +371,9 @@ class Credentials(NamedTuple):
     host: str
     raft_port: int
 
-    def hello(self, to_id: int, to_identity: str) -> Hello:
+    def hello(
+        self, to_id: int, to_identity: str, confirmed: Mark = NOTHING, dialed: Address = ("", 0)
+    ) -> Hello:
         """The introduction to the node to_id."""
         return Hello(
             self.cluster,
@@ -330,11 +387,13 @@ class Credentials(NamedTuple):
             self.raft_port,
             to_identity,
             NEWEST,
+            confirmed,
+            dialed,
         )
 
-    def welcome(self) -> Welcome:
+    def welcome(self, confirmed: Mark = NOTHING) -> Welcome:
         """The answer to who is let in."""
-        return Welcome(self.node_id, self.run_id, self.identity, self.cluster_id, NEWEST)
+        return Welcome(self.node_id, self.run_id, self.identity, self.cluster_id, NEWEST, confirmed)
 
 
 def check_hello(hello: Hello, own: Credentials) -> None:
@@ -410,8 +469,13 @@ def answer_address(hello: Hello, source: str) -> tuple[str, int]:
 def _lost_directory(node_id: int) -> str:
     return (
         f"node {node_id} has lost its data directory (or has another one, perhaps from before a restore); "
-        f"its promises are gone: stop it, then type `super_node.py replace --id {node_id}` on its machine"
+        f"its promises are gone: {how_to_replace(node_id)}"
     )
+
+
+def how_to_replace(node_id: int) -> str:
+    """What to do about a node that has lost its promises."""
+    return f"stop it, then type `super_node.py replace --id {node_id}` on its machine"
 
 
 def peer_addresses(state: CoreState) -> dict[int, PeerAddress]:

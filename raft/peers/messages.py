@@ -11,6 +11,7 @@ from typing import TypeAlias
 
 import msgspec
 
+from raft.core.configuration import Server
 from raft.core.messages import Message
 from status import Figures
 
@@ -29,6 +30,9 @@ class Pong(msgspec.Struct, frozen=True, array_like=True, tag="po", gc=False):
     sent_ms: int
     figures: Figures = Figures()
     wall_ms: int = 0  # the answering node's clock, ms since the epoch; 0: unknown
+    identity: str = ""  # of its data directory
+    confirmed: tuple[int, int] = (0, 0)  # the term and the last committed entry that are safe in there
+    moved_to: Server | None = None  # its addresses, if its log has others
 
 
 class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):

@@ -26,9 +26,10 @@ from collections.abc import Callable, Mapping
 import msgspec
 
 from raft.peers.acceptor import Acceptor
+from raft.peers.confirmations import Confirmations
 from raft.peers.dialer import Handover, Incoming, Outgoing
 from raft.peers.frames import MAX_HELLO_BYTES, FrameError, MessageCodec, MessageError
-from raft.peers.handshake import PeerAddress
+from raft.peers.handshake import Address, PeerAddress
 from raft.peers.links import IncomingLink, LinkClosedError, OutgoingLink, PeerStatistics
 from raft.peers.members import Credentials, Peers
 from raft.peers.messages import PeerMessage
@@ -41,6 +42,7 @@ READ_BYTES = 256 * 1024  # per socket and turn, so that no peer starves the othe
 _BACKLOG = 128
 _JOIN_S = 3.0
 _ID = "0" * 32  # the length of identities and cluster ids
+_HOST = "h" * 253  # the longest
 _READABLE = select.EPOLLIN | select.EPOLLRDHUP
 
 _logger = logging.getLogger(__name__)
@@ -54,6 +56,7 @@ class PeerNetwork:
     on_fatal(thread name, exception): called once a background thread dies of a fault in this program; the
     node has to stop. outbox_bytes: bound of what waits for one peer. run_id names this process to its peers
     (default: a new random one), identity this node's data directory. certificates: for TLS, None is without.
+    listed: where config.yaml has the nodes. confirmations: for the handshakes to tell and compare.
     Raises ValueError if the cluster name is too long for a hello.
     """
 
@@ -72,12 +75,16 @@ class PeerNetwork:
         cluster_id: str = "",
         listen_on: str = "",
         certificates: Certificates | None = None,
+        listed: Mapping[int, Address] | None = None,
+        confirmations: Confirmations | None = None,
     ) -> None:
         self.node_id = node_id
         self.run_id = run_id if run_id is not None else uuid.uuid4().hex
         self.address: tuple[str, int] = (listen_on or host, port)  # the actual one after start()
         own = Credentials(node_id, cluster_name, self.run_id, identity, cluster_id, host, port)
-        longest = own._replace(cluster_id=_ID, raft_port=65535).hello(2**31, to_identity=_ID)
+        longest = own._replace(cluster_id=_ID, raft_port=65535).hello(
+            2**31, _ID, (2**62, 2**62), (_HOST, 65535)
+        )
         if len(msgspec.msgpack.encode(longest)) > MAX_HELLO_BYTES:
             raise ValueError(f"the cluster name is too long for a hello of {MAX_HELLO_BYTES} bytes")
         self._on_fatal = on_fatal
@@ -102,7 +109,10 @@ class PeerNetwork:
         self._asleep = False
         self._handover = Handover(self.wake)
         self._peers = Peers(
-            *(own, members, self._handover, self._quiet_log, on_fatal), certificates=certificates
+            *(own, members, self._handover, self._quiet_log, on_fatal),
+            certificates=certificates,
+            listed=listed or {},
+            confirmations=confirmations or Confirmations(identity),
         )
         self._acceptor: Acceptor | None = None
         self._closed = False
@@ -146,6 +156,11 @@ class PeerNetwork:
     def other_data_wanted(self) -> bool:
         """Whether a peer has looked for another data directory under this node's id."""
         return self._peers.other_data_wanted
+
+    @property
+    def reached(self) -> bool:
+        """Whether a member has dialed this node at host and port."""
+        return self._peers.reached
 
     def heard_identities(self) -> dict[int, str]:
         """The name of its data directory by member or guest, as its last handshake said; who has said none is

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -34,6 +35,8 @@ from raft.core.state import CoreState, Role
 from raft.storage.snapshots import RawReader, SnapshotStore
 from raft.worker.requests import NO_SPACE, NOT_LEADER
 from settings import Member
+
+log = logging.getLogger(__name__)
 
 
 def worker_command(request: Request) -> Command | None:
@@ -221,6 +224,7 @@ class Membership:
 
     It also records each member's identity, the random name of its data directory, when it first hears it: a
     server that comes later under this id with another directory is then known to have lost its promises.
+    And it records the new addresses of a member that has moved.
 
     heard(): the identity that each peer's last handshake told, by id.
 
@@ -241,6 +245,7 @@ class Membership:
         self._new_cluster_id = new_cluster_id
         self._hold = hold
         self._wanted: deque[Request] = deque()
+        self._moved: dict[int, Server] = {}  # not recorded yet
         self._complete: Configuration | None = None  # this one has all identities
         self._under_way: tuple[int, Request] | None = None  # the entry's index, and who asked for it
 
@@ -252,6 +257,12 @@ class Membership:
         else:
             self._wanted.append(request)
             self.advance(now)
+
+    def moved(self, server: Server | None) -> None:
+        """A member, or this node, is at these addresses. It says so again until the log has them."""
+        state = self._state
+        if server is not None and state.role is Role.LEADER and state.configuration.has(server.id):
+            self._moved[server.id] = server
 
     def answer_committed(self) -> None:
         """Answer a change that is committed by now."""
@@ -266,7 +277,9 @@ class Membership:
             return
         self.answer_committed()
         under_way = state.configuration_index > state.commit_index or state.departing
-        if under_way or state.commit_index < state.term_first_index or self._record_identities(now):
+        if under_way or state.commit_index < state.term_first_index:
+            return
+        if self._record_identities(now) or self._record_addresses(now):
             return
         while self._wanted and self._under_way is None:
             request = self._wanted.popleft()
@@ -283,6 +296,7 @@ class Membership:
     def leadership_lost(self) -> None:
         """What is in the log may yet be committed by another leader; the rest was not begun."""
         self.give_up()
+        self._moved.clear()
         wanted, self._wanted = self._wanted, deque()
         for request in wanted:
             self._hold(request)
@@ -300,6 +314,21 @@ class Membership:
         heard = {**self._heard(), self._state.node_id: self._state.identity}
         changed = configuration.with_identities(heard, self._new_cluster_id)
         return changed != configuration and isinstance(self._core.change_configuration(changed, now), int)
+
+    def _record_addresses(self, now: float) -> bool:
+        if not self._moved:
+            return False
+        before = self._state.configuration
+        changed = before.with_addresses(self._moved.values())
+        self._moved.clear()
+        if changed == before or not self._has_room(changed):
+            return False
+        if isinstance(self._core.change_configuration(changed, now), str):
+            return False
+        for server in changed.servers:
+            if server not in before.servers:
+                log.info("node %d has moved: recording it at %s", server.id, _address(server))
+        return True
 
     def _has_room(self, wanted: Configuration) -> bool:
         """Whether this leader, and a majority of those voters, have space on their disks."""

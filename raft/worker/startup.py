@@ -113,6 +113,8 @@ def difference(listed: Iterable[Server], configuration: Configuration) -> str | 
             details.append(f"node {n} is at {ours[n]} in config.yaml, at {theirs[n]} in the log")
     if not details:
         return None
+    if ours.keys() == theirs.keys():
+        return f"{'; '.join(details)}: nodes dial both, and the leader records where each one is found"
     return (
         f"config.yaml lists {_ids(ours)}, the cluster's log has {_ids(theirs)} ({'; '.join(details)}): "
         "the log decides; change members with RAFT ADD / RAFT REMOVE"

@@ -13,6 +13,8 @@ from meter import Meter
 from raft.core.configuration import Configuration
 from raft.core.core import RaftCore
 from raft.core.state import CoreState, Role
+from raft.peers.confirmations import Confirmations
+from raft.peers.members import SET_BACK, how_to_replace
 from raft.worker.digests import DigestComparison
 from raft.worker.outside import Network
 from raft.worker.pings import PingBoard
@@ -41,6 +43,7 @@ class StatusBoard:
         meter: Meter,
         requests: Requests,
         network: Network,
+        confirmations: Confirmations,
         *,
         has_responded: Callable[[int], bool],
     ) -> None:
@@ -55,6 +58,7 @@ class StatusBoard:
         self._meter = meter
         self._requests = requests
         self._network = network
+        self._confirmations = confirmations
         self._has_responded = has_responded
         self._key: object = None
         self._leader: int | None = None  # the last one known
@@ -129,16 +133,15 @@ class StatusBoard:
         )
 
     def _refusal(self) -> str:
-        """See NodeStatus.refusal. Over once the log has this data directory as the node's own."""
+        """See NodeStatus.refusal. That of a new data directory is over once the log has it as the node's."""
         state = self._state
+        if self._confirmations.set_back:
+            return f"refused by the others, it {SET_BACK}: {how_to_replace(state.node_id)}"
         if not self._network.other_data_wanted:
             return ""
         if state.configuration.identity_of(state.node_id) == state.identity:
             return ""
-        return (
-            "refused by the others, its data directory is new: stop it, then type "
-            f"`super_node.py replace --id {state.node_id}` on its machine"
-        )
+        return f"refused by the others, its data directory is new: {how_to_replace(state.node_id)}"
 
     def _members_of(self, configuration: Configuration) -> tuple[Member, ...]:
         """Everybody's addresses: those of the configuration, before it has any those of config.yaml."""

@@ -6,6 +6,7 @@ import random
 import re
 import socket
 import ssl
+import subprocess
 import time
 import urllib.request
 from pathlib import Path
@@ -15,8 +16,10 @@ import pytest
 from cryptography import x509
 
 from raft import RaftNode
+from security.tls import node_name
 from settings import Settings, TlsSettings, load_settings
 from tests.support.certificates import Authority
+from tests.support.cluster import NAME, PROGRAM, ROOT, Cluster
 from tests.support.nodes import Nodes, through
 
 
@@ -65,8 +68,8 @@ def test_a_renewed_certificate_on_one_listener_only_clickhouse_89670(tmp_path: P
     """reload() renews it on every port, without a restart."""
     nodes = Nodes(tmp_path, 1)
     settings = with_tls(load_settings(nodes.cluster.config, {}), tmp_path / "certs", client_tls=True)
-    Authority(tmp_path / "certs", "old").node(1)
-    Authority(tmp_path / "new", "new").node(1)
+    Authority(tmp_path / "certs", "old").files("node-1", node_name(NAME, 1))
+    Authority(tmp_path / "new", "new").files("node-1", node_name(NAME, 1))
     nodes.by_id[1] = node = RaftNode(1, settings=settings, rng=random.Random(1))
     nodes.start()
     try:
@@ -86,3 +89,12 @@ def test_a_node_without_its_certificate_opens_nothing_and_names_the_file(tmp_pat
     with pytest.raises(OSError, match=r"security\.tls: .*node-1\.pem"):
         RaftNode(1, settings=settings).start()
     assert not (tmp_path / "data").exists()
+
+
+def test_a_certificate_from_before_the_cluster_was_renamed_ends_the_start(tmp_path: Path) -> None:
+    cluster = Cluster(tmp_path, secure=True, cluster={"name": "renamed"})
+    command = [*PROGRAM, "--id", "1", "--config", str(cluster.config)]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=20)
+    assert done.returncode == 2
+    assert f"is for node 1 of cluster '{NAME}'" in done.stderr and "certs node 1" in done.stderr
+    assert "Traceback" not in done.stderr and not cluster.data(1).exists()

@@ -326,6 +326,8 @@ messages between nodes 2:
     raft_port: int = 0
     to_identity: str = ''
     newest_rules: int = 1
+    confirmed: tuple[int, int] = (0, 0)
+    dialed: tuple[str, int] = ('', 0)
   InstallSnapshot:
   - tag is
   - term int
@@ -350,6 +352,9 @@ messages between nodes 2:
   - sent_ms int
   - figures Figures = …
   - wall_ms int = 0
+  - identity str = ''
+  - confirmed tuple[int, int] = (0, 0)
+  - moved_to Server | None = None
   ReadIndexRequest:
   - tag ri
   - term int
@@ -378,6 +383,13 @@ messages between nodes 2:
   - term int
   - vote_granted bool
   - pre_vote bool = False
+  Server:
+  - id int
+  - host str
+  - raft_port int
+  - client_port int
+  - http_port int
+  - identity str = ''
   TimeoutNow:
   - tag tn
   - term int
@@ -387,6 +399,7 @@ messages between nodes 2:
     identity: str = ''
     cluster_id: str = ''
     newest_rules: int = 1
+    confirmed: tuple[int, int] = (0, 0)
 entries of the log:
   CommandBatch:
   - at_ms int

@@ -92,6 +92,13 @@ class Checker:
         """A new incarnation: volatile state begins again."""
         state = node.running.state
         self.seen[node.node_id] = Seen(term=state.term, voted_for=state.voted_for)
+        for other in self.nodes.values():  # no crash makes a node look as if it was set back
+            if process := getattr(other, "process", None):
+                term, index = process.confirmations.of(node.identity)
+                if state.term < term or state.log.last_index < index:
+                    violated(
+                        f"{node.node_id} has less than {other.node_id} noted: term {term}, entry {index}"
+                    )
 
     def changed(self, node: Node) -> None:
         """Something happened inside the node's core."""

@@ -465,7 +465,7 @@ class Clock:
 class Connections:
     """One process' connections to the others (raft.worker.outside.Network)."""
 
-    cluster_heard = other_data_wanted = False
+    cluster_heard = other_data_wanted = reached = False
 
     def __init__(self, node: SimulatedNode) -> None:
         self.node = node

@@ -259,7 +259,8 @@ def test_the_hello_says_everything(net: Any, listener: socket.socket) -> None:
     one = net.make(1, ports, members=members(ports, n2="b"), **extra)
     with heard_hello(listener) as (_, hello):
         port = one.address[1]
-        assert hello == Hello(CLUSTER, PROTOCOL_VERSION, 1, 2, "run", "a", "x", HOST, port, "b", NEWEST)
+        said = "run", "a", "x", HOST, port, "b", NEWEST, (0, 0), listener.getsockname()
+        assert hello == Hello(CLUSTER, PROTOCOL_VERSION, 1, 2, *said)
 
 
 def test_who_cannot_apply_the_rules_in_force_is_refused_and_told_the_cure(

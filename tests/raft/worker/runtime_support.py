@@ -149,7 +149,7 @@ class FakeNetwork:
         self.heard: dict[int, str] = {}  # identities
         self.releases: dict[int, int] = {}  # the newest rules that the peers know
         self.wakes = 0
-        self.cluster_heard = self.other_data_wanted = False
+        self.cluster_heard = self.other_data_wanted = self.reached = False
         self.members: dict[int, PeerAddress] = {}
         self.cluster_id = ""
         self.events = events

@@ -7,7 +7,7 @@ import pytest
 from raft.core.configuration import Configuration, Server
 from raft.core.messages import AppendEntries, AppendEntriesResponse, EntryKind
 from raft.core.state import Role
-from raft.peers.messages import Forward
+from raft.peers.messages import Forward, Pong
 from raft.worker.admin import MAX_WAITING
 from raft.worker.requests import NO_SPACE, NOT_TAKEN
 from tests.raft.worker.runtime_support import Bench, Waiter, is_error
@@ -274,3 +274,13 @@ def test_identities_and_the_clusters_name_are_recorded_when_first_heard() -> Non
         acknowledge(bench, 2, 3)
     assert [each.identity for each in bench.state.configuration.servers] == ["disk-1", "disk-2", "disk-3"]
     assert [entry.kind for entry in bench.storage.log.stored].count(EntryKind.CONFIGURATION) == 2
+
+
+@pytest.mark.parametrize(("identity", "host"), [("disk-3", "elsewhere"), ("another", "127.0.0.1")])
+def test_new_addresses_are_recorded_for_the_same_data_directory_alone(identity: str, host: str) -> None:
+    bench = leader()
+    for _ in range(3):
+        bench.turn((3, Pong(0, 0, moved_to=Server(3, "elsewhere", 1, 2, 3, identity))))
+        acknowledge(bench, 2)
+    assert bench.state.committed_configuration.server(3).host == host
+    assert len(bench.storage.log.configurations()) == (identity == "disk-3")

@@ -1,0 +1,60 @@
+"""What a node says when it sees why the others cannot reach it, or why no leader can be elected."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Container
+from ipaddress import ip_address
+
+from raft.core.configuration import Configuration
+from settings import ClusterSettings, Member
+
+
+def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> str | None:
+    """Why the other nodes may not reach one that listens on this address. Asks DNS: not for the worker."""
+    if ip_address(listens_on).is_unspecified:
+        return None
+    name = cluster.listen or me.host
+    cure = f"set `cluster.listen: {'0.0.0.0' if '.' in listens_on else repr('::')}` in config.yaml"
+    now = _addresses(name)
+    if now and listens_on not in now:
+        return f"{name} is {now[0]} now, but this node listens on {listens_on}: restart it; or {cure} first"
+    if not ip_address(listens_on).is_loopback:
+        return None
+    others = (each.host for each in cluster.nodes if each.host != me.host)
+    # Debian and Ubuntu give a machine's own name this address in /etc/hosts.
+    by_debian = listens_on == "127.0.1.1" != name
+    if any(by_debian or not _is_loopback(host) for host in others):
+        where = listens_on if name == listens_on else f"{listens_on} (that is {name} here: see /etc/hosts)"
+        return f"this node listens on {where}, where no other machine reaches it: {cure}, and restart it"
+    return None
+
+
+def _addresses(host: str) -> list[str]:
+    try:
+        return [str(found[4][0]) for found in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
+    except (OSError, UnicodeError):
+        return []
+
+
+def _is_loopback(host: str) -> bool:
+    return any(ip_address(each).is_loopback for each in _addresses(host))
+
+
+def why_no_election(
+    configuration: Configuration, node_id: int, silent: Container[int], *, founded: bool
+) -> str | None:
+    """Why a majority of the voters runs, and yet elects nobody: a node gives no vote before a leader has
+    recorded its data directory (election.keeps_its_promises). founded: a peer knows of a cluster."""
+    voters = configuration.voters
+    away = [voter for voter in voters if voter in silent]
+    late = [voter for voter in voters if voter not in away and not configuration.identity_of(voter)]
+    if not any(configuration.identity_of(voter) for voter in voters):
+        late = [node_id] if founded else []
+    running = set(voters) - set(away)
+    if not away or not configuration.has_quorum(running) or configuration.has_quorum(running - set(late)):
+        return None
+    return (
+        f"no leader can be elected: node {', '.join(map(str, late))} came after the cluster was founded, and "
+        f"votes only once a leader has taken it in: start node {', '.join(map(str, away))}"
+    )

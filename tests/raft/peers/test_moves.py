@@ -1,0 +1,60 @@
+"""Where a member is dialed that is not, or not only, where the log has it."""
+
+from __future__ import annotations
+
+import socket
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from raft.peers.handshake import PeerAddress
+from tests.raft.peers.transport_helpers import HOST, accept_raw, dial_raw, drive, members
+from tests.support.ports import free_ports
+
+
+def test_nodes_that_have_swapped_their_places_find_each_other(net: SimpleNamespace) -> None:
+    a, b = free_ports(2)
+    known = {"members": members({1: a, 2: b}), "listed": {1: (HOST, b), 2: (HOST, a)}}
+    one, two = net.make(1, {1: b}, **known), net.make(2, {2: a}, **known)
+    drive([one, two], lambda: one.connected(2) and two.connected(1))
+    assert one.reached and two.reached
+
+
+def test_another_data_directory_at_the_listed_address_is_not_taken(net: SimpleNamespace) -> None:
+    a, old, new = free_ports(3)
+    other = net.make(2, {2: new}, identity="other")
+    one = net.make(1, {1: a}, members=members({2: old}, n2="right"), listed={2: (HOST, new)})
+    drive([one, other], lambda: other.other_data_wanted)
+    assert not one.connected(2)
+
+
+def test_an_address_that_works_is_not_left_on_the_word_of_one_config(
+    net: SimpleNamespace, listener: socket.socket
+) -> None:
+    """Behind NAT a node may know itself by an address that is of no use to the others."""
+    a, private = free_ports(2)
+    one = net.make(1, {1: a, 2: listener.getsockname()[1]})
+    with accept_raw(listener, 2):
+        drive([one], lambda: one.connected(2))
+        with dial_raw(one.address, 2, 1, host=HOST, raft_port=private, dialed=("public", a)):
+            drive([one], lambda: one.statistics()[2].connects_in)
+            assert one.connected(2) and one.statistics()[2].connects_out == 1
+            assert not one.reached
+
+
+def test_a_name_is_asked_for_until_it_leads_to_the_node(
+    net: SimpleNamespace, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    answers, resolve = [None, "127.0.0.2"], socket.getaddrinfo
+
+    def dns(host: str | None, *rest: Any, **options: Any) -> Any:
+        if host == "two" and (host := answers.pop(0) if answers else HOST) is None:
+            raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+        return resolve(host, *rest, **options)
+
+    monkeypatch.setattr(socket, "getaddrinfo", dns)
+    a, b, nowhere = free_ports(3)
+    one, two = net.make(1, {1: a}, members={2: PeerAddress("two", b)}), net.make(2, {1: nowhere, 2: b})
+    drive([one, two], lambda: one.connected(2))
+    assert not answers

@@ -1,0 +1,63 @@
+"""When a node says why it is not reached, or why nobody is elected; and when it has nothing to say."""
+
+from __future__ import annotations
+
+import socket
+
+import pytest
+
+from raft.core.configuration import Configuration, Server
+from raft.worker.advice import why_no_election, why_unreachable
+from settings import ClusterSettings, Member
+
+NAMES = {"debian": "127.0.1.1", "localhost": "127.0.0.1", "a": "10.0.0.1", "b": "10.0.0.2"}
+
+
+@pytest.mark.parametrize(
+    ("hosts", "listens_on", "said"),
+    [
+        ("debian b", "127.0.1.1", "listens on 127.0.1.1 (that is debian"),
+        ("127.0.0.1 b", "127.0.0.1", "no other machine"),
+        ("a b", "10.0.0.9", "a is 10.0.0.1 now"),
+        ("debian b", "0.0.0.0", None),
+        ("debian debian", "127.0.1.1", None),
+        ("localhost 127.0.0.2", "127.0.0.1", None),
+        ("a b", "10.0.0.1", None),
+    ],
+)
+def test_where_it_listens(
+    hosts: str, listens_on: str, said: str | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(
+        socket, "getaddrinfo", lambda host, *_, **__: [(0, 0, 0, "", (NAMES.get(host, host), 0))]
+    )
+    nodes = tuple(
+        Member(id=n, host=host, raft_port=n, client_port=10 + n, http_port=20 + n)
+        for n, host in enumerate(hosts.split(), start=1)
+    )
+    reason = why_unreachable(ClusterSettings(nodes=nodes), nodes[0], listens_on)
+    assert (
+        reason is None
+        if said is None
+        else reason and said in reason and "`cluster.listen: 0.0.0.0`" in reason
+    )
+
+
+@pytest.mark.parametrize(
+    ("recorded", "asker", "silent", "founded", "waits"),
+    [
+        ((1, 2), 2, (1,), True, True),
+        ((), 3, (1,), True, True),
+        ((), 3, (1,), False, False),
+        ((1, 2), 2, (3,), True, False),
+        ((1, 2, 3), 2, (1,), True, False),
+    ],
+)
+def test_a_late_founder(
+    recorded: tuple[int, ...], asker: int, silent: tuple[int, ...], founded: bool, waits: bool
+) -> None:
+    servers = tuple(Server(n, "h", 1, 2, 3, f"disk-{n}" if n in recorded else "") for n in (1, 2, 3))
+    reason = why_no_election(Configuration((1, 2, 3), servers=servers), asker, silent, founded=founded)
+    assert (
+        (reason and "node 3 came" in reason and reason.endswith("start node 1")) if waits else reason is None
+    )

@@ -72,8 +72,14 @@ class Disk:
         return os.listdir(directory)  # noqa: PTH208 - names are wanted, not paths
 
     def exists(self, path: Path) -> bool:
-        """Whether there is such a file or directory."""
-        return path.exists()
+        """Whether there is such a file or directory. Raises OSError if the disk cannot tell.
+
+        Path.exists() answers False then (to EIO from Python 3.14 on): a node would start without its vote."""
+        try:
+            path.stat()
+        except FileNotFoundError:
+            return False
+        return True
 
     def mkdir(self, directory: Path) -> None:
         """Make one directory, for the owner only; durable only after fsync_dir of its parent."""
@@ -135,9 +141,12 @@ def write_zeros(disk: Disk, fd: int, size: int) -> None:
 def ensure_directory(disk: Disk, directory: Path) -> None:
     """Make the directory and its missing parents, durably. Raises StorageError naming the one that failed."""
     missing = []
-    while not disk.exists(directory):
-        missing.append(directory)
-        directory = directory.parent
+    try:
+        while not disk.exists(directory):
+            missing.append(directory)
+            directory = directory.parent
+    except OSError as error:
+        raise StorageError(f"{directory}: cannot make the data directory, or find it: {error}") from error
     for path in reversed(missing):
         try:
             with contextlib.suppress(FileExistsError):  # another node was faster

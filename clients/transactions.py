@@ -30,7 +30,7 @@ from commands import (
     Words,
     command,
 )
-from machine.sessions import MAX_NAME_BYTES, encode_transaction
+from machine.sessions import MAX_NAME_BYTES, ONCE_WITH_USER, ONCE_WITHOUT_USER, encode_transaction
 from security.users import Denied, User
 
 _transactions = partial(command, kind=CONNECTION, group="transactions")
@@ -152,14 +152,15 @@ def queue_instead(queue: Queue, found: Command, words: Words) -> Reply:
 
 
 def unfit(user: User, found: Command, words: Words) -> Error | None:
-    """Why a command with a `check` cannot go into the log. Else None, and ONCE's session has the user's name
-    before its own."""
+    """Why a command with a `check` cannot go into the log. Else None, and ONCE's words say whose session it
+    is: machine/sessions.py."""
     error = found.check(words) if found.check is not None else None
     if error is not None or found.reach is not Reach.COMMAND:
         return error
     longest = MAX_NAME_BYTES - len(user.session_prefix)
     if len(words[1]) > longest:
         return Error(f"ERR a session's name must have 1 to {longest} bytes for user {user.name}")
+    words[0] = ONCE_WITH_USER if user.session_prefix else ONCE_WITHOUT_USER
     words[1] = user.session_prefix + words[1]
     return None
 

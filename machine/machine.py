@@ -295,9 +295,13 @@ def once(machine: Machine, words: Words) -> Reply:
     session, number = session_and_number(words)
     inner = words[3:]
     mark, now_ms = fingerprint(inner), machine.at_ms
-    first = machine.sessions.recall(session, number, mark, now_ms)
-    if first is not None:
-        return first[0]
+    names = [session]
+    if machine.rules >= 4:
+        session, names = machine.sessions.names(words[0], session)
+    for name in names:
+        first = machine.sessions.recall(name, number, mark, now_ms)
+        if first is not None:
+            return first[0]
     (reply,) = machine.run_inside([inner])
     machine.sessions.keep(session, number, mark, reply, now_ms)
     return reply

@@ -6,6 +6,7 @@
     3        a payout's claims are told from its followers' own; it can leave the cluster's nodes out and be
              undone. An answer that comes too late to one's own turn is no spam. A jump of the
              log's time does not change when a follower is told to come
+    4        the user `default` has the same sessions with a users file and without
 
 A cluster begins with version 1. The leader raises it with the entry `~RULES n` once every member has said
 that it knows n, so nodes of two releases never judge one entry differently. All entries before it are judged
@@ -17,7 +18,7 @@ state holds may change with the version too: see machine/snapshot.py.
 
 from __future__ import annotations
 
-FIRST, NEWEST = 1, 3
+FIRST, NEWEST = 1, 4
 
 
 class OtherReleaseError(Exception):

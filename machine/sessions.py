@@ -16,6 +16,10 @@ first answer again, an error like any other answer. The rules, judged by log tim
   refused, so that a late retry is never a second execution. Who wants to go on takes a new name. Tombstones
   stay for TOMBSTONE_MS, at most MAX_TOMBSTONES of them.
 
+A node with a users file logs `ONCE user:session …`. One without logs `Once session …`: every release reads
+that as the same command, and the spelling tells its session "a:b" from the session "b" of a user "a". From
+version 4 of the rules on the table keeps it as "default:session". Older rules keep it under its bare name.
+
 A node that passes its clients' commands on to the leader has sessions of its own, whose names begin with
 "~": `~ONCE session seq commands`, where commands (see encode_commands) are all carried out and their replies
 are one answer. Such a session has one sequence number under way at a time, so only its last answer is kept,
@@ -50,6 +54,8 @@ IDLE_MS = 60 * 60 * 1000
 MAX_TOMBSTONES = 1_000_000  # at most about 100 MB
 TOMBSTONE_MS = 30 * 24 * 60 * 60 * 1000
 MAX_NAME_BYTES = 128
+ONCE_WITH_USER, ONCE_WITHOUT_USER = b"ONCE", b"Once"
+_DEFAULT = b"default:"
 
 SESSION_COST, ANSWER_COST = 500, 160  # bytes that Python's objects take besides the data
 _HOUR_MS = 60 * 60 * 1000
@@ -136,6 +142,18 @@ class SessionTable:
 
     def __len__(self) -> int:
         return len(self.by_name)
+
+    def names(self, spelling: bytes, logged: bytes) -> tuple[bytes, list[bytes]]:
+        """For ONCE's first two words: the name under which to keep a new answer, and those under which to
+        recall one. From version 4 of the rules on."""
+        if spelling == ONCE_WITHOUT_USER:
+            return _DEFAULT + logged, [logged, _DEFAULT + logged]
+        bare = logged.removeprefix(_DEFAULT)
+        if b":" in bare:  # it may be another user's
+            return logged, [logged]
+        if logged in self.by_name and bare not in self.by_name:  # a tombstone of `bare` must not end it
+            return logged, [logged]
+        return logged, [logged, bare]
 
     def recall(self, name: bytes, number: int, command: bytes, now_ms: int) -> tuple[Reply] | None:
         """The first answer to (session, number), or None: carry it out, then `keep`.

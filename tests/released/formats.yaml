@@ -434,7 +434,7 @@ entries of the log:
   Transaction:
   - watched list[tuple[bytes, int]]
   - commands list[list[bytes]]
-state in a snapshot 5:
+state in a snapshot 5: &id002
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -630,3 +630,4 @@ new in MongoDB:
     applied_index: int64
   claims:
     payout: str
+state in a snapshot 6: *id002

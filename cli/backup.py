@@ -10,6 +10,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import shlex
+import sys
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -27,11 +28,12 @@ from cli.client import (
     error_text,
     whole_number,
 )
-from cli.options import PROGRAM, add_config, add_json, addresses
+from cli.dated_backups import drop_oldest, new_name
+from cli.options import PROGRAM, Between, add_config, add_json, addresses
 from cli.output import Advance, DoneSoFar, Stage, console, ended_by_sigterm, failed, print_json, progress_bar
 from cli.status import client_addresses, parse_info
 from cli.verify import ReadOnlyDisk
-from raft.storage.disk import Disk
+from raft.storage.disk import Disk, ensure_directory
 from raft.storage.errors import CorruptFileError, DiskFullError, StorageError
 from raft.storage.snapshot_format import SnapshotHeader
 from raft.storage.snapshots import NewSnapshotFile, SnapshotFile
@@ -63,6 +65,7 @@ class Backup(msgspec.Struct, frozen=True):
     node: str
     address: str
     seconds: float
+    dropped: tuple[str, ...] = ()  # the files that --keep has removed
 
 
 class Source:
@@ -260,13 +263,28 @@ def _open_again(source: Source, opened: tuple[int, int, int]) -> None:
             )
 
 
+def _dated_file(directory: Path) -> Path:
+    try:
+        ensure_directory(Disk(), directory)
+    except (StorageError, DiskFullError, OSError) as error:
+        raise BackupError(f"--dir: {error}") from error
+    return directory / new_name()
+
+
+def _keep_newest(backup: Backup, keep: int) -> Backup:
+    try:
+        return msgspec.structs.replace(backup, dropped=drop_oldest(Path(backup.file), backup.cluster, keep))
+    except OSError as error:
+        raise BackupError(f"{backup.file} is sound, but older ones cannot be removed: {error}") from error
+
+
 def _check_target(file: Path, force: bool) -> None:
     if file.is_dir():
-        raise BackupError(f"{file}: is a directory, wanted the name of a file")
+        raise BackupError(f"{file}: is a directory, wanted the name of a file; or type --dir before it")
     if not file.parent.is_dir():
         raise BackupError(f"{file}: there is no directory {file.parent}")
     if file.exists() and not force:
-        raise BackupError(f"{file}: exists; --force overwrites it")
+        raise BackupError(f"{file}: exists; --force overwrites it, --dir DIR writes a new one each time")
 
 
 # --- the command
@@ -275,7 +293,13 @@ def _check_target(file: Path, force: bool) -> None:
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super_node.py backup`."""
     add_config(parser)
-    parser.add_argument("file", type=Path, metavar="FILE", help="the file to write")
+    parser.usage = "%(prog)s [options] FILE\n       %(prog)s [options] --dir DIR [--keep N]"
+    target = parser.add_mutually_exclusive_group(required=True)
+    target.add_argument("file", nargs="?", type=Path, metavar="FILE", help="the file to write")
+    text = "for cron: write a file there that is named after the time; outside a terminal print only errors"
+    target.add_argument("--dir", type=Path, metavar="DIR", help=text)
+    text = "then remove all but the newest N that --dir has written of this cluster; default: remove none"
+    parser.add_argument("--keep", type=Between(1, 1_000_000), metavar="N", help=text)
     parser.add_argument(
         "--connect",
         type=addresses,
@@ -288,29 +312,36 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Prints what was backed up; 0, or 1 with one line on standard error. Raises ConfigError."""
+    if options.keep is not None and options.dir is None:
+        failed("backup", "--keep goes with --dir DIR, not with FILE")
+        return 2
     try:
         with ended_by_sigterm(), progress_bar() as (stage, advance):
             settings = client_settings(options.config, needed=options.connect is None)
             nodes = options.connect or client_addresses(settings)
+            file = options.file or _dated_file(options.dir)
             backup = back_up(
-                options.file, nodes, settings.security, force=options.force, stage=stage, advance=advance
+                file, nodes, settings.security, force=options.force, stage=stage, advance=advance
             )
+        if options.keep is not None:
+            backup = _keep_newest(backup, options.keep)
     except BackupError as error:
         return failed("backup", error)
     if options.json:
         print_json(backup)
-    else:
+    elif options.dir is None or sys.stdout.isatty():  # cron mails whatever is printed
         console().print(to_text(backup, options.config))
     return 0
 
 
 def to_text(backup: Backup, config: Path) -> str:
     """For people: what was backed up, and how to use it."""
+    dropped = "".join(f"\nremoved {escape(file)}" for file in backup.dropped)
     restore = escape(shlex.join([backup.file, "--config", str(config)]))
     return (
         f"[bold green]{escape(backup.file)}[/bold green]: {backup.bytes:,} bytes, every checksum verified, "
         f"in {backup.seconds} s\ncluster {escape(backup.cluster)} up to entry {backup.index} of term "
         f"{backup.term}, from node {escape(backup.node)} at {escape(backup.address)}\n"
         f"It holds all that was acknowledged before this command began. To use it: {PROGRAM} restore "
-        f"{restore}"
+        f"{restore}{dropped}"
     )

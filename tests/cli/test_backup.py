@@ -20,6 +20,7 @@ from cli.backup import BackupError, back_up
 from cli.client import Address
 from machine.machine import Machine
 from raft.storage.disk import Disk
+from raft.storage.snapshot_format import SnapshotEncoder, SnapshotHeader
 from raft.storage.snapshots import SnapshotFile
 from raft.worker.admin import PIECE_BYTES
 from tests.cli.backup_support import SnapshotNode, write_snapshot
@@ -316,3 +317,58 @@ def test_interrupted_it_leaves_nothing(
         process.communicate()
     assert names_beside(file) == []
     eventually(lambda: node.backups._open == {}, "the node is told")
+
+
+# --- as cron types it
+
+
+def nightly(node: SnapshotNode, directory: Path, *more: str) -> int:
+    host, port = node.address
+    return super_node.main(["backup", "--connect", f"{host}:{port}", "--dir", str(directory), *more])
+
+
+def test_it_keeps_the_newest_and_prints_nothing(
+    node: SnapshotNode, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    directory = tmp_path / "new"
+    assert [nightly(node, directory) for _ in range(3)] == [0] * 3
+    assert capsys.readouterr() == ("", "")
+    *oldest, newest = sorted(map(str, directory.iterdir()))
+    assert nightly(node, directory, "--keep", "2", "--json") == 0
+    told = json.loads(capsys.readouterr().out)
+    assert told["dropped"] == oldest and len(oldest) == 2
+    assert sorted(map(str, directory.iterdir())) == [newest, told["file"]]
+    assert load(Path(told["file"])).digest() == node.data.machine.digest()
+
+
+def test_it_drops_nothing_but_its_own_older_files(node: SnapshotNode, file: Path) -> None:
+    def dated(year: int, ending: str = "") -> Path:
+        return file.with_name(f"{year}-01-01T030000.000000Z.backup{ending}")
+
+    take(file, node.address)
+    dated(2001).write_text("no backup")
+    dated(2002).mkdir()
+    dated(2003).symlink_to(file)
+    other = SnapshotEncoder(SnapshotHeader(1, 1, "another cluster", b""))
+    dated(2004).write_bytes(other.header() + other.footer())
+    own = {dated(2005), dated(2006, ".partial")}
+    for each in (*own, dated(2007, ".keep"), dated(2008, ".partial"), dated(2999)):
+        each.write_bytes(file.read_bytes())
+    os.utime(dated(2006, ".partial"), (0, 0))
+    before = set(file.parent.iterdir())
+    assert nightly(node, file.parent, "--keep", "1") == 0
+    after = set(file.parent.iterdir())
+    assert (before - after, len(after - before)) == (own, 1)
+
+
+def test_a_backup_that_fails_drops_nothing(node: SnapshotNode, file: Path) -> None:
+    assert [nightly(node, file.parent) for _ in range(2)] == [0, 0]
+    before = names_beside(file)
+    node.on_read(lambda *_: FakeError("ERR the disk is broken"))
+    assert nightly(node, file.parent, "--keep", "1") == 1
+    assert names_beside(file) == before
+
+
+def test_keep_goes_with_dir_alone(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert super_node.main(["backup", str(file), "--keep", "2", "--config", str(file)]) == 2
+    assert "--dir" in capsys.readouterr().err

@@ -33,6 +33,7 @@ class Told(NamedTuple):
     claims: Sequence[Claim] = ()
     before: int = 0  # so many of the claims, the first ones, were made before this run
     to_pay: bool = False
+    repeated: bool = False  # another run may have printed this list: somebody could act on it twice
 
 
 def pay_out(
@@ -62,16 +63,19 @@ def pay_out(
         nodes = "with" if first.members else "without"
         note += f". As the first run wanted it: --min {first.least}, {nodes} the cluster's own nodes"
     recorded = first.applied_index is not None
-    return Told(state, since_ms, note, claims, before, to_pay=recorded and state != "paid")
+    return Told(
+        state, since_ms, note, claims, before, to_pay=recorded and state != "paid", repeated=state != "new"
+    )
 
 
 def preview(cluster: Cluster, name: str, progress: Progress, least: int = 1, *, members: bool = True) -> Told:
     """What pay_out would claim now; changes nothing. Raises PayoutError."""
     claims = cluster.claims("DUE", name, str(least), _who(members), progress=progress)
     note = "dry run, nothing claimed"
-    for known in cluster.payouts(name):
+    earlier = cluster.payouts(name)
+    for known in earlier:
         note += f"; this payout is there already, {_standing(known)[2]}"
-    return Told("dry run", None, note, claims)
+    return Told("dry run", None, note, claims, repeated=bool(earlier))
 
 
 def undo(cluster: Cluster, name: str, progress: Progress) -> Told:
@@ -79,8 +83,10 @@ def undo(cluster: Cluster, name: str, progress: Progress) -> Told:
     done_before = any(each.state == "undone" for each in cluster.payouts(name))
     claims = cluster.claims("UNDO", name, progress=progress)
     since_ms = cluster.payouts(name)[0].undone_at
-    note = f"undone since {shown(since_ms)}, nothing given back now"
-    return Told("undone", since_ms, note if done_before else f"undone, {_sum(claims)} given back", claims)
+    note = f"undone, {_sum(claims)} given back"
+    if done_before:
+        note = f"undone since {shown(since_ms)}, nothing given back now"
+    return Told("undone", since_ms, note, claims, repeated=done_before)
 
 
 def note_paid(cluster: Cluster, name: str, progress: Progress) -> Told:
@@ -162,7 +168,8 @@ def run(options: argparse.Namespace) -> int:
                 told = work(cluster, name, progress, options.min, members=not options.no_members)
     except (PayoutError, SpreadsheetError) as error:
         return failed("payout", error)
-    print(f"payout {name}: {told.note}", file=sys.stderr)
+    if told.repeated or sys.stderr.isatty():
+        print(f"payout {name}: {told.note}", file=sys.stderr)
     if options.json:
         print_json(_for_programs(name, told))
     elif options.csv:

@@ -133,7 +133,6 @@ def test_two_at_the_same_time_pay_every_point_once_and_one_calls_it_new(fleet: F
 def test_typed_again_it_says_since_when_it_is_complete_and_that_nothing_is_taken(typed: Type) -> None:
     first = typed("payout", "2026-11", "--csv", "--min", "299")
     assert first.out == "follower,points\nf-299,299\nf-300,300\n"
-    assert "payout 2026-11: new, " in first.errors
     said = re.compile(r"complete since \d{4}-\d\d-\d\d \d\d:\d\d UTC, nothing taken now")
     again = typed("payout", "2026-11", "--csv")
     assert again.out == first.out and said.search(again.errors)
@@ -141,6 +140,12 @@ def test_typed_again_it_says_since_when_it_is_complete_and_that_nothing_is_taken
     table, told = typed("payout", "2026-11"), typed("payout", "2026-11", "--json").json
     assert said.search(table.out) and said.search(table.errors) and said.search(told["note"])
     assert "--paid" in table.out and "--undo" in table.out
+
+
+def test_nothing_goes_to_standard_error_when_all_is_well(typed: Type) -> None:
+    for words in ("a --dry-run --csv", "a --min 299 --csv", "a --undo", "b --min 299 --json", "b --paid"):
+        done = typed("payout", *words.split())
+        assert (done.code, done.errors) == (0, ""), words
 
 
 def test_a_dry_run_shows_the_list_and_claims_nothing(fleet: Fleet, typed: Type) -> None:

@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
 
 .DEFAULT_GOAL := help
-.PHONY: help setup installed lock run test released proof check bench bench-peers bench-quick sim chaos chaos-mixes fuzz fuzz-live mutants model
+.PHONY: help setup installed lock run test test-python released proof check bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz fuzz-live mutants model
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' Makefile
@@ -19,9 +19,10 @@ $(STAMP): requirements.lock
 	  echo "super node needs Python 3.11 or newer, $(PYTHON) is older or missing; try: make PYTHON=python3.11 …" >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { \
 	  echo "Python cannot make virtual environments here. On Debian: sudo apt-get install -y python3-venv" >&2; exit 1; }
-	test -x $(BIN)/pip || $(PYTHON) -m venv --clear $(VENV)
-	$(BIN)/pip install --quiet --disable-pip-version-check -r requirements.lock
-	touch $@
+	@echo "Installing the packages of requirements.lock into $(VENV): a minute or two, once."
+	@test -x $(BIN)/pip || $(PYTHON) -m venv --clear $(VENV)
+	$(BIN)/pip install --disable-pip-version-check -r requirements.lock
+	@touch $@
 
 lock:  ## requirements.lock anew: the newest versions that requirements-dev.txt allows, for every Python from 3.11 on
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && $(PYTHON) -m venv "$$directory" && \
@@ -34,6 +35,12 @@ run: setup  ## the demo: database, three nodes and a fleet of followers on this 
 
 test: setup  ## everything that a change can break, in 4 minutes
 	$(BIN)/python -m pytest -n 3 --dist loadfile --ignore tests/proof
+
+test-python:  ## setup, the demo and what differs most between Pythons, with another one, in a minute: PYTHON=python3.14
+	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
+	PIP_QUIET=1 PIP_COMPILE=0 $(MAKE) setup VENV="$$directory" && \
+	"$$directory/bin/python" -m pytest -n 2 --dist loadfile tests/demo/test_demo.py::test_a_secure_demo_in_a_terminal \
+	  tests/security tests/test_settings.py tests/raft/storage/test_faults.py tests/raft/worker/test_child.py
 
 released: setup  ## keep what this release stores and offers: every later one has to open and to offer it
 	$(BIN)/python -m tests.released.formats
@@ -85,6 +92,10 @@ chaos: setup  ## faults on a running cluster: MINUTES=5 NODES=3 FAULTS=all SEED=
 MIXES ?= all
 chaos-mixes: setup  ## every mix of faults, one after the other: MINUTES=30 MIXES=all OUT=chaos-mixes SEED= SECURE= (root)
 	$(BIN)/python -m tests.proof.chaos --mixes $(MIXES) --minutes $(MINUTES) --out $(or $(OUT),chaos-mixes) $(if $(SEED),--seed $(SEED)) $(if $(SECURE),--secure)
+
+COUNT ?= 100
+mishaps: setup  ## mishaps in random order, after each of which the cluster has to come back: COUNT=100 SEED= (root)
+	$(BIN)/python -m tests.proof.mishaps --count $(COUNT) $(if $(SEED),--seed $(SEED))
 
 RUNS ?= 1000000
 TARGET ?= all

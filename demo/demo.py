@@ -22,6 +22,7 @@ from pathlib import Path
 import msgspec
 import yaml
 from rich.console import Console
+from rich.live import Live
 from rich.panel import Panel
 from rich.text import Text
 
@@ -49,6 +50,7 @@ from settings import DEMO_CLUSTER, Member, Settings, load_settings, settings_fro
 MODULE = Path(__file__).resolve().parent.parent / "super_node.py"
 STOP_S = 25.0  # for all nodes; then they are killed
 FIRST_LEADER_S = 30.0
+MOST_IN_VIEW = 5  # nodes whose addresses stay at the foot of the terminal
 MOST_WARNED = 10  # followers whose warnings the demo tells
 FEWEST_FOR_STORY = 12  # followers
 MOST_SECURE = 200  # followers with a login, and so a thread, of their own
@@ -85,6 +87,7 @@ def run(options: argparse.Namespace) -> int:
     signals = StopSignal(also=[signal.SIGHUP])
     base = load_settings(options.config, check_security=False)  # its `security` is of another cluster
     demo = Demo(options, base, signals)
+    signal.signal(signal.SIGUSR1, lambda *_: demo.ask_for_restart())
     try:
         demo.start()
         demo.watch()
@@ -150,6 +153,9 @@ class Demo:
         self._warned: list[str] = []  # followers whose warnings are told
         self._story: Story | None = None
         self._console = Console(highlight=False, soft_wrap=True)
+        self._footer = Live(console=self._console, auto_refresh=False, transient=True)
+        self._in_view: list[str] = []  # the footer's lines
+        self._restart_wanted = False
 
     def start(self) -> None:
         """Starts everything. Raises DemoError; ports are looked at before anything else is touched."""
@@ -163,9 +169,8 @@ class Demo:
         self.say("data of the last demo kept" if self._keep else f"begins afresh in {self._data_dir}/")
         self.say(self._database.start())
         settings, followers = self._write_settings()
-        environ = child_environment(os.environ, self._database.uri)
         for member in self._members:
-            self._nodes.append(Node(member, self._config, self._log_file(f"node-{member.id}"), environ))
+            self._nodes.append(self._start_node(member))
         self._wait_for_leader()
         if self._signals.requested:
             return
@@ -195,13 +200,20 @@ class Demo:
         """Tells what happens until a signal comes. Raises DemoError when no node is left."""
         while not self._signals.requested:
             self._tell_ended_nodes()
+            self._restart_nodes()
+            self._keep_addresses_in_view()
             self._tell_leader()
             self._tell_news(until=time.monotonic() + 1.0)
             if self._story is not None:
                 self._story.go_on()
 
+    def ask_for_restart(self) -> None:
+        """Has watch() start the nodes that have ended. Only sets a flag, so a signal handler may call it."""
+        self._restart_wanted = True
+
     def stop(self) -> None:
         """Stops followers, nodes, database; returns when nothing of the demo runs any more."""
+        self._footer.stop()
         if self._nodes:
             self.say("stopping")
         if self._news is not None:
@@ -221,6 +233,19 @@ class Demo:
 
     def _log_file(self, name: str) -> Path:
         return self._data_dir / "logs" / f"{name}.log"
+
+    def _start_node(self, member: Member) -> Node:
+        environ = child_environment(os.environ, self._database.uri)
+        return Node(member, self._config, self._log_file(f"node-{member.id}"), environ)
+
+    def _restart_nodes(self) -> None:
+        if not self._restart_wanted:
+            return
+        self._restart_wanted = False
+        for place, node in enumerate(self._nodes):
+            if not node.running:
+                self._nodes[place] = self._start_node(node.member)
+                self.say(f"{node.name} starts again, as process {self._nodes[place].process.pid}")
 
     def _start_followers(self, followers: Sequence[Follower]) -> None:
         """All on one connection; with users each on its own, as it may speak for itself alone."""
@@ -270,6 +295,8 @@ class Demo:
             if not node.running and not node.end_is_told:
                 node.end_is_told = True
                 self.say(f"{node.name} ended ({node.ending()}); its log: {node.log_file}")
+                if any(each.running for each in self._nodes):
+                    self.say(_how_to_restart())
         if not any(node.running for node in self._nodes):
             raise DemoError(f"no node is left; the logs are in {self._data_dir}/logs/")
 
@@ -326,25 +353,46 @@ class Demo:
         files = {"cacert": "ca.pem", "cert": f"client-{user}.pem", "key": f"client-{user}.key"}
         return " --tls" + "".join(f" --{option} {_shown(certs / file)}" for option, file in files.items())
 
+    def _dashboard(self, member: Member) -> str:
+        return f"{'https' if self._secure else 'http'}://{member.host}:{member.http_port}/"
+
+    def _keep_addresses_in_view(self) -> None:
+        """In a terminal, a line for each node stays below the news. It is drawn only when it changes or
+        moves, so that people can select it."""
+        lines = [
+            f"{node.name}  {self._dashboard(node.member)}  client port {node.member.client_port}  "
+            f"process {node.process.pid}"
+            if node.running
+            else f"{node.name}  has ended; {_how_to_restart()}"
+            for node in self._nodes[:MOST_IN_VIEW]
+        ]
+        if lines != self._in_view and self._console.is_interactive:
+            self._in_view = lines
+            self._footer.start()
+            self._footer.update(Text("\n".join(["", *lines]), style="bold"), refresh=True)
+
     def _show_where_to_look(self, settings: Settings) -> None:
         """The lines to copy; in a frame only where the frame would not cut them."""
         port, other = self._members[0].client_port, self._members[-1].client_port
         program = PROGRAM if PROGRAM == "super-node" else f"{_shown(Path(sys.executable))} {_shown(MODULE)}"
         missing = "" if shutil.which("redis-cli") else "    # sudo apt install redis-tools"
         as_admin, as_flaky = self._login(ADMIN), self._login("flaky-01")
-        page, not_allowed = f"http://127.0.0.1:{self._members[0].http_port}/", []
+        page, not_allowed = self._dashboard(self._members[0]), []
         if self._protection is not None:
-            page = f"{page.replace('http', 'https', 1)}    # user {MONITOR}, secret {self._protection.secret}"
+            page = f"{page}    # user {MONITOR}, secret {self._protection.secret}"
             others = f"redis-cli{as_flaky} -p {port} FOLLOWER LEAVE reliable-01"
             not_allowed = [("not allowed", f"{others}    # NOPERM: it may speak for itself alone")]
+        queries = [
+            ("MongoDB", f"{self._database.shell} 'db.rewards.find()'"),
+            ("", f"{self._database.shell} 'db.intervals.find()'"),
+        ]
         rows = [
             ("look first", page),
             ("balances", f"redis-cli{as_admin} -p {port} REWARD TOP 20{missing}"),
             ("one follower", f"redis-cli{as_flaky} -3 -p {port} FOLLOWER INFO flaky-01"),
             *not_allowed,
             ("live events", f"redis-cli{as_admin} -p {other} PSUBSCRIBE cluster turns 'rewards:*'"),
-            ("MongoDB", f"{self._database.shell} 'db.rewards.find()'"),
-            ("", f"{self._database.shell} 'db.intervals.find()'"),
+            *([] if self._database.missing else queries),
             ("status", f"{program} status --config {_shown(self._config)}"),
             ("a payout", f"{program} payout my-first --config {_shown(self._config)}"),
             ("a lost node", f"kill -9 {self._nodes[0].process.pid}    # node 1: the others go on"),
@@ -369,6 +417,10 @@ def readable_news(line: str) -> str:
         return time.strftime("%H:%M:%S", time.localtime(int(found[0]) / 1000))
 
     return re.sub(r"\b\d{13}\b", time_of_day, line)
+
+
+def _how_to_restart() -> str:
+    return f"to start it again: kill -USR1 {os.getpid()}"
 
 
 def _shown(path: Path) -> str:

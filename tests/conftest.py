@@ -8,12 +8,14 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import hypothesis
 import pytest
 
+from demo.mongodb import MONGOD, NoServerError
 from tests.support.ports import free_port
 
 if TYPE_CHECKING:
@@ -50,6 +52,22 @@ def require_tool(name: str) -> str:
     pytest.skip(reason)
 
 
+@contextmanager
+def skipped_without_mongodb() -> Iterator[None]:
+    """From Python 3.14 on, pip brings no stand-in for MongoDB: then mongod is a tool like the others."""
+    try:
+        yield
+    except NoServerError:
+        require_tool(MONGOD)
+        raise
+
+
+@pytest.hookimpl(wrapper=True, specname="pytest_runtest_setup")
+def pytest_around_fixtures() -> Iterator[None]:
+    with skipped_without_mongodb():
+        yield
+
+
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """@pytest.mark.needs_tool("redis-cli"): require_tool before the test."""
     for mark in item.iter_markers("needs_tool"):
@@ -66,7 +84,8 @@ def cpu_s() -> float:
 def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
     """What takes long belongs to tests/proof. Processor time counts, which a busy machine hardly changes."""
     before = cpu_s()
-    yield
+    with skipped_without_mongodb():
+        yield
     used = cpu_s() - before
     if used > MOST_CPU_S and "proof" not in item.path.parts:
         pytest.fail(f"took {used:.1f} s of processor time; over {MOST_CPU_S} s it belongs to tests/proof")

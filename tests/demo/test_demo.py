@@ -21,10 +21,12 @@ from typing import Any
 import pytest
 import redis
 
-from cli.client import fields
+from cli.client import OPEN, fields
+from cli.status import ask_node
 from demo.demo import readable_news
 from demo.plan import plan_members, port_free, ports_in_use
 from tests.support.cluster import ROOT
+from tests.support.mongodb import need_server
 from tests.support.ports import DEMOS
 from tests.support.waiting import eventually
 
@@ -93,7 +95,7 @@ class RunningDemo:
 
     def interrupt(self) -> None:
         """Ctrl-C ends everything, in good order."""
-        assert len(self.processes()) >= 4  # the demo, two nodes or three, the database
+        assert len(self.processes()) >= 4  # the demo, three nodes, perhaps a database
         self.process.send_signal(signal.SIGINT)
         assert self.process.wait(40) == 0, self.output()
         assert self.processes() == {}
@@ -182,6 +184,7 @@ def test_it_shows_the_rules_at_work(demo: RunningDemo) -> None:
 
 def test_mongosh_shows_the_same(demo: RunningDemo, require_tool: Callable[[str], str]) -> None:
     mongosh = require_tool("mongosh")
+    need_server()
     program, uri, option, _shown = demo.line("MongoDB")
     assert (program, option) == ("mongosh", "--eval")
 
@@ -241,11 +244,21 @@ def test_it_goes_on_when_the_leader_is_killed(demo: RunningDemo) -> None:
     eventually(lambda: demo.info("reliable-01")["earned"] >= before + 20, "further rewards", 20)
     assert demo.process.poll() is None
 
+    (advice,) = re.findall(r"to start it again: (.*)", demo.output())
+    subprocess.run(advice, shell=True, check=True)
+    member = plan_members(3, demo.ports)[leader - 1]
+    eventually(lambda: ask_node(member, OPEN).problem is None, "the node that was killed", 30)
 
-def test_a_secure_demo(tmp_path: Path, require_tool: Callable[[str], str]) -> None:
+
+def test_a_secure_demo_in_a_terminal(
+    tmp_path: Path, require_tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Its lines work as they are printed, and show that a follower may speak for itself alone."""
     require_tool("redis-cli")
+    monkeypatch.setenv("TTY_COMPATIBLE", "1")  # rich takes the file for a terminal
+    monkeypatch.setenv("TERM", "xterm")
     with started(tmp_path, "--secure", "--followers", "2") as demo:
+        monkeypatch.undo()
 
         def type_in(title: str) -> str:
             done = subprocess.run(demo.line(title), cwd=ROOT, capture_output=True, text=True, timeout=30)
@@ -255,6 +268,8 @@ def test_a_secure_demo(tmp_path: Path, require_tool: Callable[[str], str]) -> No
         eventually(lambda: "misses_in_row" in type_in("one follower"), "a follower that sees itself", 30)
         assert "NOPERM" in type_in("not allowed")
         assert "leader: node" in type_in("status")
+        below = re.compile(rf"warned .*https://127.0.0.1:{demo.ports + 201}/", re.DOTALL)
+        eventually(lambda: below.search(demo.output()), "the dashboard's address below the news", 30)
 
 
 def test_news_tell_the_time_of_day() -> None:

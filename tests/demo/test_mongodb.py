@@ -22,7 +22,7 @@ from demo.mongodb import DATA, MONGOD, STAND_IN, DemoDatabase, EmbeddedServer, a
 from demo.plan import DemoError, port_free
 from settings import DEMO_CLUSTER, DatabaseSettings
 from tests.support.cluster import ROOT
-from tests.support.mongodb import new_server
+from tests.support.mongodb import need_server, new_server
 from tests.support.ports import free_port, free_ports
 from tests.support.waiting import eventually
 
@@ -105,8 +105,17 @@ def test_a_server_that_does_not_answer_in_time_is_killed(
 
 def test_without_any_server_it_says_what_to_install(tmp_path: Path, monkeypatch: Any) -> None:
     monkeypatch.setattr(embedded, "find_program", lambda name: None)
-    with pytest.raises(DemoError, match="pip install secantusdb"):
+    with pytest.raises(DemoError, match="install MongoDB"):
         EmbeddedServer(tmp_path, port=free_port()).start()
+
+
+@pytest.mark.parametrize("mongod", [None, "/bin/false"])
+def test_the_demo_goes_on_without_any_server(tmp_path: Path, monkeypatch: Any, mongod: str | None) -> None:
+    monkeypatch.setattr(embedded, "find_program", {MONGOD: mongod}.get)
+    monkeypatch.setattr(embedded, "answers", lambda *_: False)
+    database = DemoDatabase(DatabaseSettings(uri=f"mongodb://127.0.0.1:{free_port()}"), tmp_path, keep=False)
+    assert "runs without" in database.start()
+    assert database.missing
 
 
 def test_mongod_is_preferred_but_the_last_demos_data_decide(tmp_path: Path, monkeypatch: Any) -> None:
@@ -121,6 +130,7 @@ def test_mongod_is_preferred_but_the_last_demos_data_decide(tmp_path: Path, monk
 
 @pytest.mark.skipif(sys.platform != "linux", reason="PR_SET_PDEATHSIG is Linux'")
 def test_no_process_is_left_when_the_parent_is_killed(tmp_path: Path) -> None:
+    need_server()
     script = textwrap.dedent(
         f"""
         import sys, time
@@ -190,6 +200,7 @@ def test_where_somebody_else_has_its_name_it_says_so(mongo: Any, tmp_path: Path,
 
 def test_a_mongod_that_does_not_run_here_is_no_obstacle(tmp_path: Path, monkeypatch: Any) -> None:
     """MongoDB 5 and later end at once on processors without AVX."""
+    need_server([STAND_IN])
     find = embedded.find_program
     monkeypatch.setattr(embedded, "find_program", lambda name: "/bin/false" if name == MONGOD else find(name))
     database = DemoDatabase(DatabaseSettings(uri=f"mongodb://127.0.0.1:{free_port()}"), tmp_path, keep=False)

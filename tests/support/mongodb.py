@@ -10,21 +10,25 @@ import pytest
 from pymongo.errors import AutoReconnect, OperationFailure, PyMongoError
 
 from database.client import new_client
-from demo.mongodb import MONGOD, EmbeddedServer, find_program
+from demo.mongodb import MONGOD, STAND_IN, EmbeddedServer, find_program
 from tests.support.ports import free_port, free_ports
 from tests.support.waiting import eventually
 
 
+def need_server(programs: Sequence[str] = (MONGOD, STAND_IN)) -> None:
+    """Skip the test where none of them is, also under .ci/run: it cannot install them everywhere."""
+    if not any(map(find_program, programs)):
+        pytest.skip(f"no {' or '.join(programs)} is installed here")
+
+
 def need_mongod() -> None:
-    """Skip the test where there is no mongod, also under .ci/run: it cannot install one everywhere."""
-    if find_program(MONGOD) is None:
-        pytest.skip("mongod is not installed here (.ci/run installs it where micromamba is)")
+    """For tests that the stand-in is not enough for."""
+    need_server([MONGOD])
 
 
 def new_server(directory: Path, program: str = MONGOD, options: Sequence[str] = ()) -> EmbeddedServer:
     """A server on a free port, not yet started."""
-    if program == MONGOD:
-        need_mongod()
+    need_server([program])
     return EmbeddedServer(directory, port=free_port(), program=program, options=options)
 
 

@@ -36,7 +36,8 @@ raft:
 
 # The files of a node.
 storage:
-  # Directory (relative to where the node is started); node N keeps its files in data/node-N.
+  # Directory (relative to where the node is started; ~/ is the home directory); node N keeps its files in
+  # data/node-N. A node that finds none there, but has some beside this file, says so and does not start.
   data_dir: data
   # Whether the log is forced to disk before anything is acknowledged. false loses data in a power cut: only
   # for experiments.
@@ -76,7 +77,7 @@ rewards:
   ban_cooldown_s: 600
   # So many answers out of turn bring a ban; an answered turn sets their number back to 0.
   max_spam: 10
-  # The version that a follower must have to be admitted; in quotes, as it is text. Several: ["1.0", "1.1"].
+  # The version that a follower must have to be admitted. Several: ["1.0", "1.1"].
   follower_version: "1.0"
   # If more than this share (per cent) of an interval's turns is missed, of at least 10, it was nobody's fault:
   # nobody is punished. 100: never.
@@ -103,8 +104,8 @@ security:
     migrating: false
   # true: clients and browsers must use TLS as well; the nodes show them the same certificate.
   client_tls: false
-  # File with the users and their rights, as Redis writes them; clients must then log in. A node reads it again on
-  # SIGHUP and ACL LOAD.
+  # File with the users and their rights, as Redis writes them, and with comments behind "# "; clients must then
+  # log in. A node reads it again on SIGHUP and ACL LOAD.
   users_file: null
   # The user as whom the commands of super_node.py log in: status, backup, replace, follower and so on.
   login:

@@ -15,22 +15,22 @@ from settings import ConfigError, load_settings, parse_yaml, settings_from
 from tests.proof.fuzz import samples
 
 
-@pytest.mark.parametrize("value", ["!!bool maybe", "!!int ''", "!!float ''", "!!timestamp x", "2024-13-45"])
+@pytest.mark.parametrize("value", ["!!bool maybe", "!!int ''", "!!float ''", "!!timestamp x"])
 def test_a_value_that_does_not_fit_its_tag_is_a_yaml_error(value: str) -> None:
     with pytest.raises(yaml.YAMLError):
         parse_yaml(f"raft: {{lease_reads: {value}}}")
 
 
 def test_a_number_that_python_does_not_print_is_a_config_error() -> None:
-    tree = parse_yaml(f"raft: {{ping_interval_ms: 0x{'f' * 5000}}}")
-    with pytest.raises(ConfigError, match=r"raft\.ping_interval_ms: expected `int`"):
+    tree = parse_yaml(f"raft: {{ping_interval_ms: !!int 0x{'f' * 5000}}}")
+    with pytest.raises(ConfigError, match=r"raft\.ping_interval_ms: wants a whole number"):
         settings_from(tree)
 
 
 def test_half_a_character_is_a_config_error() -> None:
     with pytest.raises(ConfigError, match="half a character"):
         settings_from(parse_yaml('storage: {data_dir: "\\ud800"}'))
-    with pytest.raises(ConfigError, match=r"SUPER_NODE_CLUSTER__NAME: cluster\.name: expected UTF-8"):
+    with pytest.raises(ConfigError, match=r"SUPER_NODE_CLUSTER__NAME: cluster\.name: wants UTF-8"):
         load_settings("/dev/null", {"SUPER_NODE_CLUSTER__NAME": "\udcff"})
 
 

@@ -12,6 +12,7 @@ import pytest
 import yaml
 
 from settings import ConfigError, Settings, is_loopback, load_settings, redact_uri
+from tests.saved_files import SAVED
 
 SHIPPED = Path(__file__).resolve().parents[1] / "config.yaml"
 
@@ -26,7 +27,7 @@ def refused(tmp_path: Path, text: str, **environ: str) -> str:
     with pytest.raises(ConfigError) as caught:
         load(tmp_path, text, **environ)
     message = str(caught.value)
-    assert "\n" not in message
+    assert all(line.startswith((str(tmp_path), "environment variable ")) for line in message.splitlines())
     return message
 
 
@@ -65,23 +66,27 @@ def test_member_finds_itself_and_the_wrong_id_names_the_ids() -> None:
 NODE = "{id: 1, host: 127.0.0.1, raft_port: 7101, client_port: 7201, http_port: 7301}"
 BAD = [
     # text, key, what it wants
-    ("raft: {ping_interval_ms: fast}", "raft.ping_interval_ms", "`int`"),
-    ("raft: {ping_interval_ms: 0}", "raft.ping_interval_ms", ">= 1"),
-    ("raft: {ping_interval_ms: 99999999999999999999999}", "raft.ping_interval_ms", "<= "),
+    ("raft: {ping_interval_ms: fast}", "raft.ping_interval_ms", "a whole number of milliseconds"),
+    ("raft: {ping_interval_ms: 0}", "raft.ping_interval_ms", "from 1 to"),
+    ("raft: {ping_interval_ms: 99999999999999999999999}", "raft.ping_interval_ms", "to 86400000"),
     ("raft: {png_interval_ms: 5}", "raft.png_interval_ms", "did you mean ping_interval_ms?"),
     ("rafft: {ping_interval_ms: 5}", "rafft", "did you mean raft?"),
     ("colour: red", "colour", "no such key"),
-    ("raft:", "raft", "`object`"),
-    ("raft: {lease_reads: 1}", "raft.lease_reads", "`bool`"),
+    ("raft: 5", "raft", "wants keys (election_timeout_ms, "),
+    ("raft: {lease_reads: 2}", "raft.lease_reads", "wants true or false, got 2"),
     ("raft: {election_timeout_ms: [600, 300]}", "raft.election_timeout_ms", "shortest < longest"),
     ("raft: {election_timeout_ms: [300, 300]}", "raft.election_timeout_ms", "shortest < longest"),
-    ("raft: {election_timeout_ms: [300]}", "raft.election_timeout_ms", "length 2"),
-    ("raft: {election_timeout_ms: 300}", "raft.election_timeout_ms", "`array`"),
-    ("raft: {election_timeout_ms: [300, x]}", "raft.election_timeout_ms[1]", "`int`"),
+    ("raft: {election_timeout_ms: [300]}", "raft.election_timeout_ms", "a list of 2"),
+    ("raft: {election_timeout_ms: 300}", "raft.election_timeout_ms", "a list of 2"),
+    (
+        "raft: {election_timeout_ms: [300, x]}",
+        "raft.election_timeout_ms[1]",
+        "a whole number of milliseconds",
+    ),
     ("raft: {heartbeat_interval_ms: 150}", "raft.heartbeat_interval_ms", "less than half"),
-    ("cluster: {nodes: []}", "cluster.nodes", "length >= 1"),
-    ("cluster: {nodes: [{id: 1}]}", "cluster.nodes[0]", "`host`"),
-    (f"cluster: {{nodes: [{NODE.replace('id: 1', 'id: 0')}]}}", "cluster.nodes[0].id", ">= 1"),
+    ("cluster: {nodes: []}", "cluster.nodes", "one or more"),
+    ("cluster: {nodes: [{id: 1}]}", "cluster.nodes[0].host", "is missing"),
+    (f"cluster: {{nodes: [{NODE.replace('id: 1', 'id: 0')}]}}", "cluster.nodes[0].id", "from 1 to"),
     (f"cluster: {{nodes: [{NODE}, {NODE}]}}", "cluster.nodes[1].id", "nodes[0]"),
     (
         f"cluster: {{nodes: [{NODE}, {NODE.replace('id: 1', 'id: 2')}]}}",
@@ -90,7 +95,11 @@ BAD = [
     ),
     (f"cluster: {{nodes: [{NODE.replace('7201', '7101')}]}}", "cluster.nodes[0].client_port", "of its own"),
     (f"cluster: {{nodes: [{NODE.replace('7201', '70000')}]}}", "cluster.nodes[0].client_port", "65535"),
-    (f"cluster: {{nodes: [{NODE.replace('127.0.0.1', 'a b')}]}}", "cluster.nodes[0].host", "A-Za-z"),
+    (
+        f"cluster: {{nodes: [{NODE.replace('127.0.0.1', 'a b')}]}}",
+        "cluster.nodes[0].host",
+        "IP address, got 'a b'",
+    ),
     (
         f"cluster: {{nodes: [{NODE.replace('127.0.0.1', 'localhost:7')}]}}",
         "cluster.nodes[0].host",
@@ -98,22 +107,30 @@ BAD = [
     ),
     (f"cluster: {{nodes: [{NODE.replace('127.0.0.1', '0.0.0.0')}]}}", "cluster.nodes[0].host", "others"),
     (f"cluster: {{nodes: [{NODE.replace('id: 1', 'id: 1, x: y')}]}}", "cluster.nodes[0].x", "no such key"),
-    ("cluster: {name: 'a b'}", "cluster.name", "A-Za-z"),
-    ("storage: {data_dir: ''}", "storage.data_dir", "length >= 1"),
+    ("cluster: {name: 'a b'}", "cluster.name", "English letters"),
+    ("storage: {data_dir: ''}", "storage.data_dir", "a directory"),
     ("database: {uri: 'http://localhost'}", "database.uri", "mongodb"),
-    ("database: {name: 'a.b'}", "database.name", "A-Za-z"),
-    ("rewards: {follower_version: 1.0}", "rewards.follower_version", "`str | array`"),
-    ("rewards: {reward: -1}", "rewards.reward", ">= 0"),
+    ("database: {name: 'a.b'}", "database.name", "English letters"),
+    ("rewards: {follower_version: []}", "rewards.follower_version", "or a list of such"),
+    ("rewards: {reward: -1}", "rewards.reward", "from 0 to"),
     ("security: {users_file: users.acl}", "security.users_file", "wants security.tls as well"),
     ("security: {client_tls: true}", "security.client_tls", "wants security.tls.cert as well"),
     ("security: {client_tls: true, insecure: true}", "security.client_tls", "wants security.tls.cert"),
     ("security: {tls: {cert: c.pem}}", "security.tls.key", "`super_node.py certs init`"),
     ("security: {tls: {cert: c.pem, key: c.key}}", "security.tls.ca", "belong together"),
     ("security: {login: {secret: hunter2}}", "security.login.user", "is missing"),
-    ("security: {login: {user: ann, secret: 2}}", "security.login.secret", "`str | null`"),
+    ("security: {login: {user: ann, secret: [2]}}", "security.login.secret", "in quotes"),
     ("cluster: {listen: 0.0.0.0}", "security.tls.cert", "cluster.listen 0.0.0.0"),
     ("security: {tls: {crt: c.pem}}", "security.tls.crt", "did you mean cert?"),
-    ("logging: {level: LOUD}", "logging.level", "DEBUG|INFO|WARNING|ERROR"),
+    ("logging: {level: LOUD}", "logging.level", "or WARNING"),
+    ("rewards: {interval_ms: 10:00}", "rewards.interval_ms", "got '10:00'"),
+    ("rewards: {interval_ms: 60.000}", "rewards.interval_ms", "got '60.000'"),
+    ("rewards: {interval_ms: 60s}", "rewards.interval_ms", "milliseconds"),
+    ("rewards: {reward: true}", "rewards.reward", "got true"),
+    ("rewards: {reward:5}", "rewards.reward", "a colon and a space"),
+    ("cluster: {name: Zähler}", "cluster.name", "English letters, digits and . _ -, got 'Zähler'"),
+    ("storage: {data_dir: ~}", "storage.data_dir", "the home directory is ~/"),
+    ("storage:\nfsync: false", "fsync", "indented below storage"),
 ]
 
 
@@ -132,7 +149,10 @@ def test_a_bad_value_is_named(tmp_path: Path, text: str, key: str, wants: str) -
         ("raft: {1: 2}", 1, "a key is no text"),
         ("raft: {? [a] : 2}", 1, "a key is no text"),
         ("raft:\n  - [\n", 3, "not valid YAML"),
-        ("raft:\n\tlease_reads: true\n", 2, "not valid YAML"),
+        ("raft:\n  lease_reads: true\n ping_interval_ms: 5\n", 3, "indented"),
+        ('storage:\n  data_dir: "C:\\data"\n', 2, "single quotes"),
+        ("cluster:\n  name: 'a\n", 3, "quote in line 2"),
+        ("raft:\n\x1b", 2, "control character"),
         ("raft: !!python/object/apply:os.system [echo]\n", 1, "not valid YAML"),
     ],
 )
@@ -167,7 +187,16 @@ def test_files_that_cannot_be_read(tmp_path: Path) -> None:
             "mongodb://u:p%40@db:1/?w=1",
         ),
         ("SUPER_NODE_DATABASE__NAME", '"quoted"', "database.name", "quoted"),
-        ("SUPER_NODE_RAFT__PING_INTERVAL_MS", "250", "raft.ping_interval_ms", 250),
+        (
+            "SUPER_NODE_REWARDS__FOLLOWER_VERSION",
+            '["1.0", 1.10]',
+            "rewards.follower_version",
+            ("1.0", "1.10"),
+        ),
+        ("SUPER_NODE_CLUSTER__NAME", "shop\r", "cluster.name", "shop"),
+        ("SUPER_NODE_CLUSTER__LISTEN", "[::1]", "cluster.listen", "::1"),
+        ("SUPER_NODE_STORAGE__FSYNC", "0", "storage.fsync", False),
+        ("SUPER_NODE_RAFT__PING_INTERVAL_MS", "0250", "raft.ping_interval_ms", 250),
         ("SUPER_NODE_RAFT__ELECTION_TIMEOUT_MS", "[500, 900]", "raft.election_timeout_ms", (500, 900)),
         ("SUPER_NODE_RAFT__LEASE_READS", "true", "raft.lease_reads", True),
         ("SUPER_NODE_REWARDS__FOLLOWER_VERSION", "1.0", "rewards.follower_version", "1.0"),
@@ -191,14 +220,14 @@ def test_the_environment_overrides_the_file(
         ("SUPER_NODE_RAFT__PNG_MS", "5", "raft.png_ms: there is no such key"),
         ("SUPER_NODE_RAFT__PING_INTERVAL_MS__X", "5", "no such key"),
         ("SUPER_NODE__RAFT", "5", "_raft: there is no such key"),
-        ("SUPER_NODE_RAFT__PING_INTERVAL_MS", "soon", "raft.ping_interval_ms: expected `int`"),
+        ("SUPER_NODE_RAFT__PING_INTERVAL_MS", "soon", "raft.ping_interval_ms: wants a whole number"),
         (
             "SUPER_NODE_RAFT__PING_INTERVAL_MS",
             "[",
-            "ping_interval_ms: expected UTF-8 text",
+            "ping_interval_ms: wants UTF-8 text",
         ),
-        ("SUPER_NODE_RAFT__PING_INTERVAL_MS", "", "raft.ping_interval_ms: expected"),
-        ("SUPER_NODE_CLUSTER__NODES", "[{id: 1}]", "cluster.nodes[0]: object missing required field `host`"),
+        ("SUPER_NODE_RAFT__PING_INTERVAL_MS", "", "raft.ping_interval_ms: wants"),
+        ("SUPER_NODE_CLUSTER__NODES", "[{id: 1}]", "cluster.nodes[0].host: is missing"),
         (
             "SUPER_NODE_RAFT__HEARTBEAT_INTERVAL_MS",
             "1000",
@@ -212,7 +241,10 @@ def test_a_bad_variable_is_named(tmp_path: Path, variable: str, value: str, word
     assert words in message
 
 
-def test_other_variables_are_not_ours(tmp_path: Path) -> None:
+def test_other_variables_are_not_ours(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    names = ("CONFIG", "PORT", "SERVICE_HOST", "RAFT_PORT", "SERVICE_PORT_RAFT", "PORT_7201_TCP")
+    assert load(tmp_path, "", **{f"SUPER_NODE_{name}": "1" for name in names}) == Settings()
+    assert caplog.messages == []
     assert load(tmp_path, "", SUPER_NODE_REQUIRE_TOOLS="1", HOME="/", SUPER__NODE="x") == Settings()
 
 
@@ -318,3 +350,83 @@ def test_an_old_key_that_would_change_something_is_refused_with_the_new_one(tmp_
     message = refused(tmp_path, "", SUPER_NODE_REWARDS__FOLLOWERS_PER_INTERVAL="100")
     assert message.startswith("environment variable SUPER_NODE_REWARDS__FOLLOWERS_PER_INTERVAL: rewards.")
     assert "rewards.turn_every" in message
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        (f"cluster: {{nodes: [{NODE.replace('7101', '07101')}]}}", f"cluster: {{nodes: [{NODE}]}}"),
+        ("rewards: {reward: '7', penalty: 08}", "rewards: {reward: 7, penalty: 8}"),
+        ("rewards: {reward: 0x10, penalty: +1_000}", "rewards: {reward: 16, penalty: 1000}"),
+        ("rewards: {ban_cooldown_s: 1:30:00}", "rewards: {ban_cooldown_s: 5400}"),
+        ("rewards: {follower_version: [1.10, 2]}", "rewards: {follower_version: ['1.10', '2']}"),
+        ("rewards: {follower_version: „1.1“}", "rewards: {follower_version: '1.1'}"),
+        ("raft:\n  # lease_reads: true\nsecurity:\n  tls:\n", ""),
+        ("storage: {fsync: Off, repair: yes}", "storage: {fsync: false}"),
+        ("cluster: {name: no}", "cluster: {name: 'no'}"),
+        ("cluster: {name: 2026-01-01}", "cluster: {name: '2026-01-01'}"),
+        ("logging: {level: debug, format: JSON}", "logging: {level: DEBUG, format: json}"),
+        ("storage:\n  data_dir: “a b”\u00a0# mine", "storage: {data_dir: a b}"),
+        ("storage:\n  data_dir:\u00a0a\u00a0b", "storage: {data_dir: 'a\u00a0b'}"),
+        ("cluster: {listen: ::1}", "cluster: {listen: '::1'}"),
+        ("cluster: {listen: [::1]}", "cluster: {listen: '::1'}"),
+        ("cluster: {listen: [0::1]}", "cluster: {listen: '0::1'}"),
+    ],
+)
+def test_what_people_type_has_its_obvious_meaning(tmp_path: Path, typed: str, meant: str) -> None:
+    assert load(tmp_path, typed) == load(tmp_path, meant)
+
+
+@pytest.mark.parametrize("saved", SAVED)
+def test_the_file_means_the_same_however_it_is_saved(tmp_path: Path, saved: str) -> None:
+    text = SHIPPED.read_text(encoding="utf-8").replace("reward: 10", "reward: 11  # für alle")
+    (tmp_path / "saved.yaml").write_bytes(SAVED[saved](text))
+    assert load_settings(tmp_path / "saved.yaml", {}) == load(tmp_path, "rewards: {reward: 11}")
+
+
+def test_all_mistakes_are_told_at_once_and_none_that_follows_from_another(tmp_path: Path) -> None:
+    text = """
+    colour: red
+    raft: {election_timeout_ms: [3s, 6000], heartbeat_interval_ms: 500}
+    rewards: {reward: x}
+    security: {client_tls: true}
+    """
+    lines = refused(tmp_path, text, SUPER_NODE_LIMITS__MAX_CLIENTS="many").splitlines()
+    keys = "colour raft.election_timeout_ms[0] rewards.reward limits.max_clients security.client_tls"
+    assert [line.split(": ")[1] for line in lines] == keys.split()
+
+
+def test_a_variable_fills_a_section_without_keys(tmp_path: Path) -> None:
+    assert load(tmp_path, "raft:", SUPER_NODE_RAFT__LEASE_READS="true").raft.lease_reads
+
+
+@pytest.mark.parametrize(
+    "variable",
+    ["SUPER_NODE_RAFT_PING_INTERVAL_MS", "SUPER_NODE_PING_INTERVAL_MS", "super_node_raft__ping_interval_ms"],
+)
+def test_a_variable_that_is_nearly_ours_is_told(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, variable: str
+) -> None:
+    assert load(tmp_path, "", **{variable: "5"}) == Settings()
+    (told,) = caplog.messages
+    assert variable in told and "SUPER_NODE_RAFT__PING_INTERVAL_MS" in told
+
+
+@pytest.mark.parametrize("home", ["~", "$HOME", "${HOME}"])
+def test_names_may_begin_with_the_home_directory_unless_a_folder_is_called_so(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, home: str
+) -> None:
+    monkeypatch.setenv("HOME", "/home/ann")
+    monkeypatch.chdir(tmp_path)
+    text = f"storage:\n  data_dir: {home}/data\nsecurity:\n  insecure: true\n  users_file: {home}/users.acl"
+    found = load(tmp_path, text)
+    assert (found.storage.data_dir, found.security.users_file) == ("/home/ann/data", "/home/ann/users.acl")
+    assert caplog.messages == []
+    (tmp_path / home / "data/node-2").mkdir(parents=True)
+    assert load(tmp_path, text).storage.data_dir == f"{home}/data"
+    assert str(tmp_path / home / "data") in caplog.text
+
+
+@pytest.mark.parametrize("login", ["{secret:hunter2}", "{secret hunter2}", "hunter2", "{secret: [hunter2]}"])
+def test_a_secret_in_the_wrong_place_is_not_shown(tmp_path: Path, login: str) -> None:
+    assert "hunter2" not in refused(tmp_path, f"security: {{login: {login}}}")

@@ -29,7 +29,7 @@ from tests.support.waiting import eventually
 @pytest.mark.parametrize(
     ("config", "uri", "told"),
     [
-        ("raft: {ping_interval_ms: soon}", None, "config.yaml: raft.ping_interval_ms: expected `int`"),
+        ("raft: {ping_interval_ms: soon}", None, "config.yaml: raft.ping_interval_ms: wants a whole number"),
         (
             "",
             "mongodb://joe:hunter2@host:port",

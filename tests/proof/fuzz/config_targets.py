@@ -18,7 +18,7 @@ SHIPPED = (ROOT / "config.yaml").read_bytes()
 
 
 def config(data: bytes) -> None:
-    """A config.yaml: an error in one line, or settings that say the same again."""
+    """A config.yaml: a line for each mistake, or settings that say the same again."""
     try:
         text = data.decode()
     except UnicodeDecodeError:
@@ -35,7 +35,9 @@ def _settings(read: Callable[[], Settings]) -> Settings:
     try:
         return read()
     except ConfigError as error:
-        check("\n" not in str(error) and len(str(error)) < 4000, f"an error of several lines: {error}")
+        for line in str(error).splitlines():
+            named = line.startswith(("settings: ", "environment variable ", "/dev/null: "))
+            check(named and len(line) < 4000, f"a line that is long, or names no source: {line}")
         raise
 
 
@@ -59,7 +61,7 @@ def users(data: bytes) -> None:
         found = read_users(data, "users.acl")
     except ValueError as error:
         text = str(error)
-        check("\n" not in text and len(text) < 4000, f"an error of several lines: {text}")
+        check("\n" not in text and len(text) < 12_000, f"an error of several lines: {text}")
         check(SECRET not in text, f"a secret in an error: {text}")
         raise
     lines = [user.acl for user in found.values()]

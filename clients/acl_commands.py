@@ -5,9 +5,9 @@ from __future__ import annotations
 import secrets
 from functools import partial
 
-from clients.connection import Connection
-from commands import ANY, CONNECTION, OK, Error, RefusedError, Reply, Words, command, integer, shown
-from security.users import Denied, User, categories, permitted
+from clients.connection import Connection, InThread
+from commands import ANY, CONNECTION, OK, Error, Reply, Words, command, integer, shown
+from security.users import Denied, User, Users, categories, permitted
 
 _acl = partial(command, kind=CONNECTION, group="server")
 _admin = partial(_acl, admin=True)
@@ -83,9 +83,15 @@ def _log(connection: Connection, words: Words) -> Reply:
 
 
 @_admin("ACL LOAD", words=2, alone=True, help="Reads the users file again; who has changed is disconnected")
-def _load(connection: Connection, _words: Words) -> Reply:
+def _load(connection: Connection, _words: Words) -> Reply | InThread:
+    users = connection.server.users
+    has_file = bool(users.digest)
+    return InThread(partial(_read_again, users)) if has_file else _read_again(users)
+
+
+def _read_again(users: Users) -> Reply:
     try:
-        connection.server.users.load()
+        users.load()
     except ValueError as error:
-        raise RefusedError(f"ERR {error}") from None
+        return Error(f"ERR {error}")
     return OK

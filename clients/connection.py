@@ -10,6 +10,7 @@ Who may touch what:
 | `answered_bytes`, `watched` | whoever answers, before it clears `busy`; the handler while it is clear |
 | `request` | likewise |
 | `unfinished` | set by whoever answers, cleared by the handler, which then clears `busy` |
+| `resume` | likewise; set by the thread of an InThread |
 | `waiting` | written by the handler alone, read by whoever answers |
 
 At most one batch is under way. While it is, the handler reads nothing more from the socket: input stays in
@@ -27,6 +28,7 @@ import socket
 import threading
 import time
 from bisect import bisect_left
+from collections.abc import Callable
 from typing import Protocol
 
 from clients.request import Request
@@ -82,8 +84,8 @@ class Connection:
         "_lock", "_out", "address", "answered_bytes", "backlog", "batch_limit", "batch_size", "busy",
         "channels", "closed", "closing", "created_s", "failure", "hangup", "last_command",
         "last_s", "library", "library_version", "local_address", "name", "number", "owner", "parser",
-        "patterns", "protocol", "queue", "registered", "request", "server", "sock", "tls", "unfinished",
-        "user", "waiting", "watched", "wrong_secrets",
+        "patterns", "protocol", "queue", "registered", "request", "resume", "server", "sock", "tls",
+        "unfinished", "user", "waiting", "watched", "wrong_secrets",
     )  # fmt: skip
 
     def __init__(
@@ -118,6 +120,7 @@ class Connection:
         self.request: Request | None = None  # the batch under way, as it was submitted at last_s
         # Answers of a batch whose EXEC the handler has to complete.
         self.unfinished: tuple[LocalCommands, list[bytes]] | None = None
+        self.resume: Callable[[], None] | None = None  # what the handler does once an InThread is done
         self.waiting = False  # there may be input: in the kernel, in the parser or in the backlog
         self.hangup = False  # the client has closed its side: read on until that shows
         self.closing = False  # close as soon as all output is gone
@@ -427,6 +430,16 @@ class Raw:
 
     def __init__(self, encoded: bytes) -> None:
         self.encoded = encoded
+
+
+class InThread:
+    """A function's answer that means: `work` takes long, so a thread of its own calls it for the reply. Only
+    this connection waits. The command must be described as `alone`."""
+
+    __slots__ = ("work",)
+
+    def __init__(self, work: Callable[[], Reply]) -> None:
+        self.work = work
 
 
 class ServerState:

@@ -17,6 +17,7 @@ import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 
 from clients.connection import (
     LARGE_ANSWERS,
@@ -25,6 +26,7 @@ from clients.connection import (
     STRANGER_WORD_BYTES,
     STRANGER_WORDS,
     Connection,
+    InThread,
     LocalCommands,
     Raw,
     ServerState,
@@ -70,10 +72,11 @@ class _Plan:
     """What becomes of one connection's backlog: answers, and what the worker is to answer.
 
     muted: RESP2 and subscribed. plain: the commands that need no closer look now, as in User.plain. writes:
-    how many operations write, but for plain ones. asked: see clients.transactions.when_answered.
+    how many operations write, but for plain ones. asked: see clients.transactions.when_answered. in_thread:
+    what gives the last answer.
     """
 
-    __slots__ = ("answers", "asked", "muted", "operations", "plain", "writes")
+    __slots__ = ("answers", "asked", "in_thread", "muted", "operations", "plain", "writes")
 
     def __init__(self, connection: Connection) -> None:
         self.answers: list[bytes | None] = []
@@ -81,6 +84,7 @@ class _Plan:
         self.writes = 0
         self.muted = connection.protocol == 2 and connection.subscribed
         self.asked: list[tuple[int, AskWorker]] = []
+        self.in_thread: InThread | None = None
         self.look_at(connection)
 
     def look_at(self, connection: Connection) -> None:
@@ -92,6 +96,24 @@ class _Plan:
         self.operations.append((len(self.answers), words))
         self.answers.append(None)
         self.writes += writes
+
+
+class _Exec:
+    """An EXEC that the handler completes. local: what it has yet to carry out. answers: of the batch, which
+    ends with EXEC. items: of EXEC's answer. room: bytes left for further items."""
+
+    __slots__ = ("answers", "items", "local", "room")
+
+    def __init__(self, local: LocalCommands, answers: list[bytes]) -> None:
+        self.local = deque(local.items())
+        self.answers = answers
+        self.items = array_items(answers[-1])
+        self.room = MAX_ANSWER_BYTES
+
+    def answer(self, data: bytes) -> None:
+        """Answers the first of `local`."""
+        self.items.insert(self.local.popleft()[0], data)
+        self.room -= len(data)
 
 
 class Handler:
@@ -228,6 +250,9 @@ class Handler:
                 self.subscriptions.remove(connection)
                 connection.closing = connection.waiting = True  # waiting: so that deliver() pokes
                 self._close_in(connection, STRANGER_S)  # should it not read its last answers
+            if (resume := connection.resume) is not None:
+                connection.resume = None
+                resume()
             if connection.unfinished is not None:
                 self._finish_exec(connection, *connection.unfinished)
             if connection.waiting and not self._stopping and connection.idle:
@@ -350,10 +375,29 @@ class Handler:
             self._submit(connection, Request(connection.protocol, operations, writes, answers, on_done))
         else:
             answers_here: list[bytes] = answers  # type: ignore[assignment]  # without operations none is None
-            data = b"".join(answers_here)
-            connection.send(data)
-            self.server.meter.bytes_out += len(data)
-            self.server.note_kinds(answers_here, reads=False)
+            if plan.in_thread is None:
+                self._send(connection, answers_here)
+            else:
+                self._start_thread(
+                    connection, plan.in_thread, partial(self._end_batch, connection, answers_here)
+                )
+
+    def _send(self, connection: Connection, answers: list[bytes]) -> None:
+        """Sends and counts the answers of a batch that the worker has not seen."""
+        data = b"".join(answers)
+        connection.send(data)
+        self.server.meter.bytes_out += len(data)
+        self.server.note_kinds(answers, reads=False)
+
+    def _start_thread(self, connection: Connection, job: InThread, then: Callable[[Reply], None]) -> None:
+        """The connection is busy until this thread has called `then` with the job's reply."""
+        connection.busy = True
+        threading.Thread(target=_work, args=(connection, job, then), name="clients-job", daemon=True).start()
+
+    def _end_batch(self, connection: Connection, answers: list[bytes], last: Reply) -> None:
+        answers[-1] = encode_reply(last, connection.protocol)
+        self._send(connection, answers)
+        connection.busy = False
 
     def _plan(self, connection: Connection, plan: _Plan, words: Words) -> bool:
         """Answers one command that is not plain, or has the worker answer it. True: the batch ends here, and
@@ -393,22 +437,33 @@ class Handler:
             plan.asked.append((len(plan.answers), answer))
             plan.ask(answer.words, answer.writes)
             return found.alone or bool(answer.local)
+        if isinstance(answer, InThread):
+            plan.in_thread = answer
+            plan.answers.append(b"")
+            return True
         plan.answers.append(_encoded(answer, connection.protocol))
         return found.alone
 
     def _finish_exec(self, connection: Connection, local: LocalCommands, answers: list[bytes]) -> None:
         """Carries out what the log left to this node, and puts the answers among those of ~EXEC."""
         connection.unfinished = None
-        items = array_items(answers[-1])
-        room = MAX_ANSWER_BYTES
-        for place, (found, words) in local.items():
-            reply = _carry_out(connection, found, words) if room > 0 else _TOO_MUCH
+        self._continue_exec(connection, _Exec(local, answers))
+
+    def _continue_exec(self, connection: Connection, rest: _Exec) -> None:
+        while rest.local:
+            _, (found, words) = rest.local[0]
+            reply = _carry_out(connection, found, words) if rest.room > 0 else _TOO_MUCH
             assert not isinstance(reply, AskWorker)  # what asks the worker is never queued
-            answer = _encoded(reply, connection.protocol)
-            room -= len(answer)
-            items.insert(place, answer)
-        answers[-1] = b"*%d\r\n%b" % (len(items), b"".join(items))
-        connection.deliver(answers)
+            if isinstance(reply, InThread):
+                self._start_thread(connection, reply, partial(self._resume_exec, connection, rest))
+                return
+            rest.answer(_encoded(reply, connection.protocol))
+        rest.answers[-1] = b"*%d\r\n%b" % (len(rest.items), b"".join(rest.items))
+        connection.deliver(rest.answers)
+
+    def _resume_exec(self, connection: Connection, rest: _Exec, reply: Reply) -> None:
+        rest.answer(encode_reply(reply, connection.protocol))
+        self._continue_exec(connection, rest)
 
     def _submit(self, connection: Connection, request: Request) -> None:
         # What is parsed but not executed counts as input too: nobody but the poke would come back to it.
@@ -462,12 +517,22 @@ class Handler:
         return True
 
 
-def _carry_out(connection: Connection, found: Command, words: Words) -> Reply | Raw | AskWorker:
+def _carry_out(connection: Connection, found: Command, words: Words) -> Reply | Raw | AskWorker | InThread:
     try:
-        answer: Reply | Raw | AskWorker = found.function(connection, words)
+        answer: Reply | Raw | AskWorker | InThread = found.function(connection, words)
     except RefusedError as refused:
         return refused.error
     return answer
+
+
+def _work(connection: Connection, job: InThread, then: Callable[[Reply], None]) -> None:
+    """The body of a job's thread. An error ends that connection and no other, as in the handler thread."""
+    try:
+        connection.resume = partial(then, job.work())
+    except Exception:
+        log.exception("%r: an error in its command", connection)
+        connection.failure = "its command failed"
+    connection.owner.poke(connection)
 
 
 def _encoded(answer: Reply | Raw, protocol: int) -> bytes:

@@ -1,8 +1,8 @@
 """Who may say what: the users file, and the one check of every command that comes from outside.
 
-The file is a subset of Redis' ACL file, one user a line:
+The file is a subset of Redis' ACL file, one user a line, and may have comments:
 
-    user default off
+    user default off  # everybody has to log in
     user app on #<sha256 of the secret> ~app:* +@read +@write +@connection
     user node-7 on #<sha256> ~follower:node-7 &turns &rewards:node-7 +@connection +@followers +subscribe
 
@@ -17,15 +17,18 @@ Any thread may ask. A user never changes but for one thing: it is revoked when t
 from __future__ import annotations
 
 import hashlib
+import heapq
 import hmac
 import re
 import threading
 import time
+import unicodedata
 from collections import deque
-from collections.abc import Callable
-from functools import cache
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cache, lru_cache
 from itertools import count
 from pathlib import Path
+from typing import TypeVar
 
 from commands import (
     COMMANDS,
@@ -37,12 +40,15 @@ from commands import (
     WRITE,
     Command,
     Error,
+    Matcher,
     Reach,
     Reply,
     Words,
     glob_matcher,
     lookup,
 )
+from security.redis_rights import ONLY_IN_REDIS
+from settings import NOT_UTF_8, decode_text, is_misread
 
 SHORTEST_SECRET = 20  # characters; ACL GENPASS makes 64
 NO_AUTH = Error("NOAUTH Authentication required.")
@@ -52,6 +58,21 @@ _NAME = re.compile(r"[A-Za-z0-9_.@-]{1,64}")  # no colon: it parts a user's name
 _HASH = re.compile(r"#[0-9a-f]{64}")
 _OPEN, _KEYS = Reach.OPEN, Reach.KEYS  # to look a member up takes as long as to match a key
 _Plain = dict[bytes, tuple[int, int, bool]]
+_Item = TypeVar("_Item")
+# Words of Redis and Valkey for what a super node does not have: RESTORE, selectors, several databases.
+_WITHOUT_EFFECT = ("sanitize-payload", "skip-sanitize-payload", "clearselectors", "alldbs")
+_MOST_PROBLEMS = 50  # that are told of one file
+_WORK_S, _PAUSE_S = 0.0005, 0.0001
+
+
+class UsersError(ValueError):
+    """All that is wrong with a users file, or with a line of it. Its text is one line."""
+
+    def __init__(self, problems: list[str]) -> None:
+        self.problems = problems[:_MOST_PROBLEMS]
+        if len(problems) > _MOST_PROBLEMS:
+            self.problems.append(f"and {len(problems) - _MOST_PROBLEMS} more")
+        super().__init__(" | ".join(self.problems))
 
 
 class Denied(Error):
@@ -135,12 +156,15 @@ class User:
         self.session_prefix = session_prefix
         self.logged_in, self.revoked = True, False
         self._reset()
+        problems = []
         for place, word in enumerate(words[1:], 3):
             try:
                 self._read(word)
             except ValueError as error:
-                raise ValueError(f"word {place}: {error}") from None
-        self._key_matchers = [glob_matcher(pattern.encode()) for pattern in self._keys]
+                problems.append(f"word {place}: {error}")
+        if problems:
+            raise UsersError(problems)
+        self._key_matchers: list[Matcher] | None = None  # compiled at first use, which takes long
         self._allowed: dict[bytes, bool] = {}  # by the command's name, as was found out
         self._everything = self._keys == self._channels == ["*"] and self._rules == ["+@all"]
         self.acl = self._line()
@@ -148,7 +172,7 @@ class User:
         if self._everything:
             self.plain = PLAIN
         elif self._keys == ["*"]:
-            self.plain = {name: row for name, row in PLAIN.items() if self._may_say(COMMANDS[name.upper()])}
+            self.plain = _plain(tuple(self._rules))
 
     def _reset(self) -> None:
         self.active = self.open = False
@@ -164,15 +188,18 @@ class User:
             self.active = keyword == "on"
         elif keyword == "reset":
             self._reset()
-        elif keyword == "nopass":
-            self.open, self.hashes = True, []
+        elif keyword in ("nopass", "resetpass"):
+            self.open, self.hashes = keyword == "nopass", []
         elif sign in "#>":
             if sign == ">" and len(rest) < SHORTEST_SECRET:
                 raise ValueError(
                     f"wants a secret of {SHORTEST_SECRET} characters or more: ACL GENPASS makes one"
                 )
             if sign == "#" and _HASH.fullmatch(word) is None:
-                raise ValueError("wants the secret's SHA-256 behind #, in 64 small hexadecimal digits")
+                raise ValueError(
+                    "wants the secret's SHA-256 right behind #, in 64 small hexadecimal digits; a comment "
+                    "wants a space behind #"
+                )
             self.open = False
             self.hashes.append(rest if sign == "#" else _hash(rest))
         elif keyword == "resetkeys":
@@ -187,10 +214,8 @@ class User:
             self._rules = ["+@all" if keyword in ("+@all", "allcommands") else "-@all"]
         elif sign in "+-":
             self._rules.append(sign + _known(rest.lower()))
-        else:
-            raise ValueError(
-                "wants on, off, nopass, #hash, >secret, ~key, &channel, +command, -command or +@category"
-            )
+        elif keyword not in _WITHOUT_EFFECT:
+            raise ValueError(_why_unknown(word))
 
     def _flags(self) -> list[str]:
         return ["on" if self.active else "off", *(["nopass"] if self.open else [])]
@@ -223,19 +248,6 @@ class User:
         self.revoked, self.logged_in = True, False
         self._everything, self.plain = False, {}
 
-    def _may_say(self, each: Command) -> bool:
-        """Whether the last rule that names the command, or what it belongs to, gives it."""
-        name, container = each.shown_name, each.shown_name.partition("|")[0]
-        belongs_to = {f"@{category}" for category in _categories(each)}
-        for rule in reversed(self._rules):
-            gives, what = rule[0] == "+", rule[1:]
-            if what in (name, "@all"):
-                return gives
-            for_admins = gives and each.admin and what not in ("@admin", "@dangerous")
-            if (what == container or what in belongs_to) and not for_admins:
-                return gives
-        return False
-
     def refusal(self, found: Command, words: Words) -> Error | None:
         """Why the user may not say this command with these words, None if it may."""
         reach = found.reach
@@ -245,7 +257,7 @@ class User:
             return NO_AUTH
         allowed = self._allowed.get(found.name)
         if allowed is None:
-            allowed = self._allowed[found.name] = self._may_say(found)
+            allowed = self._allowed[found.name] = _may_say(self._rules, found)
         if not allowed:
             return Denied(f"run the '{found.shown_name}' command", "command", found.shown_name)
         if reach is _KEYS:
@@ -269,6 +281,8 @@ class User:
         return None
 
     def _refuse_keys(self, keys: Words) -> Error | None:
+        if self._key_matchers is None:
+            self._key_matchers = [glob_matcher(pattern.encode()) for pattern in self._keys]
         for key in keys:
             for matches in self._key_matchers:
                 if matches(key):
@@ -297,6 +311,36 @@ def permitted(user: User, words: Words) -> Command | Error:
     return found if isinstance(found, Error) else user.refusal(found, words) or found
 
 
+def _may_say(rules: Sequence[str], each: Command) -> bool:
+    """Whether the last rule that names the command, or what it belongs to, gives it."""
+    name, container = each.shown_name, each.shown_name.partition("|")[0]
+    belongs_to = {f"@{category}" for category in _categories(each)}
+    for rule in reversed(rules):
+        gives, what = rule[0] == "+", rule[1:]
+        if what in (name, "@all"):
+            return gives
+        for_admins = gives and each.admin and what not in ("@admin", "@dangerous")
+        if (what == container or what in belongs_to) and not for_admins:
+            return gives
+    return False
+
+
+@lru_cache(maxsize=128)  # many users have the same rules
+def _plain(rules: tuple[str, ...]) -> _Plain:
+    return {name: row for name, row in PLAIN.items() if _may_say(rules, COMMANDS[name.upper()])}
+
+
+def _why_unknown(word: str) -> str:
+    if word.upper().startswith(("%R~", "%W~", "%RW~")):
+        return "a right to keys is for reading and writing alike here: write ~key, and +@read or +@write"
+    if word[0] == "(":
+        return "there are no selectors here: give the rights in the brackets to a user of its own"
+    wants = "wants on, off, nopass, #hash, >secret, ~key, &channel, +command, -command or +@category"
+    if word[0].isascii() or word[0].isalnum():
+        return wants
+    return f"{wants}; it begins with the character {unicodedata.name(word[0], ascii(word[0]))}"
+
+
 def _hash(secret: str) -> str:
     return hashlib.sha256(secret.encode("utf-8", "surrogateescape")).hexdigest()
 
@@ -319,6 +363,10 @@ def _add_pattern(patterns: list[str], pattern: str, what: str) -> None:
 @cache  # 10,000 users may name the same few; what is wrong is not kept
 def _known(name: str) -> str:
     """A command, as `get` or `client|list`, what commands of two words begin with, or a category."""
+    if name in ONLY_IN_REDIS:
+        return name
+    if name == "select|0":  # the only database here
+        return "select"
     if name.startswith("@"):
         if name[1:] not in categories():
             raise ValueError("there is no such category: ACL CAT lists them")
@@ -356,7 +404,7 @@ class Users:
 
     def load(self) -> list[str]:
         """Reads the file again. Returns the names of users that are new, changed or gone. Raises ValueError:
-        it is wrong, and nothing has changed."""
+        it is wrong, and nothing has changed. It may take seconds, and lets other threads run meanwhile."""
         if self._path is None:
             raise ValueError("there is no users file: security.users_file in config.yaml names one")
         with self._lock:
@@ -364,22 +412,24 @@ class Users:
                 data = Path(self._path).read_bytes()
             except OSError as error:
                 raise ValueError(f"{self._path}: cannot be read: {error.strerror or error}") from None
-            read, old = read_users(data, self._path), self.by_name
-            kept = {name: user for name, user in old.items() if name in read and user.acl == read[name].acl}
-            self.by_name = {**read, **kept}
-            self.digest = hashlib.sha256(data).hexdigest()
-            revoked = [user for name, user in old.items() if name not in kept]
+            old = self.by_name
+            read = read_users(data, self._path, old)
+            revoked = [user for name, user in _with_pauses(old.items()) if read.get(name) is not user]
+            changed = {name for name in _with_pauses(read) if name not in old}
+            self.by_name, self.digest = read, hashlib.sha256(data).hexdigest()
             newcomer = self.by_name.get("default")
             if newcomer is None or not newcomer.active or not newcomer.open:
                 newcomer = self.default if not self.default.logged_in else _stranger()
             if newcomer is not self.default:
                 revoked.append(self.default)
             self.default = newcomer
-            for user in revoked:
+            for user in _with_pauses(revoked):
                 user.revoke()
         for tell in self.on_change:
             tell()
-        return sorted({user.name for user in revoked} | read.keys() - old.keys())
+        del old  # so that the revoked are freed one by one, and not in one step that no thread can interrupt
+        changed.update(revoked.pop().name for _ in _with_pauses(range(len(revoked))))
+        return _sorted_with_pauses(changed)
 
     def named(self, name: str) -> User | None:
         """The user of that name, also one that is off."""
@@ -408,29 +458,67 @@ def _stranger() -> User:
     return user
 
 
-def read_users(data: bytes, path: str) -> dict[str, User]:
-    """The users in a file, by name. path: for errors. Raises ValueError."""
-    try:
-        text = data.decode()
-    except UnicodeDecodeError as error:
-        raise ValueError(f"{path}: is not UTF-8 text (byte {error.start})") from None
+def read_users(data: bytes, path: str, known: Mapping[str, User] | None = None) -> dict[str, User]:
+    """The users in a file, by name; those of `known` that it does not change stay the same objects.
+
+    path: for errors. Raises UsersError."""
+    text = decode_text(data)
     users: dict[str, User] = {}
-    for number, line in enumerate(text.split("\n"), 1):
-        words = line.split()
-        if not words:
+    problems: list[str] = []
+    lines = re.finditer("(?m)^.*", text if "\n" in text else text.replace("\r", "\n"))
+    for number, line in enumerate(_with_pauses(lines), 1):
+        if not (words := _words(line[0])):
             continue
         try:
-            if words[0].startswith("#"):
-                raise ValueError("comments are not allowed, as in Redis' ACL files: leave the line out")
+            if is_misread("".join(words)):
+                raise ValueError(NOT_UTF_8)
             if words[0].lower() != "user":
-                raise ValueError("wants `user`, a name and rights, as in: user app on nopass ~app:* +@read")
+                raise ValueError(
+                    "wants `user`, a name and rights, with spaces between and without quotes, as in: "
+                    "user app on nopass ~app:* +@read"
+                )
             user = User(words[1:], f"{words[1]}:".encode() if len(words) > 1 else b"")
             if user.name in users:
                 raise ValueError("the same user stands in a line above")
         except ValueError as error:
-            raise ValueError(f"{path}:{number}: {error}") from None
-        users[user.name] = user
+            found = error.problems if isinstance(error, UsersError) else [str(error)]
+            problems += [f"{path}:{number}: {problem}" for problem in found]
+            continue
+        before = known.get(user.name) if known else None
+        users[user.name] = before if before is not None and before.acl == user.acl else user
+    if problems:
+        raise UsersError(problems)
     return users
+
+
+def _words(line: str) -> list[str]:
+    """The words before the comment. A hash begins none: rights that are taken away may stand behind it."""
+    words = line.lstrip("\ufeff").split()  # joined files have a byte order mark each
+    if words and words[0].startswith("#") and not _HASH.fullmatch(words[0]):
+        return []
+    if "#" in words:
+        at = words.index("#")
+        if not _HASH.fullmatch("".join(words[at : at + 2])):
+            return words[:at]
+    return words
+
+
+def _with_pauses(items: Iterable[_Item]) -> Iterator[_Item]:
+    """Gives the interpreter's lock away often. Else other threads wait 5 ms for it after each system call."""
+    until = time.monotonic() + _WORK_S
+    for item in items:
+        yield item
+        if time.monotonic() >= until:
+            time.sleep(_PAUSE_S)
+            until = time.monotonic() + _WORK_S
+
+
+def _sorted_with_pauses(names: Iterable[str]) -> list[str]:
+    """sorted() would keep the interpreter's lock until it is done."""
+    heap: list[str] = []
+    for name in _with_pauses(names):
+        heapq.heappush(heap, name)
+    return [heapq.heappop(heap) for _ in _with_pauses(range(len(heap)))]
 
 
 # --- What was refused ---

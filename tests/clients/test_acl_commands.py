@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -323,6 +324,27 @@ def test_load_closes_the_connections_of_who_has_changed(harness: Harness, file: 
     eventually(lambda: harness.server.connected == 0)
     wire = harness.connect()
     wire.ping()
+
+
+@pytest.mark.parametrize(
+    ("said", "answers"),
+    [
+        (b"PING,ACL LOAD,ACL USERS", b"+PONG\r\n+OK\r\n"),
+        (b"SET a 1,ACL LOAD,ACL USERS", b"+OK\r\n+OK\r\n"),
+        (b"MULTI,ACL LOAD,INCR n,ACL USERS,EXEC", b"+OK\r\n" + b"+QUEUED\r\n" * 3 + b"*3\r\n+OK\r\n:1\r\n"),
+    ],
+)
+def test_only_who_says_load_waits_for_it(harness: Harness, file: Path, said: bytes, answers: bytes) -> None:
+    admin, app = logged_in(harness, b"admin"), logged_in(harness, b"app")
+    file.unlink()
+    os.mkfifo(file)
+    admin.send(b"".join(resp(*each.split()) for each in said.split(b",")))
+    with file.open("w") as pipe:  # the node reads from now until it is closed
+        app.send(resp(b"SET", b"app:1", b"x"))
+        app.expect(b"+OK\r\n")
+        pipe.write(f"user admin on >{SECRET} ~* &* +@all")
+    admin.expect(answers + resp(b"admin"))
+    admin.ping()
 
 
 def test_nothing_is_heard_by_the_rights_of_an_earlier_user(harness: Harness, file: Path) -> None:

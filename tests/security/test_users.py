@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import hashlib
+import itertools
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 import raft.node  # noqa: F401  # all commands are known
 from commands import COMMANDS, CONNECTION, PLAIN, Command, Error, Reach
-from security.users import NO_AUTH, Denied, Refusals, User, Users, categories, permitted
+from security.users import NO_AUTH, Denied, Refusals, User, Users, categories, permitted, read_users
 from tests.machine.machine_support import RealRedis
+from tests.saved_files import SAVED
 
 SECRET = "a-secret-of-some-length"
 HASH = hashlib.sha256(SECRET.encode()).hexdigest()
@@ -45,7 +48,11 @@ def words_of(spec: Command) -> list[bytes]:
 @pytest.mark.parametrize(
     ("line", "problem"),
     [
-        ("# users of the shop", "comments are not allowed"),
+        (f"#{HASH} -flushall", "wants `user`"),
+        (f"user bob +@all # {HASH} -flushall", "right behind #"),
+        ("user bob #the cashier", "a comment wants a space"),
+        ("user bob +@all –flushall", "EN DASH"),
+        ("user bob +@all -flushal", "no such command"),
         ("bob on", "wants `user`"),
         ("user", "wants a user's name"),
         ("user a:b on", "wants a user's name"),
@@ -55,8 +62,8 @@ def words_of(spec: Command) -> list[bytes]:
         (f"user bob #{HASH.upper()}", "wants the secret's SHA-256"),
         ("user bob hunter2hunter2hunter2", "wants on, off, nopass"),
         ("user bob <hunter2hunter2hunter2", "wants on, off, nopass"),
-        ("user bob %R~hunter2", "wants on, off, nopass"),
-        ("user bob on (~a +get", "wants on, off, nopass"),  # Redis CVE-2024-31227: it ended the server
+        ("user bob %R~hunter2", "write ~key"),
+        ("user bob on (~a +get", "no selectors"),  # Redis CVE-2024-31227: it ended the server
         ("user bob +nosuch", "no such command"),
         ("user bob +get|x", "no such command"),
         ("user bob +follower|nosuch", "no such command"),
@@ -83,8 +90,45 @@ def test_a_file_that_is_not_there_or_no_text_is_an_error(tmp_path: Path) -> None
     with pytest.raises(ValueError, match=r"none\.acl: cannot be read: No such file"):
         Users(str(tmp_path / "none.acl"))
     (tmp_path / "bad.acl").write_bytes(b"user \xff")
-    with pytest.raises(ValueError, match=r"bad\.acl: is not UTF-8 text"):
+    with pytest.raises(ValueError, match=r"bad\.acl:1: is not UTF-8 text"):
         Users(str(tmp_path / "bad.acl"))
+
+
+@pytest.mark.parametrize("saved", SAVED)
+def test_the_file_takes_comments_and_means_the_same_however_it_is_saved(saved: str) -> None:
+    text = f"# für alle\nuser default off\n  #user eve on\n\nuser bob on #{HASH} ~a#b +get  # not +set\n"
+    assert [each.acl for each in read_users(SAVED[saved](text), "users.acl").values()] == [
+        "user default off resetchannels -@all",
+        f"user bob on #{HASH} ~a#b resetchannels -@all +get",
+    ]
+
+
+def test_of_very_many_mistakes_the_first_are_told() -> None:
+    with pytest.raises(ValueError, match=r"users\.acl:50: [^|]*\| and 950 more$"):
+        read_users(b"bob\n" * 1000, "users.acl")
+
+
+@pytest.mark.parametrize(
+    "rights",
+    [
+        "~a resetchannels -@all +@hash +@geo +xrange -geoadd +object|freq +get +select|0",  # Redis 7.0
+        "sanitize-payload ~a resetchannels -@all +@read +@hash -keys",  # Redis 7.2 and later
+        "skip-sanitize-payload ~* &* alldbs +@all -@dangerous -@scripting -debug -config|set",  # Valkey 9.1
+        "resetpass clearselectors ~a +get",
+    ],
+)
+def test_the_words_of_redis_for_what_is_not_here_change_nothing(rights: str) -> None:
+    assert may(user(rights), "GET a")
+    assert not may(user(rights), "FLUSHALL")
+
+
+def test_load_lets_other_threads_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    found = users(tmp_path, *(f"user w-{n} on" for n in range(100)))
+    pauses: list[float] = []
+    slow_clock = SimpleNamespace(monotonic=itertools.count().__next__, sleep=pauses.append)
+    monkeypatch.setattr("security.users.time", slow_clock)
+    assert found.load() == []
+    assert len(pauses) >= 100
 
 
 def test_without_a_file_everybody_may_do_everything() -> None:

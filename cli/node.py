@@ -14,6 +14,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
+from pathlib import Path
 from types import FrameType
 from typing import Protocol, TextIO
 
@@ -24,7 +25,8 @@ from database.client import DatabaseConfigError, check_uri
 from machine.rules import OtherReleaseError
 from raft.storage.errors import DamageError
 from security.pem import UnfitFileError
-from settings import ConfigError, Settings, load_settings
+from security.users import UsersError
+from settings import ConfigError, Settings, load_settings, meant_path
 from sockets import end_with_parent, try_port
 from status import VERSION, how_it_runs
 
@@ -53,7 +55,7 @@ def run(options: argparse.Namespace) -> int:
     release wrote the data.
 
     Raises ConfigError for settings that cannot be used, an id that is not among the nodes and, at a node's
-    first start, an address that it cannot listen on. Main thread only.
+    first start, an address that it cannot listen on or data that lies elsewhere. Main thread only.
     """
     node_id, source = options.id, str(options.config)
     settings = load_settings(options.config)
@@ -64,6 +66,7 @@ def run(options: argparse.Namespace) -> int:
         variable = "SUPER_NODE_DATABASE__URI"
         given_by = f"environment variable {variable}" if variable in os.environ else source
         raise ConfigError("", str(error), given_by) from None
+    check_data_dir(settings, node_id, options.config)
     if not os.access(settings.storage.node_dir(node_id), os.F_OK):  # its first start
         check_address(settings, node_id, source)
     configure_logging(settings.logging.level, settings.logging.format, f"node-{node_id}")
@@ -74,6 +77,31 @@ def run(options: argparse.Namespace) -> int:
         end_with_parent(options.die_with_parent, signal.SIGTERM)
     replace = command_line(options.config, "replace", "--id", str(node_id))
     return supervise(_new_node(node_id, settings, source), signals, replace)
+
+
+def check_data_dir(settings: Settings, node_id: int, config: Path) -> None:
+    """Raises ConfigError if the node would begin empty, while it has data where data_dir may be meant too."""
+    directory = settings.storage.node_dir(node_id)
+    if _has_files(directory):
+        return
+    named = (directory, Path(meant_path(settings.storage.data_dir), directory.name))
+    for base in (Path(), config.parent, config.resolve().parent):
+        for other in ((base / name).absolute() for name in named):
+            if _has_files(other):
+                raise ConfigError(
+                    "storage.data_dir",
+                    f"node {node_id} would begin empty in {directory.absolute()}, while it has data in "
+                    f"{other}. Write data_dir: {other.parent} to go on with that data, or "
+                    f"data_dir: {directory.absolute().parent} to begin anew",
+                    str(config),
+                )
+
+
+def _has_files(directory: Path) -> bool:
+    try:
+        return any(directory.iterdir())
+    except OSError:
+        return False
 
 
 def check_address(settings: Settings, node_id: int, source: str) -> None:
@@ -102,7 +130,9 @@ def _new_node(node_id: int, settings: Settings, source: str) -> Node:
     try:
         return RaftNode(node_id, settings=settings)
     except ValueError as error:  # of the users file: it names the line
-        raise ConfigError("security.users_file", str(error), source) from None
+        problems = error.problems if isinstance(error, UsersError) else [str(error)]
+        errors = [ConfigError("security.users_file", problem, source) for problem in problems]
+        raise ConfigError.of_all(errors) from None
 
 
 def supervise(node: Node, signals: NodeSignals, replace: str) -> int:

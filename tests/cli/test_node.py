@@ -1,0 +1,65 @@
+"""What a node checks before it writes anything."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+import cli.node
+import super_node
+
+
+@pytest.fixture
+def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A file in etc/, seen from elsewhere/. A node that passes its checks ends with 0 instead of starting."""
+    for name in ("etc", "elsewhere"):
+        (tmp_path / name).mkdir()
+    monkeypatch.chdir(tmp_path / "elsewhere")
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    for name in ("check_address", "configure_logging", "NodeSignals", "supervise"):
+        monkeypatch.setattr(cli.node, name, lambda *_: 0)
+    monkeypatch.setattr("gc.set_threshold", lambda *_: None)
+    return tmp_path / "etc/config.yaml"
+
+
+def start(config: Path, text: str) -> int:
+    config.write_text(text)
+    return super_node.main(["--id", "1", "--config", str(config)])
+
+
+@pytest.mark.parametrize(
+    ("data_dir", "data", "empty"),
+    [
+        ("data", "etc/data", "elsewhere"),
+        ("data", "etc/data", "elsewhere/data/node-1"),
+        ("~/data", "etc/~/data", "home"),
+        ("~/data", "home/data", "elsewhere/~/data/node-2"),
+    ],
+)
+def test_a_node_does_not_begin_empty_while_it_has_data_elsewhere(
+    tmp_path: Path, config: Path, capsys: pytest.CaptureFixture[str], data_dir: str, data: str, empty: str
+) -> None:
+    (tmp_path / empty).mkdir(parents=True, exist_ok=True)
+    assert start(config, f"storage: {{data_dir: {data_dir}}}") == 0
+    (tmp_path / data / "node-1/log").mkdir(parents=True)
+    assert start(config, f"storage: {{data_dir: {data_dir}}}") == 2
+    cure = f"data_dir: {tmp_path / data} "
+    assert cure in capsys.readouterr().err
+    assert start(config, f"storage: {{{cure}}}") == 0
+
+
+def test_data_in_the_working_directory_counts_first(config: Path) -> None:
+    for folder in (Path(), config.parent):
+        (folder / "data/node-1/log").mkdir(parents=True)
+    assert start(config, "") == 0
+
+
+def test_each_mistake_of_the_users_file_has_a_line(config: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    Path("users.acl").write_text("user ann +nosuch maybe\nuser bob\nbob\n")
+    assert start(config, "security: {insecure: true, users_file: users.acl}") == 2
+    assert [line.split("users.acl:")[1][0] for line in capsys.readouterr().err.splitlines()] == [
+        "1",
+        "1",
+        "3",
+    ]

@@ -6,8 +6,8 @@
 cluster:
   # Name of the cluster; peers of another name are refused. Change it before the first start, never after.
   name: super-node
-  # The address that a node listens on, where it is not its host: 0.0.0.0 for all addresses of the machine,
-  # as containers and machines behind NAT need it.
+  # The address that a node listens on, where it is not its host: 0.0.0.0 for all IPv4 addresses of the machine,
+  # as containers and machines behind NAT need it; "::" for IPv6 too.
   listen: null
   # The founding members. id: a number of its own, from 1; host: the address at which the others and the
   # clients reach the node; raft_port: between nodes; client_port: Redis protocol; http_port: status and

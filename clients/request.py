@@ -11,6 +11,7 @@ has its commands or they were sent to a leader, then INDETERMINATE. Answers that
 from __future__ import annotations
 
 from collections.abc import Callable
+from enum import Enum
 
 from clients.resp import OK_BYTES, encode_reply
 from commands import OK, Error, Reply
@@ -30,6 +31,13 @@ NEVER = float("inf")
 OnDone = Callable[[list[bytes]], None]
 
 
+class ExpiryBy(Enum):
+    """Whose time tells a read which keys have expired: raft/worker/reads.py."""
+
+    LOG = 1
+    CLOCK = 2
+
+
 class Request:
     """protocol: RESP version of the answers. operations: (slot, words) in order, what the raft worker has to
     answer; the other slots are filled already. writes: how many operations are Kind.WRITE. remaining: how
@@ -37,7 +45,8 @@ class Request:
 
     The rest is for the raft worker. may_have_run: the log, or another node, has its writes. held_until: how
     long it may wait for a leader; deadline: when it is given up (both monotonic ms). end: called with the
-    request when its last operation is answered; it calls on_done(answers).
+    request when its last operation is answered; it calls on_done(answers). expiry_by: None until its reads
+    have met an expired key.
     """
 
     __slots__ = (
@@ -46,6 +55,7 @@ class Request:
         "count",
         "deadline",
         "end",
+        "expiry_by",
         "held_until",
         "may_have_run",
         "on_done",
@@ -71,6 +81,7 @@ class Request:
         self.writes = writes
         self.remaining = self.count = len(operations)
         self.may_have_run = False
+        self.expiry_by: ExpiryBy | None = None
         self.held_until = 0.0
         self.deadline = NEVER
         self.end: Callable[[Request], None] = deliver

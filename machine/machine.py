@@ -20,9 +20,11 @@ from commands import (
     COMMANDS,
     CONTAINERS,
     INTERNAL,
+    NO_KEY,
     OK,
     READ,
     WRITE,
+    Command,
     Error,
     Reach,
     RefusedError,
@@ -177,12 +179,23 @@ class Machine:
     # --- reading ---
 
     def read(self, words: Words, now_ms: int) -> Reply:
-        """The reply to a read at the state as applied. now_ms: this node's clock, for TTL and PTTL.
+        """The reply to a read at the state as applied, without the keys that have expired by now_ms.
 
         Raises UnknownCommandError for any other command: only a bug sends one here.
         """
         self.kv.reader_ms = now_ms
         return self._carry_out(self._reads, words)
+
+    def meets_expired(self, words: Words, now_ms: int) -> bool:
+        """Whether this read may hide a key that no entry has removed yet."""
+        kv = self.kv
+        kv.reader_ms = now_ms
+        if not kv.hides_any():
+            return False
+        found = lookup(words)
+        if not isinstance(found, Command) or found.on is not KeyValue:
+            return False
+        return found.keys == NO_KEY or any(kv.hides(key) for key in words[1:])
 
     def _carry_out(self, rows: _Rows, words: Words) -> Reply:
         function, fewest, most, _ = rows.get(words[0]) or self._find(rows, words)

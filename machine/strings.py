@@ -1,8 +1,9 @@
 """The values: Redis' string commands over a dict, deterministic.
 
-Time is the log's: `advance` sets it at the start of every entry and removes every key that is due, so a
-key that is in `values` exists, and nothing else ever expires a key. No clock, no config, no random. The order
-of `values`, that of creation, is replicated state too.
+Time is the log's: `advance` sets it at the start of every entry and removes every key that is due, so for
+an entry a key that is in `values` exists. No clock, no config, no random. The order of `values`, that of
+creation, is replicated state too. A read outside the log may come with a later time: it hides the keys that
+have expired by then, and removes none.
 
 Owner: the thread that applies entries; no other thread may call anything here.
 """
@@ -55,7 +56,7 @@ _OVERFLOW = Error("ERR increment or decrement would overflow")
 class KeyValue:
     """The keys, their values, when they expire and when they changed.
 
-    at_ms: the log's time; reader_ms: now, for TTL; entry: the index of the entry that is being applied.
+    at_ms: the log's time; reader_ms: that of a read; entry: the index of the entry that is being applied.
     expiries: when keys expire, ms since the epoch. changed: the latest changes, see KeyVersions. index: for
     SCAN. expired: how many keys have. The reader of a machine changes none of them.
     """
@@ -163,12 +164,26 @@ class KeyValue:
         self.changed[key] = self.entry
         return after
 
+    def hides(self, key: bytes) -> bool:
+        """Whether the key has expired by reader_ms, and no entry has removed it yet."""
+        expires_at = self.expiries.get(key)
+        return expires_at is not None and expires_at <= self.reader_ms
+
+    def hides_any(self) -> bool:
+        """Whether there is such a key."""
+        next_ms = self.expiry.next_ms()
+        return next_ms is not None and next_ms <= self.reader_ms
+
+    def visible(self, key: bytes) -> bytes | None:
+        """The value that a read sees."""
+        return None if self.expiries and self.hides(key) else self.values.get(key)
+
     def left_ms(self, key: bytes) -> int:
         """How long a key has to live, at least 1; -1 without expiry, -2 without key."""
+        if self.visible(key) is None:
+            return -2
         expires_at = self.expiries.get(key)
-        if expires_at is not None:
-            return max(1, expires_at - max(self.at_ms, self.reader_ms))
-        return -1 if key in self.values else -2
+        return -1 if expires_at is None else expires_at - max(self.at_ms, self.reader_ms)
 
 
 _string = partial(command, on=KeyValue, group="string")
@@ -367,13 +382,13 @@ def flushall(kv: KeyValue, words: Words) -> Reply:
 @_string("GET", READ, words=2, keys=ONE, help="Answers the value of a key")
 def get(kv: KeyValue, words: Words) -> Reply:
     """GET key"""
-    return kv.values.get(words[1])
+    return kv.visible(words[1])
 
 
 @_string("MGET", READ, words=(2, ANY), keys=ALL, help="Answers the values of several keys")
 def mget(kv: KeyValue, words: Words) -> Reply:
     """MGET key [key ...]"""
-    found = [kv.values.get(key) for key in words[1:]]
+    found = [kv.visible(key) for key in words[1:]]
     if sum([len(value) for value in found if value is not None]) > LONGEST_VALUE:
         return ANSWER_TOO_LARGE
     return [*found]
@@ -382,19 +397,19 @@ def mget(kv: KeyValue, words: Words) -> Reply:
 @_string("STRLEN", READ, words=2, keys=ONE, help="Answers the length of a value in bytes")
 def strlen(kv: KeyValue, words: Words) -> Reply:
     """STRLEN key"""
-    return len(kv.values.get(words[1], b""))
+    return len(kv.visible(words[1]) or b"")
 
 
 @_generic("EXISTS", READ, words=(2, ANY), keys=ALL, help="Counts the keys that exist")
 def exists(kv: KeyValue, words: Words) -> Reply:
     """EXISTS key [key ...]: a key named twice counts twice"""
-    return sum(key in kv.values for key in words[1:])
+    return sum(kv.visible(key) is not None for key in words[1:])
 
 
 @_generic("TYPE", READ, words=2, keys=ONE, help="Answers the type of a key: string or none")
 def type_of(kv: KeyValue, words: Words) -> Reply:
     """TYPE key"""
-    return _STRING if words[1] in kv.values else _NONE
+    return _NONE if kv.visible(words[1]) is None else _STRING
 
 
 @_generic("TTL", READ, words=2, keys=ONE, help="Answers the seconds a key has left")
@@ -412,13 +427,14 @@ def pttl(kv: KeyValue, words: Words) -> Reply:
 
 @_server("DBSIZE", READ, words=1, help="Counts the keys")
 def dbsize(kv: KeyValue, _words: Words) -> Reply:
-    return len(kv.values)
+    hidden = sum(at_ms <= kv.reader_ms for at_ms in kv.expiries.values()) if kv.hides_any() else 0
+    return len(kv.values) - hidden
 
 
 @_generic("KEYS", READ, words=2, slow=True, help="Answers all keys that match a pattern")
 def keys(kv: KeyValue, words: Words) -> Reply:
     """KEYS pattern"""
-    return _matching(list(kv.values), words[1])
+    return _matching(kv, list(kv.values), words[1])
 
 
 def _many_wanted(words: Words) -> bool:
@@ -434,9 +450,11 @@ def scan(kv: KeyValue, words: Words) -> Reply:
         return Error("ERR invalid cursor")
     pattern, count, of_type = scan_options(words[2:])
     following, found = kv.index.page(int(cursor), count)
-    return [b"%d" % following, _matching(found, pattern) if of_type == b"string" else []]
+    return [b"%d" % following, _matching(kv, found, pattern) if of_type == b"string" else []]
 
 
-def _matching(keys: list[bytes], pattern: bytes) -> list[Reply]:
-    """Those of the keys that match a glob pattern."""
+def _matching(kv: KeyValue, keys: list[bytes], pattern: bytes) -> list[Reply]:
+    """Those of the keys that a read sees and that match a glob pattern."""
+    if kv.hides_any():
+        keys = [key for key in keys if not kv.hides(key)]
     return [*keys] if pattern == b"*" else [*filter(glob_matcher(pattern), keys)]

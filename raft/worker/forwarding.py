@@ -366,15 +366,18 @@ def accept(
     def answer(reply: ForwardReply) -> None:
         send(sender, reply)  # if it does not leave, the other node asks again
 
+    past_the_log = refusal is NO_SPACE and all(_is_read(words) for words in message.commands)
+    if past_the_log:  # reads need no space
+        refusal = None
     if refusal is None and not acceptable(message, rules):
         refusal = UNKNOWN_COMMAND
     if refusal is None:
-        if message.session:
+        if message.session and not past_the_log:
             request: Request = ForwardedRequest(message, answer)
         else:
             request = Request.of_commands(
                 message.commands,
-                len(message.commands),
+                0 if past_the_log else len(message.commands),
                 message.protocol,
                 lambda replies: answer(ForwardReply(message.request_id, within_a_frame(replies))),
             )
@@ -383,6 +386,11 @@ def accept(
         refusal = BUSY
     answer(ForwardReply(message.request_id, [], str(refusal)))
     return None
+
+
+def _is_read(words: Words) -> bool:
+    found = lookup(words)
+    return isinstance(found, Command) and found.kind is READ
 
 
 def within_a_frame(replies: list[bytes]) -> list[bytes]:

@@ -2,6 +2,11 @@
 
 A follower that was restarted, or was away, may need seconds for that. So what has waited for half its time
 goes to the leader instead, as do all reads that come until the machine has got there.
+
+A read may meet a key that has expired by this node's clock and that no entry has removed yet. The clock may
+be ahead, or an entry on its way may renew the key: hidden now, it would come back. So the node writes an
+empty transaction, which brings the leader's time into the log, and then reads by the log's time. Only if the
+leader refuses it for full disks does this node's clock decide.
 """
 
 from __future__ import annotations
@@ -9,12 +14,19 @@ from __future__ import annotations
 import itertools
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 
-from clients.request import Request
+from clients.request import ExpiryBy, Request
+from clients.resp import encode_reply
 from commands import INTERNAL, PLAIN, Command, Reply, lookup
 from machine.machine import Machine
+from machine.sessions import encode_transaction
 from raft.core.core import RaftCore
 from raft.core.state import Role
+from raft.worker.requests import NO_SPACE
+
+_EMPTY_TRANSACTION = [b"~EXEC", encode_transaction([], [])]  # leaders of every release take it from a peer
+_NO_SPACE = encode_reply(NO_SPACE, 2)
 
 
 def is_slow(request: Request) -> bool:
@@ -34,7 +46,7 @@ def may_pass_on(request: Request) -> bool:
 
 class Reads:
     """Owned by the worker. hold(request): ask again, of the next leader if this one is gone. lease_ended():
-    whether what was just read may be stale; None without lease reads."""
+    whether what was just read may be stale; None without lease reads. submit: Requests.submit."""
 
     def __init__(
         self,
@@ -43,14 +55,17 @@ class Reads:
         first_request_id: int,
         hold: Callable[[Request], None],
         lease_ended: Callable[[], bool] | None,
+        submit: Callable[[Request], bool],
     ) -> None:
         self._core = core
         self._machine = machine
         self._ids = itertools.count(first_request_id)
         self._hold = hold
+        self._submit = submit
         self._lease_ended = lease_ended
         self._void = False  # a transfer has ended this leadership's lease
-        self.unfinished = False  # confirmed reads were left for the next turn
+        self._paused = False  # confirmed reads were left for the next turn
+        self._met_expired: list[Request] = []
         self._gathered: deque[Request] = deque()
         self._asked: dict[int, deque[Request]] = {}  # by the id under which the core was asked
         self._confirmed: deque[tuple[int, deque[Request]]] = deque()  # with their read index
@@ -60,6 +75,11 @@ class Reads:
     def behind(self) -> bool:
         """Whether the machine still has to reach an index that it did not reach in time."""
         return self._machine.applied_index < self._late_index
+
+    @property
+    def unfinished(self) -> bool:
+        """Whether there is work for the next turn."""
+        return self._paused or bool(self._gathered)
 
     def add(self, request: Request) -> None:
         """Take a request of reads only."""
@@ -98,8 +118,22 @@ class Reads:
             self._hold(request)
 
     def serve(self, wall_ms: int) -> None:
-        """Answer what the machine has reached. wall_ms only shows how long a key has to live."""
-        self.unfinished = False
+        """Answer what the machine has reached. wall_ms: the log's time as this node's clock has it."""
+        self._answer_confirmed(wall_ms)
+        if self._met_expired:
+            go_on, self._met_expired = partial(self._read_again, self._met_expired), []
+            if not self._submit(Request.of_commands([_EMPTY_TRANSACTION], 1, 2, go_on)):
+                go_on([])
+
+    def _read_again(self, requests: list[Request], answers: list[bytes]) -> None:
+        """The empty transaction is answered. If it failed, the log's time is early, but never wrong."""
+        for request in requests:
+            if request.remaining:
+                request.expiry_by = ExpiryBy.CLOCK if answers == [_NO_SPACE] else ExpiryBy.LOG
+                self.add(request)
+
+    def _answer_confirmed(self, wall_ms: int) -> None:
+        self._paused = False
         if self._lease_ended is not None and self._core.state.lease_void != self._void:
             self._void = self._core.state.lease_void
             if self._void:
@@ -118,11 +152,18 @@ class Reads:
                     # Heartbeats and everybody else come before the next slow one.
                     if requests:
                         self._confirmed.appendleft((read_index, requests))
-                    self.unfinished = True
+                    self._paused = True
                     return
 
     def _answer(self, request: Request, wall_ms: int) -> None:
-        read = self._machine.read
+        machine = self._machine
+        if request.expiry_by is None:
+            if machine.kv.expiries and any(machine.meets_expired(a, wall_ms) for _, a in request.operations):
+                self._met_expired.append(request)
+                return
+        elif request.expiry_by is ExpiryBy.LOG:
+            wall_ms = machine.at_ms
+        read = machine.read
         if self._lease_ended is None and len(request.operations) == 1:  # nearly always
             slot, args = request.operations[0]
             request.answer(slot, read(args, wall_ms))

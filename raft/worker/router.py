@@ -58,7 +58,7 @@ class RequestRouter:
         self.requests = Requests(max_pending, network.wake)
         self.submit = self.requests.submit
         self.proposals = Proposals(core, self._hold)
-        self.reads = Reads(core, machine, first_request_id, self._hold, lease_ended)
+        self.reads = Reads(core, machine, first_request_id, self._hold, lease_ended, self.submit)
         self.transfers = Transfers(core)
         self.membership = Membership(core, network.heard_identities, new_cluster_id, self._hold)
         self.backups = Backups(snapshots)
@@ -165,6 +165,9 @@ class RequestRouter:
         command = None if message.session else worker_command(request)
         if command is not None:
             self._lead(command, request)
+        elif not request.writes:
+            self.requests.wait(request, self._now + self._hold_ms)
+            self.reads.add(request)
         else:
             self.proposals.add(request, self._now, self._at_ms)
 

@@ -9,10 +9,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from commands import Reply
+from commands import COMMANDS, READ, Reply
 from machine import keys as keys_module
 from machine.keys import ExpiryTimes, KeyIndex
 from machine.machine import Machine
+from machine.strings import KeyValue
 from tests.machine.machine_support import Driver
 from tests.support.policy import START_MS
 
@@ -198,12 +199,25 @@ def test_a_key_is_there_until_an_entry_reaches_its_time(run: Driver) -> None:
     assert run("DBSIZE") == 0
 
 
-def test_reads_expire_nothing_even_when_the_readers_clock_is_ahead(run: Driver) -> None:
+@pytest.mark.parametrize(
+    "name", [name for name, each in COMMANDS.items() if each.on is KeyValue and each.kind is READ]
+)
+def test_every_read_hides_an_expired_key_and_removes_nothing(run: Driver, name: bytes) -> None:
+    arguments = {b"DBSIZE": b"", b"KEYS": b"*", b"SCAN": b"0", b"MGET": b"stays k", b"EXISTS": b"stays k"}
+    words, machine = [name, *arguments.get(name, b"k").split()], run.machine
+    run("SET", "stays", "v", "PX", 101)
+    without = machine.read(words, START_MS)
     run("SET", "k", "v", "PX", 100)
-    later = START_MS + 10_000
-    assert run.machine.read([b"GET", b"k"], later) == b"v"
-    assert run.machine.read([b"PTTL", b"k"], later) == 1
-    assert run.machine.read([b"TTL", b"k"], later) == 0
+    digest = machine.digest()
+    assert machine.read(words, START_MS + 100) == without != machine.read(words, START_MS + 99)
+    assert machine.meets_expired(words, START_MS + 100) and not machine.meets_expired(words, START_MS + 99)
+    assert machine.digest() == digest
+    machine.read(words, START_MS + 100)
+    assert run("ONCE", "s", 1, *words) != without, "an entry goes by the log's time alone"
+
+
+def test_the_time_left_goes_by_the_readers_clock_unless_that_is_behind(run: Driver) -> None:
+    run("SET", "k", "v", "PX", 100)
     assert run.machine.read([b"PTTL", b"k"], START_MS + 40) == 60
     assert run.machine.read([b"PTTL", b"k"], 0) == 100
 

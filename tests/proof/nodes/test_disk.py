@@ -155,7 +155,7 @@ def test_a_majority_of_full_disks_refuses_writes_and_serves_reads(tmp_path: Path
         eventually(refused, "a clear refusal on every node", 20)
         for _ in range(3):  # it stays so, and reads go on
             assert refused()
-            reads = ask_all([(cluster.client_ports[cluster.leader()], ("GET", "k"))] * 3, 10)
+            reads = ask_all([(port, ("GET", "k")) for port in cluster.client_ports.values()], 10)
             assert [str(reply) for reply, _ in reads] == ["b'v'"] * 3, reads
         resize_1("80m")
         resize_2("80m")

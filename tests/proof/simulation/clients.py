@@ -209,7 +209,10 @@ class Client:
                     return
                 reply = None
             values = reply if isinstance(reply, list) else [reply]
-            self.workload.machines.check_read(keys, values, floor, f"at {node.node_id}")
+            seen = dict(zip(keys, values, strict=True))
+            if self.workload.by_clock:  # with full disks an expiring key is gone before the log says so
+                seen = {key: value for key, value in seen.items() if value is not None or key[:1] != b"x"}
+            self.workload.machines.check_read([*seen], [*seen.values()], floor, f"at {node.node_id}")
 
         return answered
 

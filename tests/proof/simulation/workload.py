@@ -14,6 +14,7 @@ from typing import Any, Protocol
 
 import hiredis
 
+from clients.request import ExpiryBy
 from clients.request import Request as ClientRequest
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.clients import Client
@@ -67,6 +68,7 @@ class Workload:
         self.last_read_answered: dict[int, int] = {}  # by node
         self.reads_answered = 0
         self.reads_refused = 0
+        self.by_clock = False  # whether a clock may have hidden keys from the read that is being answered
         self.watcher: Callable[[Request, list[Any]], None] | None = None
         self.clients = [Client(self, number) for number in range(2 * scenario.clients)]
         self.crowd = Crowd(self, scenario.followers)
@@ -101,8 +103,8 @@ class Workload:
             *(number, node, node.incarnation, commands, writes, self.floor, self.cluster.now),
             *(node.turns, answered, lost),
         )
-        sent = ClientRequest.of_commands(
-            commands, len(commands) if writes else 0, 2, lambda data: self._take_answers(request, data)
+        sent: ClientRequest = ClientRequest.of_commands(
+            commands, len(commands) if writes else 0, 2, lambda data: self._take_answers(request, sent, data)
         )
         self.requests.setdefault(node.node_id, {})[number] = request
         if not node.process.submit(sent):
@@ -110,7 +112,7 @@ class Workload:
             answered([hiredis.ReplyError("BUSY")] * len(commands))
         return number
 
-    def _take_answers(self, request: Request, data: list[bytes]) -> None:
+    def _take_answers(self, request: Request, sent: ClientRequest, data: list[bytes]) -> None:
         if self.requests[request.node.node_id].pop(request.number, None) is None:
             violated(f"{request} is answered twice")
         replies = [parse(each) for each in data]
@@ -118,6 +120,7 @@ class Workload:
             self.watcher(request, replies)
         if not request.writes:
             self._check_read(request, replies)
+        self.by_clock = sent.expiry_by is ExpiryBy.CLOCK or request.node.passed_reads_in >= request.turn
         request.answered(replies)
 
     def _check_read(self, request: Request, replies: list[Any]) -> None:

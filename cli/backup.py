@@ -283,7 +283,11 @@ def _check_target(file: Path, force: bool) -> None:
         raise BackupError(f"{file}: is a directory, wanted the name of a file; or type --dir before it")
     if not file.parent.is_dir():
         raise BackupError(f"{file}: there is no directory {file.parent}")
-    if file.exists() and not force:
+    try:
+        exists = Disk().exists(file)
+    except OSError as error:
+        raise BackupError(f"{file}: cannot tell whether it exists: {error.strerror}") from error
+    if exists and not force:
         raise BackupError(f"{file}: exists; --force overwrites it, --dir DIR writes a new one each time")
 
 

@@ -86,7 +86,11 @@ def replace(settings: Settings, node_id: int, config: Path, tell: Callable[[str]
 def _check_stopped(settings: Settings, node_id: int, directory: Path, config: Path) -> None:
     """Raises ReplaceError if the node is running, ConfigError if it belongs to another machine."""
     running = ReplaceError(f"node {node_id} is running: stop it first")
-    if directory.exists():
+    try:
+        exists = Disk().exists(directory)
+    except OSError as error:
+        raise ReplaceError(f"{error}. Put that right, and run this again") from error
+    if exists:
         try:
             DirectoryLock(directory).release()
         except DirectoryLockedError as error:
@@ -179,7 +183,7 @@ def _order(
 
 def _set_aside(directory: Path) -> str | None:
     """Renames the directory; its new name, None if it has no data. Raises StorageError, OSError."""
-    names = {path.name for path in directory.iterdir()} if directory.exists() else set()
+    names = {path.name for path in directory.iterdir()} if Disk().exists(directory) else set()
     if names <= {identity.NAME, identity.LOCK_NAME}:  # what this command makes has never held anything
         return None
     lock = DirectoryLock(directory)

@@ -39,8 +39,12 @@ def check_target(path: Path, title: str) -> None:
     this program's that nobody has saved since, and never another payout's list: `restore` may need it."""
     if not path.parent.is_dir():
         raise SpreadsheetError(f"{path}: there is no directory {path.parent}")
-    if not path.exists():
+    try:
+        path.stat()
+    except FileNotFoundError:
         return
+    except OSError as problem:
+        raise SpreadsheetError(f"{path}: cannot tell whether it exists: {problem.strerror}") from problem
     found = own_title(path)
     if found is None:
         raise SpreadsheetError(f"{path}: exists, and it is not as this program wrote it: give another name")

@@ -104,7 +104,7 @@ class ReadOnlyDisk(Disk):
 
     def lock(self, path: Path) -> int | None:
         """The lock is taken only if its file is there: without it nobody can hold it."""
-        return super().lock(path) if path.exists() else os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
+        return super().lock(path) if self.exists(path) else os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
 
     def _refuse(self, what: object) -> NoReturn:
         raise PermissionError(f"verify changes nothing, but {what} was to be written")
@@ -201,7 +201,7 @@ def _start(directory: Path) -> tuple[str | None, list[str], identity.Identity | 
     who = None
     try:
         path = directory / identity.NAME
-        if not path.exists():
+        if not Disk().exists(path):
             raise IdentityError(f"{path}: missing: nobody can tell whose data this is")
         who = identity.decode_identity(path.read_bytes(), path)
         node = NodeStorage.open(

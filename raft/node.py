@@ -52,12 +52,13 @@ from raft.peers.messages import DigestReport, Forward, ForwardReply, PeerMessage
 from raft.peers.network import PeerNetwork
 from raft.storage.confirmed import ConfirmedFile
 from raft.storage.disk import WatchedDisk
+from raft.storage.errors import HungDiskError
 from raft.storage.node_storage import NodeStorage
 from raft.worker.advice import why_no_election, why_unreachable
 from raft.worker.clock import Clock, LogClock, SystemClock
 from raft.worker.digests import DigestComparison
 from raft.worker.disk_trouble import DiskWatch, FullDisk, limit_ms
-from raft.worker.disk_writer import DiskWriter, HungDiskError
+from raft.worker.disk_writer import DiskWriter
 from raft.worker.installs import Installs
 from raft.worker.intervals import IntervalKeeper
 from raft.worker.outside import Network, Storage
@@ -535,8 +536,10 @@ class RaftNode:
             hangs = watch.look(time.monotonic() * 1000)
             if hangs is not None:
                 self._abandoned = True
-                if self.disk.wait.take():
+                if self.disk.wait.take() or self._watched_disk.abandon(self._owner):
                     self.answer_all()
+                else:
+                    self.end_worker()  # another thread hangs: the worker answers as it ends
                 raise HungDiskError(hangs)
 
     def handle_client(self, client_socket: Stream, addr: object) -> None:
@@ -975,7 +978,7 @@ class RaftNode:
         """Answer every request that waits, because the node ends at once: INDETERMINATE for what is in the
         log. The worker calls this; the disk-watch thread does if the worker hangs."""
         try:
-            self.router.close()
+            self.router.requests.close()
             self.network.flush()
         except Exception:
             log.exception("not every client could be answered")

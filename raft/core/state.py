@@ -278,19 +278,18 @@ class CoreState:
             self.quorum_near_until_ms = self.quorum_contact_ms() + self.options.election_timeout_min_ms
         return self.now < self.quorum_near_until_ms
 
-    def quorum_has_room(self) -> bool:
-        """Leader: whether what it appends can become durable at a majority, as far as full disks go."""
-        if not self.room.low:
-            for progress in self.progress.values():
-                if progress.full:
-                    break
-            else:
-                return True
-        return self.configuration.has_quorum(
-            voter
-            for voter in self.configuration.voters
-            if not (self.room.low if voter == self.node_id else self.progress[voter].full)
-        )
+    def quorum_has_room(self, configuration: Configuration | None = None) -> bool:
+        """Leader: whether what it appends can become durable at a majority of the voters (default: those in
+        force), as far as full disks go. A node that does not answer cannot stand in for a full one."""
+        voting = configuration or self.configuration
+        full = {peer for peer, progress in self.progress.items() if progress.full}
+        if self.room.low:
+            full.add(self.node_id)
+        if full.isdisjoint(voting.voters):
+            return True
+        recent = self.now - self.options.election_timeout_max_ms
+        away = {peer for peer, progress in self.progress.items() if progress.last_contact_ms <= recent}
+        return voting.has_quorum(set(voting.voters) - full - away)
 
     def leader_is_alive(self) -> bool:
         """Whether this node has reason to keep its leader (thesis 4.2.3: then it gives no votes)."""

@@ -16,7 +16,7 @@ from pathlib import Path
 from threading import get_ident
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
-from raft.storage.errors import DiskFullError, StorageError
+from raft.storage.errors import DiskFullError, HungDiskError, StorageError
 
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT})  # the errors that a node outlives
 ZEROS = bytes(256 << 10)
@@ -261,13 +261,22 @@ class WatchedDisk(Disk):
         self.calls: dict[int, DiskCall] = {}
         self._numbers = itertools.count(1)
 
+    def abandon(self, thread: int) -> bool:
+        """Have the call in which that thread hangs raise HungDiskError when it returns: what the thread owns
+        is the caller's now. False: it is in no call. Any thread."""
+        return self.calls.pop(thread, None) is not None
+
+    def _returned(self, thread: int) -> None:
+        if self.calls.pop(thread, None) is None:
+            raise HungDiskError("the disk has answered too late")
+
     def _run(self, what: str, where: Path | int, call: Callable[[], T]) -> T:
         thread = get_ident()
         self.calls[thread] = DiskCall(next(self._numbers), what, where, time.monotonic() * 1000.0)
         try:
             return call()
         finally:
-            del self.calls[thread]
+            self._returned(thread)
 
     def open(self, path: Path, *, create: bool = False) -> int:
         return self._run("open", path, lambda: Disk.open(self, path, create=create))
@@ -278,7 +287,7 @@ class WatchedDisk(Disk):
         try:
             return os.pwrite(fd, data, offset)
         finally:
-            del self.calls[thread]
+            self._returned(thread)
 
     def fdatasync(self, fd: int) -> None:
         thread = get_ident()
@@ -286,7 +295,7 @@ class WatchedDisk(Disk):
         try:
             os.fdatasync(fd)
         finally:
-            del self.calls[thread]
+            self._returned(thread)
 
     def fsync(self, fd: int) -> None:
         self._run("fsync", fd, lambda: os.fsync(fd))

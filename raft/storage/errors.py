@@ -71,6 +71,10 @@ class DirectoryLockedError(StorageError):
     """Another process has the data directory open."""
 
 
+class HungDiskError(Exception):
+    """The disk does not answer. Fatal."""
+
+
 class DiskFullError(Exception):
     """No space left (ENOSPC or EDQUOT) before anything was promised. Recoverable: the log is as it was before
     the call that failed, and the same call works once there is space again. Not a StorageError, so that

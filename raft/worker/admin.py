@@ -332,8 +332,7 @@ class Membership:
 
     def _has_room(self, wanted: Configuration) -> bool:
         """Whether this leader, and a majority of those voters, have space on their disks."""
-        full = {peer for peer, progress in self._state.progress.items() if progress.full}
-        return not self._state.room.low and wanted.has_quorum(set(wanted.voters) - full)
+        return not self._state.room.low and self._state.quorum_has_room(wanted)
 
     def _begin(self, request: Request, now: float) -> None:
         """Append the change, or answer why there is none."""

@@ -3,8 +3,8 @@
 No thread can be called back from a system call that does not return. While the raft worker hangs in one it is
 silent, so another node is elected; but its own clients would wait as long as the disk does. So a thread looks
 at the calls under way, and once one has taken too long the node gives up: the thread takes the clients'
-requests from the worker (DiskWait), answers them all, closes the connections, and the process ends with exit
-1. A supervisor starts it again.
+requests from the worker (DiskWait, WatchedDisk.abandon), answers them all, closes the connections, and the
+process ends with exit 1. A supervisor starts it again.
 
 What takes too long: LIMIT times the longest election timeout, at least LEAST_MS, in ONE system call. That is
 1 s by default, so that a node which hangs is gone within two election timeouts. By then a leader has been
@@ -124,7 +124,7 @@ class FullDisk:
             return
         if self._blocked_since is None:
             self._blocked_since, self._router.refusal = now, NO_SPACE
-            whose = "this leader" if low else "a majority of the voters"
+            whose = "this leader" if low else "a voter that the majority needs"
             what = f"the disk of {whose} is full: writes are refused until there is space"
             self._meter.tell(FULL_DISK, what, logging.ERROR, log)
         if now - self._blocked_since >= 2 * self._patience_ms:

@@ -10,7 +10,7 @@ from functools import partial
 
 from meter import FULL_DISK, Meter
 from raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
-from raft.storage.errors import DiskFullError
+from raft.storage.errors import DiskFullError, HungDiskError
 from raft.storage.record import record_size
 from raft.worker.clock import Clock
 from raft.worker.outside import Storage
@@ -18,10 +18,6 @@ from raft.worker.outside import Storage
 log = logging.getLogger(__name__)
 
 RETRY_S = 0.2
-
-
-class HungDiskError(Exception):
-    """The disk does not answer. Fatal."""
 
 
 class DiskWait:

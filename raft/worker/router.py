@@ -244,5 +244,5 @@ class RequestRouter:
 
     def close(self) -> None:
         """The node stops: every client hears so."""
-        self.backups.close()
         self.requests.close()
+        self.backups.close()

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.asking import ask_all, word
 from tests.support.cluster import Cluster, running
 from tests.support.installs import (
     LARGE,
@@ -97,6 +98,22 @@ def test_kill_9_of_the_receiver_at_each_step_of_an_install(tmp_path: Path) -> No
             assert not list(cluster.data(victim).glob("*.incoming.tmp")), when
             assert start_of_log(cluster, victim) > 1
         assert cluster.info(leader)["term"] == term, "nobody was disturbed"
+
+
+@pytest.mark.parametrize(("step", "call"), [("write", "pwrite"), ("finish", "rename")])
+def test_clients_are_answered_when_the_disk_hangs_under_a_snapshot(
+    tmp_path: Path, step: str, call: str
+) -> None:
+    hang = f"os.{call} = lambda *_: (print('it hangs', flush=True), time.sleep(60))"
+    with running(tmp_path, allowed=["fatal", "Traceback", "HungDiskError"], **STEADY) as cluster:
+        victim = cluster.followers()[0]
+        outrun(cluster, kill_leave(cluster, victim))
+        cluster.start(victim, program=node_with(wrapped(FILE, f"IncomingSnapshot.{step}", before=hang)))
+        eventually(lambda: "it hangs" in cluster.log_of(victim), "the hang", 30)
+        port = cluster.client_ports[victim]
+        answers = ask_all([(port, ("SET", "k", "v")), (port, ("GET", "k"))], 10)
+        assert [word(reply) for reply, _ in answers] == ["CLUSTERDOWN"] * 2
+        assert cluster.exit_code(victim) == 1
 
 
 def test_kill_9_of_the_receiver_at_random_moments_under_load(tmp_path: Path) -> None:

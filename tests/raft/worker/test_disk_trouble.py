@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from raft.storage.disk import DiskCall, WatchedDisk
+from raft.storage.errors import HungDiskError
 from raft.worker.disk_trouble import LOOKS, DiskWatch, limit_ms
-from raft.worker.disk_writer import DiskWait, HungDiskError
+from raft.worker.disk_writer import DiskWait
 
 LIMIT = limit_ms(600)
 STEP = LIMIT / LOOKS
@@ -137,3 +138,11 @@ def test_the_watched_disk_notes_what_is_under_way(tmp_path: Path, monkeypatch: p
         disk.fdatasync(10**6)
     assert disk.calls == {}
     disk.close(fd)
+
+
+def test_a_thread_does_not_go_on_after_a_call_that_was_abandoned(monkeypatch: pytest.MonkeyPatch) -> None:
+    disk, me = WatchedDisk(), threading.get_ident()
+    assert not disk.abandon(me)
+    monkeypatch.setattr(os, "fsync", lambda _: disk.abandon(me))
+    with pytest.raises(HungDiskError):
+        disk.fsync(0)

@@ -56,6 +56,16 @@ def test_a_leader_refuses_writes_while_a_majority_has_no_space() -> None:
     assert bench.router.requests.pending == 1
 
 
+def test_the_space_of_a_node_that_is_away_does_not_count() -> None:
+    bench = Bench()
+    bench.lead()
+    for _ in range(11):
+        bench.turn(after_ms=TIMEOUT_MAX / 10)
+        full(bench, 2)
+    assert refused(bench.ask(SET))
+    assert refused(bench.ask(b"RAFT ADD 4 h 1 2 3".split()))
+
+
 def test_a_leader_without_space_hands_over_and_refuses_meanwhile() -> None:
     bench = Bench()
     bench.lead()

@@ -9,6 +9,7 @@
     disk-watch          watch_disk            nothing, until the worker hangs in its disk: then the requests
     clients-acceptor    ClientServer          the listening socket; gives each client to handle_client
     clients-1           Handler               the clients' sockets and parsers
+    clients-job         ACL LOAD              the users that it reads, until they are in force
     raft-accept         Acceptor              the listening socket, and handshakes under way
     raft-dial-N         Dialer                the connection to node N, until its handshake is done
     projector           Projector             the MongoDB client
@@ -387,7 +388,8 @@ class RaftNode:
         except ValueError as error:
             log.error("the changed users file is not used, the one before stays in force: %s", error)
         else:
-            log.info("the users file is in force; new, changed or gone: %s", ", ".join(changed) or "nobody")
+            names = ", ".join(changed[:20]) + (f" and {len(changed) - 20} more" if len(changed) > 20 else "")
+            log.info("the users file is in force; new, changed or gone: %s", names or "nobody")
 
     def stop(self) -> None:
         """Hand leadership over, stop everything, wait for it. Idempotent; any thread but the node's own."""

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[3]
-PACKAGES = ("security", "raft", "clients", "machine", "ledger", "database", "web", "cli", "demo")
+PACKAGES = ("settings", "security", "raft", "clients", "machine", "ledger", "database", "web", "cli", "demo")
 SOURCES = sorted(
     [*(path for name in PACKAGES for path in (ROOT / name).rglob("*.py"))]
-    + [ROOT / f"{name}.py" for name in ("commands", "settings", "sockets", "status", "meter")]
+    + [ROOT / f"{name}.py" for name in ("commands", "sockets", "status", "meter")]
 )
 CORE = sorted((ROOT / "raft" / "core").glob("*.py"))
 LEDGER = sorted((ROOT / "ledger").glob("*.py"))

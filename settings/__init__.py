@@ -1,0 +1,70 @@
+"""The settings of a node: config.yaml and SUPER_NODE_ environment variables, checked and frozen.
+
+load_settings(path) reads them; settings_from(mapping) does the same for a plain dict (tests, demo). Either
+gives a complete, immutable Settings or raises ConfigError. It has a line for each mistake, which names the
+file or the variable, the key, what it wants and what it got. No value that may hold a password is ever shown.
+
+A key's type decides what its value means, and not YAML: 07101 is the port 7101, 1.10 the version "1.10".
+"""
+
+from settings.conflicts import is_loopback
+from settings.files import NOT_UTF_8, decode_text, is_misread, parse_yaml, shipped_file
+from settings.keys import (
+    DEMO_CLUSTER,
+    ClusterSettings,
+    ConfigError,
+    DatabaseSettings,
+    LimitSettings,
+    LoggingSettings,
+    LoginSettings,
+    Member,
+    Milliseconds,
+    NotNegative,
+    Port,
+    Positive,
+    RaftSettings,
+    RewardSettings,
+    Section,
+    SecuritySettings,
+    Settings,
+    StorageSettings,
+    TlsSettings,
+    Version,
+    redact_uri,
+)
+from settings.loading import PREFIX, load_settings, settings_from
+from settings.values import meant_path
+
+__all__ = [
+    "DEMO_CLUSTER",
+    "NOT_UTF_8",
+    "PREFIX",
+    "ClusterSettings",
+    "ConfigError",
+    "DatabaseSettings",
+    "LimitSettings",
+    "LoggingSettings",
+    "LoginSettings",
+    "Member",
+    "Milliseconds",
+    "NotNegative",
+    "Port",
+    "Positive",
+    "RaftSettings",
+    "RewardSettings",
+    "Section",
+    "SecuritySettings",
+    "Settings",
+    "StorageSettings",
+    "TlsSettings",
+    "Version",
+    "decode_text",
+    "is_loopback",
+    "is_misread",
+    "load_settings",
+    "meant_path",
+    "parse_yaml",
+    "redact_uri",
+    "settings_from",
+    "shipped_file",
+]

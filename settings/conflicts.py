@@ -1,0 +1,125 @@
+"""Keys that must fit each other: the members' addresses, the timing, the protection."""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Iterator, Sequence
+
+from settings.keys import (
+    ConfigError,
+    Settings,
+)
+
+_MAKE_CERTS = (
+    "`super_node.py certs init`, `certs node N` and `certs client NAME` make the certificates and say what "
+    "to write here"
+)
+_PROTECT = f"{_MAKE_CERTS}. Or type insecure: true, on a network that you trust wholly"
+
+
+def conflicts(settings: Settings, wrong: Sequence[str], check_security: bool) -> Iterator[ConfigError]:
+    """wrong: keys that were refused. Their defaults stand in `settings`, so nothing is compared with them."""
+    of_members = [*_check_members(settings)]
+    yield from of_members
+    if any(error.key.endswith(".host") for error in of_members):
+        check_security = False  # what it needs depends on the hosts
+    if not any(key.startswith(("raft.election", "raft.heartbeat")) for key in wrong):
+        yield from _check_timing(settings)
+    if check_security and not any(key.startswith("security") for key in wrong):
+        yield from _check_security(settings)
+
+
+def is_loopback(host: str) -> bool:
+    """Whether `host` can only mean this machine; a name is never resolved to find out."""
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        name = host.lower().rstrip(".")
+        return name == "localhost" or name.endswith(".localhost")
+
+
+def _check_members(settings: Settings) -> Iterator[ConfigError]:
+    """Ids once each, no two ports of one host alike, and addresses that others can dial."""
+    ids: dict[int, int] = {}
+    ports: dict[tuple[str, int], str] = {}
+    for position, member in enumerate(settings.cluster.nodes):
+        key = f"cluster.nodes[{position}]"
+        if member.id in ids:
+            yield ConfigError(
+                f"{key}.id",
+                f"wants an id of its own, got {member.id}, as nodes[{ids[member.id]}]",
+            )
+        ids[member.id] = position
+        yield from _check_host(member.host, f"{key}.host")
+        host = "127.0.0.1" if member.host.lower() == "localhost" else member.host.lower()
+        for name in ("raft_port", "client_port", "http_port"):
+            port: int = getattr(member, name)
+            taken = ports.setdefault((host, port), f"cluster.nodes[{position}].{name}")
+            if taken != f"{key}.{name}":
+                yield ConfigError(f"{key}.{name}", f"wants a port of its own, got {port}, as {taken}")
+
+
+def _check_host(host: str, key: str) -> Iterator[ConfigError]:
+    try:
+        address = ipaddress.ip_address(host)
+    except ValueError:
+        if ":" in host:
+            yield ConfigError(key, f"wants a host name or an IP address without a port, got {host!r}")
+        return
+    if address.is_unspecified or address.is_multicast:
+        yield ConfigError(key, f"wants an address at which the others reach this node, got {host}")
+
+
+def _check_timing(settings: Settings) -> Iterator[ConfigError]:
+    """Raft's timing requirement (5.6): heartbeats well below the shortest election timeout."""
+    low, high = settings.raft.election_timeout_ms
+    if low >= high:
+        yield ConfigError(
+            "raft.election_timeout_ms",
+            f"wants [shortest, longest] with shortest < longest, got [{low}, {high}]",
+        )
+    heartbeat = settings.raft.heartbeat_interval_ms
+    if heartbeat * 2 >= low:
+        yield ConfigError(
+            "raft.heartbeat_interval_ms",
+            f"wants less than half of the shortest election timeout ({low} ms), got {heartbeat}",
+        )
+
+
+def _check_security(settings: Settings) -> Iterator[ConfigError]:
+    """Nothing beyond loopback without protection, and none that is only half there."""
+    security, tls = settings.security, settings.security.tls
+    files = {"cert": tls.cert, "key": tls.key, "ca": tls.ca}
+    if any(files.values()) and not all(files.values()):
+        missing = next(name for name, file in files.items() if not file)
+        yield ConfigError(
+            f"security.tls.{missing}", f"is missing: cert, key and ca belong together; {_MAKE_CERTS}"
+        )
+    if security.client_tls and not tls.cert:
+        yield ConfigError("security.client_tls", f"wants security.tls.cert as well; {_MAKE_CERTS}")
+    if security.login.secret and not security.login.user:
+        yield ConfigError("security.login.user", "is missing: whose secret is security.login.secret?")
+    if security.insecure:
+        return
+    if security.users_file and not tls.cert:
+        yield ConfigError(
+            "security.users_file",
+            f"wants security.tls as well, since nodes trust what other nodes pass on to them; {_PROTECT}",
+        )
+    wanted: dict[str, object] = {
+        "security.tls.cert": tls.cert,
+        "security.client_tls": security.client_tls,
+        "security.users_file": security.users_file,
+        "security.tls.migrating": not tls.migrating,
+    }
+    lacking = [key for key, value in wanted.items() if not value]
+    problem = "is true" if lacking == ["security.tls.migrating"] else "is missing"
+    reached = {f"nodes[{n}].host": member.host for n, member in enumerate(settings.cluster.nodes)}
+    for key, host in {**reached, "listen": settings.cluster.listen or "localhost"}.items():
+        if lacking and not is_loopback(host):
+            yield ConfigError(
+                lacking[0],
+                f"{problem}: cluster.{key} {host} lets other machines in, which wants tls, client_tls and "
+                f"users_file; {_PROTECT}",
+            )
+            return

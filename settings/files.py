@@ -1,0 +1,130 @@
+"""From the bytes of a file, however it was saved, to YAML's plain values."""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from settings.keys import (
+    ConfigError,
+)
+
+NOT_UTF_8 = "is not UTF-8 text: have your editor save the file as UTF-8"
+ODD_SPACE = "[\t\u00a0\u2000-\u200a\u202f\u3000]"
+_QUOTED = r"""(?<![^\s\[{,])("[^"\n]*"|'[^'\n]*')"""
+
+
+def decode_text(data: bytes) -> str:
+    """A file in UTF-8, UTF-16 or UTF-32, with or without a byte order mark. Bytes of any other encoding do no
+    harm in a comment; is_misread finds them elsewhere."""
+    return data.decode(json.detect_encoding(data), "replace").removesuffix("\x1a")  # DOS ends files so
+
+
+def is_misread(text: str) -> bool:
+    """Whether this part of what decode_text gave was in another encoding."""
+    return "\ufffd" in text or "\0" in text
+
+
+class _Loader(yaml.SafeLoader):
+    """Refuses a key that is given twice, of which YAML would silently take the last, or that is no text."""
+
+    def resolve(self, kind: Any, value: Any, implicit: Any) -> Any:
+        """Leaves as text what YAML would change, such as 010, 10:00, 1.10 and no."""
+        plain = r"|~|null|Null|NULL|true|false|0|-?[1-9][0-9]{0,17}"
+        if kind is yaml.ScalarNode and not re.fullmatch(plain, value):
+            return self.DEFAULT_SCALAR_TAG
+        return super().resolve(kind, value, implicit)  # type: ignore[no-untyped-call]
+
+    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
+        seen: set[str] = set()
+        for key, _ in node.value if isinstance(node, yaml.MappingNode) else ():
+            if not isinstance(key, yaml.ScalarNode) or key.tag != "tag:yaml.org,2002:str":
+                raise yaml.MarkedYAMLError(problem="a key is no text", problem_mark=key.start_mark)
+            if re.search(f"{ODD_SPACE}|[\u200b\ufeff]", key.value):
+                raise yaml.MarkedYAMLError(
+                    problem="a key has an invisible character", problem_mark=key.start_mark
+                )
+            if key.value in seen:
+                raise yaml.MarkedYAMLError(
+                    problem=f"the key {key.value} is given twice", problem_mark=key.start_mark
+                )
+            seen.add(key.value)
+        return super().construct_mapping(node, deep)
+
+    def construct_scalar(self, node: Any) -> Any:
+        if isinstance(node, yaml.ScalarNode) and not node.style and re.match(rf"\w+:{ODD_SPACE}", node.value):
+            raise yaml.MarkedYAMLError(problem="a colon wants a plain space", problem_mark=node.start_mark)
+        return super().construct_scalar(node)
+
+
+def parse_yaml(text: str) -> Any:
+    """The plain value of a YAML document, or else of what it obviously means. Raises yaml.YAMLError."""
+    try:
+        with suppress(yaml.MarkedYAMLError):
+            return yaml.load(text, Loader=_Loader)  # a SafeLoader: builds plain values only
+        return yaml.load(_as_yaml(text), Loader=_Loader)
+    except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError):
+        # PyYAML lets them out for values that do not fit their tag: !!bool 7, !!int '', [[[[…
+        raise yaml.YAMLError("a value that cannot be read") from None
+
+
+def _as_yaml(text: str) -> str:
+    """The same lines with plain spaces between keys and values, and IPv6 addresses in quotes."""
+    text = re.sub("(?m)^[ \t\u200b\ufeff]+", lambda at: re.sub("[^ \t]", "", at[0]).replace("\t", "  "), text)
+    text = re.sub(rf"{_QUOTED}|(?<!\w){ODD_SPACE}|{ODD_SPACE}(?!\w)", lambda at: at[1] or " ", text)
+    return re.sub(r"\b((?:host|listen): +)(\[?[0-9A-Fa-f:]*::[0-9A-Fa-f:.\]]*)(?![^\s,}])", r'\1"\2"', text)
+
+
+def shipped_file() -> Path:
+    """The commented config.yaml that comes with the program."""
+    beside = Path(__file__).parent.with_name("config.yaml")  # in a checkout
+    return beside if beside.exists() else Path(sys.prefix, "share/super-node/config.yaml")
+
+
+def read_yaml(path: Path) -> dict[str, Any]:
+    """The mapping in a YAML file ({} when empty). Raises ConfigError naming the file, and the line if any."""
+    try:
+        text = re.sub("\r\n?", "\n", decode_text(path.read_bytes()))
+        tree = parse_yaml(text)
+    except FileNotFoundError:
+        problem = f"there is no such file; {shipped_file()} is one to copy and change"
+        raise ConfigError("", problem, str(path)) from None
+    except OSError as error:
+        raise ConfigError("", f"cannot be read: {error.strerror or error}", str(path)) from None
+    except yaml.reader.ReaderError as error:
+        line, found = text.count("\n", 0, error.position) + 1, text[error.position]
+        problem = NOT_UTF_8 if is_misread(found) else f"has the control character {found!a}: take it out"
+        raise ConfigError("", problem, f"{path}:{line}") from None
+    except yaml.YAMLError as error:
+        mark = getattr(error, "problem_mark", None)
+        source = f"{path}:{mark.line + 1}" if mark is not None else str(path)
+        raise ConfigError("", f"not valid YAML: {_in_words(error)}", source) from None
+    if not isinstance(tree, dict | None):
+        raise ConfigError("", "wants sections such as cluster: and raft:", str(path))
+    return tree or {}
+
+
+_YAML_PROBLEMS = {
+    "(alias|tag|handle) '|cannot start any": "a text that begins with one of * ! @ % ` stands in quotes",
+    "escape": "a text with a backslash stands in single quotes",
+    "quoted scalar": "the quote in line {line} is not closed",
+    "simple key": "line {line} wants the form `key: value`, with a space behind the colon",
+    "flow": "the bracket in line {line} is not closed, a comma is missing, or a text in it wants quotes",
+    "block|not allowed here": "this line or one above is wrongly indented, or lacks the form `key: value`",
+}
+
+
+def _in_words(error: yaml.YAMLError) -> str:
+    """It shows no value."""
+    if not isinstance(error, yaml.MarkedYAMLError):
+        return str(error)
+    for pattern, words in _YAML_PROBLEMS.items():
+        if re.search(pattern, f"{error.context} {error.problem}"):
+            return words.format(line=error.context_mark.line + 1 if error.context_mark else "?")
+    return str(error.problem)

@@ -1,0 +1,206 @@
+"""Every key, with its type, bounds and default."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import Meta
+
+DEMO_CLUSTER = "super-node-demo"
+
+_DAY_MS = 86_400_000
+_HOST = r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(:[0-9]{1,5})?"  # of a URI
+
+Port = Annotated[int, Meta(ge=1, le=65535)]
+Milliseconds = Annotated[int, Meta(ge=1, le=_DAY_MS)]
+Positive = Annotated[int, Meta(ge=1, le=10**9)]
+NotNegative = Annotated[int, Meta(ge=0, le=10**9)]
+Version = Annotated[
+    str, Meta(pattern=r"^[!-~]{1,64}\Z", description="a version of 1 to 64 ASCII characters without spaces")
+]
+Host = Annotated[str, Meta(pattern=r"^[A-Za-z0-9._:-]{1,253}\Z", description="a host name or an IP address")]
+
+
+class ConfigError(Exception):
+    """A setting cannot be used. Its text has a line for each mistake: source, key, problem.
+
+    key: as in raft.ping_interval_ms, may be empty; source: the file or the environment variable.
+    """
+
+    def __init__(self, key: str, problem: str, source: str = "settings") -> None:
+        self.key, self.problem = key, problem
+        super().__init__(" ".join(": ".join(filter(None, (source, key, problem))).split()))
+
+    @classmethod
+    def of_all(cls, errors: Sequence[ConfigError]) -> ConfigError:
+        """One error with the lines of all, and the key and problem of the first."""
+        joined = cls(errors[0].key, errors[0].problem)
+        joined.args = ("\n".join(map(str, errors)),)
+        return joined
+
+
+class Section(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """What every part of the settings is: immutable, and without room for a misspelt key."""
+
+
+class Member(Section, frozen=True):
+    """One node of the cluster: `host` is where the others and clients reach its three ports."""
+
+    id: Annotated[int, Meta(ge=1, le=2**31 - 1)]
+    host: Host
+    raft_port: Port
+    client_port: Port
+    http_port: Port
+
+
+class ClusterSettings(Section, frozen=True):
+    """`cluster`: the cluster's name and founding members."""
+
+    name: Annotated[
+        str, Meta(pattern=r"^[A-Za-z0-9._-]{1,64}\Z", description="1 to 64 English letters, digits and . _ -")
+    ] = "super-node"
+    listen: Host | None = None
+    nodes: Annotated[tuple[Member, ...], Meta(min_length=1)] = tuple(
+        Member(id=n, host="127.0.0.1", raft_port=7100 + n, client_port=7200 + n, http_port=7300 + n)
+        for n in (1, 2, 3)
+    )
+
+
+class RaftSettings(Section, frozen=True):
+    """`raft`: timing of the consensus; times in milliseconds where the name does not say otherwise."""
+
+    election_timeout_ms: tuple[Milliseconds, Milliseconds] = (300, 600)  # shortest, longest
+    heartbeat_interval_ms: Milliseconds = 60
+    ping_interval_ms: Milliseconds = 1000
+    lease_reads: bool = False
+    digest_interval_s: NotNegative = 60
+
+
+class StorageSettings(Section, frozen=True):
+    """`storage`: where and how a node keeps its log."""
+
+    data_dir: Annotated[str, Meta(min_length=1, description="the name of a directory")] = "data"
+    fsync: bool = True
+    segment_bytes: Annotated[int, Meta(ge=2**16, le=2**30)] = 16 << 20
+    snapshot_every_entries: Positive = 200_000
+
+    def node_dir(self, node_id: int) -> Path:
+        """The directory that belongs to node `node_id` alone."""
+        return Path(self.data_dir) / f"node-{node_id}"
+
+
+class DatabaseSettings(Section, frozen=True):
+    """`database`: the MongoDB that the ledger is projected to."""
+
+    # database/client.py checks the rest of the URI when a node starts.
+    uri: Annotated[
+        str, Meta(pattern=r"^mongodb(\+srv)?://", description="a mongodb:// or mongodb+srv:// address")
+    ] = "mongodb://127.0.0.1:27017"
+    name: Annotated[
+        str, Meta(pattern=r"^[A-Za-z0-9_-]{1,63}\Z", description="1 to 63 English letters, digits and _ -")
+    ] = "super_node"
+    intervals_ttl_days: Annotated[int, Meta(ge=1, le=24855)] = 30
+    outcomes: Literal["all", "exceptions"] = "all"
+
+    def __repr__(self) -> str:
+        shown = redact_uri(self.uri)
+        return f"DatabaseSettings(uri={shown!r}, name={self.name!r}, ttl_days={self.intervals_ttl_days})"
+
+    def of_demo(self) -> DatabaseSettings:
+        """Where the demo writes. The cluster's own database stays free, also while it is empty."""
+        return msgspec.structs.replace(self, name=f"{self.name[:58]}_demo")
+
+
+class RewardSettings(Section, frozen=True):
+    """`rewards`: the policy that the leader stamps into each interval."""
+
+    interval_ms: Annotated[int, Meta(ge=10, le=_DAY_MS)] = 60_000
+    reward: NotNegative = 10
+    penalty: NotNegative = 5
+    ban_threshold: Positive = 60
+    ban_cooldown_s: Positive = 600
+    max_spam: Positive = 10
+    follower_version: Version | Annotated[tuple[Version, ...], Meta(min_length=1)] = "1.0"
+    excuse_above_percent: Annotated[int, Meta(ge=0, le=100)] = 30
+    turn_every: Annotated[int, Meta(ge=1, le=10_000)] = 1
+
+
+class TlsSettings(Section, frozen=True):
+    """`security.tls`: file names, in which {id} stands for the node's id."""
+
+    cert: str | None = None
+    key: str | None = None
+    ca: str | None = None
+    migrating: bool = False
+
+
+class LoginSettings(Section, frozen=True):
+    """`security.login`: the user as whom operators' commands and the reference follower log in."""
+
+    user: str | None = None
+    secret: str | None = None
+
+    def __repr__(self) -> str:
+        return f"LoginSettings(user={self.user!r})"
+
+
+class SecuritySettings(Section, frozen=True):
+    """`security`: off by default on loopback; any other address needs it, or `insecure: true`."""
+
+    insecure: bool = False
+    tls: TlsSettings = TlsSettings()
+    client_tls: bool = False
+    users_file: str | None = None
+    login: LoginSettings = LoginSettings()
+
+
+class LimitSettings(Section, frozen=True):
+    """`limits`: the bounds of what clients may take up on one node."""
+
+    max_clients: Positive = 10_000
+    # At most half of what one frame between nodes carries: a command must fit into one with room to spare.
+    max_request_bytes: Annotated[int, Meta(ge=1024, le=2**23)] = 1_048_576
+    max_pending_requests: Positive = 20_000
+
+
+class LoggingSettings(Section, frozen=True):
+    """`logging`: how much is logged, and as text or JSON lines."""
+
+    level: Literal["DEBUG", "INFO", "WARNING", "ERROR"] = "INFO"
+    format: Literal["text", "json"] = "text"
+
+
+class Settings(Section, frozen=True):
+    """Everything in config.yaml; `Settings()` is the shipped file."""
+
+    cluster: ClusterSettings = ClusterSettings()
+    raft: RaftSettings = RaftSettings()
+    storage: StorageSettings = StorageSettings()
+    database: DatabaseSettings = DatabaseSettings()
+    rewards: RewardSettings = RewardSettings()
+    security: SecuritySettings = SecuritySettings()
+    limits: LimitSettings = LimitSettings()
+    logging: LoggingSettings = LoggingSettings()
+
+    def member(self, node_id: int, source: str = "settings") -> Member:
+        """The founding member `node_id`. Raises ConfigError, naming `source` and the ids, for any other."""
+        for member in self.cluster.nodes:
+            if member.id == node_id:
+                return member
+        ids = ", ".join(str(member.id) for member in self.cluster.nodes)
+        raise ConfigError("cluster.nodes", f"has no node with id {node_id}; its ids are {ids}", source)
+
+
+def redact_uri(uri: str) -> str:
+    """The URI without user, password and options, on one line; text that is no URI comes back as it is."""
+    scheme, separator, rest = uri.partition("://")
+    _, at, address = rest.rpartition("@")  # a raw @ or / makes a URI invalid, yet it must not leak
+    address = re.split("[?&]", address, maxsplit=1)[0]
+    if separator and not at and not re.match(rf"{_HOST}(,{_HOST})*(/|\Z)", address):
+        address = "***"  # not host:port, so perhaps user:password
+    shown = f"{scheme}://{'***@' if at else ''}{address}" if separator else uri
+    return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in shown)

@@ -1,0 +1,131 @@
+"""Puts the file and the environment together."""
+
+from __future__ import annotations
+
+import logging
+import os
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Annotated, Any
+
+import msgspec
+import yaml
+from msgspec import Meta, inspect
+
+from settings.conflicts import conflicts
+from settings.files import parse_yaml, read_yaml
+from settings.keys import (
+    ConfigError,
+    Settings,
+)
+from settings.values import WRONG, Reading, all_keys, bare, choices, meant_key, scalar, shown
+
+logger = logging.getLogger(__name__)
+
+PREFIX = "SUPER_NODE_"  # SUPER_NODE_RAFT__PING_INTERVAL_MS=500 sets raft.ping_interval_ms
+# Keys of older files: the values that change nothing, what has taken the key's place, and what to do about
+# any other value.
+_OLD_KEYS: dict[str, tuple[Any, str, str]] = {
+    "rewards.followers_per_interval": (
+        Annotated[int, Meta(ge=0, le=0)],
+        "rewards.turn_every has taken its place",
+        "write there the number of all your followers, divided by {} and rounded up",
+    ),
+    "storage.repair": (
+        bool,
+        "a node with damaged files does not start, and `super_node.py replace` brings it back",
+        "take it out",
+    ),
+}
+
+
+def load_settings(
+    path: str | Path, environ: Mapping[str, str] | None = None, *, check_security: bool = True
+) -> Settings:
+    """Reads and checks the file, with SUPER_NODE_A__B variables of `environ` (default: os.environ) on top.
+
+    check_security=False: for the command that makes what `security` still lacks.
+    Raises ConfigError: file missing or unreadable, bad YAML, unknown or ill-typed key, impossible value.
+    """
+    tree, reading = read_yaml(Path(path)), Reading(str(path), Path(path).parent)
+    _add_environment(tree, os.environ if environ is None else environ, reading)
+    _take_out_old_keys(tree, reading)
+    return _checked(tree, reading, check_security)
+
+
+def settings_from(tree: Mapping[str, Any], *, check_security: bool = True) -> Settings:
+    """Checks a mapping shaped as config.yaml; what it leaves out has its default. Raises ConfigError."""
+    return _checked(tree, Reading("settings", Path()), check_security)
+
+
+def _checked(tree: Mapping[str, Any], reading: Reading, check_security: bool) -> Settings:
+    settings = msgspec.convert(reading.value(tree, all_keys()[""], "") or {}, Settings)
+    wrong = [error.key for error in reading.errors]
+    for error in conflicts(settings, wrong, check_security):
+        reading.refuse(error.key, error.problem)
+    if reading.errors:
+        raise ConfigError.of_all(reading.errors)
+    return settings
+
+
+def _take_out_old_keys(tree: dict[str, Any], reading: Reading) -> None:
+    """Takes the keys of older files out of `tree`; refuses a value that would change something."""
+    for key, (harmless, instead, otherwise) in _OLD_KEYS.items():
+        section, name = key.split(".")
+        if isinstance(tree.get(section), dict) and name in tree[section]:
+            value = tree[section].pop(name)
+            if scalar(value, inspect.type_info(harmless), key) is WRONG:
+                cure = otherwise.format(shown(value, key))
+                reading.refuse(key, f"there is no such key any more: {instead}; {cure}")
+            else:
+                reading.warn(key, f"changes nothing any more, take it out: {instead}")
+
+
+def _add_environment(tree: dict[str, Any], environ: Mapping[str, str], reading: Reading) -> None:
+    """Puts every SUPER_NODE_A__B=value of `environ` into `tree` as a: {b: value}."""
+    for variable in sorted(name for name in environ if name.upper().startswith(PREFIX)):
+        keys = variable.removeprefix(PREFIX).lower().split("__")
+        key, meant = ".".join(keys), _meant_variable(variable)
+        if "__" not in variable or not variable.startswith(PREFIX):
+            # Neither taken nor refused: it may be another program's, or lead a node away from its data.
+            if meant and meant not in environ:
+                logger.warning("environment variable %s: is ignored; did you mean %s?", variable, meant)
+            continue
+        reading.variables[key] = variable
+        if key not in all_keys() and key not in _OLD_KEYS:
+            reading.refuse(key, "there is no such key" + (f"; did you mean {meant}?" if meant else ""))
+            continue
+        try:
+            value = _from_variable(environ[variable], key)
+        except (UnicodeEncodeError, yaml.YAMLError):
+            reading.refuse(key, "wants UTF-8 text, written as in YAML: each quote and bracket is closed")
+            continue
+        section: Any = tree
+        for name in keys[:-1]:
+            if isinstance(section, dict):
+                if section.get(name) is None:
+                    section[name] = {}
+                section = section[name]
+        if isinstance(section, dict):  # else the file is wrong, which is told later
+            section[keys[-1]] = value
+
+
+def _from_variable(text: str, key: str) -> Any:
+    """Values are YAML. Where a key wants text, the text counts as it is, unless it is quoted, or is null or a
+    list and the key takes that too. Raises UnicodeEncodeError, yaml.YAMLError."""
+    text.encode()
+    takes = {type(bare(each)) for each in choices(all_keys()[key])} if key in all_keys() else set()
+    is_yaml = (
+        inspect.StrType not in takes
+        or text.lstrip().startswith(("'", '"'))
+        or (inspect.NoneType in takes and text.rstrip("\r") in ("", "null"))
+        or (inspect.VarTupleType in takes and text.lstrip().startswith("["))
+    )
+    return parse_yaml(text) if is_yaml else text
+
+
+def _meant_variable(variable: str) -> str | None:
+    """Ours with nearly this name. Kubernetes' own, such as SUPER_NODE_RAFT_PORT, are not near any."""
+    key = meant_key(re.sub("_+", "_", variable[len(PREFIX) :]), "", cutoff=0.87)
+    return PREFIX + key.upper().replace(".", "__") if key and "." in key else None

@@ -1,0 +1,273 @@
+"""What a typed value means for its key, and what to say if it does not fit."""
+
+from __future__ import annotations
+
+import difflib
+import functools
+import glob
+import logging
+import os
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from msgspec import inspect
+
+from settings.files import NOT_UTF_8, ODD_SPACE, is_misread
+from settings.keys import (
+    ConfigError,
+    Settings,
+)
+
+logger = logging.getLogger(__name__)
+
+
+WRONG: Any = msgspec.UNSET  # in place of a value that does not fit
+_SECRETS = ("database.uri", "security.login.secret")
+_PATHS = (
+    "storage.data_dir",
+    "security.users_file",
+    "security.tls.cert",
+    "security.tls.key",
+    "security.tls.ca",
+)
+_TRUTH = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(("false", "no", "off", "0"), False)
+_UNITS = {"ms": " of milliseconds", "s": " of seconds", "days": " of days", "bytes": " of bytes"}
+_LISTS = (inspect.TupleType, inspect.VarTupleType)
+
+
+class Reading:
+    """Goes through the values of one file, and gathers all that is wrong with them.
+
+    folder: where the file lies. variables: by key, the environment variable that has set it.
+    """
+
+    def __init__(self, source: str, folder: Path) -> None:
+        self.variables: dict[str, str] = {}
+        self.errors: list[ConfigError] = []
+        self._source, self._folder = source, folder
+
+    def refuse(self, key: str, problem: str) -> Any:
+        """Notes a mistake. Returns WRONG."""
+        self.errors.append(self._told(key, problem))
+        return WRONG
+
+    def warn(self, key: str, problem: str) -> None:
+        """Tells of what works, but may be meant otherwise."""
+        logger.warning("%s", self._told(key, problem))
+
+    def _told(self, key: str, problem: str) -> ConfigError:
+        source = self._source
+        for name, variable in self.variables.items():
+            if key == name or key.startswith((f"{name}.", f"{name}[")):
+                source = f"environment variable {variable}"
+        return ConfigError(key, problem, source)
+
+    def value(self, given: Any, kind: inspect.Type, key: str) -> Any:
+        """What `given` means as a value of this kind, or WRONG. A section comes without its wrong keys."""
+        if isinstance(given, str) and is_misread(given):
+            return self.refuse(key, NOT_UTF_8)
+        if isinstance(given, str) and re.search("[\ud800-\udfff]", given):
+            return self.refuse(key, "has half a character")
+        for each in map(bare, choices(kind)):
+            if isinstance(each, inspect.StructType):
+                if isinstance(given, each.cls):
+                    return given
+                if isinstance(given, Mapping | None):
+                    return self._section(given or {}, each, key)
+            elif isinstance(each, _LISTS) and isinstance(given, list | tuple) and given:
+                kinds = (
+                    each.item_types if isinstance(each, inspect.TupleType) else (each.item_type,) * len(given)
+                )
+                if len(kinds) == len(given):
+                    items = [self.value(item, kinds[n], f"{key}[{n}]") for n, item in enumerate(given)]
+                    return WRONG if WRONG in items else items
+            elif (found := scalar(given, each, key)) is not WRONG:
+                return self._text(found, key) if isinstance(found, str) else found
+        return self.refuse(key, f"wants {_wanted(kind, key)}, got {shown(given, key)}")
+
+    def _section(self, given: Mapping[str, Any], kind: inspect.StructType, key: str) -> Any:
+        kinds, prefix, found = {field.name: field.type for field in kind.fields}, key and f"{key}.", {}
+        for name, value in given.items():
+            if name not in kinds:
+                self._unknown(str(name), prefix, [*kinds])
+            elif (meant := self.value(value, kinds[name], prefix + name)) is not WRONG:
+                found[name] = meant
+        lacking = [field.name for field in kind.fields if field.required and field.name not in found]
+        for name in lacking:
+            if name not in given:
+                self.refuse(prefix + name, f"is missing: it wants {_wanted(kinds[name], name)}")
+        return WRONG if lacking else found
+
+    def _unknown(self, name: str, prefix: str, known: list[str]) -> None:
+        name, *value = re.split("[:= ]", name, maxsplit=1)  # the value may be a secret
+        problem = "there is no such key"
+        if is_misread(name):
+            problem = NOT_UTF_8
+        elif value and name in known:
+            problem = "wants a colon and a space before its value"
+        elif elsewhere := meant_key(name, prefix, cutoff=1):
+            section, _, last = elsewhere.rpartition(".")
+            problem += f" here; {last} stands " + (
+                f"indented below {section}" if section else "at the margin"
+            )
+        elif near := difflib.get_close_matches(name.lower(), known, n=1):
+            problem += f"; did you mean {near[0]}?"
+        self.refuse(prefix + name, problem)
+
+    def _text(self, text: str, key: str) -> Any:
+        if key in _PATHS:
+            return self._path(text, key)
+        if key == "security.login.secret" and text != _trimmed(text):
+            self.warn(
+                key, "has spaces, a line end or typographic quotes around it, which count as part of it"
+            )
+        if key == "rewards.follower_version" and "," in text:
+            self.warn(key, f"{text!r} counts as one version; several stand in brackets: [{text}]")
+        return text
+
+    def _path(self, typed: str, key: str) -> Any:
+        """What exists under the name as it is typed stays in use: a node's data may lie in a folder `~`."""
+        meant = meant_path(typed)
+        if meant == typed:
+            if typed.startswith("~") or re.search(r"\$[{A-Za-z]|%\w+%|\\", typed):
+                self.warn(key, f"{typed!r} counts letter for letter: only ~/ and $HOME/ are replaced")
+            return typed
+        pattern = (
+            glob.escape(typed) + "/node-*"
+            if key == "storage.data_dir"
+            else glob.escape(typed).replace("{id}", "*")
+        )
+        for folder in (Path(), self._folder):
+            if glob.glob(pattern, root_dir=folder):  # noqa: PTH207  # Path.glob takes no absolute pattern
+                there = str((folder / typed).absolute())
+                self.warn(
+                    key,
+                    f"counts letter for letter, as {there!r} exists; stop the nodes and move that to {meant}",
+                )
+                return typed
+        return meant or self.refuse(key, f"wants a name, got {typed!r}")
+
+
+def meant_path(typed: str) -> str:
+    """With the home directory for ~ and $HOME, and without what an editor has put around it."""
+    name = re.sub(r"^\$(HOME|\{HOME\})(?![^/])", "~", _trimmed(typed))
+    return os.path.expanduser(name)  # noqa: PTH111  # Path's raises for an unknown user, and drops ./
+
+
+def _trimmed(text: str) -> str:
+    """Without the spaces, quotes and comments that YAML does not know as such."""
+    text = re.sub(f"{ODD_SPACE}#.*", "", text).strip().strip("\u200b\ufeff")
+    return re.sub(r"^[“”„‘’‚«»](.*)[“”‘’«»]\Z", r"\1", text)
+
+
+def scalar(given: Any, kind: inspect.Type, key: str) -> Any:
+    """What `given` means as null, a truth value, a number or a text, whichever `kind` is; or WRONG."""
+    is_host = key.endswith((".host", ".listen"))
+    if is_host and isinstance(given, list) and len(given) == 1 and ":" in str(given[0]):
+        given = given[0]  # YAML takes [fd00::1] for a list
+    if given is None:
+        return None if isinstance(kind, inspect.NoneType) else WRONG
+    if not _is_word(given):
+        return WRONG
+    text = _trimmed(str(given))
+    match kind:
+        case inspect.BoolType():
+            return _TRUTH.get(text.lower(), WRONG)
+        case inspect.LiteralType(values=words):
+            return next((word for word in words if str(word).lower() == text.lower()), WRONG)
+        case inspect.IntType(ge=int(low), le=int(high)):
+            number = _whole_number(text, key)
+            return number if number is not None and low <= number <= high else WRONG
+        case inspect.StrType() if not isinstance(given, bool):
+            if key in _PATHS or key == "security.login.secret":
+                text = str(given)
+            elif is_host:
+                text = re.sub(r"^\[(.*:.*)\]\Z", r"\1", text)
+            if len(text) >= (kind.min_length or 0) and re.search(kind.pattern or "", text):
+                return text
+    return WRONG
+
+
+def _is_word(given: Any) -> bool:
+    return isinstance(given, str) or (isinstance(given, int) and abs(given) < 10**100)  # or str() may raise
+
+
+def _whole_number(text: str, key: str) -> int | None:
+    with suppress(ValueError):
+        if key.endswith("_s") and re.fullmatch("[0-9]+(:[0-5]?[0-9]){1,2}", text):  # [hours:]minutes:seconds
+            return functools.reduce(lambda total, part: total * 60 + part, map(int, text.split(":")))
+        return int(text.replace("_", ""), 0 if re.match("[+-]?0[xb]", text) else 10)
+    return None
+
+
+def _wanted(kind: inspect.Type, key: str) -> str:
+    match kind:
+        case inspect.Metadata(extra_json_schema={"description": words}):
+            return str(words)
+        case inspect.UnionType(types=(first, second)):
+            return _wanted(first, key) + (", or a list of such" if isinstance(second, _LISTS) else "")
+        case inspect.BoolType():
+            return "true or false"
+        case inspect.IntType():
+            unit = _UNITS.get(key.rpartition("_")[2].partition("[")[0], "")
+            return f"a whole number{unit} from {kind.ge} to {kind.le}, in digits alone"
+        case inspect.LiteralType():
+            return " or ".join(map(str, kind.values))
+        case inspect.TupleType():
+            return f"a list of {len(kind.item_types)} in brackets, each {_wanted(kind.item_types[0], key)}"
+        case inspect.VarTupleType():
+            return f"a list of one or more, each behind `- ` and with {_wanted(kind.item_type, key)}"
+        case inspect.StructType():
+            return f"keys ({', '.join(field.name for field in kind.fields)}) in the form `key: value`"
+    return "a text (in quotes, if it has brackets or is true or false)"
+
+
+def shown(given: Any, key: str) -> str:
+    """A value for a message. One in place of a section, or that runs into the next line, may be secret."""
+    if given is None:
+        return "no value" + ("; the home directory is ~/" if key in _PATHS else "")
+    if isinstance(given, list | tuple):
+        return f"a list of {len(given)}"
+    if isinstance(given, Mapping):
+        return "keys with values"
+    if not _is_word(given):
+        return "another kind of value"
+    if any(each.startswith(key) for each in _SECRETS) or re.search("@|mongodb.*:|secret", str(given)):
+        return "a text that may hold a password"
+    return repr(given[:80]) if isinstance(given, str) else str(given).lower()
+
+
+def choices(kind: inspect.Type) -> tuple[inspect.Type, ...]:
+    """The kinds of which a value may have any."""
+    return kind.types if isinstance(kind, inspect.UnionType) else (kind,)
+
+
+def bare(kind: inspect.Type) -> inspect.Type:
+    """The kind without its description."""
+    return kind.type if isinstance(kind, inspect.Metadata) else kind
+
+
+@functools.cache
+def all_keys() -> dict[str, inspect.Type]:
+    """What each key and section takes, by names such as raft.lease_reads; "" is the whole file."""
+
+    def below(key: str, kind: inspect.Type) -> Iterator[tuple[str, inspect.Type]]:
+        yield key, kind
+        for field in kind.fields if isinstance(kind, inspect.StructType) else ():
+            yield from below(f"{key}.{field.name}".lstrip("."), field.type)
+
+    return dict(below("", inspect.type_info(Settings)))
+
+
+def meant_key(name: str, prefix: str, cutoff: float) -> str | None:
+    """The key whose whole name, or whose last part, is as near to `name` as `cutoff` asks (1: the same)."""
+    keys = [key for key in all_keys() if key and key != prefix + name.lower()]
+    last = [key.rpartition(".")[2] for key in keys]
+    known = {part: key for part, key in zip(last, keys, strict=True) if last.count(part) == 1}
+    known |= {key.replace(".", "_"): key for key in keys}
+    near = difflib.get_close_matches(name.lower().replace(".", "_"), known, n=1, cutoff=cutoff)
+    return known[near[0]] if near else None

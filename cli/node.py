@@ -12,8 +12,9 @@ import sys
 import threading
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
+from ipaddress import ip_address
 from pathlib import Path
 from types import FrameType
 from typing import Protocol, TextIO
@@ -25,6 +26,7 @@ from database.client import DatabaseConfigError, check_uri
 from machine.rules import OtherReleaseError
 from raft.storage.errors import DamageError
 from security.pem import UnfitFileError
+from security.quiet_log import QuietLog
 from security.users import UsersError
 from settings import ConfigError, Settings, load_settings, meant_path
 from sockets import end_with_parent, try_port
@@ -75,6 +77,8 @@ def run(options: argparse.Namespace) -> int:
     signals = NodeSignals()
     if options.die_with_parent is not None:
         end_with_parent(options.die_with_parent, signal.SIGTERM)
+    if not wait_for_own_name(settings.cluster.listen or settings.member(node_id).host, signals):
+        return 0
     replace = command_line(options.config, "replace", "--id", str(node_id))
     return supervise(_new_node(node_id, settings, source), signals, replace)
 
@@ -100,8 +104,8 @@ def check_data_dir(settings: Settings, node_id: int, config: Path) -> None:
 def _has_files(directory: Path) -> bool:
     try:
         return any(directory.iterdir())
-    except OSError:
-        return False
+    except OSError as error:  # a failing disk may well have some
+        return not isinstance(error, FileNotFoundError | NotADirectoryError | PermissionError)
 
 
 def check_address(settings: Settings, node_id: int, source: str) -> None:
@@ -121,6 +125,23 @@ def check_address(settings: Settings, node_id: int, source: str) -> None:
                 wrong, wants = f"{place}.{name}", "a port that this node can listen on"
             problem = f"wants {wants}, got {listen_on}:{port}: {error.strerror or error}"
             raise ConfigError(wrong, problem, source) from None
+
+
+def wait_for_own_name(host: str, signals: StopSignal) -> bool:
+    """Wait until the name leads to this machine: DNS may be slower than the node. False: a signal came."""
+    with suppress(ValueError):
+        ip_address(host)
+        return True
+    quiet_log = QuietLog(log)
+    while True:
+        try:
+            try_port(host, 0)
+            return True
+        except OSError as error:
+            text = f"waiting until this name leads to this machine ({error.strerror or error}). If it never"
+            quiet_log.warning("name", host, f"{text} will, correct it in config.yaml and restart the node")
+        if signals.wait(1.0):
+            return False
 
 
 def _new_node(node_id: int, settings: Settings, source: str) -> Node:

@@ -1,4 +1,4 @@
-"""`super_node.py replace --id N`: brings back a node whose data is damaged or lost.
+"""`super_node.py replace --id N`: brings back a node whose data is damaged, lost or set back.
 
 It runs on the node's machine and has the other members give the node everything again:
 
@@ -22,7 +22,7 @@ from pathlib import Path
 import msgspec
 
 from cli.client import TRY_AGAIN, Link, LinkLost, client_address, error_text, fields
-from cli.node import check_address
+from cli.node import check_address, check_data_dir
 from cli.options import PROGRAM, add_config, add_json, command_line
 from cli.output import ended_by_sigterm, failed, print_json, tell_step
 from cli.status import ask_cluster, ask_node
@@ -55,6 +55,7 @@ class Replaced(msgspec.Struct, frozen=True):
 def replace(settings: Settings, node_id: int, config: Path, tell: Callable[[str], None]) -> Replaced:
     """Does the five steps, and calls tell(what was done) after each. Raises ReplaceError, ConfigError."""
     directory = settings.storage.node_dir(node_id).absolute()
+    check_data_dir(settings, node_id, config)
     _check_stopped(settings, node_id, directory, config)
     others = _find_others(settings, node_id)
     tell(f"node {node_id} is stopped, and {_named(others)} can do without it")

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import errno
+import socket
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -63,3 +66,23 @@ def test_each_mistake_of_the_users_file_has_a_line(config: Path, capsys: pytest.
         "1",
         "3",
     ]
+
+
+def test_replace_makes_no_second_data_directory(config: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (config.parent / "data/node-1/log").mkdir(parents=True)
+    config.write_text("storage: {data_dir: data}")
+    assert super_node.main(["replace", "--id", "1", "--config", str(config)]) == 2
+    assert "storage.data_dir" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("stopped", [False, True])
+def test_a_node_waits_for_its_own_name(
+    config: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, stopped: bool
+) -> None:
+    dns = [socket.gaierror(socket.EAI_NONAME, "not known"), OSError(errno.EADDRNOTAVAIL, "another's"), 7101]
+    monkeypatch.setattr(cli.node, "try_port", tried := Mock(side_effect=dns))
+    monkeypatch.setattr(cli.node, "supervise", runs := Mock(return_value=0))
+    monkeypatch.setattr(cli.node, "NodeSignals", lambda: Mock(wait=lambda _: stopped))
+    assert start(config, "cluster: {listen: localhost}") == 0
+    assert (tried.call_count, runs.called) == ((1, False) if stopped else (3, True))
+    assert caplog.text.count("localhost: waiting") == 1

@@ -54,6 +54,8 @@ class Link:
                     raise LostError("closed by the node")
                 self._reader.feed(data)
                 while (reply := self._reader.gets()) is not False:
+                    if code_of(reply) and "max number of clients" in str(reply):
+                        raise LostError("turned away")
                     replies.append(reply)
         except TimeoutError as error:
             raise LostError("no answer") from error

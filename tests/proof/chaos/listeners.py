@@ -55,6 +55,8 @@ class Ear(threading.Thread):
                         return
                     reader.feed(data)
                 while (message := reader.gets()) is not False:
+                    if isinstance(message, hiredis.ReplyError) and "max number of clients" in str(message):
+                        return
                     last = self._take(message, last)
 
     def _take(self, message: list[Any], last: int) -> int:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import subprocess
 import time
 from pathlib import Path
 
@@ -88,8 +87,8 @@ def settle(scene: Scene) -> None:
 class Rot(Fault):
     """Bytes of a stopped node's files are flipped or cut, while all others have all the data.
 
-    The node must then start as ever, where nothing is lost, or refuse to, naming the file; what an operator
-    does then is done: it is removed, gets an empty directory and is added again.
+    The node must then start as ever, where nothing is lost, or refuse to, naming the file, or be refused for
+    what it has lost. Then it is removed, gets an empty directory and is added again.
     """
 
     lasts = (0.5, 1.0)
@@ -142,22 +141,24 @@ class Rot(Fault):
         """Up again, one way or the other."""
         node, cluster = self.node, self.cluster
         cluster.watch.may_die.add(node)
+        logged = len(cluster.log_of(node))
         cluster.start(node)
         process = cluster.processes[node]
-        refused = False
-        deadline = time.monotonic() + PATIENCE_S
-        while time.monotonic() < deadline:
-            if process.poll() is not None:
-                refused = True
-                break
-            with contextlib.suppress(redis.RedisError, OSError):
-                if cluster.client(node).ping() and self._caught_up():
-                    break
-            time.sleep(0.05)
-        else:
-            raise AssertionError(f"node {node} with a damaged file neither ended nor caught up")
-        if refused:
-            self._replace(process)
+
+        def wants_replacing() -> bool:
+            return process.poll() is not None or f"replace --id {node}" in cluster.log_of(node)[logged:]
+
+        eventually(
+            lambda: wants_replacing() or self._caught_up(),
+            f"node {node} with a damaged file is refused or catches up", PATIENCE_S,
+        )  # fmt: skip
+        if refused := wants_replacing():
+            code, said = process.poll(), cluster.log_of(node)[logged:]
+            if code is not None:
+                assert code == 1, f"node {node} refused with exit code {code}"
+                assert "cannot start: " in said or "fatal in thread" in said, f"node {node} said nothing"
+            cluster.crash(node)
+            self._replace()
         self.scene.tally[f"rot: {'refused' if refused else 'harmless'}"] += 1
         cluster.watch.may_die.discard(node)
         self._release()
@@ -168,12 +169,8 @@ class Rot(Fault):
         whole = int(info["applied_index"]) >= int(info["commit_index"])
         return info["leader_id"] not in ("", "0") and whole
 
-    def _replace(self, process: subprocess.Popen[bytes]) -> None:
+    def _replace(self) -> None:
         node, cluster = self.node, self.cluster
-        last = cluster.log_of(node)[-3000:]
-        assert process.returncode == 1, f"node {node} refused with exit code {process.returncode}"
-        assert "cannot start: " in last or "fatal in thread" in last, f"node {node} ended without a word"
-        cluster.watch.down.add(node)
         others = [n for n in cluster.ids if n != node]
 
         def asked(words: list[str | int]) -> None:

@@ -56,7 +56,7 @@ EXPECTED = {
     ),
     "hang": ("fatal in thread", "stopped by a fatal fault"),
     "full": ("waiting for space", "disk is full", "the disk of .* is full", "[Nn]o space"),
-    "rot": ("cannot start: ", "damaged", "data directory", "refuses this node"),
+    "rot": ("cannot start: ", "damaged", "data directory", "refuses this node", "replace --id"),
     "grow": ("refuses this node", "not a member"),
     "shrink": ("refuses this node", "not a member"),
     "mongo": ("MongoDB",),

@@ -122,6 +122,7 @@ class Namespaces(Network):
         run("ip", "link", "set", self._bridge, "up")
         self.proxy = Proxy(self.gateway, rng)
         self._loaded: dict[int, str] = {}
+        self._moved: dict[int, tuple[str, int]] = {}  # host and raft port
 
     def _take_bridge(self) -> int:
         for step in range(200):
@@ -136,7 +137,24 @@ class Namespaces(Network):
         return f"sn{self._number}n{node}"
 
     def _host(self, node: int) -> str:
-        return f"10.77.{self._number}.{node}"
+        return self._raft_address(node)[0]
+
+    def _raft_address(self, node: int) -> tuple[str, int]:
+        return self._moved.get(node, (f"10.77.{self._number}.{node}", RAFT))
+
+    def free_host(self) -> str:
+        """An address that no node has, and that add() gives to none of the first 199."""
+        hosts = {f"10.77.{self._number}.{last}" for last in range(200, 254)}
+        return self._rng.choice(sorted(hosts - set(map(self._host, self.nodes))))
+
+    def move(self, node: int, host: str, raft_port: int) -> None:
+        """Give the node's place this address instead of its present one."""
+        self._moved[node] = (host, raft_port)
+        run("ip", "-n", self._space(node), "addr", "flush", "dev", "eth0")
+        run("ip", "-n", self._space(node), "addr", "add", f"{host}/24", "dev", "eth0")
+        run("ip", "neigh", "flush", "dev", self._bridge)  # another place may have had the address
+        for each in self.nodes:
+            run("ip", "-n", self._space(each), "neigh", "flush", "dev", "eth0")
 
     def add(self, node: int) -> dict[str, Any]:
         """See Network."""
@@ -189,9 +207,10 @@ class Namespaces(Network):
         for a, b in self.links():
             if b != node:
                 if a == node and (a, b) in self.state.delayed_s:
-                    port = self.proxy.port(a, b, (self._host(b), RAFT))
+                    host, raft_port = self._raft_address(b)
+                    port = self.proxy.port(a, b, (host, raft_port))
                     nat.append(
-                        f"-A OUTPUT -d {self._host(b)} -p tcp --dport {RAFT} "
+                        f"-A OUTPUT -d {host} -p tcp --dport {raft_port} "
                         f"-j DNAT --to-destination {self.gateway}:{port}"
                     )
                 continue

@@ -90,13 +90,17 @@ class ChaosCluster(Cluster):
                 environment["CHAOS_ROUTES"] = str(self.network.routes(n))
             what = program or (["tests/proof/chaos/node_program.py"] if wrapped else ["super_node.py"])
             config = self.configs.get(n, self.config)
-            command = [*self.network.prefix(n), *before, sys.executable, *what]
+            command = [*self.prefix(n), *before, sys.executable, *what]
             command += ["--id", str(n), "--config", str(config), "--die-with-parent", str(os.getpid())]
             with (self.directory / f"node-{n}.log").open("ab") as out:
                 self.processes[n] = subprocess.Popen(
                     command, cwd=ROOT, stdout=out, stderr=out, start_new_session=True, env=environment
                 )
             self.watch.down.discard(n)
+
+    def prefix(self, node: int) -> list[str]:
+        """Words before a command that is to run where the node does."""
+        return self.network.prefix(node)
 
     def _disk(self, node: int) -> None:
         place = self.data(node)

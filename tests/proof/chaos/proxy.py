@@ -37,7 +37,7 @@ class Proxy:
         self.host = host
         self.weather = Weather()
         self._rng = rng
-        self._ports: dict[Link, int] = {}
+        self._ports: dict[tuple[Link, tuple[str, int]], int] = {}
         self._writers: dict[Link, set[asyncio.StreamWriter]] = {}
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name="proxy", daemon=True)
@@ -45,9 +45,10 @@ class Proxy:
 
     def port(self, a: int, b: int, target: tuple[str, int]) -> int:
         """The port at which node a reaches node b through here."""
-        if (a, b) not in self._ports:
-            self._ports[a, b] = self._do(self._listen((a, b), target))
-        return self._ports[a, b]
+        way = (a, b), target
+        if way not in self._ports:
+            self._ports[way] = self._do(self._listen(*way))
+        return self._ports[way]
 
     def reset(self, a: int, b: int) -> None:
         """Break all connections of this link with RST."""

@@ -37,7 +37,7 @@ from tests.proof.chaos.work import Work
 from tests.support.ports import free_port
 from tests.support.usage import usage_of
 
-CLIENTS, FOLLOWERS = 10, 3  # beside two followers that break rules
+FOLLOWERS = 3  # beside two followers that break rules
 RECOVERY_S = 10 * ELECTION_S
 LAST_WORDS_NS = 10_000_000_000  # so long after a fault a node may still speak of it
 RECENT = 200  # strikes; far more than there are in a round
@@ -53,6 +53,7 @@ class Options:
     seconds: float
     seed: int
     nodes: int = 3
+    clients: int = 10
     kinds: tuple[str, ...] = ()
     round_s: float = 20.0
     least_rounds: int = 1
@@ -135,23 +136,28 @@ class Run:
             self.mongo = EmbeddedServer(self.directory / "mongo", host=self.network.gateway, port=port)
             self.mongo.start()
             stack.callback(self.mongo.kill)
-        self.cluster = ChaosCluster(
-            self.directory, self.network, options.nodes, disks="full" in options.kinds and os.geteuid() == 0,
-            clocks=bool({"clock", "drift"} & set(options.kinds)), mongo_port=port, power=options.power,
-            secure=options.secure, lease_reads=options.lease_reads,
-        )  # fmt: skip
-        stack.callback(self.cluster.stop)
-        self.cluster.start()
-        self.cluster.ready()
+        self.cluster = self._start_cluster(stack, port)
         self.cluster.leader()
         self.scene = Scene(self.cluster, self.rng, self.mongo)
         self.nemesis = Nemesis(self.scene, self._watch)
         kinds: list[type[Follower]] = [*[Follower] * FOLLOWERS, Sleeper, Pest]
         seed, file = f"{options.seed}", self.directory / "history.jsonl"
-        self.work = work = stack.enter_context(Work(self.cluster, seed, CLIENTS, kinds, file))
+        self.work = work = stack.enter_context(Work(self.cluster, seed, options.clients, kinds, file))
         if self.mongo is not None:
             self.mongo_watch = MongoWatch(self.mongo.uri, work.findings, work.stopped)
             self.mongo_watch.start()
+
+    def _start_cluster(self, stack: contextlib.ExitStack, mongo_port: int) -> ChaosCluster:
+        options = self.options
+        cluster = ChaosCluster(
+            self.directory, self.network, options.nodes, disks="full" in options.kinds and os.geteuid() == 0,
+            clocks=bool({"clock", "drift"} & set(options.kinds)), mongo_port=mongo_port,
+            power=options.power, secure=options.secure, lease_reads=options.lease_reads,
+        )  # fmt: skip
+        stack.callback(cluster.stop)
+        cluster.start()
+        cluster.ready()
+        return cluster
 
     def _watch(self) -> None:
         if time.monotonic() - self._looked > 0.5:
@@ -163,6 +169,14 @@ class Run:
     # --- a round ------------------------------------------------------------------------------------------
 
     def _round(self, seconds: float) -> None:
+        self._strike_and_heal(seconds)
+        self._question()
+        self._note_growth()
+        self.report.rounds += 1
+        self.work.aim(self.report.rounds)
+        self.work.go_on()
+
+    def _strike_and_heal(self, seconds: float) -> None:
         planned = plan(self.rng, list(self.options.kinds), seconds)
         self.nemesis.carry_out(planned, seconds, lambda now: self._show(f"faults: {now}"))
         self._heal()
@@ -171,11 +185,6 @@ class Run:
                 self._show(f"faults: {kind}")
                 self.nemesis.strike(kind)
                 self._heal()
-        self._question()
-        self._note_growth()
-        self.report.rounds += 1
-        self.work.aim(self.report.rounds)
-        self.work.go_on()
 
     def _show(self, doing: str) -> None:
         counts = self.work.history.counts

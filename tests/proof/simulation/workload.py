@@ -68,6 +68,7 @@ class Workload:
         self.last_read_answered: dict[int, int] = {}  # by node
         self.reads_answered = 0
         self.reads_refused = 0
+        self.disks_fill = scenario.disk.full > 0
         self.by_clock = False  # whether a clock may have hidden keys from the read that is being answered
         self.watcher: Callable[[Request, list[Any]], None] | None = None
         self.clients = [Client(self, number) for number in range(2 * scenario.clients)]
@@ -120,7 +121,8 @@ class Workload:
             self.watcher(request, replies)
         if not request.writes:
             self._check_read(request, replies)
-        self.by_clock = sent.expiry_by is ExpiryBy.CLOCK or request.node.passed_reads_in >= request.turn
+        passed_on = request.node.passed_reads_in >= request.turn
+        self.by_clock = self.disks_fill and (sent.expiry_by is ExpiryBy.CLOCK or passed_on)
         request.answered(replies)
 
     def _check_read(self, request: Request, replies: list[Any]) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import shutil
 import signal
@@ -89,6 +90,15 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
     used = cpu_s() - before
     if used > MOST_CPU_S and "proof" not in item.path.parts:
         pytest.fail(f"took {used:.1f} s of processor time; over {MOST_CPU_S} s it belongs to tests/proof")
+
+
+@pytest.fixture(autouse=True)
+def _storage_log() -> Iterator[None]:
+    """`verify` silences the storage's log for the rest of its process: here that is the test only."""
+    log = logging.getLogger("raft.storage")
+    level = log.level
+    yield
+    log.setLevel(level)
 
 
 @pytest.fixture(name="require_tool", scope="session")

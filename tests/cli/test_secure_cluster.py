@@ -109,6 +109,12 @@ def test_a_wrong_certificate_of_a_client_is_told_as_what_it_is(
     assert says in told and "client-admin.pem" in told and "certs client admin" in told
 
 
+def test_a_certificate_for_another_host_is_told_with_its_cure(cluster: Cluster) -> None:
+    moved = replace(load_settings(cluster.config, {}).member(1), host="127.1")
+    told = str(ask_node(moved, cluster.security, timeout_s=10).problem)
+    assert "another host" in told and "certs node 1" in told
+
+
 def test_the_cashier_of_the_manual_pays(
     cluster: Cluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -90,6 +90,7 @@ def test_a_server_that_ends_at_once_is_told_with_its_last_words(tmp_path: Path, 
 def test_a_server_that_does_not_answer_in_time_is_killed(
     own_server: EmbeddedServer, monkeypatch: Any
 ) -> None:
+    need_server()
     started: list[int] = []
 
     def never(*_: Any) -> bool:

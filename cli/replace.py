@@ -27,7 +27,8 @@ from cli.options import PROGRAM, add_config, add_json, command_line
 from cli.output import ended_by_sigterm, failed, print_json, tell_step
 from cli.status import ask_cluster, ask_node
 from raft.core.configuration import Server
-from raft.storage import identity
+from raft.peers.members import SET_BACK
+from raft.storage import confirmed, identity
 from raft.storage.disk import Disk, ensure_directory
 from raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
 from raft.storage.identity import DirectoryLock
@@ -115,6 +116,13 @@ def _find_others(settings: Settings, node_id: int) -> tuple[Member, ...]:
             "cluster from a backup"
         )
     cluster = ask_cluster(others, settings.security)
+    set_back = [each.member for each in cluster.nodes if SET_BACK in each.info.get("refusal", "")]
+    if cluster.leader is None and set_back:
+        raise ReplaceError(
+            f"without {_named(set_back)}, set back too, there is no majority. `{PROGRAM} restore` makes a "
+            "new cluster from a backup or a snapshot. Or give up what was written and paid since: stop all "
+            f"nodes, delete {confirmed.NAME} in each data directory, and start them"
+        )
     if cluster.leader is None:
         raise ReplaceError(
             f"{_named(others)} cannot do without node {node_id}: {cluster.problem}. Start what is down. "

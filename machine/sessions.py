@@ -18,7 +18,7 @@ first answer again, an error like any other answer. The rules, judged by log tim
 
 A node with a users file logs `ONCE user:session …`. One without logs `Once session …`: every release reads
 that as the same command, and the spelling tells its session "a:b" from the session "b" of a user "a". From
-version 4 of the rules on the table keeps it as "default:session". Older rules keep it under its bare name.
+version 4 of the rules on the table keeps that one as "default:a:b", and "s" and "default:s" share answers.
 
 A node that passes its clients' commands on to the leader has sessions of its own, whose names begin with
 "~": `~ONCE session seq commands`, where commands (see encode_commands) are all carried out and their replies
@@ -147,7 +147,7 @@ class SessionTable:
         """For ONCE's first two words: the name under which to keep a new answer, and those under which to
         recall one. From version 4 of the rules on."""
         if spelling == ONCE_WITHOUT_USER:
-            return _DEFAULT + logged, [logged, _DEFAULT + logged]
+            return (_DEFAULT + logged if b":" in logged else logged), [logged, _DEFAULT + logged]
         bare = logged.removeprefix(_DEFAULT)
         if b":" in bare:  # it may be another user's
             return logged, [logged]

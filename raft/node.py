@@ -704,6 +704,7 @@ class RaftNode:
         if old_leader is not None and old_leader != state.leader_id:
             self.router.leader_lost(old_leader)
         if state.role is Role.LEADER:
+            self.network.set_members(peer_addresses(state), state.committed_configuration.cluster_id)
             self.intervals.begin_leadership(self.now, self.at_ms)
             self.become_leader()
         elif old_role is not Role.FOLLOWER or old_leader != state.leader_id:

@@ -8,10 +8,13 @@ has when it hears this is newer than any note, however long the handshake was on
 
 from __future__ import annotations
 
+import logging
 import threading
 
 from raft.core.state import CoreState
 from raft.peers.handshake import NOTHING, Mark
+
+log = logging.getLogger(__name__)
 
 
 class Confirmations:
@@ -57,10 +60,12 @@ class Confirmations:
         if state.leader_id is not None:
             self.note(state, recorded(state.leader_id), (state.term, state.commit_index))
 
-    def compare(self, confirmed: Mark) -> None:
+    def compare(self, peer_id: int, confirmed: Mark) -> None:
         """A peer says that this node has confirmed so much."""
         term, index = self.own
-        if self._syncs and (term < confirmed[0] or index < confirmed[1]):
+        if self._syncs and not self.set_back and (term < confirmed[0] or index < confirmed[1]):
+            text = "node %d has this node's word for term %d and entry %d; the disk has term %d and entry %d"
+            log.warning(text, peer_id, *confirmed, term, index)
             with self._lock:
                 self.marks = {self._identity: confirmed} | self.marks
 

@@ -19,7 +19,7 @@ from functools import partial
 from typing import NamedTuple
 
 from machine.rules import FIRST, NEWEST
-from raft.core.state import CoreState
+from raft.core.state import CoreState, Role
 from raft.peers.confirmations import Confirmations
 from raft.peers.dialer import Dialer, Handover
 from raft.peers.handshake import (
@@ -70,11 +70,14 @@ class Peers:
         clock: Callable[[], float] = time.monotonic,
         certificates: Certificates | None = None,
         *,
-        listed: Mapping[int, Address],
-        confirmations: Confirmations,
+        listed: Mapping[int, Address] | None = None,
+        confirmations: Confirmations | None = None,
+        dialed_in: Container[int] = (),
     ) -> None:
-        self._listed = listed
-        self._confirmations = confirmations
+        """listed, confirmations: see PeerNetwork. dialed_in: the peers whose connections the worker reads."""
+        self._listed = listed or {}
+        self._confirmations = confirmations or Confirmations(own.identity)
+        self._dialed_in = dialed_in
         self._own = own
         self._handover = handover
         self._quiet_log = quiet_log
@@ -161,7 +164,7 @@ class Peers:
                 check_identity(hello.from_id, self._recorded(hello.from_id), hello.identity)
                 self._note_addresses(hello)
             new = hello.from_id not in self._members and self._admit_guest(hello, source)
-        self._check_own_data(hello.confirmed if hello.to_identity else NOTHING)
+        self._check_own_data(hello.from_id, hello.confirmed if hello.to_identity else NOTHING)
         if new:
             text = "node %d: is no member here, let in as a guest; answered at %s:%d"
             _logger.info(text, hello.from_id, *answer_address(hello, source))
@@ -175,11 +178,11 @@ class Peers:
         check_cluster_id(welcome.node_id, welcome.cluster_id, own)
         check_identity(welcome.node_id, recorded, welcome.identity)
         check_rules(welcome.node_id, welcome.newest_rules, self.rules)
-        self._check_own_data(welcome.confirmed)
+        self._check_own_data(welcome.node_id, welcome.confirmed)
 
-    def _check_own_data(self, confirmed: Mark) -> None:
+    def _check_own_data(self, peer_id: int, confirmed: Mark) -> None:
         """Raises HandshakeError (identity), and ends all connections, if this node has less than that."""
-        self._confirmations.compare(confirmed)
+        self._confirmations.compare(peer_id, confirmed)
         if self._confirmations.set_back:
             with self._lock:
                 for dialer in self._dialers.values():
@@ -189,11 +192,21 @@ class Peers:
             raise HandshakeError("identity", f"node {node_id} {SET_BACK}: {how_to_replace(node_id)}")
 
     def _note_addresses(self, hello: Hello) -> None:
-        """Under the lock: where a member says that it is, and where it has found this node."""
+        """Under the lock: where a member says that it is, and where it has found this node. Raises
+        HandshakeError (sender) if it is still connected from elsewhere."""
+        peer_id, address = hello.from_id, (hello.host, hello.raft_port)
+        before = self._announced.get(peer_id, address)
+        if before != address and peer_id in self._dialed_in and self._heard.get(peer_id) == hello.identity:
+            raise HandshakeError(
+                "sender",
+                f"node {peer_id} is still connected from {before[0]}:{before[1]}. Unless it has just moved, "
+                "stop the copy of it: `super_node.py restore` makes a second cluster",
+                peer_id,
+            )
         self.reached |= hello.dialed == (self._own.host, self._own.raft_port)
         if hello.host not in _ANY_HOST and 0 < hello.raft_port < 65536:
-            self._announced[hello.from_id] = hello.host, hello.raft_port
-            self._dial(hello.from_id, self._addresses(hello.from_id))
+            self._announced[peer_id] = address
+            self._dial(peer_id, self._addresses(peer_id))
 
     def _hear(self, cluster: str, cluster_id: str) -> None:
         if cluster_id and cluster == self._own.cluster:
@@ -485,11 +498,13 @@ def peer_addresses(state: CoreState) -> dict[int, PeerAddress]:
     An identity counts only where all of these agree on it. A record that may be taken back must not keep
     anyone out; nor must one that is out of date: after a restart the committed one is the snapshot's, and a
     server that was removed and added since comes with another directory. Without it there might be no quorum
-    to commit what says so."""
+    to commit what says so. A leader goes by its newest record: it must count no other directory's answers."""
     servers = [server for _, configuration in state.configurations for server in configuration.servers]
     recorded: dict[int, set[str]] = {}
     for server in servers:
         recorded.setdefault(server.id, set()).add(server.identity)
+    if state.role is Role.LEADER:
+        recorded |= {server.id: {server.identity} for server in state.configuration.servers}
     return {
         server.id: PeerAddress(
             server.host, server.raft_port, server.identity if len(recorded[server.id]) == 1 else ""

@@ -111,8 +111,9 @@ class PeerNetwork:
         self._peers = Peers(
             *(own, members, self._handover, self._quiet_log, on_fatal),
             certificates=certificates,
-            listed=listed or {},
-            confirmations=confirmations or Confirmations(identity),
+            listed=listed,
+            confirmations=confirmations,
+            dialed_in=self._incoming,
         )
         self._acceptor: Acceptor | None = None
         self._closed = False

@@ -79,3 +79,9 @@ def test_the_longest_name_outlives_a_snapshot(run: Driver) -> None:
     incr(run, NO_FILE, b"x" * 128)
     run.machine.become(Machine.load("test", run.machine.dump()))
     assert incr(run, NO_FILE, b"x" * 128) == 1
+
+
+@either
+def test_a_name_that_begins_like_the_user_is_another_session(run: Driver, user: User) -> None:
+    run("~RULES", NEWEST)
+    assert [incr(run, user, session) for session in (b"s", b"default:s")] == [1, 2]

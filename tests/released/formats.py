@@ -34,7 +34,7 @@ from machine.sessions import CommandBatch, Transaction
 from raft.core.configuration import Configuration
 from raft.peers import frames, handshake
 from raft.peers.messages import PeerMessage
-from raft.storage import hard_state, identity, record, snapshot_format
+from raft.storage import confirmed, hard_state, identity, record, snapshot_format
 
 FILE = Path(__file__).with_name("formats.yaml")
 IN_MONGODB = {Time: "date", Long: "int64"}
@@ -98,6 +98,7 @@ def grows() -> dict[str, Fields]:
     return {
         "new in MongoDB": {"payouts": in_mongodb(PayoutRow), "claims": {"payout": "str"}},
         f"messages between nodes {handshake.PROTOCOL_VERSION}": structs([PeerMessage, *hello], defaults=True),
+        confirmed.NAME: structs([confirmed.Confirmed], defaults=True),
         "entries of the log": structs(
             [CommandBatch, Transaction, Policy, Member, Configuration], defaults=True
         ),

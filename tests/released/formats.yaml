@@ -631,3 +631,7 @@ new in MongoDB:
   claims:
     payout: str
 state in a snapshot 6: *id002
+confirmed.json:
+  Confirmed:
+    marks: dict[str, tuple[int, int]]
+    crc: int

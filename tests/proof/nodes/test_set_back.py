@@ -12,6 +12,9 @@ from pathlib import Path
 import pytest
 import redis
 
+import cli.replace
+from cli.replace import ReplaceError
+from settings import load_settings
 from tests.support.cluster import PROGRAM, ROOT, Cluster, running
 from tests.support.members import wait_for_voter
 from tests.support.waiting import eventually
@@ -71,7 +74,9 @@ def test_it_makes_no_majority_with_the_node_that_has_missed_writes(tmp_path: Pat
         write(cluster, 5)
         identity = json.loads((cluster.data(victim) / "identity.json").read_text())["identity"]
         notes, index = cluster.data(away) / "confirmed.json", int(cluster.info(victim)["commit_index"])
-        eventually(lambda: json.loads(notes.read_text()).get(identity, [0, 0])[1] >= index, "a note", 20)
+        eventually(
+            lambda: json.loads(notes.read_text())["marks"].get(identity, [0, 0])[1] >= index, "a note", 20
+        )
         cluster.kill(away)
         write(cluster, 50)
         cluster.kill(leader, victim)
@@ -99,6 +104,8 @@ def test_a_leader_is_refused_too_until_somebody_accepts_the_loss(tmp_path: Path)
         cluster.kill(*cluster.ids, sig=signal.SIGTERM)
         cluster.start(victim)
         wait_for_refusal(cluster, victim)  # although nobody is there to tell it
+        with pytest.raises(ReplaceError, match=r"delete confirmed\.json"):
+            cli.replace.replace(load_settings(cluster.config), victim % 3 + 1, cluster.config, print)
         cluster.kill(victim)
         for node in cluster.ids:
             (cluster.data(node) / "confirmed.json").unlink()

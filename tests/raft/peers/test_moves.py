@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from raft.peers.handshake import PeerAddress
+from raft.peers.handshake import PeerAddress, RefusedByPeerError
 from tests.raft.peers.transport_helpers import HOST, accept_raw, dial_raw, drive, members
 from tests.support.ports import free_ports
 
@@ -58,3 +58,14 @@ def test_a_name_is_asked_for_until_it_leads_to_the_node(
     one, two = net.make(1, {1: a}, members={2: PeerAddress("two", b)}), net.make(2, {1: nowhere, 2: b})
     drive([one, two], lambda: one.connected(2))
     assert not answers
+
+
+def test_a_copy_of_a_node_is_refused_while_the_node_is_connected(net: SimpleNamespace) -> None:
+    a, b, elsewhere = free_ports(3)
+    one = net.make(1, {1: a, 2: b})
+    with dial_raw(one.address, 2, 1, identity="two", host=HOST, raft_port=b):
+        drive([one], one.heard_identities)
+        with pytest.raises(RefusedByPeerError, match="stop the copy"):
+            dial_raw(one.address, 2, 1, identity="two", host=HOST, raft_port=elsewhere)
+    drive([one], one.take_disconnects)
+    dial_raw(one.address, 2, 1, identity="two", host=HOST, raft_port=elsewhere).close()

@@ -9,12 +9,15 @@ import pytest
 from raft.storage.confirmed import NAME, ConfirmedFile
 
 
-@pytest.mark.parametrize("damage", [b"\0" * 40, b'{"a":[3,', b'{"\xff":[3,9]}', b'{"a":[3,-9]}'])
-def test_a_damaged_file_is_named_and_written_anew(
-    tmp_path: Path, damage: bytes, caplog: pytest.LogCaptureFixture
+def test_a_file_with_any_flipped_bit_is_named_and_not_believed(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    (tmp_path / NAME).write_bytes(damage)
-    file = ConfirmedFile(tmp_path)
-    assert file.marks == {} and NAME in caplog.text
-    file.save({"a": (3, 9)})
-    assert ConfirmedFile(tmp_path).marks == {"a": (3, 9)}
+    ConfirmedFile(tmp_path).save({"a": (3, 9)})
+    assert ConfirmedFile(tmp_path).marks == {"a": (3, 9)} and not caplog.text
+    sound = (tmp_path / NAME).read_bytes()
+    for place in range(len(sound)):
+        damaged = bytearray(sound)
+        damaged[place] ^= 1 << place % 8
+        (tmp_path / NAME).write_bytes(damaged)
+        assert ConfirmedFile(tmp_path).marks == {}
+    assert caplog.text.count(NAME) == len(sound)

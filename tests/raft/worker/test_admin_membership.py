@@ -284,3 +284,14 @@ def test_new_addresses_are_recorded_for_the_same_data_directory_alone(identity: 
         acknowledge(bench, 2)
     assert bench.state.committed_configuration.server(3).host == host
     assert len(bench.storage.log.configurations()) == (identity == "disk-3")
+
+
+def test_a_leader_knows_the_data_directories_before_its_first_commit_after_a_restart() -> None:
+    """Else it would count the answers of a node whose volume is not mounted, and note them for the volume."""
+    before = elected(recorded=False)
+    before.network.heard = {2: "disk-2", 3: "disk-3"}
+    acknowledge(before, 2)
+    bench = Bench(founding=before.founding, identity="disk-1", log=before.storage.log.stored, term=1)
+    assert bench.network.members[3].identity == ""
+    bench.win()
+    assert bench.network.members[3].identity == "disk-3"

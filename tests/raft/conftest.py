@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 
 import pytest
 
-from demo.mongodb import EmbeddedServer
+from demo.mongodb import EmbeddedServer, NoServerError
 from tests.support.cluster import Cluster, running
 from tests.support.followers import REWARDS
 from tests.support.ledger import check_balances
@@ -21,11 +22,13 @@ def mongodb(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedServer
 
 
 @pytest.fixture(scope="module")
-def calm(tmp_path_factory: pytest.TempPathFactory, mongodb: EmbeddedServer) -> Iterator[Cluster]:
+def calm(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """Three nodes that no test stops. They are patient, so that a busy machine brings no election: no turn is
     excused."""
     raft = {"election_timeout_ms": [2000, 4000]}
-    database = {"uri": mongodb.uri, "name": "calm"}
+    database = {"name": "calm"}
+    with suppress(NoServerError):  # only the tests that read MongoDB need one
+        database["uri"] = request.getfixturevalue("mongodb").uri
     with running(tmp_path_factory.mktemp("calm"), raft=raft, rewards=REWARDS, database=database) as cluster:
         cluster.leader()
         yield cluster

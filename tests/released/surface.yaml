@@ -620,9 +620,11 @@ options:
   backup:
     --config: takes a value
     --connect: takes a value
+    --dir: takes a value
     --force: switch
     --help: switch
     --json: switch
+    --keep: takes a value
     FILE: argument
   certs:
     --help: switch

@@ -1,0 +1,63 @@
+"""The manual's "Three machines, from nothing", as it stands there. Each machine is a directory."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.support.cluster import ROOT, Cluster
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.process
+PROGRAM = (sys.executable, str(ROOT / "super_node.py"))
+
+
+def type_in(machine: Path, lines: str) -> tuple[int, str]:
+    """The exit code, and what went to standard error."""
+    script = lines.replace("super_node.py", shlex.join(PROGRAM))
+    done = subprocess.run(["sh", "-ec", script], cwd=machine, capture_output=True, text=True, timeout=60)
+    return done.returncode, done.stderr
+
+
+def test_the_commands_work_on_a_nodes_machine_and_write_no_errors(tmp_path: Path) -> None:
+    recipe = (ROOT / "docs" / "operations.md").read_text().partition("### Three machines, from nothing")[2]
+    make, security = re.findall(r"```\w+\n(.*?)```", recipe, re.DOTALL)[:2]
+    cluster = Cluster(tmp_path, raft={"election_timeout_ms": [1000, 2000]})
+    settings = yaml.safe_load(cluster.config.read_text())
+    del settings["security"]
+    cluster.config.write_text(yaml.safe_dump(settings))
+    assert type_in(tmp_path, make) == (0, "")
+    cluster.config.write_text(yaml.safe_dump(settings) + security)
+    copied = re.findall(r"[\w/-]+\.[\w*]+", re.findall(r"Copy (.*?) to\seach\smachine", recipe, re.DOTALL)[0])
+    for node in cluster.ids:
+        files = " ".join(copied).replace("-N.", f"-{node}.")
+        assert type_in(tmp_path, f"mkdir machine-{node}; cp --parents {files} machine-{node}") == (0, "")
+
+    def start(node: int) -> None:
+        cluster.configs[node] = Path("config.yaml")
+        cluster.start(node, program=("env", "-C", str(tmp_path / f"machine-{node}"), *PROGRAM))
+
+    here = tmp_path / "machine-3"
+    try:
+        for node in cluster.ids:
+            start(node)
+        eventually(lambda: type_in(here, "super_node.py status") == (0, ""), "a healthy cluster", 60)
+        cluster.kill(3)
+        shutil.rmtree(cluster.data(3))
+        eventually(lambda: type_in(here, "super_node.py status") == (0, ""), "a leader among the others", 60)
+        code, steps = type_in(here, "super_node.py replace --id 3")
+        assert code == 0, steps
+        start(3)
+        for words in ("payout first --csv", "payouts", "backup --dir night --keep 14", "verify night/*"):
+            assert type_in(here, f"super_node.py {words}") == (0, ""), words
+    finally:
+        cluster.kill(*cluster.alive())
+    shutil.rmtree(tmp_path / "data")
+    assert type_in(here, "super_node.py restore night/* --backup-only") == (0, "")

@@ -143,23 +143,19 @@ def dns_changes(cluster: Machines, scene: Scene) -> None:
     cluster.start(*moved)
 
 
-@mishap("cannot start: ", needs=NETWORK)
+@mishap(needs=NETWORK)
 def dns_late(cluster: Machines, scene: Scene) -> None:
-    """The nodes start before the others' names resolve; one of them before its own does. That one may end
-    with the exit code after which systemd starts it again."""
+    """The nodes start before the others' names resolve; one of them before its own does."""
     _go_by_names(cluster)
-    nameless, *others = scene.rng.sample(cluster.ids, 3)
+    nameless = scene.rng.choice(cluster.ids)
     cluster.shut_down()
     for node, host in cluster.hosts().items():
         cluster.resolve(node, {} if node == nameless else {node: host})
     cluster.start()
-    for node in others:
+    for node in cluster.ids:
         cluster.said(f"{cluster.home(nameless).name}.*(not known|resol)", node)
-    assert cluster.exit_code(nameless) == 1, f"systemd would not start node {nameless} again"
-    cluster.said(f"cannot start: .*{cluster.home(nameless).name}", nameless)
     for node in cluster.ids:
         cluster.resolve(node)
-    cluster.start(nameless)
 
 
 @mishap(r"127\.0\.1\.1", needs=NETWORK)

@@ -53,7 +53,6 @@ class Options:
     seconds: float
     seed: int
     nodes: int = 3
-    clients: int = 10
     kinds: tuple[str, ...] = ()
     round_s: float = 20.0
     least_rounds: int = 1
@@ -61,6 +60,7 @@ class Options:
     lease_reads: bool = False
     power: bool = False
     secure: bool = False
+    clients: int = 10
 
 
 @dataclass

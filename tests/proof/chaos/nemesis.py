@@ -63,6 +63,7 @@ EXPECTED = {
     "clock": ("this node's clock is",),
 }
 FAR_REACHING = ("rot", "grow", "shrink", "mongo")  # other nodes speak of these, and later, too
+OF_A_PEER = "a voter that the majority needs"  # the leader says this of the node that is struck
 EXCUSES = ("kill", "pause", "full", "eio", "hang", "rot")  # a node under these may be silent
 
 

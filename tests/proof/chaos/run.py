@@ -28,7 +28,7 @@ from tests.proof.chaos.judge import check_counters, check_growth, check_heard
 from tests.proof.chaos.linearizability import LINEARIZABLE, check
 from tests.proof.chaos.listeners import MongoWatch
 from tests.proof.chaos.mongo import check_mongo
-from tests.proof.chaos.nemesis import CALM, EXCUSES, EXPECTED, FAR_REACHING, Nemesis, plan
+from tests.proof.chaos.nemesis import CALM, EXCUSES, EXPECTED, FAR_REACHING, OF_A_PEER, Nemesis, plan
 from tests.proof.chaos.network import Loopback, Namespaces, Network, namespaces_work
 from tests.proof.chaos.nodes import ELECTION_S, ChaosCluster
 from tests.proof.chaos.timeline import timeline
@@ -305,9 +305,8 @@ class Run:
         for strike in self.nemesis.strikes:
             if strike.began - 1e9 > at or not any(re.search(p, line) for p in EXPECTED.get(strike.kind, ())):
                 continue
-            if strike.kind in FAR_REACHING or (
-                strike.node == node and at < (strike.ended or at) + LAST_WORDS_NS
-            ):
+            concerned = strike.node == node or OF_A_PEER in line
+            if strike.kind in FAR_REACHING or (concerned and at < (strike.ended or at) + LAST_WORDS_NS):
                 return True
         return False
 

@@ -5,10 +5,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterator, Sequence
 
-from settings.keys import (
-    ConfigError,
-    Settings,
-)
+from settings.keys import ConfigError, Settings
 
 _MAKE_CERTS = (
     "`super_node.py certs init`, `certs node N` and `certs client NAME` make the certificates and say what "

@@ -11,9 +11,7 @@ from typing import Any
 
 import yaml
 
-from settings.keys import (
-    ConfigError,
-)
+from settings.keys import ConfigError
 
 NOT_UTF_8 = "is not UTF-8 text: have your editor save the file as UTF-8"
 ODD_SPACE = "[\t\u00a0\u2000-\u200a\u202f\u3000]"

@@ -15,10 +15,7 @@ from msgspec import Meta, inspect
 
 from settings.conflicts import conflicts
 from settings.files import parse_yaml, read_yaml
-from settings.keys import (
-    ConfigError,
-    Settings,
-)
+from settings.keys import ConfigError, Settings
 from settings.values import WRONG, Reading, all_keys, bare, choices, meant_key, scalar, shown
 
 logger = logging.getLogger(__name__)
@@ -90,7 +87,7 @@ def _add_environment(tree: dict[str, Any], environ: Mapping[str, str], reading: 
         if "__" not in variable or not variable.startswith(PREFIX):
             # Neither taken nor refused: it may be another program's, or lead a node away from its data.
             if meant and meant not in environ:
-                logger.warning("environment variable %s: is ignored; did you mean %s?", variable, meant)
+                logger.warning("environment variable %a is ignored; did you mean %s?", variable, meant)
             continue
         reading.variables[key] = variable
         if key not in all_keys() and key not in _OLD_KEYS:

@@ -17,10 +17,7 @@ import msgspec
 from msgspec import inspect
 
 from settings.files import NOT_UTF_8, ODD_SPACE, is_misread
-from settings.keys import (
-    ConfigError,
-    Settings,
-)
+from settings.keys import ConfigError, Settings
 
 logger = logging.getLogger(__name__)
 

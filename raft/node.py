@@ -360,7 +360,7 @@ class RaftNode:
         self.now = core.state.now  # of this turn, monotonic ms
         self.at_ms = 0  # what this turn's entries are stamped with
         self._seen: tuple[Role, int, int | None] = (Role.FOLLOWER, core.state.term, None)
-        self._belonged = core.state.committed_configuration.has(node_id)
+        self._belonged = self._is_recorded()
         self.reset_election_timeout()
         self.publish_status()
 
@@ -661,7 +661,7 @@ class RaftNode:
 
     def _take_pong(self, sender: int, pong: Pong) -> None:
         self.pings.answered(sender, pong.nonce, self.now, pong.figures, pong.wall_ms)
-        self.confirmations.note(self.core.state, pong.identity, pong.confirmed)
+        self.confirmations.note(pong.identity, pong.confirmed)
         self.router.membership.moved(pong.moved_to)
         self._judge_clock()
 
@@ -820,14 +820,18 @@ class RaftNode:
         self.installs.members_changed(state.progress)
         if state.role is Role.LEADER and state.configuration is state.committed_configuration:
             self.intervals.members_changed(state.configuration.servers)
-        belongs = state.committed_configuration.has(state.node_id)
-        if self._belonged and not belongs:
+        if self._belonged and not state.committed_configuration.has(state.node_id):
             log.warning(
                 "node %d does not belong to the cluster any more (entry %d): stop it, or bring it back with "
                 "RAFT ADD",
                 *(state.node_id, state.configurations[0][0]),
             )
-        self._belonged = belongs
+        self._belonged = self._is_recorded()
+
+    def _is_recorded(self) -> bool:
+        """Whether this data directory is a member's. A newcomer passes through configurations without it."""
+        server = self.core.state.committed_configuration.server(self.node_id)
+        return server is not None and server.identity == self.core.state.identity
 
     def _answer_while_full(self, now: float, waited_ms: float) -> None:
         """The worker waits for space on its disk, for so long now: clients shall not."""

@@ -16,6 +16,8 @@ from raft.peers.handshake import NOTHING, Mark
 
 log = logging.getLogger(__name__)
 
+KEPT = 128  # data directories, the latest; replaced ones too, for an image may bring one back
+
 
 class Confirmations:
     """The worker notes; the threads of handshakes ask and compare.
@@ -40,15 +42,15 @@ class Confirmations:
         """What that data directory has confirmed."""
         return self.marks.get(identity, NOTHING)
 
-    def note(self, state: CoreState, identity: str, mark: Mark) -> None:
+    def note(self, identity: str, mark: Mark) -> None:
         """A peer has this term on its disk, and the committed log up to this index."""
         term, index = self.of(identity)
         if identity in ("", self._identity) or (mark[0] <= term and mark[1] <= index):
             return
-        kept = {self._identity} | {it.identity for _, each in state.configurations for it in each.servers}
         with self._lock:
-            marks = self.marks | {identity: (max(term, mark[0]), max(index, mark[1]))}
-            self.marks = {name: its for name, its in marks.items() if name in kept}
+            marks = {name: its for name, its in self.marks.items() if name != identity}
+            marks[identity] = max(term, mark[0]), max(index, mark[1])
+            self.marks = dict(list(marks.items())[-KEPT:])
 
     def note_replication(self, state: CoreState) -> None:
         """Note what a leader knows of its followers, and a follower of its leader, which has synced an entry
@@ -56,9 +58,9 @@ class Confirmations:
         recorded = state.configuration.identity_of
         for peer, progress in state.progress.items():
             if progress.match_index:
-                self.note(state, recorded(peer), (state.term, min(progress.match_index, state.commit_index)))
+                self.note(recorded(peer), (state.term, min(progress.match_index, state.commit_index)))
         if state.leader_id is not None:
-            self.note(state, recorded(state.leader_id), (state.term, state.commit_index))
+            self.note(recorded(state.leader_id), (state.term, state.commit_index))
 
     def compare(self, peer_id: int, confirmed: Mark) -> None:
         """A peer says that this node has confirmed so much."""
@@ -67,7 +69,7 @@ class Confirmations:
             text = "node %d has this node's word for term %d and entry %d; the disk has term %d and entry %d"
             log.warning(text, peer_id, *confirmed, term, index)
             with self._lock:
-                self.marks = {self._identity: confirmed} | self.marks
+                self.marks = self.marks | {self._identity: confirmed}
 
     @property
     def set_back(self) -> bool:

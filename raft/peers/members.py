@@ -157,11 +157,13 @@ class Peers:
             try:
                 check_hello(hello, own)
             except HandshakeError as refusal:
+                if refusal.cause == "identity" and self._has_leader():
+                    raise _out_of_date(hello.from_id, own.node_id) from None
                 self.other_data_wanted |= refusal.cause == "identity"
                 raise
             check_rules(hello.from_id, hello.newest_rules, self.rules)
             if hello.from_id in self._members:
-                check_identity(hello.from_id, self._recorded(hello.from_id), hello.identity)
+                self._check_identity(hello.from_id, self._recorded(hello.from_id), hello.identity)
                 self._note_addresses(hello)
             new = hello.from_id not in self._members and self._admit_guest(hello, source)
         self._check_own_data(hello.from_id, hello.confirmed if hello.to_identity else NOTHING)
@@ -176,9 +178,18 @@ class Peers:
             own, recorded = self._own, self._expected(welcome.node_id)
             self._hear(own.cluster, welcome.cluster_id)
         check_cluster_id(welcome.node_id, welcome.cluster_id, own)
-        check_identity(welcome.node_id, recorded, welcome.identity)
+        self._check_identity(welcome.node_id, recorded, welcome.identity)
         check_rules(welcome.node_id, welcome.newest_rules, self.rules)
         self._check_own_data(welcome.node_id, welcome.confirmed)
+
+    def _has_leader(self) -> bool:
+        return self._leader_id is not None and not self._open_to_strangers
+
+    def _check_identity(self, peer_id: int, recorded: str, said: str) -> None:
+        """A follower leaves it to its leader to call for `replace`: its own record may be from before one."""
+        if recorded not in ("", said) and self._has_leader() and self._leader_id != self._own.node_id:
+            raise _out_of_date(self._own.node_id, peer_id)
+        check_identity(peer_id, recorded, said)
 
     def _check_own_data(self, peer_id: int, confirmed: Mark) -> None:
         """Raises HandshakeError (identity), and ends all connections, if this node has less than that."""
@@ -477,6 +488,13 @@ def answer_address(hello: Hello, source: str) -> tuple[str, int]:
         text = f"node {hello.from_id} is no member and gives no address to answer to"
         raise HandshakeError("sender", text, hello.from_id)
     return source if hello.host in _ANY_HOST else hello.host, hello.raft_port
+
+
+def _out_of_date(knower: int, node_id: int) -> HandshakeError:
+    text = f"the log of node {knower} has another data directory for node {node_id}"
+    return HandshakeError(
+        "sender", f"{text}: that ends as it catches up, or the leader's log says what to do"
+    )
 
 
 def _lost_directory(node_id: int) -> str:

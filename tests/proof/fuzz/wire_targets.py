@@ -127,8 +127,8 @@ class FakeSocket:
 class NoDialers(Peers):
     """Peers whom nobody dials."""
 
-    def _dial(self, peer_id: int, address: tuple[str, int]) -> None:
-        check(0 < address[1] < 65536, f"dials {address}")
+    def _dial(self, peer_id: int, addresses: tuple[tuple[str, int], ...]) -> None:
+        check(all(0 < port < 65536 for _, port in addresses), f"dials {addresses}")
 
 
 OWN = Credentials(1, "test", "run", "ab" * 16, "cd" * 16, "127.0.0.1", 7101)

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from raft.peers.confirmations import Confirmations
+from raft.peers.confirmations import KEPT, Confirmations
 from raft.peers.handshake import Mark, RefusedByPeerError
 from tests.raft.peers.transport_helpers import accept_raw, closed_by_peer, dial_raw, drive
 from tests.support.ports import free_port
@@ -38,3 +38,12 @@ def test_it_is_told_when_it_dials_too(net: SimpleNamespace, listener: socket.soc
     with accept_raw(listener, 2, confirmed=(3, 11)) as sock:
         assert closed_by_peer(sock)
     assert mine.set_back
+
+
+def test_notes_only_grow_and_the_latest_are_kept() -> None:
+    notes = Confirmations("mine")
+    for number in range(1, 2 * KEPT):
+        notes.note(f"replaced-{number}", (1, 1))
+        notes.note("member", (2, number))
+    notes.note("member", (3, 0))  # it was restarted, and does not know yet what is committed
+    assert notes.of("member") == (3, 2 * KEPT - 1) and len(notes.marks) == KEPT

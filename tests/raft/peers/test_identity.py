@@ -363,3 +363,18 @@ def test_dialing_a_wiped_node_is_not_hot(net: Any, listener: socket.socket) -> N
         accept_raw(listener, 2, identity="new").close()
         dials += 1
     assert 2 <= dials <= 8
+
+
+@pytest.mark.parametrize(
+    ("leader", "says", "replace"),
+    [(3, {"identity": "new"}, False), (1, {"identity": "new"}, True), (3, {"to_identity": "former"}, False)],
+)
+def test_a_record_that_may_be_out_of_date_calls_for_no_replace(
+    net: Any, leader: int, says: dict[str, str], replace: bool
+) -> None:
+    ports = {n: free_port() for n in (1, 2, 3)}
+    one = net.make(1, ports, members=members(ports, n2="old"), identity="mine")
+    one.follow(leader, open_to_strangers=False)
+    with pytest.raises(RefusedByPeerError) as refused:
+        dial_raw(one.address, 2, 1, **says)
+    assert ("replace --id" in str(refused.value)) == replace

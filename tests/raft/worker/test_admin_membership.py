@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from raft.core.configuration import Configuration, Server
-from raft.core.messages import AppendEntries, AppendEntriesResponse, EntryKind
+from raft.core.configuration import Configuration, Server, encode_configuration
+from raft.core.messages import AppendEntries, AppendEntriesResponse, Entry, EntryKind
 from raft.core.state import Role
 from raft.peers.messages import Forward, Pong
 from raft.worker.admin import MAX_WAITING
@@ -295,3 +295,13 @@ def test_a_leader_knows_the_data_directories_before_its_first_commit_after_a_res
     assert bench.network.members[3].identity == ""
     bench.win()
     assert bench.network.members[3].identity == "disk-3"
+
+
+@pytest.mark.parametrize("recorded", [True, False])
+def test_a_newcomer_is_not_told_to_stop_by_a_configuration_from_before_it_came(
+    recorded: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    bench = Bench(founding=elected(recorded=recorded).founding, identity="disk-1")
+    without = Entry(1, 1, EntryKind.CONFIGURATION, encode_configuration(bench.founding.without(1)))
+    bench.turn((2, bench.heartbeat(2, 1, without)))
+    assert ("does not belong" in caplog.text) == recorded

@@ -403,7 +403,7 @@ TYPOS = (  # what is right, what is typed, what the message has to name
     (" interval_ms: 700", " interval_ms: 10:00", "rewards.interval_ms.*10:00"),
     ("ping_interval_ms:", "ping_intervall_ms:", "ping_intervall_ms"),
     ("host: ", "host: http://", "host.*http://"),
-    ("data_dir: ", "data_dir ", r"line \d+"),
+    ("data_dir: ", "data_dir ", r":\d+: .*key: value"),
 )
 
 

@@ -235,8 +235,12 @@ def test_the_flaky_miss_turns_and_the_spammers_answer_out_of_turn(cluster: FakeC
             ),
             f"the answers of {wanted}",
         )
-    strays = [words for words in cluster.received if words[1] == "REPORT" and int(words[3]) > 1000]
-    assert [words[2] for words in strays] == ["spammer"] * 5
+
+    def strays() -> list[str]:
+        return [words[2] for words in cluster.received if words[1] == "REPORT" and int(words[3]) > 1000]
+
+    eventually(lambda: len(strays()) >= 5, "the answers out of turn")
+    assert strays() == ["spammer"] * 5
 
 
 def test_outcomes_are_readable() -> None:

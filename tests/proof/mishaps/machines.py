@@ -86,6 +86,7 @@ class Machines(ChaosCluster):
     def _install(self, node: int) -> None:
         self.home(node).mkdir()
         (self.home(node) / "certs").symlink_to(self.certs)
+        (self.home(node) / "hosts").touch()
         (self.home(node) / "nsswitch.conf").write_text("hosts: files\n")
         (self.directory / f"node-{node}.log").touch()
         make_certificate(self.certs, f"node-{node}", node_name(NAME, node))
@@ -124,7 +125,9 @@ class Machines(ChaosCluster):
         lines = [
             f"{host} {self.home(n).name}\n" for n, host in (self.hosts() if hosts is None else hosts).items()
         ]
-        (self.home(node) / "hosts").write_text("".join(["127.0.0.1 localhost\n", *lines]))
+        # The file is mounted, so it cannot be replaced; and a node must never find it truncated.
+        with (self.home(node) / "hosts").open("r+") as file:
+            file.write("".join(["127.0.0.1 localhost\n", *lines]).ljust(512, "\n"))
 
     def hosts(self) -> dict[int, str]:
         """The true addresses."""

@@ -204,12 +204,12 @@ class Peers:
 
     def _note_addresses(self, hello: Hello) -> None:
         """Under the lock: where a member says that it is, and where it has found this node. Raises
-        HandshakeError (sender) if it is still connected from elsewhere."""
+        HandshakeError (copy) if it is still connected from elsewhere."""
         peer_id, address = hello.from_id, (hello.host, hello.raft_port)
         before = self._announced.get(peer_id, address)
         if before != address and peer_id in self._dialed_in and self._heard.get(peer_id) == hello.identity:
             raise HandshakeError(
-                "sender",
+                "copy",
                 f"node {peer_id} is still connected from {before[0]}:{before[1]}. Unless it has just moved, "
                 "stop the copy of it: `super_node.py restore` makes a second cluster",
                 peer_id,

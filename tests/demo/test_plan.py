@@ -52,8 +52,9 @@ def test_children_take_their_settings_from_the_file() -> None:
 
 
 def test_ports_in_use_are_named() -> None:
-    base = free_port()
-    members = plan_members(2, base)
+    port = free_port()
+    distance = plan_members(2, port)[1].client_port - port
+    members = plan_members(2, port - distance)  # so the test takes a port of its own
     before = ports_in_use(members)
     with socket.create_server(("127.0.0.1", members[1].client_port)):
         assert set(ports_in_use(members)) - set(before) == {f"{members[1].client_port} (node 2, clients)"}

@@ -92,6 +92,8 @@ class Checker:
         """A new incarnation: volatile state begins again."""
         state = node.running.state
         self.seen[node.node_id] = Seen(term=state.term, voted_for=state.voted_for)
+        if node.disk.has_lost:  # a damaged log does have less
+            return
         for other in self.nodes.values():  # no crash makes a node look as if it was set back
             if process := getattr(other, "process", None):
                 term, index = process.confirmations.of(node.identity)

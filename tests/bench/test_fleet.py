@@ -85,6 +85,7 @@ def test_what_was_told_ok_is_what_the_ledger_has(cluster: FakeCluster) -> None:
     def after(node: FakeNode, words: tuple[str, ...]) -> Any:
         asked["after"] += 1
         if asked["after"] == 150:
+            refused.clear()  # their next try may be lost with this node, and then go back to the first one
             node.die_after_this()
             raise ConnectionResetError
         return FakeError("INDETERMINATE who knows") if asked["after"] % 11 == 0 else ...

@@ -52,7 +52,7 @@ def most_clients(max_clients: int) -> int:
 
 
 def accept(listener: socket.socket, name: str, log: QuietLog) -> tuple[socket.socket, tuple[str, int]] | None:
-    """The next connection with its host and port; None: there is none now. name: the port's, for the log.
+    """Returns the next connection and its address, or None if none waits. The log calls the port `name`.
 
     Raises OSError only if the listener itself is broken. Every other error passes: the machine is short of
     something, or Linux reports what the network did to the new connection (accept(2))."""

@@ -24,7 +24,7 @@ def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> st
     others = (each.host for each in cluster.nodes if each.host != me.host)
     # Debian and Ubuntu give a machine's own name this address in /etc/hosts.
     by_debian = listens_on == "127.0.1.1" != name
-    if any(by_debian or not _is_loopback(host) for host in others):
+    if any(by_debian or not _resolves_to_loopback(host) for host in others):
         where = listens_on if name == listens_on else f"{listens_on} (that is {name} here: see /etc/hosts)"
         return f"this node listens on {where}, where no other machine reaches it: {cure}, and restart it"
     return None
@@ -37,7 +37,7 @@ def _addresses(host: str) -> list[str]:
         return []
 
 
-def _is_loopback(host: str) -> bool:
+def _resolves_to_loopback(host: str) -> bool:
     return any(ip_address(each).is_loopback for each in _addresses(host))
 
 

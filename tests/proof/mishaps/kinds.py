@@ -132,7 +132,7 @@ def _go_by_names(cluster: Machines) -> None:
 
 @mishap(needs=NETWORK)
 def dns_changes(cluster: Machines, scene: Scene) -> None:
-    """One or two names get other addresses. Who has not moved is not restarted."""
+    """One or two names get other addresses. The operator restarts only the nodes that have moved."""
     _go_by_names(cluster)
     moved = scene.rng.sample(cluster.ids, scene.rng.randint(1, 2))
     cluster.shut_down(*moved)

@@ -216,6 +216,9 @@ class RaftNode:
                 *(self.node_id, cluster, {}, me.host, me.raft_port, self.on_fatal),
                 run_id=self.run_id,
                 identity=storage.identity.identity,
+                # Without fsync the logs may have lost the id, and the cluster then takes another.
+                cluster_id=self._confirmed.cluster_id if settings.storage.fsync else "",
+                restored=bool(storage.identity.cluster_id),
                 listen_on=host,
                 certificates=self.certificates,
                 listed={each.id: (each.host, each.raft_port) for each in settings.cluster.nodes},
@@ -524,7 +527,7 @@ class RaftNode:
             )
             self.meter.look(time.monotonic(), known)
             stops = self._stopping.wait(LOOK_S)
-            self._confirmed.save(self.confirmations.marks)
+            self._confirmed.save(self.confirmations.marks, self._board.current.cluster_id)
             if stops:
                 return
 

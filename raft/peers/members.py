@@ -72,9 +72,12 @@ class Peers:
         *,
         listed: Mapping[int, Address] | None = None,
         confirmations: Confirmations | None = None,
+        restored: bool = False,
         dialed_in: Container[int] = (),
     ) -> None:
-        """listed, confirmations: see PeerNetwork. dialed_in: the peers whose connections the worker reads."""
+        """listed, confirmations, restored: see PeerNetwork. dialed_in: the peers whose connections the worker
+        reads."""
+        self._restored = restored
         self._listed = listed or {}
         self._confirmations = confirmations or Confirmations(own.identity)
         self._dialed_in = dialed_in
@@ -112,7 +115,7 @@ class Peers:
         others = self._others(members)
         with self._lock:
             before, self._members = self._members, others
-            self._own = self._own._replace(cluster_id=cluster_id)
+            self._own = self._own._replace(cluster_id=cluster_id or self._own.cluster_id)
             for peer_id in others.keys() & self._guests.keys():
                 del self._guests[peer_id]  # the configuration knows better where it is
             if not self._running:
@@ -162,6 +165,8 @@ class Peers:
                 self.other_data_wanted |= refusal.cause == "identity"
                 raise
             check_rules(hello.from_id, hello.newest_rules, self.rules)
+            if self._restored and not hello.cluster_id:
+                self._check_nameless(hello)
             if hello.from_id in self._members:
                 self._check_identity(hello.from_id, self._recorded(hello.from_id), hello.identity)
                 self._note_addresses(hello)
@@ -190,6 +195,15 @@ class Peers:
         if recorded not in ("", said) and self._has_leader() and self._leader_id != self._own.node_id:
             raise _out_of_date(self._own.node_id, peer_id)
         check_identity(peer_id, recorded, said)
+
+    def _check_nameless(self, hello: Hello) -> None:
+        """Whoever has any data of a restored cluster knows its id, for that data begins with a snapshot. So a
+        peer without the id is not ahead of this node, and gets no trust: with the longer log of the old
+        cluster it would win this node's vote."""
+        member = self._members.get(hello.from_id)
+        if member is None:
+            raise refuse_stranger(hello.from_id, self._own)
+        self._check_identity(hello.from_id, member.identity, hello.identity)
 
     def _check_own_data(self, peer_id: int, confirmed: Mark) -> None:
         """Raises HandshakeError (identity), and ends all connections, if this node has less than that."""

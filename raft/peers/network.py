@@ -57,6 +57,7 @@ class PeerNetwork:
     node has to stop. outbox_bytes: bound of what waits for one peer. run_id names this process to its peers
     (default: a new random one), identity this node's data directory. certificates: for TLS, None is without.
     listed: where config.yaml has the nodes. confirmations: for the handshakes to tell and compare.
+    restored: whether `restore` has made this node's data directory.
     Raises ValueError if the cluster name is too long for a hello.
     """
 
@@ -73,6 +74,7 @@ class PeerNetwork:
         run_id: str | None = None,
         identity: str = "",
         cluster_id: str = "",
+        restored: bool = False,
         listen_on: str = "",
         certificates: Certificates | None = None,
         listed: Mapping[int, Address] | None = None,
@@ -113,6 +115,7 @@ class PeerNetwork:
             certificates=certificates,
             listed=listed,
             confirmations=confirmations,
+            restored=restored,
             dialed_in=self._incoming,
         )
         self._acceptor: Acceptor | None = None
@@ -142,7 +145,7 @@ class PeerNetwork:
         have moved. What was flushed to one that goes still arrives. Returns before the worker has closed what
         has to be closed.
 
-        cluster_id: the cluster's name for itself, "" while it has none. Take it from a committed
+        cluster_id: the cluster's name for itself; "" leaves it as it is. Take it from a committed
         configuration alone: nodes with different ones never talk again, so a name that is rolled back later
         would cut this node off for good.
         """

@@ -1,6 +1,9 @@
 """The file `confirmed.json`: what the members have confirmed to this node (raft/peers/confirmations.py).
 
-    {"marks": {"identity of a data directory": [term, index], …}, "crc": CRC32C of the marks' JSON}
+    {"marks": {"identity of a data directory": [term, index], …}, "cluster_id": "…", "crc": CRC32C}
+
+cluster_id: "" until it is committed. The log has it too, but does not tell a starting node what is committed.
+crc: of the marks' JSON, followed by cluster_id.
 
 Raft does not depend on it. A node without it starts, and learns it anew from its peers.
 """
@@ -29,31 +32,34 @@ class Confirmed(msgspec.Struct, frozen=True):
 
     marks: Marks
     crc: int
+    cluster_id: str = ""
 
 
-def _sealed(marks: Marks) -> Confirmed:
-    return Confirmed(marks, google_crc32c.value(msgspec.json.encode(marks)))
+def _sealed(marks: Marks, cluster_id: str) -> Confirmed:
+    return Confirmed(marks, google_crc32c.value(msgspec.json.encode(marks) + cluster_id.encode()), cluster_id)
 
 
 class ConfirmedFile:
-    """The file and the marks that it holds. One thread at a time. Raises StorageError if the disk fails."""
+    """The file and what it holds. One thread at a time. Raises StorageError if the disk fails."""
 
     def __init__(self, directory: Path) -> None:
         self._path = directory / NAME
         self.marks: Marks = {}
+        self.cluster_id = ""
         content = read_file(Disk(), self._path, MAX_BYTES)
         if content is None:
             return
         with suppress(msgspec.MsgspecError, UnicodeDecodeError):
             found = msgspec.json.decode(content, type=Confirmed)
-            if found == _sealed(found.marks):
-                self.marks = found.marks
+            if found == _sealed(found.marks, found.cluster_id):
+                self.marks, self.cluster_id = found.marks, found.cluster_id
                 return
         log.warning("%s: damaged, and written anew: check the disk", self._path)
 
-    def save(self, marks: Marks) -> None:
-        """Replace the file if these are news. On a full disk it stays as it is."""
-        if marks != self.marks:
+    def save(self, marks: Marks, cluster_id: str) -> None:
+        """Replace the file if these are news; a cluster_id of "" is none. On a full disk the file stays."""
+        news = marks, cluster_id or self.cluster_id
+        if news != (self.marks, self.cluster_id):
             with suppress(DiskFullError):
-                replace_file(Disk(), self._path, msgspec.json.encode(_sealed(marks)))
-                self.marks = marks
+                replace_file(Disk(), self._path, msgspec.json.encode(_sealed(*news)))
+                self.marks, self.cluster_id = news

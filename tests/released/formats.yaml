@@ -635,3 +635,4 @@ confirmed.json:
   Confirmed:
     marks: dict[str, tuple[int, int]]
     crc: int
+    cluster_id: str = ''

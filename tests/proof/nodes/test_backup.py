@@ -16,6 +16,7 @@ import pytest
 import redis
 
 from machine.machine import Machine
+from raft.storage.confirmed import ConfirmedFile
 from raft.storage.disk import Disk
 from raft.storage.snapshots import SnapshotFile
 from tests.support.cluster import ROOT, Cluster, running
@@ -174,28 +175,58 @@ def test_a_survivors_snapshot_restores_a_cluster_that_lost_its_majority(old: Clu
         new.stop()
 
 
-def test_an_old_member_cannot_mix_in(old: Cluster, tmp_path: Path) -> None:
-    """Bug: a node with the old data directory, at the right address and with the right name and id."""
+@pytest.mark.parametrize("remembers", [True, False], ids=["remembers its cluster", "data of 0.3.0"])
+def test_an_old_member_cannot_mix_in(old: Cluster, tmp_path: Path, remembers: bool) -> None:
+    """Bug: a node with the old data directory, at the right address and with the right name and id. It meets
+    a node that has no leader yet, and would win its vote with the longer log."""
     file = tmp_path / "today.backup"
     old.execute(1, "SET", "k", "v")
     program("backup", file, "--config", old.config)
-    old.execute(1, "SET", "k", "later than the backup")
+    old.execute(3, "SET", "k", "later than the backup")
+    assert old.execute(3, "GET", "k") == "later than the backup"
+    kept = old.data(3)
+    eventually(lambda: ConfirmedFile(kept).cluster_id, "it has noted its cluster", 15)
     old.kill(*old.ids)
+    if not remembers:
+        (kept / "confirmed.json").unlink()
     new = restored(tmp_path, file)
-    data = new.directory / "data"
-    shutil.rmtree(data / "node-3")
-    shutil.copytree(old.directory / "data" / "node-3", data / "node-3")
+    shutil.rmtree(new.data(3))
+    shutil.copytree(kept, new.data(3))
+    why = "restored from a backup" if remembers else "from before a restore"
     try:
-        new.start()
-        new.ready()
+        new.start(1)
+        new.ready(1)
+        new.start(3)
+        new.ready(3)
+        eventually(lambda: "the peer refuses this node" in new.log_of(3), "it is refused", 15)
+        assert why in new.log_of(3) and "leader of term" not in new.log_of(3)
+        new.start(2)
         leader = new.leader()
         assert leader in (1, 2)
         assert new.execute(leader, "GET", "k") == "v"
-        # After a start an old node does not know yet what of its log is committed, so not its cluster's id
-        # either: then it is its directory's identity that gives it away.
-        eventually(lambda: "from before a restore" in new.log_of(leader), "it is refused", 15)
-        eventually(lambda: "from before a restore" in new.log_of(3), "it hears why", 15)
+        eventually(lambda: why in new.log_of(leader), "the leader says why", 15)
         assert new.info(3)["leader_id"] == "0"
         assert new.execute(leader, "SET", "k", "new")
+        new.kill(3)
+        shutil.rmtree(new.data(3))
+        new.execute(leader, "RAFT", "REMOVE", 3)
+        new.execute(leader, *new.add_words(3))
+        new.start(3)
+        eventually(lambda: new.execute(3, "GET", "k") == "new", "it joins with an empty directory", 30)
     finally:
         new.stop()
+
+
+def test_an_old_member_cannot_mix_into_a_cluster_that_was_founded_anew(old: Cluster) -> None:
+    """Neither has a snapshot, so after a start only confirmed.json tells the two clusters apart."""
+    eventually(lambda: ConfirmedFile(old.data(3)).cluster_id, "node 3 has noted its cluster", 15)
+    old.kill(*old.ids)
+    for node in (1, 2):
+        shutil.rmtree(old.data(node))
+    old.start(1, 2)
+    eventually(lambda: ConfirmedFile(old.data(1)).cluster_id, "node 1 has noted the new one", 30)
+    old.kill(1, 2)
+    old.start(1, 3)
+    eventually(lambda: "are of different clusters" in old.log_of(3), "it is refused", 15)
+    old.ready(1, 3)
+    assert old.info(1)["leader_id"] == old.info(3)["leader_id"] == "0"

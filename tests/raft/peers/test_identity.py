@@ -121,6 +121,21 @@ def test_a_node_with_another_directory_than_the_dialer_looks_for_says_so(net: An
     dial_raw(one.address, 2, 1).close()
 
 
+@pytest.mark.parametrize(("peer", "cause"), [(2, "identity"), (4, "sender")], ids=["replaced", "added"])
+def test_a_restored_node_without_a_leader_trusts_only_who_knows_its_cluster(
+    net: Any, peer: int, cause: str
+) -> None:
+    ports = {1: 0, 2: free_port()}
+    one = net.make(1, ports, members=members(ports, n2="recorded"), cluster_id="x", restored=True)
+    one.follow(None, open_to_strangers=True)
+    says = {"identity": "another", "host": HOST, "raft_port": ports[2]}
+    with pytest.raises(RefusedByPeerError) as caught:
+        dial_raw(one.address, peer, 1, **says)
+    assert caught.value.cause == cause
+    with dial_raw(one.address, peer, 1, cluster_id="x", **says):
+        drive([one], lambda: one.heard_identities() == {peer: "another"})
+
+
 def test_both_hear_the_others_identity(net: Any) -> None:
     one, two = pair(net, {"identity": "a"}, {"identity": "b"})
     connect(one, two)

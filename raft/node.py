@@ -216,8 +216,6 @@ class RaftNode:
                 *(self.node_id, cluster, {}, me.host, me.raft_port, self.on_fatal),
                 run_id=self.run_id,
                 identity=storage.identity.identity,
-                # Without fsync the logs may have lost the id, and the cluster then takes another.
-                cluster_id=self._confirmed.cluster_id if settings.storage.fsync else "",
                 restored=bool(storage.identity.cluster_id),
                 listen_on=host,
                 certificates=self.certificates,
@@ -235,6 +233,8 @@ class RaftNode:
             )
             self.build(storage, network, founding_configuration(storage.identity), self._publish)
             opened.callback(self.snapshots.close)
+            if self._confirmed.cluster_id == self.core.state.configuration.cluster_id:  # so it is committed
+                network.set_members(peer_addresses(self.core.state), self._confirmed.cluster_id)
             self._projector = new_projector(settings, self.node_id, self.feed, self.on_fatal, self.meter)
             opened.callback(self._projector.stop, PROJECTOR_S)
             opened.callback(self.feed.close)

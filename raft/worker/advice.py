@@ -51,6 +51,11 @@ def why_no_election(
     late = [voter for voter in voters if voter not in away and not configuration.identity_of(voter)]
     if not any(configuration.identity_of(voter) for voter in voters):
         late = [node_id] if founded else []
+        if founded and not away and node_id in voters:
+            return (
+                f"node {node_id} has no vote: its data directory is new, and the cluster is not. If most "
+                "nodes have lost their data, stop all and `super_node.py restore` a backup"
+            )
     running = set(voters) - set(away)
     if not away or not configuration.has_quorum(running) or configuration.has_quorum(running - set(late)):
         return None

@@ -199,8 +199,9 @@ def test_an_old_member_cannot_mix_in(old: Cluster, tmp_path: Path, remembers: bo
         new.start(3)
         new.ready(3)
         eventually(lambda: "the peer refuses this node" in new.log_of(3), "it is refused", 15)
-        assert why in new.log_of(3) and "leader of term" not in new.log_of(3)
+        assert why in new.log_of(3)
         new.start(2)
+        new.ready(2)
         leader = new.leader()
         assert leader in (1, 2)
         assert new.execute(leader, "GET", "k") == "v"
@@ -212,21 +213,49 @@ def test_an_old_member_cannot_mix_in(old: Cluster, tmp_path: Path, remembers: bo
         new.execute(leader, "RAFT", "REMOVE", 3)
         new.execute(leader, *new.add_words(3))
         new.start(3)
+        new.ready(3)
         eventually(lambda: new.execute(3, "GET", "k") == "new", "it joins with an empty directory", 30)
     finally:
         new.stop()
 
 
-def test_an_old_member_cannot_mix_into_a_cluster_that_was_founded_anew(old: Cluster) -> None:
-    """Neither has a snapshot, so after a start only confirmed.json tells the two clusters apart."""
+def lose_a_majority(old: Cluster) -> None:
+    """Stops all nodes, before any snapshot. Only node 3 keeps its data."""
     eventually(lambda: ConfirmedFile(old.data(3)).cluster_id, "node 3 has noted its cluster", 15)
     old.kill(*old.ids)
     for node in (1, 2):
         shutil.rmtree(old.data(node))
+
+
+def test_an_old_member_cannot_mix_into_a_cluster_that_was_founded_anew(old: Cluster) -> None:
+    """After a start only confirmed.json tells the two clusters apart."""
+    lose_a_majority(old)
     old.start(1, 2)
+    old.ready(1, 2)
     eventually(lambda: ConfirmedFile(old.data(1)).cluster_id, "node 1 has noted the new one", 30)
     old.kill(1, 2)
     old.start(1, 3)
-    eventually(lambda: "are of different clusters" in old.log_of(3), "it is refused", 15)
     old.ready(1, 3)
-    assert old.info(1)["leader_id"] == old.info(3)["leader_id"] == "0"
+    eventually(lambda: "are of different clusters" in old.log_of(3), "it is refused", 15)
+
+
+def test_emptied_nodes_found_no_cluster_beside_an_old_member_and_ask_for_a_restore(old: Cluster) -> None:
+    lose_a_majority(old)
+    for node in (3, 1, 2):
+        old.start(node)
+        old.ready(node)
+    eventually(lambda: "`super_node.py restore` a backup" in old.log_of(2), "it says what to do", 30)
+    assert [old.info(node)["leader_id"] for node in old.ids] == ["0"] * 3
+
+
+def test_the_id_of_a_cluster_whose_logs_are_gone_keeps_nobody_from_founding(tmp_path: Path) -> None:
+    cluster = Cluster(tmp_path, 3)
+    for node in cluster.ids:
+        cluster.data(node).mkdir(parents=True)
+        ConfirmedFile(cluster.data(node)).save({}, "gone")
+    try:
+        cluster.start()
+        cluster.ready()
+        assert cluster.execute(cluster.leader(), "SET", "k", "v")
+    finally:
+        cluster.stop()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 import redis
@@ -41,23 +42,27 @@ def test_a_transfer_to_a_silent_node_is_given_up_and_the_leader_goes_on(cluster:
         cluster.client(leader).execute_command("RAFT", "TRANSFER", str(silent))
     assert cluster.execute(leader, "SET", "k", "v")
     cluster.resume(silent)
-
-
-def test_a_leader_that_is_stopped_hands_over_first(cluster: Cluster) -> None:
-    leader = cluster.leader()
-    with Load(cluster) as load:
-        load.progress()
-        cluster.kill(leader, sig=signal.SIGTERM)
-        assert cluster.exit_code(leader) == 0
-        load.progress()
-        cluster.start(leader)
-        cluster.ready(leader)
-        load.progress()
-    successor = next(n for n in cluster.ids if f"leader {leader} hands over" in cluster.log_of(n))
-    first_news = [line for line in cluster.log_of(successor).splitlines() if "asking for" in line]
-    assert "candidate" in first_news[-1], "elected at once, without a timeout or a pre-vote"
-    load.check(cluster)
     cluster.agree()
+
+
+def test_a_leader_that_is_stopped_hands_over_first(tmp_path: Path) -> None:
+    """With a cluster of its own: the logs of the shared one tell of other handovers."""
+    with running(tmp_path) as cluster:
+        leader = cluster.leader()
+        cluster.agree()
+        with Load(cluster) as load:
+            load.progress()
+            cluster.kill(leader, sig=signal.SIGTERM)
+            assert cluster.exit_code(leader) == 0
+            load.progress()
+            cluster.start(leader)
+            cluster.ready(leader)
+            load.progress()
+        successor = next(n for n in cluster.ids if f"leader {leader} hands over" in cluster.log_of(n))
+        first_news = [line for line in cluster.log_of(successor).splitlines() if "asking for" in line]
+        assert "candidate" in first_news[-1], "elected at once, without a timeout or a pre-vote"
+        load.check(cluster)
+        cluster.agree()
 
 
 def test_once_gives_the_first_answer_again_after_the_leader_died(cluster: Cluster) -> None:

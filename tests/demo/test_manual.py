@@ -107,7 +107,7 @@ def test_in_a_shell(node: Node, tmp_path: Path) -> None:
     environ = os.environ | {"PATH": f"{tmp_path}:{os.environ['PATH']}", "CLOCK": str(tmp_path)}
     follower = subprocess.Popen(["sh", "-c", example("sh").replace("7201", node.port)], env=environ)
     try:
-        eventually(lambda: len(node.heard) >= 4, "four commands", 30)
+        eventually(lambda: len(node.times) >= 4, "four commands", 30)
     finally:
         follower.kill()
         follower.wait()

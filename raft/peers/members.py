@@ -197,9 +197,10 @@ class Peers:
         check_identity(peer_id, recorded, said)
 
     def _check_nameless(self, hello: Hello) -> None:
-        """Whoever has any data of a restored cluster knows its id, for that data begins with a snapshot. So a
-        peer without the id is not ahead of this node, and gets no trust: with the longer log of the old
-        cluster it would win this node's vote."""
+        """A restored node checks a peer that names no cluster id, even while it has no leader.
+
+        Every member with data has the id from its snapshot. So this peer is empty or belongs to the old
+        cluster, and an old node would win the vote with its longer log."""
         member = self._members.get(hello.from_id)
         if member is None:
             raise refuse_stranger(hello.from_id, self._own)

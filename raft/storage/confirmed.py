@@ -57,7 +57,8 @@ class ConfirmedFile:
         log.warning("%s: damaged, and written anew: check the disk", self._path)
 
     def save(self, marks: Marks, cluster_id: str) -> None:
-        """Replace the file if these are news; a cluster_id of "" is none. On a full disk the file stays."""
+        """Write the file if the marks or the id have changed. An empty cluster_id keeps the saved one.
+        If the disk is full, the old file stays."""
         news = marks, cluster_id or self.cluster_id
         if news != (self.marks, self.cluster_id):
             with suppress(DiskFullError):

@@ -219,6 +219,10 @@ MAX_MEMBERS = 32
 MAX_WAITING = 16
 
 
+class _NotYetError(RefusedError):
+    """A member's next answer may allow the change: it has just started, or the leader is new."""
+
+
 class Membership:
     """Owned by the worker. The leader changes the members, one change at a time (thesis chapter 4).
 
@@ -282,9 +286,19 @@ class Membership:
         if self._record_identities(now) or self._record_addresses(now):
             return
         while self._wanted and self._under_way is None:
-            request = self._wanted.popleft()
-            if request.remaining:  # else it was given up
-                self._begin(request, now)
+            request = self._wanted[0]
+            try:
+                if request.remaining:  # else it was given up
+                    self._begin(request, now)
+            except _NotYetError as refused:
+                # A change has two election timeouts. It waits during the first, so that the reason for a
+                # refusal still reaches a client of another node.
+                if now < request.deadline - state.options.election_timeout_max_ms:
+                    return
+                request.fail(refused.error)
+            except RefusedError as refused:
+                request.fail(refused.error)
+            self._wanted.popleft()
 
     def give_up(self) -> None:
         """Wait no longer for the change that is in the log: it may yet be committed."""
@@ -335,21 +349,16 @@ class Membership:
         return not self._state.room.low and self._state.quorum_has_room(wanted)
 
     def _begin(self, request: Request, now: float) -> None:
-        """Append the change, or answer why there is none."""
-        try:
-            words = request.operations[0][1]
-            wanted = COMMANDS[b" ".join(words[:2]).upper()].function(self._state, words)
-        except RefusedError as refused:
-            request.fail(refused.error)
-            return
+        """Append the change, unless it is in force already. Raises RefusedError."""
+        words = request.operations[0][1]
+        wanted = COMMANDS[b" ".join(words[:2]).upper()].function(self._state, words)
         if wanted is not None and not self._has_room(wanted):
-            request.fail(NO_SPACE)
-            return
+            raise RefusedError(NO_SPACE)
         outcome = None if wanted is None else self._core.change_configuration(wanted, now)
         if outcome is None:
             request.answer(request.operations[0][0], OK)  # it is so already
         elif isinstance(outcome, str):
-            request.fail(Error(f"ERR {outcome}"))
+            raise RefusedError(f"ERR {outcome}")
         else:
             request.may_have_run, request.deadline = True, NEVER
             self._under_way = (outcome, request)
@@ -387,7 +396,7 @@ def promote(state: CoreState, words: Words) -> Configuration | None:
         return None
     if not configuration.identity_of(node_id) or not caught_up(state, node_id):
         behind = state.log.last_index - state.progress[node_id].match_index
-        raise RefusedError(
+        raise _NotYetError(
             f"ERR node {node_id} has not caught up: it lacks {behind} entries; try again later"
         )
     return configuration.with_voter(node_id)
@@ -396,9 +405,10 @@ def promote(state: CoreState, words: Words) -> Configuration | None:
 @_change("RAFT REMOVE id", words=3, help="Removes a member")
 def remove(state: CoreState, words: Words) -> Configuration | None:
     node_id = _member(state, words)
+    changed = state.configuration.without(node_id)
     if refusal := refuse_removal(state, node_id):
-        raise RefusedError(f"ERR {refusal}")
-    return state.configuration.without(node_id)
+        raise _NotYetError(f"ERR {refusal}") if changed.voters else RefusedError(f"ERR {refusal}")
+    return changed
 
 
 def _member(state: CoreState, words: Words) -> int:

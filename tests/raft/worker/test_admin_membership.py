@@ -45,6 +45,16 @@ def ask(bench: Bench, text: str) -> Waiter:
     return bench.ask(text.encode().split())
 
 
+def answer_to(bench: Bench, text: str, *answering: int) -> bytes:
+    """The answer that has come after an election timeout in which only these peers answered the leader."""
+    asked = ask(bench, text)
+    until = bench.clock.now + bench.state.options.election_timeout_max_ms
+    while bench.clock.now <= until:
+        bench.turn(after_ms=50)
+        acknowledge(bench, *answering)
+    return asked.answer or b""
+
+
 def add(node_id: int, auto: str = "") -> str:
     port = 7100 + node_id
     return f"RAFT ADD {node_id} 127.0.0.1 {port} {port + 100} {port + 200} {auto}"
@@ -142,8 +152,7 @@ def test_what_is_so_already_is_answered_at_once() -> None:
 
 def test_a_learner_gets_its_vote_only_once_it_has_caught_up() -> None:
     bench = leader(learners=1)
-    refused = ask(bench, "RAFT PROMOTE 4")
-    assert (refused.answer or b"").startswith(b"-ERR node 4 has not caught up: it lacks ")
+    assert answer_to(bench, "RAFT PROMOTE 4", 2, 3).startswith(b"-ERR node 4 has not caught up: it lacks ")
     for _ in range(3):  # a whole round, quickly
         acknowledge(bench, 4)
     asked = ask(bench, "RAFT PROMOTE 4")
@@ -159,7 +168,7 @@ def test_a_server_whose_identity_is_not_recorded_gets_no_vote() -> None:
     bench.network.heard = {2: "disk-2", 3: "disk-3"}
     for _ in range(4):
         acknowledge(bench, 2, 3, 4)
-    assert is_error(ask(bench, "RAFT PROMOTE 4").answer, "ERR node 4 has not caught up:")
+    assert is_error(answer_to(bench, "RAFT PROMOTE 4", 2, 3, 4), "ERR node 4 has not caught up:")
 
 
 def test_auto_promotes_once_the_identity_is_recorded() -> None:
@@ -188,8 +197,8 @@ def test_a_removal_that_would_leave_no_quorum_is_refused() -> None:
     for _ in range(20):
         bench.turn(after_ms=50)
         acknowledge(bench, 2)  # 3 is silent
-    refused = ask(bench, "RAFT REMOVE 2")
-    assert refused.answer == b"-ERR without node 2 there would be no quorum: node 3 does not answer\r\n"
+    refused = answer_to(bench, "RAFT REMOVE 2", 2)
+    assert refused == b"-ERR without node 2 there would be no quorum: node 3 does not answer\r\n"
     ask(bench, "RAFT REMOVE 3")
     assert bench.state.configuration.voters == (1, 2)
 
@@ -197,18 +206,43 @@ def test_a_removal_that_would_leave_no_quorum_is_refused() -> None:
 def test_a_member_whose_connection_has_just_broken_does_not_count() -> None:
     bench = leader()
     bench.network.disconnects.append(3)
-    refused = ask(bench, "RAFT REMOVE 2")
-    assert refused.answer == b"-ERR without node 2 there would be no quorum: node 3 does not answer\r\n"
+    refused = answer_to(bench, "RAFT REMOVE 2", 2)
+    assert refused == b"-ERR without node 2 there would be no quorum: node 3 does not answer\r\n"
 
 
 @pytest.mark.parametrize("living", [1, 2])
 def test_a_new_leader_counts_only_those_who_have_answered_in_its_term(living: int) -> None:
     bench = elected()
     acknowledge(bench, 2)
-    assert (ask(bench, f"RAFT REMOVE {living}").answer or b"").endswith(b"node 3 does not answer\r\n")
+    assert answer_to(bench, f"RAFT REMOVE {living}", 2).endswith(b"node 3 does not answer\r\n")
     acknowledge(bench, 3)
     ask(bench, f"RAFT REMOVE {living}")
     assert not bench.state.configuration.has(living)
+
+
+@pytest.mark.parametrize(("change", "late"), [("RAFT REMOVE 2", 3), ("RAFT PROMOTE 4", 4)])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_change_waits_for_a_member_that_answers_late(change: str, late: int, restarts: bool) -> None:
+    bench = elected(learners=1)
+    acknowledge(bench, 2)
+    if restarts:
+        bench.network.disconnects.append(late)
+    asked = ask(bench, change)
+    bench.turn(after_ms=100)
+    assert (asked.answer, bench.state.configuration) == (None, bench.founding)
+    for _ in range(4):
+        acknowledge(bench, 2, late)
+    assert asked.answer == OK
+
+
+def test_no_change_overtakes_one_that_waits() -> None:
+    bench = elected()
+    acknowledge(bench, 2)
+    first, second = ask(bench, "RAFT REMOVE 2"), ask(bench, add(2))
+    for _ in range(4):
+        acknowledge(bench, 2, 3)
+    assert (first.answer, second.answer) == (OK, OK)
+    assert bench.state.configuration.learners == (2,)
 
 
 def are_full(bench: Bench, *peers: int) -> None:

@@ -281,7 +281,7 @@ class Membership:
             return
         self.answer_committed()
         under_way = state.configuration_index > state.commit_index or state.departing
-        if under_way or state.commit_index < state.term_first_index:
+        if under_way or state.commit_index < state.term_first_index or state.transfer_target is not None:
             return
         if self._record_identities(now) or self._record_addresses(now):
             return

@@ -245,6 +245,17 @@ def test_no_change_overtakes_one_that_waits() -> None:
     assert bench.state.configuration.learners == (2,)
 
 
+def test_a_change_waits_for_the_end_of_a_transfer() -> None:
+    bench = leader()
+    ask(bench, "RAFT TRANSFER 2")
+    asked = ask(bench, add(4))
+    assert asked.answer is None
+    for _ in range(20):  # node 2 does not take over
+        bench.turn(after_ms=50)
+        acknowledge(bench, 2, 3)
+    assert asked.answer == OK
+
+
 def are_full(bench: Bench, *peers: int) -> None:
     answer = AppendEntriesResponse(bench.state.term, True, 0, bench.state.round, full=True)
     bench.turn(*((peer, answer) for peer in peers), after_ms=50)

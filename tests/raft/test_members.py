@@ -43,7 +43,7 @@ def test_a_learner_gets_the_log_and_no_vote_until_it_is_promoted(cluster: Cluste
     cluster.ready()
     eventually(lambda: cluster.execute(4, "RAFT", "PROMOTE", 4) == "OK", "promotion", 30)
     assert voters(cluster, cluster.leader()) == ["1", "2", "3", "4"]
-    assert cluster.client(1).execute_command("RAFT", "PROMOTE", 4) == "OK"
+    assert cluster.execute(1, "RAFT", "PROMOTE", 4) == "OK"
 
 
 def test_a_leader_removes_itself_and_another_goes_on(cluster: Cluster) -> None:
@@ -65,6 +65,6 @@ def test_the_removal_of_the_last_that_answer_is_refused(cluster: Cluster) -> Non
     cluster.kill(down)
     eventually(lambda: cluster.info(leader)["silent"] == str(down), "its silence being noticed")
     with pytest.raises(redis.ResponseError, match="no quorum"):
-        cluster.client(leader).execute_command("RAFT", "REMOVE", other)
+        cluster.execute(leader, "RAFT", "REMOVE", other)
     assert cluster.execute(leader, "SET", "k", "v")
     assert voters(cluster, leader) == ["1", "2", "3"]

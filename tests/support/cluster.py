@@ -236,6 +236,20 @@ class Cluster:
 
         return eventually(agreed, "a leader", timeout_s)  # type: ignore[return-value]
 
+    def founded(self) -> None:
+        """Wait until every node's log has the identities of all. A founder that it lacks gives no vote."""
+
+        def recorded() -> bool:
+            leader = self.leader()
+            info = self.info(leader)
+            assert all(int(info.get(f"match_{n}", 0)) for n in self.ids if n != leader)
+            # This changes nothing. The leader answers it once the identities that it has heard are committed.
+            self.client(leader).execute_command("RAFT", "PROMOTE", leader)
+            committed = int(self.info(leader)["commit_index"])
+            return eventually(lambda: all(int(self.info(n)["commit_index"]) >= committed for n in self.ids))
+
+        eventually(recorded, "all founders in the log")
+
     def lead(self, node: int) -> None:
         """Hand the leadership to this node."""
 
@@ -308,12 +322,13 @@ def running(
     program: Sequence[str] = PROGRAM,
     **overrides: dict[str, Any],
 ) -> Iterator[Cluster]:
-    """A started cluster of this program; on failure the ends of the logs are printed. At the end nothing may
+    """A founded cluster of this program; on failure the ends of the logs are printed. At the end nothing may
     stand in the logs that a healthy run does not have, but for lines that match one of allowed."""
     cluster = Cluster(directory, count, secure=secure, **overrides)
     try:
         cluster.start(program=program)
         cluster.ready()
+        cluster.founded()
         yield cluster
         assert cluster.troubles(*allowed) == []
     except BaseException:

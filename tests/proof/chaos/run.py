@@ -157,6 +157,7 @@ class Run:
         stack.callback(cluster.stop)
         cluster.start()
         cluster.ready()
+        cluster.founded()
         return cluster
 
     def _watch(self) -> None:

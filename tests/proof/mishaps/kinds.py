@@ -179,7 +179,7 @@ def own_name_is_loopback(cluster: Machines, _scene: Scene) -> None:
 @mishap("start node")
 def late_founder(cluster: Machines, _scene: Scene) -> None:
     """Nodes 1 and 2 have founded the cluster; its leader dies, and node 3 starts for the first time."""
-    cluster.execute(1, "SET", "founded", 1, idempotent=True)
+    eventually(lambda: all(cluster.info(n)["cluster_id"] for n in (1, 2)), "a founded cluster", 30)
     cluster.crash(cluster.leader())
     cluster.start(3)
     cluster.start(int(cluster.said(r"start node (\d+)", 3)[1]))

@@ -78,6 +78,7 @@ class MishapRun(Run):
         cluster.ready(*founders)
         cluster.leader()
         if self._kind != FIRST:
+            cluster.founded()
             cluster.wait_until_back()
         return cluster
 

@@ -109,9 +109,7 @@ def test_a_leader_with_a_full_disk_hands_over(tmp_path: Path) -> None:
         small_disk(tmp_path / "data" / "node-1", "20m") as resize,
         running(tmp_path, allowed=FULL) as cluster,
     ):
-        if cluster.leader() != 1:
-            cluster.execute(cluster.leader(), "RAFT", "TRANSFER", 1)
-        eventually(lambda: cluster.leader() == 1, "node 1 leading", 10)
+        cluster.lead(1)
         for number in range(600):
             reply, seconds = ask_all([(cluster.client_ports[1], ("SET", f"f:{number % 10}", BIG))], 10)[0]
             assert seconds < LIMIT_S + SLACK_S and word(reply) in {"ok", *REFUSED}

@@ -61,7 +61,7 @@ def test_a_member_that_never_comes_is_removed_again(cluster: Cluster) -> None:
         assert cluster.execute(1, *words, "AUTO") == "OK"
         load.progress(30)
         with pytest.raises(redis.ResponseError, match="caught up"):
-            cluster.client(leader).execute_command("RAFT", "PROMOTE", 4)
+            cluster.execute(leader, "RAFT", "PROMOTE", 4)
         # It counts for nothing: with one of the three down there is still a quorum.
         down = cluster.followers()[0]
         cluster.kill(down)
@@ -108,9 +108,6 @@ def test_a_change_whose_leader_dies_happens_everywhere_or_nowhere(tmp_path: Path
     with running(tmp_path, count=4, allowed=EXPECTED, rewards={"interval_ms": 60_000}) as cluster:
         cluster.leader()
         subject = cluster.followers()[0]  # comes and goes; the others die, one at a time
-        # From its first moments on: a founder that no record of identities names has no say in an election.
-        for node in cluster.ids:
-            eventually(lambda node=node: "configuration of entry" in cluster.log_of(node), "identities", 10)  # type: ignore[misc]
         port = cluster.client_ports.pop(subject)
         with Load(cluster, threads=2) as load:
             cluster.client_ports[subject] = port

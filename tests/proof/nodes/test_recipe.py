@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 import shlex
 import shutil
@@ -12,6 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from settings import load_settings
 from tests.support.cluster import ROOT, Cluster
 from tests.support.waiting import eventually
 
@@ -49,6 +51,9 @@ def test_the_commands_work_on_a_nodes_machine_and_write_no_errors(tmp_path: Path
         for node in cluster.ids:
             start(node)
         eventually(lambda: type_in(here, "super_node.py status") == (0, ""), "a healthy cluster", 60)
+        cluster.security = load_settings(cluster.config).security
+        with contextlib.chdir(here):  # the settings name the certificates from there
+            cluster.founded()
         cluster.kill(3)
         shutil.rmtree(cluster.data(3))
         eventually(lambda: type_in(here, "super_node.py status") == (0, ""), "a leader among the others", 60)
@@ -58,6 +63,6 @@ def test_the_commands_work_on_a_nodes_machine_and_write_no_errors(tmp_path: Path
         for words in ("payout first --csv", "payouts", "backup --dir night --keep 14", "verify night/*"):
             assert type_in(here, f"super_node.py {words}") == (0, ""), words
     finally:
-        cluster.kill(*cluster.alive())
+        cluster.stop()
     shutil.rmtree(tmp_path / "data")
     assert type_in(here, "super_node.py restore night/* --backup-only") == (0, "")

@@ -35,7 +35,7 @@ from tests.support.ledger import interval
 from tests.support.mongodb import new_server
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 
 DAY_S = 86_400
 ODD = ["0042", "1e5", "12:30", "-w1", "1-2", "TRUE"]  # names that a spreadsheet changes
@@ -76,6 +76,7 @@ class Fleet:
         assert self._idle.wait(60)
 
     def end(self) -> None:
+        self._working.clear()
         self._ended.set()
         self._thread.join()
 

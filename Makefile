@@ -105,8 +105,8 @@ fuzz: setup  ## every decoder with RUNS=1000000 inputs, guided by coverage (TARG
 fuzz-live: setup  ## strangers at all ports of a cluster under load, for MINUTES=5
 	$(BIN)/python -m tests.proof.fuzz live --minutes $(MINUTES)
 
-mutants: setup  ## each catalogued bug put back: the suite must go red
-	$(BIN)/python -m tests.proof.mutants.run
+mutants: setup  ## each catalogued bug put back: the suite must go red. In minutes: MUTANTS="--quick raft/core"
+	$(BIN)/python -m tests.proof.mutants.run $(MUTANTS)
 
 model: setup  ## exhaustive search of small scopes of the consensus core (SCOPES=… JOBS=1)
 	$(BIN)/python -m tests.proof.model $(SCOPES) --jobs $(or $(JOBS),1)

@@ -5,7 +5,6 @@ CHAOS_CLOCK: a file with two numbers: milliseconds that are added to the wall cl
 monotonic one runs fast. With 0 it comes back to the machine's, never faster than DRIFT.
 CHAOS_ROUTES: a file {raft port: port to dial instead}; used only where there are no network namespaces.
 CHAOS_POWER: kill -9 takes what was not synced (tests/proof/chaos/power.py).
-CHAOS_BUG: a bug of tests/proof/chaos/planted.py that is put into the node, to see that a run finds it.
 """
 
 from __future__ import annotations
@@ -83,10 +82,6 @@ if __name__ == "__main__":
         from tests.proof.chaos.power import lose_unsynced_bytes
 
         lose_unsynced_bytes(random.Random())
-    if bug := os.environ.get("CHAOS_BUG"):
-        from tests.proof.chaos.planted import BUGS
-
-        BUGS[bug]()
     if clock := os.environ.get("CHAOS_CLOCK"):
         bend_clock(Path(clock))
     if routes := os.environ.get("CHAOS_ROUTES"):

@@ -81,7 +81,6 @@ class ChaosCluster(Cluster):
             self._disk(n)
             environment = dict(os.environ)
             wrapped = self.clocks or self.power or isinstance(self.network, Loopback)
-            wrapped = wrapped or "CHAOS_BUG" in environment
             if self.clocks:
                 environment["CHAOS_CLOCK"] = str(self._clock(n))
             if self.power:

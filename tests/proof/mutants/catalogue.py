@@ -1,12 +1,26 @@
-"""The 58 bugs of the catalogue by number, the mutants that put them back, and why some cannot exist here."""
+"""What a mutant is; 58 bugs that other Raft systems shipped, by number; why some cannot exist here."""
 
 from __future__ import annotations
 
-import importlib
-import pkgutil
+from typing import NamedTuple
 
-import tests.proof.mutants
-from tests.proof.mutants.core_mutants import Mutant
+
+class Mutant(NamedTuple):
+    """Replace `old`, which stands once in the file, with `new`.
+
+    bug: a number of BUGS; 0: our own. scope: where the exhaustive search must find it, too
+    (tests/proof/model/scopes.py). test: the test in tests/raft/core that is tried first; if it is gone or
+    passes, the others are tried.
+    """
+
+    bug: int
+    file: str
+    old: str
+    new: str
+    why: str
+    scope: str = ""
+    test: str = ""
+
 
 BUGS = {
     1: "term or vote not persisted",
@@ -74,14 +88,3 @@ ABSENT = {
     33: "the core is given monotonic time alone; only entries' stamps come from the wall clock",
     58: "a frame is read whole, by its length, before anybody judges what is in it",
 }
-
-
-def all_mutants() -> list[Mutant]:
-    """Those of every module `…_mutants` in this folder, by bug; our own (0) last."""
-    names = sorted(each.name for each in pkgutil.iter_modules(tests.proof.mutants.__path__))
-    found: dict[tuple[str, str, str], Mutant] = {}
-    for name in names:
-        if name.endswith("_mutants"):
-            for mutant in importlib.import_module(f"tests.proof.mutants.{name}").MUTANTS:
-                found.setdefault((mutant.file, mutant.old, mutant.new), mutant)
-    return sorted(found.values(), key=lambda mutant: mutant.bug or 1000)

@@ -1,158 +1,214 @@
-"""Put each mutant into a copy of the tree and expect the tests to fail: python -m tests.proof.mutants.run
-[BUG ...]
+"""Put each mutant into a copy of the tree and expect the tests to fail.
 
-    --jobs N     so many at a time (default: the cores)
-    --seeds N    simulation schedules at the most for each (default 400; 0: the tests alone)
+python -m tests.proof.mutants.run                  all: tests, simulation and exhaustive search, for hours
+python -m tests.proof.mutants.run --quick raft/core    the core's, until something notices each: minutes
+python -m tests.proof.mutants.run 36 "two leaders"     by number of the bug, or by words of `why`
+python -m tests.proof.mutants.run 30 --against "-m tests.proof.chaos --minutes 1"    does this notice it?
 
-Exit 1 if a mutant lives, if one does not apply any more, or if the tests are red without any.
+Exit 1 if a mutant lives, if one does not fit any more, or if what noticed one fails without it, too.
 """
 
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from queue import SimpleQueue
 
-from rich.progress import Progress
-
-from tests.proof.model.hunt import search_with, violation_in
-from tests.proof.mutants.catalogue import all_mutants
-from tests.proof.mutants.core_mutants import Mutant
-from tests.proof.mutants.model_mutants import SCOPES
+from tests.proof.mutants import core, machine, node, storage
+from tests.proof.mutants.catalogue import Mutant
 
 ROOT = Path(__file__).resolve().parents[3]
+MUTANTS = (*core.MUTANTS, *storage.MUTANTS, *node.MUTANTS, *machine.MUTANTS)
 # Where a bug of these files should show, quickest first.
 STAGES = {
-    "raft/core": (("tests/raft/core/test_scripts.py", "tests/raft/core"), ("tests/raft/worker",)),
-    "raft/storage": (("tests/raft/storage",),),
-    "raft/worker": (("tests/raft/worker",), ("tests/raft/test_followers.py",)),
-    "machine": (("tests/machine",), ("tests/raft/worker",)),
-    "clients": (("tests/clients",), ("tests/raft/worker",)),
-    "raft/peers": (("tests/raft/peers",),),
-    "raft/node.py": (("tests/raft/test_node.py",), ("tests/raft/test_disk.py",)),
-    "ledger": (("tests/ledger",), ("tests/machine",)),
-    "database": (("tests/database",),),
+    "raft/core": ("tests/raft/core/test_scripts.py", "tests/raft/core", "tests/raft/worker"),
+    "raft/storage": ("tests/raft/storage",),
+    "raft/worker": ("tests/raft/worker", "tests/raft/test_followers.py"),
+    "machine": ("tests/machine", "tests/raft/worker"),
+    "clients": ("tests/clients", "tests/raft/worker"),
+    "raft/peers": ("tests/raft/peers",),
+    "raft/node.py": ("tests/raft/worker/test_turn.py", "tests/raft/test_node.py", "tests/raft/test_disk.py"),
+    "ledger": ("tests/ledger", "tests/machine"),
+    "database": ("tests/database",),
 }
-SIMULATED = ("raft/core", "raft/storage", "machine", "ledger", "raft/worker")
+SIMULATED = ("raft/core", "raft/storage", "raft/worker", "raft/node.py", "machine", "ledger")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Verdict:
-    """What noticed a mutant: the first test that failed, what the simulation said, and the exhaustive search;
-    "" for nothing. searched: None if it need not notice."""
+    """What noticed a mutant, "" for nothing: the first test that failed, the simulation or the command of
+    --against, and the exhaustive search (None if it was not asked)."""
 
-    bug: int
-    why: str
-    test: str
-    simulated: str
-    searched: str | None
+    mutant: Mutant
+    test: str = ""
+    other: str = ""
+    searched: str | None = None
 
     @property
     def lives(self) -> bool:
         """Nothing noticed it, or not all that had to."""
-        return not (self.test or self.simulated) or self.searched == ""
+        return not (self.test or self.other) or self.searched == ""
 
     def __str__(self) -> str:
-        noticed = "; ".join(filter(None, (self.test, self.simulated, self.searched)))
-        return f"{self.bug or 'own':>3}  {self.why}\n     {'LIVES ' * self.lives}{noticed}"
+        noticed = "; ".join(filter(None, (self.test, self.other, self.searched)))
+        return f"{self.mutant.bug or 'own':>3}  {self.mutant.why}\n     {'LIVES ' * self.lives}{noticed}"
 
 
-def judge(mutant: Mutant, tree: Path, seeds: int) -> Verdict:
-    """Try one mutant in a tree, which is whole again afterwards."""
+def copy_tree(directory: Path) -> Path:
+    """What the tests need of this checkout."""
+    ignored = shutil.ignore_patterns(".*", "__pycache__", "plots", "data", "demo-data", "build")
+    return Path(shutil.copytree(ROOT, directory, ignore=ignored))
+
+
+@contextlib.contextmanager
+def planted(mutant: Mutant, tree: Path) -> Iterator[None]:
+    """The tree has this bug meanwhile."""
     path = tree / mutant.file
-    text = path.read_text(encoding="utf-8")
-    if text.count(mutant.old) != 1:
-        raise SystemExit(f"{mutant.why}: does not fit {mutant.file} any more")
-    path.write_text(text.replace(mutant.old, mutant.new), encoding="utf-8")
-    try:
-        stages = next((found for area, found in STAGES.items() if mutant.file.startswith(area)), ())
-        test = first_failure(tree, stages)
-        simulated = first_red_seed(tree, seeds) if seeds and mutant.file.startswith(SIMULATED) else ""
-        searched = violation_in(search_with(mutant)) if mutant.why in SCOPES else None
-        return Verdict(mutant.bug, mutant.why, test, simulated, searched)
-    finally:
+
+    def write(text: str) -> None:
         path.write_text(text, encoding="utf-8")
+        # Python takes a file of the same size and the same second for the one that it has compiled.
+        for compiled in path.parent.glob(f"__pycache__/{path.stem}.*"):
+            compiled.unlink()
+
+    whole = path.read_text(encoding="utf-8")
+    write(whole.replace(mutant.old, mutant.new))
+    try:
+        yield
+    finally:
+        write(whole)
 
 
-def first_failure(tree: Path, stages: Sequence[Sequence[str]]) -> str:
-    """The first test that fails in the tree as it is."""
-    for paths in stages:
-        there = [each for each in paths if (tree / each).exists()]
-        run = subprocess.run(
-            [sys.executable, "-m", "pytest", "-x", "-q", "-n", "0", *there],
-            **_quietly(tree, 900),
-        )
-        if run.returncode:
-            failed = re.search(r"^(?:FAILED|ERROR) (\S+)", run.stdout, re.MULTILINE)
-            return failed.group(1) if failed else (run.stdout or run.stderr).strip()[-200:]
-    return ""
+def fits(mutant: Mutant) -> bool:
+    """Whether what it replaces stands once in its file."""
+    path = ROOT / mutant.file
+    return path.exists() and path.read_text(encoding="utf-8").count(mutant.old) == 1
 
 
-def first_red_seed(tree: Path, most: int) -> str:
+def python(tree: Path, *words: str) -> subprocess.CompletedProcess[str]:
+    """Run Python in the tree."""
+    return subprocess.run([sys.executable, *words], cwd=tree, capture_output=True, text=True, check=False)
+
+
+def first_failure(tree: Path, *tests: str) -> str:
+    """The first of these tests that fails."""
+    run = python(tree, "-m", "pytest", "-x", *tests)
+    failed = re.search(r"^(?:FAILED|ERROR) (tests/.*?)(?: - .*)?$", run.stdout, re.MULTILINE)
+    return failed[1] if failed else ""
+
+
+def first_red_seed(tree: Path, seeds: int) -> str:
     """The first simulated schedule that fails, and why."""
-    command = [sys.executable, "-m", "tests.proof.simulation", "--seeds", str(most)]
-    run = subprocess.run([*command, "--jobs", "1", "--failures", "1", "--shrink", "0"], **_quietly(tree, 900))
+    options = f"--seeds {seeds} --jobs 1 --failures 1 --shrink 0"
+    run = python(tree, "-m", "tests.proof.simulation", *options.split())
     if not run.returncode:
         return ""
     failed = re.search(r"^FAILED (.*)", run.stdout, re.MULTILINE)
     return failed[1][:200] if failed else run.stderr.strip()[-200:]  # it does not even start
 
 
-def _quietly(tree: Path, timeout_s: float) -> dict[str, object]:
-    return {"cwd": tree, "capture_output": True, "text": True, "timeout": timeout_s, "check": False}
+def search(tree: Path, scope: str, states: int = 400_000) -> tuple[str, str]:
+    """The property that the exhaustive search finds broken ("" for none), and all that it prints."""
+    run = python(tree, "-m", "tests.proof.model", scope, "--states", str(states))
+    return run.stdout.split("\n\n")[1] if "  violated\n" in run.stdout else "", run.stdout + run.stderr
 
 
-def copy_tree(directory: Path) -> Path:
-    """What the tests need of this checkout."""
-    ignored = shutil.ignore_patterns(".*", "__pycache__", "docs", "data", "demo-data", "build")
-    return Path(shutil.copytree(ROOT, directory, ignore=ignored))
+def failure_of(tree: Path, words: str) -> str:
+    """The last line of Python with these arguments, if it fails."""
+    run = python(tree, *shlex.split(words))
+    return (run.stdout or run.stderr or "it fails").strip().splitlines()[-1] if run.returncode else ""
 
 
-def run_all(mutants: Sequence[Mutant], jobs: int, seeds: int) -> list[Verdict]:
-    """Judge them, `jobs` at a time, each job in a tree of its own; a line for each as it ends."""
-    with tempfile.TemporaryDirectory() as directory, ThreadPoolExecutor(jobs) as pool:
+def judge(mutant: Mutant, tree: Path, options: argparse.Namespace) -> Verdict:
+    """Try one mutant in a tree, which is whole again afterwards."""
+    verdict = Verdict(mutant)
+    with planted(mutant, tree):
+        if options.against:
+            verdict.other = failure_of(tree, options.against)
+            return verdict
+        named = [f"tests/raft/core/{mutant.test}"] if mutant.test else []
+        stages = next(found for area, found in STAGES.items() if mutant.file.startswith(area))
+        verdict.test = next(filter(None, (first_failure(tree, each) for each in (*named, *stages))), "")
+        if options.seeds and mutant.file.startswith(SIMULATED) and not (options.quick and verdict.test):
+            verdict.other = first_red_seed(tree, options.seeds)
+        if mutant.scope and not options.quick:
+            verdict.searched = search(tree, mutant.scope)[0]
+    return verdict
+
+
+def false_alarm(verdicts: Sequence[Verdict], tree: Path, options: argparse.Namespace) -> str:
+    """What has noticed a mutant and fails in the whole tree as well."""
+    if options.against:
+        return failure_of(tree, options.against)
+    tests = sorted({each.test for each in verdicts if each.test})
+    failed = first_failure(tree, *tests) if tests else ""
+    if not failed and any(each.other and not each.test for each in verdicts):
+        return first_red_seed(tree, options.seeds)
+    return failed
+
+
+def run_all(mutants: Sequence[Mutant], options: argparse.Namespace) -> bool:
+    """Judge them, each job in a tree of its own; a line for each as it ends. Whether all died."""
+    with tempfile.TemporaryDirectory() as directory, ThreadPoolExecutor(options.jobs) as pool:
         trees: SimpleQueue[Path] = SimpleQueue()
-        for number in range(jobs):
+        for number in range(options.jobs):
             trees.put(copy_tree(Path(directory) / f"tree{number}"))
 
         def one(mutant: Mutant) -> Verdict:
             tree = trees.get()
             try:
-                return judge(mutant, tree, seeds)
+                return judge(mutant, tree, options)
             finally:
                 trees.put(tree)
 
         verdicts = []
-        with Progress(transient=True, disable=not sys.stderr.isatty()) as progress:
-            task = progress.add_task("mutants", total=len(mutants))
-            for verdict in pool.map(one, mutants):
-                verdicts.append(verdict)
-                progress.advance(task)
-                progress.console.print(str(verdict), markup=False, highlight=False, soft_wrap=True)
-    return verdicts
+        for verdict in pool.map(one, mutants):
+            verdicts.append(verdict)
+            print(f"{len(verdicts):>3}/{len(mutants)} {verdict}", flush=True)
+        living = sum(each.lives for each in verdicts)
+        print(f"{len(verdicts)} mutants, {living} of them live", flush=True)
+        if alarm := false_alarm(verdicts, trees.get(), options):
+            print(f"but this fails without a mutant, too: {alarm}")
+    return not living and not alarm
 
 
-def main(arguments: Sequence[str] | None = None) -> int:
-    """Try all mutants, or those of the given bugs."""
-    parser = argparse.ArgumentParser(prog="python -m tests.proof.mutants.run", description=__doc__)
-    parser.add_argument("bugs", nargs="*", type=int)
-    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
-    parser.add_argument("--seeds", type=int, default=400)
-    options = parser.parse_args(arguments)
-    mutants = [each for each in all_mutants() if not options.bugs or each.bug in options.bugs]
-    verdicts = run_all(mutants, options.jobs, options.seeds)
-    living = [each for each in verdicts if each.lives]
-    print(f"{len(verdicts)} mutants, {len(living)} of them live")
-    return 1 if living else 0
+def is_meant(mutant: Mutant, word: str) -> bool:
+    """word: the number of its bug, the beginning of its file's path, or words of its `why`."""
+    return mutant.bug == int(word) if word.isdigit() else mutant.file.startswith(word) or word in mutant.why
+
+
+def main() -> int:
+    """See above."""
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.proof.mutants.run",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("which", nargs="*", help="numbers of bugs, folders, files or words; default: all")
+    parser.add_argument("--quick", action="store_true", help="stop at the first test that notices a mutant")
+    parser.add_argument(
+        "--against", metavar="WORDS", help="run Python with these words in place of the tests"
+    )
+    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="so many at a time")
+    parser.add_argument("--seeds", type=int, default=400, help="simulated schedules for each, at the most")
+    options = parser.parse_args()
+    mutants = [each for each in MUTANTS if any(is_meant(each, word) for word in options.which or [""])]
+    if not mutants:
+        parser.error("no such mutant")
+    if unfit := [f"{each.why}: does not fit {each.file} any more" for each in mutants if not fits(each)]:
+        raise SystemExit("\n".join(unfit))
+    return 0 if run_all(mutants, options) else 1
 
 
 if __name__ == "__main__":

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-import pytest
-
-from tests.proof.mutants.catalogue import ABSENT, BUGS, all_mutants
-from tests.proof.mutants.core_mutants import Mutant
-from tests.proof.mutants.run import ROOT
+from tests.proof.model.scopes import SCOPES
+from tests.proof.mutants.catalogue import ABSENT, BUGS
+from tests.proof.mutants.run import MUTANTS, fits
 
 
-@pytest.mark.parametrize("mutant", all_mutants(), ids=lambda mutant: mutant.why.replace(" ", "-"))
-def test_it_applies(mutant: Mutant) -> None:
-    assert (ROOT / mutant.file).read_text(encoding="utf-8").count(mutant.old) == 1
+def test_every_mutant_fits_its_file() -> None:
+    unfit = [f"{mutant.file}: {mutant.why}" for mutant in MUTANTS if not fits(mutant)]
+    assert not unfit, "\n".join(unfit)
 
 
 def test_every_bug_is_put_back_or_cannot_exist() -> None:
-    assert {mutant.bug for mutant in all_mutants()} - {0} | ABSENT.keys() == BUGS.keys()
+    assert {mutant.bug for mutant in MUTANTS} - {0} | ABSENT.keys() == BUGS.keys()
+
+
+def test_every_scope_that_a_mutant_names_is_there() -> None:
+    assert {mutant.scope for mutant in MUTANTS} - {""} <= SCOPES.keys()

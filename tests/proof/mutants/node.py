@@ -1,0 +1,172 @@
+"""Bugs put back into raft/node.py, raft/worker, raft/peers and clients, by file."""
+
+from __future__ import annotations
+
+from tests.proof.mutants.catalogue import Mutant
+
+MUTANTS = (
+    Mutant(
+        55,
+        "clients/connection.py",
+        "        if len(self._out) > limit and self.failure is None:\n",
+        "        if False:\n",
+        "what a client does not read is kept without bound",
+    ),
+    Mutant(
+        3,
+        "raft/node.py",
+        "        if get_ident() == self._owner:\n",
+        "        if True:\n",
+        "term and log are changed by whichever thread calls",
+    ),
+    Mutant(
+        7,
+        "raft/node.py",
+        'rng or random.Random(hashlib.sha256(os.urandom(32) + b"%d" % node_id).digest())',
+        "rng or random.Random(1)",
+        "the same random seed on every node",
+    ),
+    Mutant(
+        45,
+        "raft/node.py",
+        "            if hangs is not None:\n",
+        "            if False:\n",
+        "nobody notices that the disk hangs",
+    ),
+    Mutant(
+        0,
+        "raft/node.py",
+        "        if effects.log:\n            if effects.early_messages and",
+        "        if effects.messages:\n            self._send(effects.messages)\n"
+        "        if effects.log:\n            if effects.early_messages and",
+        "votes and acknowledgements leave before the log is written",
+    ),
+    Mutant(
+        0,
+        "raft/node.py",
+        "        if effects.hard_state is not None:\n"
+        "            self.disk.save_hard_state(effects.hard_state)\n"
+        "        for news",
+        "        for news",
+        "term and vote are not stored",
+    ),
+    Mutant(
+        0,
+        "raft/node.py",
+        "            self.disk.write_log(effects.log)\n",
+        "            last = effects.log[-1]\n"
+        "            if hasattr(last, 'entries'):\n"
+        "                end = last.entries[-1]\n"
+        "                self.core.disk_done(end.index, end.term, self.now)\n"
+        "            self.disk.write_log(effects.log)\n",
+        "a leader counts itself before its fsync",
+    ),
+    Mutant(
+        54,
+        "raft/peers/dialer.py",
+        "        except OSError as error:\n            if error.errno",
+        "        except ConnectionRefusedError as error:\n            if error.errno",
+        "an address that cannot be dialed ends the node",
+    ),
+    Mutant(
+        54,
+        "raft/peers/dialer.py",
+        "        except (ValueError, OverflowError) as error:",
+        "        except ZeroDivisionError as error:",
+        "an impossible address ends the node",
+    ),
+    Mutant(
+        57,
+        "raft/peers/dialer.py",
+        "        except BaseException:\n            sock.close()\n            raise\n",
+        "        except BaseException:\n"
+        "            socket.leaked = [*getattr(socket, 'leaked', ()), sock]\n"
+        "            raise\n",
+        "each failed dial costs a descriptor",
+    ),
+    Mutant(
+        55,
+        "raft/peers/links.py",
+        "        if self.waiting_bytes and self.waiting_bytes + len(frame) > self._outbox_bytes:\n",
+        "        if False:\n",
+        "what a peer does not read is kept without bound",
+    ),
+    Mutant(
+        47,
+        "raft/worker/disk_trouble.py",
+        "            self._blocked_since, self._router.refusal = None, None\n            return\n",
+        "            return\n",
+        "writes are refused for ever once the disk was full",
+    ),
+    Mutant(
+        0,
+        "raft/worker/disk_writer.py",
+        "                self._append(first)\n                self._sync()\n",
+        "                self._append(first)\n",
+        "a follower acknowledges before its fsync",
+    ),
+    Mutant(
+        53,
+        "raft/worker/forwarding.py",
+        "        protocol = session.requests[0].protocol\n",
+        "        protocol = session.requests[0].protocol\n        session.number += 1\n",
+        "a forwarded command is proposed again under another number",
+    ),
+    Mutant(
+        53,
+        "raft/worker/forwarding.py",
+        '        if error.startswith("INDETERMINATE"):\n            return\n',
+        "",
+        "a copy whose fate is unknown counts as refused",
+    ),
+    Mutant(
+        0,
+        "raft/worker/intervals.py",
+        "        return min([newest, *map(self._network.newest_rules, peers)])\n",
+        "        return newest if peers else 0\n",
+        "a leader raises the rules though a member does not know them",
+    ),
+    Mutant(
+        32,
+        "raft/worker/reads.py",
+        "            if self._void:\n",
+        "            if False:\n",
+        "what the lease had confirmed before a transfer is served after it",
+    ),
+    Mutant(
+        34,
+        "raft/worker/reads.py",
+        "        if self._lease_ended is not None and self._lease_ended():\n",
+        "        if False:\n",
+        "the lease is not looked at again after the read",
+    ),
+    Mutant(
+        34,
+        "raft/worker/reads.py",
+        "        confirmed = [request for _, requests in self._confirmed for request in requests]\n"
+        "        self._confirmed.clear()\n",
+        "        confirmed: list[Request] = []\n",
+        "a read that a lease confirmed is served after the leadership",
+    ),
+    Mutant(
+        56,
+        "raft/worker/requests.py",
+        "        self._answered += request.count\n",
+        "        self._answered += request.count - 1\n",
+        "answered commands are counted as pending: in the end all are refused",
+    ),
+    Mutant(
+        0,
+        "raft/worker/requests.py",
+        "        if pending and pending + count > self._limit:\n",
+        "        if False:\n",
+        "no BUSY: pending commands have no bound",
+    ),
+    Mutant(
+        0,
+        "raft/worker/writes.py",
+        "                waiter[0].may_have_run = True\n",
+        "                waiter[0].may_have_run = False\n",
+        "what is in the log is answered with 'not executed'",
+    ),
+)

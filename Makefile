@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
 
 .DEFAULT_GOAL := help
-.PHONY: help setup installed lock run test test-python released proof check bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz fuzz-live mutants model
+.PHONY: help setup installed lock run test test-python released proof check bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' Makefile
@@ -101,9 +101,6 @@ RUNS ?= 1000000
 TARGET ?= all
 fuzz: setup  ## every decoder with RUNS=1000000 inputs, guided by coverage (TARGET=all SEED=1)
 	$(BIN)/python -m tests.proof.fuzz $(TARGET) --runs $(RUNS) --seed $(or $(SEED),1)
-
-fuzz-live: setup  ## strangers at all ports of a cluster under load, for MINUTES=5
-	$(BIN)/python -m tests.proof.fuzz live --minutes $(MINUTES)
 
 mutants: setup  ## each catalogued bug put back: the suite must go red. In minutes: MUTANTS="--quick raft/core"
 	$(BIN)/python -m tests.proof.mutants.run $(MUTANTS)

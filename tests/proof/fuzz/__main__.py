@@ -1,7 +1,6 @@
 """Random input for the decoders, guided by coverage (atheris, which is libFuzzer).
 
 python -m tests.proof.fuzz TARGET[,TARGET]|all [--runs N] [--seed N]     each target in a process of its own
-python -m tests.proof.fuzz live --minutes 5       strangers at the ports of a real cluster under load
 
 Ends with 1 if anything was found; the inputs are then in tests/proof/fuzz/crashes-TARGET/.
 """
@@ -16,17 +15,11 @@ import subprocess
 import sys
 import tempfile
 import traceback
-from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
-
-from tests.proof.fuzz.mutation import mutate_bytes, mutate_packed
-
-if TYPE_CHECKING:
-    from tests.proof.fuzz.target import Target
 
 HERE = Path(__file__).resolve().parent
+INSTRUMENTED = ["raft", "clients", "machine", "ledger", "settings", "security", "cli", "web"]
 MEASURED_EVERY = 2000  # inputs whose memory is measured
 
 
@@ -37,18 +30,13 @@ def main() -> int:
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("target", help="targets' names, all, or live")
+    parser.add_argument("target", help="targets' names, or all")
     parser.add_argument("--runs", type=int, default=1_000_000, help="inputs per target")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--minutes", type=float, default=5, help="of live")
     parser.add_argument("--corpus", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.corpus:
         fuzz(options.target, options.runs, options.seed, options.corpus)
-    if options.target == "live":
-        from tests.proof.fuzz.live import run_for
-
-        return run_for(options.minutes)
     from tests.proof.fuzz.registry import TARGETS
 
     names = list(TARGETS) if options.target == "all" else options.target.split(",")
@@ -78,10 +66,12 @@ def fuzz(name: str, runs: int, seed: int, corpus: Path) -> None:
     except ImportError:  # it has no wheel for this Python
         from tests.proof.fuzz.registry import TARGETS
     else:
-        with atheris.instrument_imports(include=["raft", "ledger", "cli", "database", "web"]):
+        with atheris.instrument_imports(include=INSTRUMENTED):
             from tests.proof.fuzz.registry import TARGETS
     target = TARGETS[name]
-    mutate, crashes = mutator(target), HERE / f"crashes-{name}"
+    crashes = HERE / f"crashes-{name}"
+    stack = ExitStack()
+    stack.enter_context(target.around())
     places: set[str] = set()
     count = 0
 
@@ -103,17 +93,18 @@ def fuzz(name: str, runs: int, seed: int, corpus: Path) -> None:
                     "".join(traceback.format_exception(error)), errors="replace"
                 )
         if count >= runs:
+            stack.close()
             os._exit(bool(places))
 
     if "atheris" not in sys.modules:
         rng, seeds = random.Random(seed), list(target.seeds())
         while True:
-            one(mutate(rng.choice(seeds), target.max_bytes, rng))
+            one(target.mutated(rng.choice(seeds), rng))
 
     def custom(data: bytes, longest: int, number: int) -> bytes:
         rng = random.Random(number)
         if rng.random() < 0.5:
-            return mutate(bytes(data), longest, rng)[:longest]
+            return target.mutated(bytes(data), rng)[:longest]
         return bytes(atheris.Mutate(data, longest))
 
     for each in target.seeds():
@@ -122,18 +113,6 @@ def fuzz(name: str, runs: int, seed: int, corpus: Path) -> None:
     options = [f"-seed={seed}", *limits, f"-artifact_prefix={crashes}/", str(corpus)]
     atheris.Setup([sys.argv[0], *options], one, custom_mutator=custom)
     atheris.Fuzz()
-
-
-def mutator(target: Target) -> Callable[[bytes, int, random.Random], bytes]:
-    """Changes one of the values that msgpack stands for, where the target's inputs are that, or bytes."""
-
-    def mutate(data: bytes, longest: int, rng: random.Random) -> bytes:
-        head = target.packed_from
-        if target.packed and rng.random() < 0.7:
-            return data[:head] + mutate_packed(data[head:], rng, longest - head)
-        return mutate_bytes(data, rng, longest)
-
-    return mutate
 
 
 if __name__ == "__main__":

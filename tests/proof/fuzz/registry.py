@@ -1,4 +1,4 @@
-"""All targets by name: hypothesis, the coverage-guided fuzzer and the regression tests use the same."""
+"""All targets by name: tests/test_decoders.py and `make fuzz` use the same."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from tests.proof.fuzz import (
     client_targets,
     config_targets,
     machine_targets,
+    port_targets,
     storage_targets,
-    tls_targets,
     tool_targets,
     web_targets,
     wire_targets,
@@ -18,8 +18,8 @@ TARGETS: dict[str, Target] = {
     target.name: target
     for module in (
         wire_targets,
-        tls_targets,
         client_targets,
+        port_targets,
         storage_targets,
         machine_targets,
         config_targets,

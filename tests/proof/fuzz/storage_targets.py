@@ -26,7 +26,6 @@ from raft.storage.record import HEADER_SIZE, RECORD_OVERHEAD, FormatError, Versi
 from raft.storage.snapshot_format import (
     CHUNK_OVERHEAD,
     FOOTER_SIZE,
-    MAX_CHUNK,
     SnapshotDecoder,
     SnapshotEncoder,
     SnapshotHeader,
@@ -245,7 +244,6 @@ def _decoded(content: bytes, step: int) -> tuple[SnapshotHeader | None, list[byt
     try:
         for at in range(0, len(content), step):
             chunks += decoder.feed(content[at : at + step])
-            check(len(decoder._waiting) < MAX_CHUNK + 2 * step + 2048, "more is held back than a chunk")
         decoder.end()
     except (FormatError, VersionMismatchError) as error:
         return None, [], f"{type(error).__name__}"

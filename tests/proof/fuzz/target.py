@@ -6,10 +6,14 @@ bug, and so are a failed `check` in the function, more memory than `peak_bytes` 
 
 from __future__ import annotations
 
+import random
 import time
 import tracemalloc
 from collections.abc import Callable, Iterable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
+
+from tests.proof.fuzz.mutation import mutate_bytes, mutate_packed
 
 SLOWEST_S = 2.0  # of processor time for one input; it takes a few ms at most
 FEW_BYTES = 4 << 20  # what any input may take besides a multiple of its length
@@ -31,7 +35,7 @@ class Target:
 
     packed: inputs are msgpack from byte `packed_from` on, so that they are mutated as values, too. max_bytes:
     longest input. bytes_per_byte: what memory an input may take for each of its bytes, besides few_bytes.
-    suite_inputs: how many mutations are a short run.
+    suite_inputs: how many mutations are a short run. around: what has to run meanwhile.
     """
 
     name: str
@@ -43,7 +47,15 @@ class Target:
     max_bytes: int = 4096
     bytes_per_byte: int = 200
     few_bytes: int = FEW_BYTES
-    suite_inputs: int = 300
+    suite_inputs: int = 360
+    around: Callable[[], AbstractContextManager[object]] = nullcontext
+
+    def mutated(self, data: bytes, rng: random.Random) -> bytes:
+        """With a change of one of the values that msgpack stands for, where inputs are that, or of bytes."""
+        head = self.packed_from
+        if self.packed and rng.random() < 0.7:
+            return data[:head] + mutate_packed(data[head:], rng, self.max_bytes - head)
+        return mutate_bytes(data, rng, self.max_bytes)
 
     def execute(self, data: bytes) -> bool:
         """One input; whether the decoder took it. Raises what is a bug."""

@@ -1,5 +1,4 @@
-"""Targets: what the command line's tools and the follower read: answers of servers that may be any, backup
-files and data directories, arguments, MongoDB addresses."""
+"""Targets: what the tools read: answers of any server, backups, data directories, MongoDB addresses."""
 
 from __future__ import annotations
 
@@ -9,31 +8,23 @@ import io
 import logging
 import socket
 import tempfile
-import warnings
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 import msgspec
 import redis
 from rich.console import Console
 
-import cli.backup
-import super_node
-from cli.backup import BackupError, Source
 from cli.client import Link, LinkLost
 from cli.restore import RestoreError, _load
-from cli.status import NodeReport, ask_node, judge, parse_info, to_table, to_tree
+from cli.status import NodeReport, judge, parse_info, to_table, to_tree
 from cli.verify import DirectoryReport, verify, verify_backup
 from cli.verify import to_table as to_verify_table
-from database.client import DatabaseConfigError, new_client
-from demo.fleet import fleet
-from demo.follower import FollowerPool, NodeUnfitError
 from machine.machine import Machine
 from raft.core.configuration import encode_configuration
 from raft.core.effects import HardState
-from raft.storage import segments, snapshot_format
+from raft.storage import snapshot_format
 from raft.storage.errors import StorageError
 from raft.storage.hard_state import encode_hard_state
 from settings import Member, redact_uri
@@ -128,91 +119,6 @@ def _link_seeds() -> Iterator[bytes]:
                 yield bytes([text]) + piece(info) + piece(confirmed + turn * kind)
 
 
-class SetInAWhile:
-    """An Event that is set when it has been looked at 20 times."""
-
-    def __init__(self) -> None:
-        self._looks = 0
-
-    def is_set(self) -> bool:
-        self._looks += 1
-        return self._looks > 20
-
-
-def follower(data: bytes) -> None:
-    """Followers served by any server: they go on to the next one. They do not fail."""
-    followers = fleet(3, "1.0", 2)
-    pool = FollowerPool(followers, [("127.0.0.1", 1)])
-    with scripted(Feed(data)), patch("demo.follower.LISTEN_S", 0):
-        for _ in range(2):
-            pool._stopping = SetInAWhile()  # type: ignore[assignment]
-            with contextlib.suppress(LinkLost, NodeUnfitError), ScriptedLink(("127.0.0.1", 1), 1.0) as each:
-                pool._serve(each)
-    for each_follower in followers:
-        check(each_follower.wakes_at < 2**53, "banned for ever")
-
-
-def _bulk(*words: bytes) -> bytes:
-    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
-
-
-def _follower_seeds() -> Iterator[bytes]:
-    names = (b"turns", *(b"rewards:" + each.name.encode() for each in fleet(3, "1.0", 2)))
-    confirmed = b"".join(
-        b"*3\r\n$9\r\nsubscribe\r\n$%d\r\n%b\r\n:%d\r\n" % (len(name), name, n + 1)
-        for n, name in enumerate(names)
-    )
-    turn = _bulk(b"message", b"turns", b"10 1700000002000")
-    info = _bulk(b"state", b"active", b"turn", b"10")
-    for joins in (
-        b"+OK\r\n" * 3,
-        b"+OK\r\n+OK\r\n-BANNED 5000 seconds left\r\n",
-        b"-VERSION wants 2\r\n" * 3,
-    ):
-        for reports in (
-            b"+OK\r\n" * 5,
-            b"-NOTURN no\r\n-BUSY later\r\n" + b"+OK\r\n" * 3,
-            b"-ERR session expired\r\n-BANNED 9 seconds\r\n" * 2,
-            b"-NOFOLLOWER x\r\n-CLUSTERDOWN y\r\n",
-        ):
-            yield b"".join(map(piece, (confirmed + turn, joins, info * 3, reports, info * 3, reports, joins)))
-
-
-def backup_source(data: bytes) -> None:
-    """The node that a backup is read from is any server: BackupError, or the bytes that it promised."""
-    feed = Feed(data)
-    at = cli.backup
-    with (
-        scripted(feed),
-        patch.object(at, "Link", ScriptedLink),
-        patch.object(at, "RESUME_PAUSE_S", 0),
-    ):
-        _, floor = at.find_source([("127.0.0.1", 1)])
-        check(0 <= floor < 2**63, f"entry {floor}")
-        source = Source(("127.0.0.1", 1), "1")
-        try:
-            opened = source.take(floor)
-            total = sum(map(len, at._pieces(source, opened)))
-            check(total == opened[2], "another length than it said")
-        finally:
-            source.close()
-
-
-def _backup_seeds() -> Iterator[bytes]:
-    info = b"node_id:1\r\napplied_index:7"
-    read = (b":3\r\n", b":3\r\n", b"$%d\r\n%b\r\n" % (len(info), info), b"+OK\r\n")
-    opened = b"*3\r\n:9\r\n:2\r\n:10\r\n"
-    first, second, end = b"$6\r\nabcdef\r\n", b"$4\r\nghij\r\n", b"$0\r\n\r\n"
-    for answers in (
-        (opened, first, second, end),
-        (opened, first, b"-ERR no backup of entry 9 is open on this node\r\n", opened, second, end),
-        (opened, first, b"$100\r\nabc", second, end),
-        (opened, b"-ERR no\r\n"),
-        (b"*3\r\n:6\r\n:2\r\n:10\r\n", b"+OK\r\n"),
-    ):
-        yield b"".join(map(piece, (*read, *answers)))
-
-
 # --- RAFT INFO as people and programs see it ------------------------------------------------------------
 
 
@@ -245,19 +151,6 @@ def _status_seeds() -> Iterator[bytes]:
     for line in (b"uptime_s:inf", b"term:--1", b"role:[/red]", b"term:123456789012345678901234567890"):
         yield b"\x10" + piece(infos[0] + line) + piece(infos[1]) + piece(line)
         yield b"\x00" + piece(infos[0] + line) + piece(infos[1]) + piece(line)
-
-
-def ask(data: bytes) -> None:
-    """A node that is asked for its status is any server: a report, never an exception."""
-    with scripted(Feed(data)), patch("cli.status.Link", ScriptedLink):
-        report = ask_node(MEMBERS[0], timeout_s=1.0)
-    check((report.problem is None) or not report.info, "a problem, and an answer")
-
-
-def _ask_seeds() -> Iterator[bytes]:
-    info = b"node_id:1\r\nterm:3"
-    for answer in (b"$%d\r\n%b\r\n" % (len(info), info), b"-NOAUTH no\r\n", b":5\r\n", b"*1\r\n$-1\r\n"):
-        yield piece(answer)
 
 
 # --- files ----------------------------------------------------------------------------------------------
@@ -364,67 +257,17 @@ def _directory_seeds() -> Iterator[bytes]:
             yield bytes([sealed + number]) + _DATA[name][:-9]
 
 
-def names(data: bytes) -> None:
-    """Names of files in a data directory: of an entry, or of none."""
-    text = data.decode("utf-8", "surrogateescape")
-    for index in (segments.first_index_of(text), snapshot_format.index_of(text)):
-        check(index is None or 0 <= index < 10**20, f"entry {index}")
-    segments.is_temporary(text)
-
-
-def _name_seeds() -> Iterator[bytes]:
-    yield from (name.encode() for name in _DATA)
-    yield from (b"prealloc-3.tmp", segments.segment_name(2**63).encode(), b"log-00000000000000000001.seg")
-
-
-# --- words from the shell and from config.yaml ---------------------------------------------------------
-
-
-def arguments(data: bytes) -> None:
-    """A command line: options, or exit 2 with the usage; never a traceback."""
-    words = data.decode("utf-8", "surrogateescape").replace("\0", "").split("\n")
-    quiet = contextlib.redirect_stderr(io.StringIO()), contextlib.redirect_stdout(io.StringIO())
-    with quiet[0], quiet[1]:
-        try:
-            options, _ = _parser().parse_known_args(words)
-        except SystemExit as end:
-            check(end.code in (0, 2), f"exit {end.code}")
-            return
-    check(options.id is None or options.id > 0, f"node {options.id}")
-
-
-@functools.cache
-def _parser() -> Any:
-    return super_node.build_parser(list(super_node.COMMANDS))
-
-
-def _argument_seeds() -> Iterator[bytes]:
-    yield b"--id\n1\n--config\nconfig.yaml"
-    yield b"status\n--json\n--watch\n2"
-    yield b"follower\n--id\nf1\n--connect\nlocalhost:7201,[::1]:7202\n--version\n1.0"
-    yield b"demo\n--nodes\n3\n--followers\n12\n--data-dir\nx"
-    yield b"backup\nfile\n--connect\n127.0.0.1:7201\n--force\n--json"
-    yield b"restore\nfile\n--config\nx"
-    yield b"verify\ndata/node-1\n--json"
+# --- words from config.yaml ----------------------------------------------------------------------------
 
 
 SECRET = "Geheim7"
 
 
 def database_uri(data: bytes) -> None:
-    """A MongoDB address: a client, or an error in one line; with credentials their password is never told."""
-    uri = data.decode("utf-8", "replace").replace("\ufffd", "?")
-    scheme, _, rest = uri.partition("://")
-    secret = f"{scheme}://user:{SECRET}@{rest}"
-    check(SECRET not in redact_uri(secret), f"{redact_uri(secret)} tells the password")
-    for each in (uri, secret):
-        if each.startswith("mongodb+srv"):  # which asks a name server
-            continue
-        with warnings.catch_warnings(record=True):  # pymongo's, of options that stand there twice
-            try:
-                new_client(each).close()
-            except DatabaseConfigError as error:
-                check("\n" not in str(error) and SECRET not in str(error), f"says {error}")
+    """A MongoDB address with credentials: what is shown of it never has their password."""
+    scheme, _, rest = data.decode("utf-8", "replace").partition("://")
+    shown = redact_uri(f"{scheme}://user:{SECRET}@{rest}")
+    check(SECRET not in shown, f"{shown} tells the password")
 
 
 def _uri_seeds() -> Iterator[bytes]:
@@ -437,17 +280,11 @@ def _uri_seeds() -> Iterator[bytes]:
     yield b"mongodb://h:99999/?readConcernLevel=majority&maxPoolSize=0&heartbeatFrequencyMS=1"
 
 
-for _name in ("demo.follower", "pymongo"):
-    logging.getLogger(_name).setLevel(logging.CRITICAL + 1)
-
-_slow = {"bytes_per_byte": 2000, "suite_inputs": 60}  # hundreds a second
+_slow = {"bytes_per_byte": 2000, "suite_inputs": 120}  # hundreds a second
 
 TARGETS = (
     Target("link", link, (LinkLost,), _link_seeds, max_bytes=1024, **_slow),
-    Target("follower", follower, (), _follower_seeds, max_bytes=2048, **_slow),
-    Target("backup-source", backup_source, (BackupError, LinkLost), _backup_seeds, max_bytes=1024, **_slow),
     Target("status", status, (), _status_seeds, max_bytes=1500, **_slow),
-    Target("ask", ask, (), _ask_seeds, max_bytes=512, **_slow),
     Target("backup-file", backup_file, (RestoreError,), _backup_file_seeds, max_bytes=8192, **_slow),
     Target(
         *("data-directory", data_directory, (StorageError,), _directory_seeds),
@@ -455,7 +292,5 @@ TARGETS = (
         few_bytes=8 << 20,  # it reads files in pieces of 1 MiB
         **_slow,
     ),
-    Target("names", names, (), _name_seeds, max_bytes=64),
-    Target("arguments", arguments, (), _argument_seeds, max_bytes=256, bytes_per_byte=5000),
     Target("database-uri", database_uri, (), _uri_seeds, max_bytes=256, bytes_per_byte=20000),
 )

@@ -19,14 +19,28 @@ from raft.peers.messages import ForwardReply
 from raft.worker import admin
 from raft.worker.summary import summary
 from security.users import Users
+from settings import Member
+from status import NodeStatus
 from tests.proof.fuzz import samples
-from tests.proof.fuzz.client_targets import _status
 from tests.proof.fuzz.machine_targets import _answerable
 from tests.proof.fuzz.target import Feed, Target, check, piece
 from tests.proof.fuzz.wire_targets import _codec, _payload
 from web.pages import JSON, Later, Page, answer
 from web.server import MAX_BODY_BYTES, MAX_HEAD_BYTES, MAX_UNSENT_BYTES, Exchange, decoded
 from web.site import Header, Site
+
+
+def _status() -> NodeStatus:
+    members = tuple(
+        Member(id=n, host="127.0.0.1", raft_port=7100 + n, client_port=7200 + n, http_port=7300 + n)
+        for n in (1, 2)
+    )
+    return NodeStatus(
+        node_id=1, cluster_name="test", run_id="ab" * 20, started_monotonic_s=0.0, role="leader", term=7,
+        leader_id=1, voted_for=1, commit_index=41, applied_index=40, last_log_index=42, first_log_index=1,
+        members=members, voters=(1, 2), match=((2, 41),),
+    )  # type: ignore[arg-type]  # fmt: skip
+
 
 STATUS = _status()
 SITE = Site(lambda: STATUS, Meter(), Users())

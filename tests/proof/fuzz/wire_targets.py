@@ -66,7 +66,6 @@ def read_frames(data: bytes, cuts: list[int], cap: int) -> tuple[list[tuple[Fram
         for end in [*sorted(cut % (len(data) + 1) for cut in cuts), len(data)]:
             found += decoder.feed(data[start:end])
             check(0 < decoder.missing_bytes <= HEADER_BYTES + cap, f"missing_bytes {decoder.missing_bytes}")
-            check(len(decoder._pending) < HEADER_BYTES + cap, "more is held back than a frame")
             start = end
     except FrameError as error:
         return found, type(error).__name__

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import logging
 import os
 import shutil
@@ -26,6 +27,9 @@ ROOT = Path(__file__).resolve().parent.parent
 MOST_CPU_S = 15  # three times what any needs on an idle machine
 if str(ROOT) not in sys.path:
     sys.path.insert(0, str(ROOT))
+# Container images often set this. Each of the hundreds of nodes that tests start would compile the program.
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+sys.dont_write_bytecode = False
 # No test fails for being slow: hypothesis would end one whose example takes more than 200 ms. Its examples
 # are the same each time, but for --hypothesis-profile random.
 hypothesis.settings.register_profile(
@@ -67,6 +71,11 @@ def skipped_without_mongodb() -> Iterator[None]:
 def pytest_around_fixtures() -> Iterator[None]:
     with skipped_without_mongodb():
         yield
+
+
+def pytest_collection_finish() -> None:
+    """The garbage collector would walk all modules and tests again and again, for a second each time."""
+    gc.freeze()
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

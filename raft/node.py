@@ -45,7 +45,7 @@ from raft.core.configuration import Configuration, Server, encode_configuration
 from raft.core.core import RaftCore
 from raft.core.effects import Effects, Envelope
 from raft.core.invariants import ProtocolViolation
-from raft.core.messages import AppendEntries, Entry, InstallSnapshotResponse, RequestVote
+from raft.core.messages import AppendEntries, Entry, InstallSnapshot, InstallSnapshotResponse, RequestVote
 from raft.core.state import Role
 from raft.peers.confirmations import Confirmations
 from raft.peers.members import peer_addresses
@@ -60,7 +60,6 @@ from raft.worker.clock import Clock, LogClock, SystemClock
 from raft.worker.digests import DigestComparison
 from raft.worker.disk_trouble import DiskWatch, FullDisk, limit_ms
 from raft.worker.disk_writer import DiskWriter
-from raft.worker.installs import Installs
 from raft.worker.intervals import IntervalKeeper
 from raft.worker.outside import Network, Storage
 from raft.worker.pings import PingBoard
@@ -327,20 +326,15 @@ class RaftNode:
         self.intervals = IntervalKeeper(
             core, machine, self.router.proposals, network, self.pings, policy(settings), self.ping_all
         )
-        self.installs = Installs(
-            core,
-            machine,
-            self.applier,
-            SnapshotSender(storage.snapshots, node_id, network.queue),
-            SnapshotReceiver(storage.snapshots, network.queue, network.wake),
-        )
+        self.snapshot_sender = SnapshotSender(core.state, storage.snapshots, network)
+        self.snapshot_receiver = SnapshotReceiver(core, machine, self.applier, storage, network)
         self.snapshots = Snapshots(
             machine,
             storage.snapshots,
             storage.log,
             self.applier,
             every_entries=settings.storage.snapshot_every_entries,
-            pinned=self.installs.pinned_index,
+            sender=self.snapshot_sender,
         )
         self.summary = LedgerSummary(machine)
         self.router.takers[Snapshots] = self.snapshots.take
@@ -611,9 +605,7 @@ class RaftNode:
             return 0.0
         now, due = self.clock.monotonic_ms(), 0.0
         if self._settled:
-            due = min(
-                self.router.next_deadline(), self.installs.next_deadline(), self.snapshots.next_deadline()
-            )
+            due = min(self.router.next_deadline(), self.snapshots.next_deadline())
         until = min(now + LONGEST_WAIT_MS, max(due, self.housekeeping_ms))
         if self.router.proposals.gathering:
             until = min(until, now + 1)
@@ -650,8 +642,10 @@ class RaftNode:
                 self.digests.on_report(sender, message)
             else:
                 self.core.receive(sender, message, self.now)
-                if isinstance(message, InstallSnapshotResponse):
-                    self.installs.on_response(sender, message, self.now)
+                if isinstance(message, InstallSnapshot):
+                    self.snapshot_receiver.on_chunk(sender, message, self.now)
+                elif isinstance(message, InstallSnapshotResponse):
+                    self.snapshot_sender.on_response(sender, message, self.now)
         except ProtocolViolation as violation:
             text = f"{violation} (is its version the same as ours?)"
             self._violations.write(logging.ERROR, "protocol", f"dropped a message of node {sender}", text)
@@ -680,7 +674,6 @@ class RaftNode:
         """Broken connections, and what other threads have posted."""
         for peer in self.network.take_disconnects():
             self.core.disconnected(peer, self.now)
-            self.installs.disconnected(peer)
             if peer == self.core.state.leader_id:
                 self.router.leader_lost(peer)
         for peer in self.network.take_refused():
@@ -700,7 +693,6 @@ class RaftNode:
             return
         (old_role, old_term, old_leader), self._seen = self._seen, seen
         self.housekeeping_ms = self.now
-        self.installs.role_changed()
         if old_role is Role.LEADER and seen[:2] != (old_role, old_term):
             self.router.leadership_lost()
             self.feed.reset()
@@ -720,7 +712,8 @@ class RaftNode:
         if self.network.cluster_heard:
             state.founded = True
         self.digests.poll(now)
-        self.installs.advance(now)
+        self.snapshot_sender.advance(now)
+        self.snapshot_receiver.advance(now)
         self.full_disk.advance(now)
         self.router.transfers.advance()
         self.router.membership.moved(self._moved_to())
@@ -758,7 +751,7 @@ class RaftNode:
         self.storage.log.check_alive()
         self.confirmations.note_replication(state)
         self.router.expire()
-        if self.snapshots.busy and not self.installs.loading:
+        if self.snapshots.busy and not self.snapshot_receiver.loading:
             with self.disk.wait:
                 self.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
@@ -803,7 +796,6 @@ class RaftNode:
             self._follow_configuration()
         if effects.hard_state is not None or effects.configuration_changed:
             self.publish_status()
-        self.installs.carry_out(effects, self.now)
         self.router.reads.take_indexes(effects.reads_ready, effects.reads_failed)
 
     def _send(self, messages: Sequence[Envelope]) -> None:
@@ -820,7 +812,6 @@ class RaftNode:
         self.router.membership.answer_committed()  # perhaps to the node that was removed
         self.network.flush()
         self.network.set_members(peer_addresses(state), state.committed_configuration.cluster_id)
-        self.installs.members_changed(state.progress)
         if state.role is Role.LEADER and state.configuration is state.committed_configuration:
             self.intervals.members_changed(state.configuration.servers)
         if self._belonged and not state.committed_configuration.has(state.node_id):
@@ -1010,5 +1001,6 @@ def raft_node_worker(raft_node: RaftNode) -> None:
         raft_node.digests.close()
     raft_node.router.close()
     raft_node.snapshots.close()
-    raft_node.installs.close()
+    raft_node.snapshot_sender.close()
+    raft_node.snapshot_receiver.close()
     raft_node.network.flush()

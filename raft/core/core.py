@@ -171,7 +171,7 @@ class RaftCore:
         return reconfiguration.change_configuration(self._at(now), configuration)
 
     def snapshot_installed(self, index: int, term: int, configuration: Configuration, now: float) -> bool:
-        """A snapshot from snapshot_chunks is durable, and loaded. Returns whether it counts: then the machine
+        """A snapshot that the leader sent is durable, and loaded. Returns whether it counts: then the machine
         must become what was loaded before anything else is applied."""
         return snapshots.snapshot_installed(self._at(now), index, term, configuration)
 
@@ -211,8 +211,6 @@ class RaftCore:
             or effects.hard_state is not None
             or effects.committed is not None
             or effects.configuration_changed
-            or effects.snapshots_wanted
-            or effects.snapshot_chunks
             or effects.reads_failed
             or effects.reads_ready
             or effects.news

@@ -7,8 +7,7 @@
 5. messages        votes and acknowledgements: promises that rest on 1 and 3
 6. committed       entries up to here may be applied; a leader that writes may do so before 3, since what it
                    commits was synced in an earlier turn
-7. snapshots       wanted by peers, or arriving: streamed by raft/worker/snapshot_sender.py
-8. reads, answers  last
+7. reads, answers  last
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from raft.core.messages import Entry, InstallSnapshot, Message
+from raft.core.messages import Entry, Message
 
 
 class HardState(msgspec.Struct, frozen=True):
@@ -62,8 +61,6 @@ class Effects:
     committed: int | None
     reads_ready: list[tuple[int, int]]  # (request id, read index)
     reads_failed: list[int]
-    snapshots_wanted: list[int]  # peers whose next entry is compacted away
-    snapshot_chunks: list[tuple[int, InstallSnapshot]]  # from this term's leader
     configuration_changed: bool  # one was appended, taken back, committed or installed
     news: list[str]  # one line each for the log: the story of an election
 
@@ -72,6 +69,5 @@ class Effects:
         self.hard_state = self.committed = None
         self.early_messages, self.log, self.messages = [], [], []
         self.reads_ready, self.reads_failed = [], []
-        self.snapshots_wanted, self.snapshot_chunks = [], []
         self.configuration_changed = False
         self.news = []

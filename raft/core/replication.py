@@ -44,7 +44,6 @@ def send_append_entries(
     shared = {} if shared is None else shared
     if progress.next_index < state.log.first_index:
         # What comes next is compacted away: the node streams a snapshot. Word of this leader goes on.
-        state.effects.snapshots_wanted.append(peer)
         if heartbeat:
             _send(state, peer, state.log.first_index - 1, ())
         return

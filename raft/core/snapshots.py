@@ -16,6 +16,12 @@ from raft.core.state import CoreState, Role
 _LARGEST_INDEX = 2**62  # what is appended behind it still has an index of 64 bits
 
 
+def needs_snapshot(state: CoreState, peer: int) -> bool:
+    """Whether this node leads, and its log no longer has the peer's next entry."""
+    progress = state.progress.get(peer)
+    return state.role is Role.LEADER and progress is not None and progress.next_index < state.log.first_index
+
+
 def handle_install_snapshot(state: CoreState, sender: int, request: InstallSnapshot) -> None:
     """InstallSnapshot RPC, receiver (paper figure 13, step 1). A snapshot of what is committed here already
     is answered with how far that goes: a late or repeated one changes nothing."""
@@ -29,8 +35,12 @@ def handle_install_snapshot(state: CoreState, sender: int, request: InstallSnaps
     hear_leader(state, sender, request.term)
     if request.last_index <= state.commit_index:
         _tell_match(state, sender)
-    else:
-        state.effects.snapshot_chunks.append((sender, request))
+
+
+def takes_chunk(state: CoreState, request: InstallSnapshot) -> bool:
+    """Whether a chunk that the core has just seen is to be written down: it comes from this term's leader,
+    and is of a snapshot beyond the commit index."""
+    return request.term == state.term and request.last_index > state.commit_index
 
 
 def handle_install_snapshot_response(

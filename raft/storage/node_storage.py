@@ -100,7 +100,6 @@ class NodeStorage:
     def close(self) -> None:
         """Close everything and let go of the directory. Does not sync the log."""
         try:
-            self.snapshots.close()
             self.log.close()
         finally:
             self._lock.release()

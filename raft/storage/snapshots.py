@@ -32,16 +32,11 @@ from raft.storage.errors import (
 from raft.storage.record import FormatError, VersionMismatchError
 from raft.storage.snapshot_format import (
     FOOTER_SIZE,
-    HEADER_SIZE,
-    MAX_CLUSTER,
-    MAX_CONFIGURATION,
     VERSION,
     SnapshotDecoder,
     SnapshotEncoder,
     SnapshotHeader,
     decode_footer,
-    decode_header,
-    header_size,
     index_of,
     is_temporary,
     snapshot_name,
@@ -65,8 +60,6 @@ class SnapshotStore:
         self.cluster = cluster
         self._latest: SnapshotInfo | None = None
         self._damaged: dict[int, CorruptSnapshotError] = {}
-        self._readers: dict[Path, RawReader] = {}
-        self._receiver: IncomingSnapshot | None = None
 
     @classmethod
     def open(cls, directory: Path, cluster: str, *, disk: Disk | None = None) -> SnapshotStore:
@@ -100,27 +93,54 @@ class SnapshotStore:
 
     def writer(self, index: int, term: int, configuration: bytes) -> SnapshotWriter:
         """Begin a snapshot that covers all up to index. Raises DiskFullError, StorageError."""
-        header = SnapshotHeader(index, term, self.cluster, configuration)
-        return SnapshotWriter(self._new_file(index, incoming=False), header, self._finish)
+        return SnapshotWriter(self, SnapshotHeader(index, term, self.cluster, configuration))
 
-    def receive(self, index: int, term: int) -> IncomingSnapshot:
-        """Begin to receive one. An earlier receiver that has not finished is aborted. Raises as writer()."""
-        if self._receiver is not None:
-            self._receiver.abort()
-        file = self._new_file(index, incoming=True)
-        self._receiver = IncomingSnapshot(file, self.cluster, index, term, self._finish)
-        return self._receiver
+    def new_file(self, index: int, *, incoming: bool) -> NewSnapshotFile:
+        """An empty file for the snapshot of that entry. incoming: a leader sends it. Raises as writer()."""
+        return NewSnapshotFile(self._disk, self._directory / temporary_name(index, incoming=incoming))
+
+    def verify_incoming(self, new: NewSnapshotFile, index: int, term: int) -> SnapshotFile:
+        """Check every byte that a leader has sent. Any thread. Raises SnapshotRefusedError unless it is a
+        sound snapshot of this cluster, index and term; StorageError."""
+        refused = f"snapshot of entry {index}, term {term} refused"
+        try:
+            file = SnapshotFile(self._disk, new.path)
+            header = file.verify()
+        except CorruptSnapshotError as error:
+            raise SnapshotRefusedError(f"{refused}: at byte {error.offset}: {error.reason}") from error
+        except FormatVersionError as error:
+            raise SnapshotRefusedError(f"{refused}: it has format version {error.found}") from error
+        if (header.cluster, header.index, header.term) != (self.cluster, index, term):
+            raise SnapshotRefusedError(
+                f"{refused}: it covers entry {header.index}, term {header.term} of cluster {header.cluster!r}"
+            )
+        return file
+
+    def put_in_place(self, file: NewSnapshotFile, header: SnapshotHeader) -> SnapshotInfo:
+        """Give a whole and sound file its name, durably. Returns the newest snapshot: this one, unless a
+        newer one (or this very one) came meanwhile. Raises DiskFullError, StorageError."""
+        latest = self._latest
+        if latest is not None and header.index <= latest.index:
+            same = header.index < latest.index or header.term == latest.term
+            require(same, f"{latest.path}: has term {latest.term}, the new one term {header.term}")
+            file.discard()
+            return latest
+        path = self._directory / snapshot_name(header.index)
+        file.put_in_place(path)
+        self._damaged.pop(header.index, None)
+        self._latest = SnapshotInfo(header.index, header.term, header.configuration, path, file.size)
+        return self._latest
 
     def adopt(self, index: int) -> SnapshotInfo:
         """Take note of the snapshot of entry index, which a forked child has finished; returns the newest.
 
-        Reads only header and footer: the child wrote the rest a moment ago. Raises StorageError.
+        Reads only beginning and end: the child wrote the rest a moment ago. Raises StorageError.
         """
         if self._latest is not None and self._latest.index >= index:
             return self._latest
         path = self._directory / snapshot_name(index)
         try:
-            info = self.verify(path) if index in self._damaged else self._peek(path)
+            info = self._describe(path, every_byte=index in self._damaged)
             self._disk.fsync_dir(self._directory)  # the child did; but a child's word is not this node's
         except OSError as error:
             raise StorageError(f"{path}: cannot read the snapshot: {error}") from error
@@ -138,30 +158,10 @@ class SnapshotStore:
     def open_chunks(self, info: SnapshotInfo) -> Iterator[bytes]:
         """The data of the chunks, each verified. Raises CorruptSnapshotError, StorageError on the way; what
         was read may be relied on only when the iterator has ended."""
-        for data in verified_pieces(self._disk, info.path, SnapshotDecoder()):
-            yield from data
-
-    def read_at(self, info: SnapshotInfo, offset: int, size: int) -> bytes:
-        """Up to size raw bytes of the file, fewer only at its end, for streaming it to a follower.
-
-        The file stays open, and so readable even when it is pruned, until release(). Raises StorageError.
-        """
-        reader = self._readers.get(info.path)
-        if reader is None:
-            reader = self._readers[info.path] = self.reader(info)
-        return reader.read_at(offset, size)
-
-    def release(self, info: SnapshotInfo) -> None:
-        """Nobody is sent this snapshot any more."""
-        reader = self._readers.pop(info.path, None)
-        if reader is not None:
-            reader.close()
+        return SnapshotFile(self._disk, info.path).chunks()
 
     def reader(self, info: SnapshotInfo) -> RawReader:
-        """The file's raw bytes, for somebody who reads at his own pace, whoever else is sent it or not.
-
-        Raises StorageError.
-        """
+        """The file's raw bytes, for a follower or a backup. Raises StorageError."""
         return RawReader(self._disk, info.path)
 
     def prune(self, keep: int = KEEP) -> None:
@@ -180,29 +180,7 @@ class SnapshotStore:
         except OSError as error:
             raise StorageError(f"{self._directory}: cannot remove old snapshots: {error}") from error
 
-    def close(self) -> None:
-        """Close the files that were being read."""
-        for reader in self._readers.values():
-            reader.close()
-        self._readers.clear()
-
     # --- inside
-
-    def _new_file(self, index: int, *, incoming: bool) -> NewSnapshotFile:
-        return NewSnapshotFile(self._disk, self._directory / temporary_name(index, incoming=incoming))
-
-    def _finish(self, file: NewSnapshotFile, header: SnapshotHeader) -> SnapshotInfo:
-        latest = self._latest
-        if latest is not None and header.index <= latest.index:
-            same = header.index < latest.index or header.term == latest.term
-            require(same, f"{latest.path}: has term {latest.term}, the new one term {header.term}")
-            file.discard()
-            return latest
-        path = self._directory / snapshot_name(header.index)
-        file.put_in_place(path)
-        self._damaged.pop(header.index, None)
-        self._latest = SnapshotInfo(header.index, header.term, header.configuration, path, file.size)
-        return self._latest
 
     def _list(self) -> list[tuple[int, Path]]:
         """(index, path) of all snapshots, newest first."""
@@ -222,7 +200,7 @@ class SnapshotStore:
     def _recover(self) -> None:
         for index, path in self._list():
             try:
-                self._latest = self.verify(path)
+                self._latest = self._describe(path, every_byte=True)
                 break
             except CorruptSnapshotError as error:
                 self._damaged[index] = error
@@ -242,49 +220,17 @@ class SnapshotStore:
             raise CorruptSnapshotError(error.file, error.offset, reason)
         logger.error("%s. Going on with %s and the log, which still reaches back to it", error, instead)
 
-    def verify(self, path: Path, on_progress: Progress | None = None) -> SnapshotInfo:
-        """Read and check every byte of a snapshot file.
-
-        Raises CorruptSnapshotError, FormatVersionError, IdentityError (of another cluster), StorageError,
-        OSError.
-        """
-        decoder = SnapshotDecoder()
-        for _ in verified_pieces(self._disk, path, decoder, on_progress):
-            pass
-        assert decoder.header is not None  # complete, so it had one
-        return self._info(path, decoder.header)
-
-    def _info(self, path: Path, header: SnapshotHeader) -> SnapshotInfo:
+    def _describe(self, path: Path, *, every_byte: bool) -> SnapshotInfo:
+        """Check a snapshot, or only its beginning and its end. Raises as open()."""
+        file = SnapshotFile(self._disk, path)
+        header = file.verify() if every_byte else file.verify_end()
         if header.cluster != self.cluster:
             raise IdentityError(
                 f"{path}: is a snapshot of cluster {header.cluster!r}, this node is of {self.cluster!r}"
             )
         if path.name != snapshot_name(header.index):
             raise CorruptSnapshotError(path, 16, f"its header says that it covers entry {header.index}")
-        fd = self._disk.open(path)
-        try:
-            size = self._disk.size(fd)
-        finally:
-            self._disk.close(fd)
-        return SnapshotInfo(header.index, header.term, header.configuration, path, size)
-
-    def _peek(self, path: Path) -> SnapshotInfo:
-        """Header and footer only. Raises CorruptSnapshotError, OSError."""
-        fd = self._disk.open(path)
-        try:
-            blob = self._disk.pread(fd, HEADER_SIZE + MAX_CLUSTER + MAX_CONFIGURATION, 0)
-            end = max(0, self._disk.size(fd) - FOOTER_SIZE)
-            footer = self._disk.pread(fd, FOOTER_SIZE, end)
-        finally:
-            self._disk.close(fd)
-        try:
-            size = header_size(blob[:HEADER_SIZE])
-            if size is None or len(blob) < size or end < size:
-                raise FormatError(len(blob), "the snapshot is cut short")
-            decode_footer(footer, end)
-            return self._info(path, decode_header(blob[:size]))
-        except (FormatError, VersionMismatchError) as error:
-            raise CorruptSnapshotError(path, getattr(error, "offset", 0), str(error)) from error
+        return SnapshotInfo(header.index, header.term, header.configuration, path, file.size)
 
 
 @dataclass(frozen=True, slots=True)
@@ -367,17 +313,14 @@ class NewSnapshotFile:
             self._disk.close(fd)
 
 
-Finish = Callable[[NewSnapshotFile, SnapshotHeader], SnapshotInfo]
-
-
 class SnapshotWriter:
     """One snapshot being taken. Exactly one commit() or abort() ends it; an error of write() does too."""
 
-    def __init__(self, file: NewSnapshotFile, header: SnapshotHeader, finish: Finish) -> None:
-        self._file = file
+    def __init__(self, store: SnapshotStore, header: SnapshotHeader) -> None:
+        self._store = store
         self._header = header
-        self._finish = finish
         self._encoder = SnapshotEncoder(header)
+        self._file = store.new_file(header.index, incoming=False)
         self._file.write(self._encoder.header())
 
     def write(self, chunk: bytes) -> None:
@@ -385,120 +328,14 @@ class SnapshotWriter:
         self._file.write(self._encoder.chunk(chunk))
 
     def commit(self) -> SnapshotInfo:
-        """Finish the file, durably. Returns the newest snapshot: this one, unless a newer one (or this very
-        one) came meanwhile. Raises DiskFullError, StorageError."""
+        """Finish the file. Returns and raises as SnapshotStore.put_in_place()."""
         self._file.write(self._encoder.footer())
-        return self._finish(self._file, self._header)
+        return self._store.put_in_place(self._file, self._header)
 
     def abort(self) -> None:
         """Give it up; a second call, or one after commit(), does nothing."""
         if self._file.alive:
             self._file.discard()
-
-
-class IncomingSnapshot:
-    """A snapshot coming in as the raw bytes of a leader's file, verified while it comes.
-
-    Exactly one finish() or abort() ends it; an error does too. Bytes may come twice or from too far ahead.
-    """
-
-    def __init__(self, file: NewSnapshotFile, cluster: str, index: int, term: int, finish: Finish) -> None:
-        self.index = index
-        self.term = term
-        self._file = file
-        self._cluster = cluster
-        self._finish = finish
-        self._decoder = SnapshotDecoder()
-
-    @property
-    def received(self) -> int:
-        """Bytes that are here: the offset that is wanted next."""
-        return self._file.size
-
-    @property
-    def complete(self) -> bool:
-        """Whether the snapshot's end has come: finish() is due."""
-        return self._decoder.finished
-
-    def write(self, offset: int, data: bytes) -> int:
-        """Take the bytes at `offset` of the file. Returns the offset that is wanted next.
-
-        What is here already is not taken again, and nothing is taken that would leave a gap: the sender goes
-        on at the offset returned. Raises SnapshotRefusedError (the bytes are no sound snapshot of this
-        cluster, index and term; nothing is kept), DiskFullError, StorageError.
-        """
-        if offset > self.received or offset + len(data) <= self.received:
-            return self.received
-        data = data[self.received - offset :]
-        had_header = self._decoder.header is not None
-        try:
-            self._decoder.feed(data)
-            if not had_header:
-                self._check_header()
-        except (FormatError, VersionMismatchError) as error:
-            raise self._refuse(str(error)) from error
-        self._file.write(data)
-        return self.received
-
-    def staged(self) -> SnapshotInfo:
-        """The whole snapshot under its temporary name, to be read before finish() puts it in place. The file
-        goes with abort(). Raises SnapshotRefusedError if the end has not come."""
-        header = self._whole()
-        return SnapshotInfo(header.index, header.term, header.configuration, self._file.path, self.received)
-
-    def finish(self) -> SnapshotInfo:
-        """Put the snapshot in place, durably. Returns the newest snapshot, which is another one if that is
-        not older. Raises SnapshotRefusedError if the end has not come, DiskFullError, StorageError."""
-        return self._finish(self._file, self._whole())
-
-    def abort(self) -> None:
-        """Give it up; a second call, or one after finish(), does nothing."""
-        if self._file.alive:
-            self._file.discard()
-
-    def _whole(self) -> SnapshotHeader:
-        header = self._decoder.header
-        if header is None or not self._decoder.finished:
-            raise self._refuse(f"it ends after {self.received} bytes, before its end")
-        return header
-
-    def _check_header(self) -> None:
-        header = self._decoder.header
-        if header is None:
-            return
-        if header.cluster != self._cluster:
-            raise self._refuse(f"it is of cluster {header.cluster!r}, this node of {self._cluster!r}")
-        if (header.index, header.term) != (self.index, self.term):
-            raise self._refuse(f"it covers entry {header.index}, term {header.term}")
-
-    def _refuse(self, reason: str) -> SnapshotRefusedError:
-        self.abort()
-        return SnapshotRefusedError(f"snapshot of entry {self.index}, term {self.term} refused: {reason}")
-
-
-def verified_pieces(
-    disk: Disk, path: Path, decoder: SnapshotDecoder, on_progress: Progress | None = None
-) -> Iterator[list[bytes]]:
-    """The data of the chunks of a file, each verified, a few at a time; the file is complete and sound when
-    the iterator has ended. Raises CorruptSnapshotError, FormatVersionError, StorageError on the way."""
-    try:
-        fd = disk.open(path)
-        try:
-            size, offset = disk.size(fd), 0
-            while data := disk.pread(fd, READ_BYTES, offset):
-                offset += len(data)
-                yield decoder.feed(data)
-                if on_progress is not None:
-                    on_progress(offset, size)
-            decoder.end()
-        finally:
-            disk.close(fd)
-    except FormatError as error:
-        raise CorruptSnapshotError(path, error.offset, error.reason) from error
-    except VersionMismatchError as error:
-        raise FormatVersionError(path, error.found, VERSION) from error
-    except OSError as error:
-        raise StorageError(f"{path}: cannot read the snapshot: {error.strerror or error}") from error
 
 
 class SnapshotFile:
@@ -508,8 +345,9 @@ class SnapshotFile:
         """Reads the header. Raises CorruptSnapshotError, FormatVersionError, StorageError."""
         self._disk = disk
         self.path = path
+        self.size = 0
         decoder = SnapshotDecoder()
-        for _ in verified_pieces(disk, path, decoder):
+        for _ in self._read(decoder):
             if decoder.header is not None:
                 break
         assert decoder.header is not None  # it has one, or the reading has raised
@@ -518,38 +356,65 @@ class SnapshotFile:
     def chunks(self, on_progress: Progress | None = None) -> Iterator[bytes]:
         """The data of all chunks. What was read may be relied on only when the iterator has ended: then every
         byte was checked, and the end was there. Raises as the constructor does."""
-        for pieces in verified_pieces(self._disk, self.path, SnapshotDecoder(), on_progress):
+        for pieces in self._read(SnapshotDecoder(), on_progress):
             yield from pieces
 
     def verify(self, on_progress: Progress | None = None) -> SnapshotHeader:
         """Check every byte. Raises as the constructor does."""
-        for _ in verified_pieces(self._disk, self.path, SnapshotDecoder(), on_progress):
+        for _ in self.chunks(on_progress):
             pass
         return self.header
 
+    def verify_end(self) -> SnapshotHeader:
+        """Check that it ends with a footer. Raises as the constructor does."""
+        at = self.size - FOOTER_SIZE
+        with _reading(self.path), contextlib.closing(RawReader(self._disk, self.path)) as reader:
+            decode_footer(reader.read_at(at, FOOTER_SIZE), at)
+        return self.header
+
+    def _read(self, decoder: SnapshotDecoder, on_progress: Progress | None = None) -> Iterator[list[bytes]]:
+        with _reading(self.path), contextlib.closing(RawReader(self._disk, self.path)) as reader:
+            self.size, offset = reader.size(), 0
+            while data := reader.read_at(offset, READ_BYTES):
+                offset += len(data)
+                yield decoder.feed(data)
+                if on_progress is not None:
+                    on_progress(offset, self.size)
+            decoder.end()
+
 
 class RawReader:
-    """The raw bytes of a snapshot file; it stays readable when it is pruned, until close()."""
+    """The raw bytes of a snapshot file; it stays readable when it is pruned, until close(). The constructor
+    and the methods that read raise StorageError."""
 
     def __init__(self, disk: Disk, path: Path) -> None:
-        """Raises StorageError."""
         self._disk = disk
         self._path = path
-        try:
+        with _reading(path):
             self._fd = disk.open(path)
-        except OSError as error:
-            raise self._failed(error) from error
+
+    def size(self) -> int:
+        with _reading(self._path):
+            return self._disk.size(self._fd)
 
     def read_at(self, offset: int, size: int) -> bytes:
-        """Up to size bytes, fewer only at the end of the file. Raises StorageError."""
-        try:
+        """Up to size bytes, fewer only at the end of the file."""
+        with _reading(self._path):
             return self._disk.pread(self._fd, size, offset)
-        except OSError as error:
-            raise self._failed(error) from error
 
     def close(self) -> None:
         """Let go of the file. Once."""
         self._disk.close(self._fd)
 
-    def _failed(self, error: OSError) -> StorageError:
-        return StorageError(f"{self._path}: cannot read the snapshot: {error}")
+
+@contextlib.contextmanager
+def _reading(path: Path) -> Iterator[None]:
+    """Names the file in whatever goes wrong."""
+    try:
+        yield
+    except FormatError as error:
+        raise CorruptSnapshotError(path, error.offset, error.reason) from error
+    except VersionMismatchError as error:
+        raise FormatVersionError(path, error.found, VERSION) from error
+    except OSError as error:
+        raise StorageError(f"{path}: cannot read the snapshot: {error.strerror or error}") from error

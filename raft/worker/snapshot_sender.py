@@ -1,246 +1,124 @@
-"""Streams the newest snapshot to peers that need one (paper figure 13): see raft/worker/installs.py."""
+"""Sends a snapshot's file to a peer whose next entry the leader's log no longer has (paper section 7, figure
+13; thesis chapter 5). The peer pulls it:
+
+    leader: SnapshotSender                        follower: SnapshotReceiver
+    InstallSnapshot(offset, data)       ->        appended to a temporary file
+                                        <-        InstallSnapshotResponse(wanted: the next byte)
+    InstallSnapshot(wanted, data)       ->        ...
+                                                  whole: a thread verifies it and loads a Machine from it
+                                                  loaded: fsync, rename
+                                        <-        AppendEntriesResponse(match_index >= the snapshot's)
+
+The follower's `wanted` is the only truth about what has arrived: the sender believes it whichever way it
+moves, so a lost chunk, a broken connection, a follower that restarts (0) and one that still has half of the
+file all need no message of their own.
+"""
 
 from __future__ import annotations
 
 import logging
-from collections import OrderedDict
-from collections.abc import Callable, Collection
-from pathlib import Path
+from dataclasses import dataclass
 
-from clients.request import NEVER
 from raft.core.invariants import ProtocolViolation
 from raft.core.messages import InstallSnapshot, InstallSnapshotResponse
-from raft.peers.messages import PeerMessage
+from raft.core.snapshots import needs_snapshot
+from raft.core.state import CoreState
 from raft.storage.errors import CorruptSnapshotError
-from raft.storage.snapshots import SnapshotInfo, SnapshotStore
+from raft.storage.snapshots import RawReader, SnapshotInfo, SnapshotStore
+from raft.worker.outside import Network
 
 log = logging.getLogger(__name__)
 
-CHUNK = 256 << 10  # bytes of the file in one message
-WINDOW = 4  # chunks on the way to one peer: heartbeats wait behind no more than these
-STALL_MS = 2000.0  # nothing heard for so long: go back to what was acknowledged; doubled each time, up to
-LONGEST_STALL_MS = 16_000.0
-RETRY_MS = 50.0  # after a send that was turned away: there is no connection, or its outbox is full
-CONFIRM_MS = 1000.0  # all is there and the peer loads it: ask so often whether it still has it
+CHUNK = 1 << 20  # bytes in one message, as in an AppendEntries: heartbeats wait behind no more
+REPEAT_MS = 1000.0  # at the earliest, for a chunk that has brought the peer no further
 FORGET_MS = 60_000.0  # a peer silent for so long keeps no file open and no log from being compacted
 
 
+@dataclass(slots=True)
 class _Stream:
-    """One peer's snapshot. The peer has the file's bytes before `acked`; those before `next` were sent.
+    """One peer's snapshot, and the last chunk of it that was sent: from where, when, in which round."""
 
-    probing: one chunk on the way is enough until the peer takes one. due_ms: when to act if nothing is heard;
-    retry_ms: when to go on after a send that was turned away. Times: monotonic ms.
-    """
-
-    __slots__ = (
-        "acked",
-        "chunk",
-        "due_ms",
-        "heard_ms",
-        "info",
-        "next",
-        "patience_ms",
-        "probing",
-        "retry_ms",
-        "term",
-    )
-
-    def __init__(self, info: SnapshotInfo, term: int, now: float, chunk: int, patience_ms: float) -> None:
-        self.info = info
-        self.term = term
-        self.chunk = chunk
-        self.heard_ms = now
-        self.patience_ms = patience_ms
-        self.due_ms = now + patience_ms
-        self.retry_ms = NEVER
-        self.go_to(0)
-
-    def go_to(self, offset: int) -> None:
-        """Send from here on, carefully at first."""
-        self.acked = self.next = offset
-        self.probing = True
-
-    @property
-    def whole(self) -> bool:
-        """Whether the peer has all of it."""
-        return self.acked == self.info.bytes
-
-    def size_of_next(self) -> int:
-        """How many bytes may be sent now: one chunk's, or none while the window is full."""
-        size = min(self.chunk, self.info.bytes - self.next)
-        room = self.acked + (1 if self.probing else WINDOW) * self.chunk - self.next
-        return size if size <= room else 0
+    info: SnapshotInfo
+    reader: RawReader
+    offset: int = 0
+    sent_ms: float = 0.0
+    round: int = 0
 
 
 class SnapshotSender:
-    """The leader's side. Worker only; makes no system call but reads of the snapshot's file.
+    """Owned by the worker. One chunk is on the way to a peer at a time.
 
-    A peer goes on with the snapshot that it was begun with, whatever newer one is taken meanwhile; the newest
-    is chosen when it has to begin at 0 again. send(peer, message) -> False if it certainly did not leave.
-
-    Memory: WINDOW chunks that were read last, shared by all peers (those that keep step read the file once),
-    and in each peer's outbox at most WINDOW chunks and one for each stall.
+    A peer goes on with the snapshot that it was begun with, whatever newer one is taken meanwhile; it gets
+    the newest when it has to begin at 0 again.
     """
 
-    def __init__(
-        self,
-        store: SnapshotStore,
-        node_id: int,
-        send: Callable[[int, PeerMessage], bool],
-        *,
-        chunk_bytes: int | None = None,
-        stall_ms: float = STALL_MS,
-    ) -> None:
-        """chunk_bytes, stall_ms: other values than CHUNK and STALL_MS, for simulations."""
-        self._chunk = chunk_bytes or CHUNK
-        self._stall_ms = stall_ms
+    def __init__(self, state: CoreState, store: SnapshotStore, network: Network) -> None:
+        self.chunk_bytes, self.repeat_ms = CHUNK, REPEAT_MS
+        self._state = state
         self._store = store
-        self._node_id = node_id
-        self._send = send
+        self._network = network
         self._streams: dict[int, _Stream] = {}
-        self._chunks: OrderedDict[tuple[Path, int], bytes] = OrderedDict()  # read last, by file and offset
 
-    # --- what the worker tells ------------------------------------------------------------------------
+    def advance(self, now: float) -> None:
+        """Begin for who needs a snapshot, end for who does not, repeat what was lost. now: monotonic ms.
 
-    def want(self, peer: int, term: int, now: float) -> None:
-        """The peer needs a snapshot: begin, unless it is being sent one. now: monotonic ms, here and below.
-
-        Raises StorageError if the file cannot be read, as do on_response() and tick()."""
-        if peer in self._streams:
-            return
-        info = self._store.latest()
-        if info is None:  # the core's log says that there is one: not yet adopted, it asks again
-            return
-        self._streams[peer] = stream = _Stream(info, term, now, self._chunk, self._stall_ms)
-        log.info("sending node %d the snapshot of entry %d, %d bytes", peer, info.index, info.bytes)
-        self._pump(peer, stream, now)
+        Raises StorageError if the file cannot be read."""
+        state = self._state
+        needy = [
+            peer
+            for peer, progress in state.progress.items()
+            if needs_snapshot(state, peer) and now < progress.last_contact_ms + FORGET_MS
+        ]
+        for peer in self._streams.keys() - needy:
+            self._streams.pop(peer).reader.close()
+        for peer in needy:
+            stream = self._streams.get(peer)
+            if stream is None:
+                self._send(peer, 0, now)
+            elif now >= stream.sent_ms + self.repeat_ms and state.progress[peer].acked_round > stream.round:
+                # It has answered a heartbeat that left after the chunk: that is not just slow on its way.
+                self._send(peer, stream.offset, now)
 
     def on_response(self, peer: int, message: InstallSnapshotResponse, now: float) -> None:
-        """How far the peer is. Answers about another snapshot or of another term change nothing.
+        """A peer pulls the next chunk; the core has seen the message.
 
-        Raises ProtocolViolation for an offset that the file does not have."""
+        Raises ProtocolViolation for an offset that the file does not have, and as advance()."""
         stream = self._streams.get(peer)
-        if stream is None or message.last_index != stream.info.index or message.term != stream.term:
+        if stream is None or not needs_snapshot(self._state, peer):
             return
-        wanted = message.wanted
-        if not 0 <= wanted <= stream.info.bytes:
-            raise ProtocolViolation(f"node {peer} wants byte {wanted} of {stream.info.bytes}")
-        stream.heard_ms, stream.patience_ms = now, self._stall_ms
-        stream.due_ms = now + (CONFIRM_MS if wanted == stream.info.bytes else self._stall_ms)
-        if wanted > stream.acked:
-            stream.acked, stream.next = wanted, max(stream.next, wanted)
-            stream.probing = False
-        elif wanted < stream.acked:
-            log.info(
-                "node %d wants the snapshot of entry %d again from byte %d", peer, stream.info.index, wanted
-            )
-            self._go_back(stream, wanted)
-        # Else it took nothing: this answers a chunk from before a step back, or the peer takes none just now
-        # (its disk is full, it loads another one). Sending at once would go round in a circle at full speed.
-        self._pump(peer, stream, now)
-
-    def disconnected(self, peer: int) -> None:
-        """What was on the way is lost, and so may be what the peer had: ask with the next tick."""
-        stream = self._streams.get(peer)
-        if stream is not None:
-            stream.go_to(stream.acked)
-            stream.due_ms = 0.0
-            stream.patience_ms = self._stall_ms
-
-    def done(self, peer: int) -> None:
-        """The peer's log matches beyond the snapshot, or it needs none any more."""
-        stream = self._streams.pop(peer, None)
-        if stream is not None:
-            self._release(stream.info)
-
-    def tick(self, term: int, now: float) -> None:
-        """Time passed: send again what is not acknowledged. term: the one in which this node leads."""
-        for peer, stream in list(self._streams.items()):
-            if stream.term != term:  # what is on the way bears the old one and will be refused
-                stream.term = term
-                stream.due_ms = 0.0
-            if now - stream.heard_ms >= FORGET_MS:
-                log.warning("node %d is silent: no longer sending it a snapshot", peer)
-                self.done(peer)
-            elif now >= stream.due_ms:
-                self._on_stall(peer, stream, now)
-            elif now >= stream.retry_ms:
-                self._pump(peer, stream, now)
-
-    def stop(self) -> None:
-        """This node leads no more."""
-        self.retain(())
-
-    def retain(self, peers: Collection[int]) -> None:
-        """Only these are members still."""
-        for peer in [peer for peer in self._streams if peer not in peers]:
-            self.done(peer)
-
-    # --- what it tells --------------------------------------------------------------------------------
+        if (message.term, message.last_index) != (self._state.term, stream.info.index):
+            return
+        if not 0 <= message.wanted <= stream.info.bytes:
+            raise ProtocolViolation(f"node {peer} wants byte {message.wanted} of {stream.info.bytes}")
+        # The same offset again answers a duplicate, or the peer takes nothing just now (its disk is full, it
+        # loads). To answer that would double every later chunk, or go round in a circle at full speed.
+        if message.wanted != stream.offset:
+            self._send(peer, message.wanted, now)
 
     def pinned_index(self) -> int | None:
         """The oldest snapshot that is being sent: who loads it will need the log behind it. None: none is."""
         return min((stream.info.index for stream in self._streams.values()), default=None)
 
-    def next_deadline(self) -> float:
-        """Monotonic ms at which tick() has something to do; infinity if never."""
-        if not self._streams:  # nearly always, and asked for every turn
-            return NEVER
-        return min(min(stream.due_ms, stream.retry_ms) for stream in self._streams.values())
+    def close(self) -> None:
+        """The node stops."""
+        while self._streams:
+            self._streams.popitem()[1].reader.close()
 
-    def progress(self) -> dict[int, tuple[int, int]]:
-        """By peer: bytes that it has, bytes in all."""
-        return {peer: (stream.acked, stream.info.bytes) for peer, stream in self._streams.items()}
-
-    # --- inside ---------------------------------------------------------------------------------------
-
-    def _pump(self, peer: int, stream: _Stream, now: float) -> None:
-        """Send what the window allows."""
-        stream.retry_ms = NEVER
-        while size := stream.size_of_next():
-            if not self._send(peer, self._message(stream, self._read(stream.info, stream.next, size))):
-                stream.retry_ms = now + RETRY_MS
-                return
-            stream.next += size
-
-    def _on_stall(self, peer: int, stream: _Stream, now: float) -> None:
-        stream.due_ms = now + stream.patience_ms
-        stream.patience_ms = min(2 * stream.patience_ms, LONGEST_STALL_MS)
-        if stream.whole:  # no bytes: whoever lost the rest since says so in its answer
-            sent = self._send(peer, self._message(stream, b""))
-            stream.due_ms = now + (CONFIRM_MS if sent else RETRY_MS)
+    def _send(self, peer: int, offset: int, now: float) -> None:
+        """At the file's end the chunk is empty: it asks whether the peer, which loads, still has it all."""
+        state, stream, newest = self._state, self._streams.get(peer), self._store.latest()
+        if newest is None:
             return
-        self._go_back(stream, stream.acked)
-        self._pump(peer, stream, now)
-
-    def _go_back(self, stream: _Stream, offset: int) -> None:
-        newest = self._store.latest()
-        if offset == 0 and newest is not None and newest != stream.info:
-            old, stream.info = stream.info, newest
-            self._release(old)
-        stream.go_to(offset)
-
-    def _message(self, stream: _Stream, data: bytes) -> InstallSnapshot:
+        if stream is None or (offset == 0 and newest != stream.info):
+            if stream is not None:
+                self._streams.pop(peer).reader.close()
+            stream = self._streams[peer] = _Stream(newest, self._store.reader(newest))
+            log.info("sending node %d the snapshot of entry %d, %d bytes", peer, newest.index, newest.bytes)
         info = stream.info
-        return InstallSnapshot(
-            stream.term, self._node_id, info.index, info.term, stream.next, info.bytes, data
-        )
-
-    def _read(self, info: SnapshotInfo, offset: int, size: int) -> bytes:
-        key = (info.path, offset)
-        data = self._chunks.get(key)
-        if data is None:
-            data = self._store.read_at(info, offset, size)
-            if len(data) != size:
-                raise CorruptSnapshotError(info.path, offset + len(data), f"it has had {info.bytes} bytes")
-            self._chunks[key] = data
-            if len(self._chunks) > WINDOW:
-                self._chunks.popitem(last=False)
-        return data
-
-    def _release(self, info: SnapshotInfo) -> None:
-        """Close the file if nobody is sent it any more. Call it once the stream has gone."""
-        if all(stream.info.path != info.path for stream in self._streams.values()):
-            self._store.release(info)
-            for key in [key for key in self._chunks if key[0] == info.path]:
-                del self._chunks[key]
+        size = min(self.chunk_bytes, info.bytes - offset)
+        data = stream.reader.read_at(offset, size)
+        if len(data) != size:
+            raise CorruptSnapshotError(info.path, offset + len(data), f"it has had {info.bytes} bytes")
+        stream.offset, stream.sent_ms, stream.round = offset, now, state.round
+        chunk = InstallSnapshot(state.term, state.node_id, info.index, info.term, offset, info.bytes, data)
+        self._network.queue(peer, chunk)

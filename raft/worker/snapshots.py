@@ -18,6 +18,7 @@ from raft.storage.errors import StorageError
 from raft.storage.snapshots import SnapshotStore
 from raft.worker.child import ChildSnapshot, Outcome, Result, take_snapshot
 from raft.worker.outside import Log
+from raft.worker.snapshot_sender import SnapshotSender
 from raft.worker.writes import Applier
 
 log = logging.getLogger(__name__)
@@ -40,8 +41,7 @@ _ADVICE = {
 class Snapshots:
     """Owned by the worker: advance() at the end of a turn, when all effects are carried out.
 
-    applier: knows the applied configuration. pinned(): up to where the log may go although a snapshot is
-    being streamed to somebody, None if none is.
+    applier: knows the applied configuration. sender: the log behind a snapshot that it sends must stay.
     """
 
     def __init__(
@@ -52,14 +52,14 @@ class Snapshots:
         applier: Applier,
         *,
         every_entries: int,
-        pinned: Callable[[], int | None],
+        sender: SnapshotSender,
     ) -> None:
-        self.pinned = pinned
         self.fork: Fork = take_snapshot
         self._machine = machine
         self._store = store
         self._log = log_store
         self._applier = applier
+        self._sender = sender
         self._every_entries = every_entries
         self._child: ChildSnapshot | None = None
         self._taking = (0, 0)  # index and keys of the snapshot that the child writes
@@ -197,7 +197,7 @@ class Snapshots:
                 self._answers.append((request, reply))
 
     def _compact(self, now: float) -> None:
-        pinned = self.pinned()
+        pinned = self._sender.pinned_index()
         upto = self._compact_to if pinned is None else min(self._compact_to, pinned)
         more = self._log.truncate_prefix(min(upto, self._machine.applied_index), max_files=1)
         self._compact_at = now + COMPACT_EVERY_MS

@@ -28,13 +28,13 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.process
 CALM = {"interval_ms": 60_000}
 STEADY: dict[str, Any] = {"storage": ON_REQUEST, "raft": PATIENT, "rewards": CALM}
-SLOWLY = wrapped("raft.storage.snapshots", "IncomingSnapshot.write", before="time.sleep(0.03)")
+SLOWLY = wrapped("raft.storage.snapshots", "NewSnapshotFile.write", before="time.sleep(0.12)")
 
 
 FILE, LOG = "raft.storage.snapshots", "raft.storage.log_store"
 KILLS = {
-    "with the third chunk": wrapped(FILE, "IncomingSnapshot.write", after="calls == 3 and die()"),
-    "while it loads": wrapped("raft.worker.snapshot_receiver", "_Load._load", before="die()"),
+    "with the first chunk": wrapped(FILE, "NewSnapshotFile.write", after="die()"),
+    "while it loads": wrapped("raft.worker.snapshot_receiver", "SnapshotReceiver._load", before="die()"),
     "before its file has a name": wrapped(FILE, "NewSnapshotFile.put_in_place", before="die()"),
     "before the log is emptied": wrapped(LOG, "LogStore.reset", before="die()"),
     "with the log half emptied": wrapped("raft.storage.segments", "remove", after="die()"),
@@ -100,7 +100,7 @@ def test_kill_9_of_the_receiver_at_each_step_of_an_install(tmp_path: Path) -> No
         assert cluster.info(leader)["term"] == term, "nobody was disturbed"
 
 
-@pytest.mark.parametrize(("step", "call"), [("write", "pwrite"), ("finish", "rename")])
+@pytest.mark.parametrize(("step", "call"), [("write", "pwrite"), ("put_in_place", "rename")])
 def test_clients_are_answered_when_the_disk_hangs_under_a_snapshot(
     tmp_path: Path, step: str, call: str
 ) -> None:
@@ -108,7 +108,7 @@ def test_clients_are_answered_when_the_disk_hangs_under_a_snapshot(
     with running(tmp_path, allowed=["fatal", "Traceback", "HungDiskError"], **STEADY) as cluster:
         victim = cluster.followers()[0]
         outrun(cluster, kill_leave(cluster, victim))
-        cluster.start(victim, program=node_with(wrapped(FILE, f"IncomingSnapshot.{step}", before=hang)))
+        cluster.start(victim, program=node_with(wrapped(FILE, f"NewSnapshotFile.{step}", before=hang)))
         eventually(lambda: "it hangs" in cluster.log_of(victim), "the hang", 30)
         port = cluster.client_ports[victim]
         answers = ask_all([(port, ("SET", "k", "v")), (port, ("GET", "k"))], 10)
@@ -225,7 +225,7 @@ def test_a_follower_that_was_away_learns_the_members_from_the_snapshot(tmp_path:
 
 
 def test_a_large_snapshot_costs_the_leader_no_memory_and_no_heartbeat(tmp_path: Path) -> None:
-    """A file of 30 MB, four chunks of which are on the way at a time."""
+    """A file of 30 MB, one chunk of which is on the way at a time."""
     with running(tmp_path, storage=ON_REQUEST, rewards=CALM) as cluster:
         leader, away = cluster.leader(), cluster.followers()[0]
         fill(cluster, 30)

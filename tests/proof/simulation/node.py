@@ -14,7 +14,8 @@ from typing import Protocol
 from raft.core.configuration import Configuration, decode_configuration
 from raft.core.core import RaftCore
 from raft.core.effects import Effects, LogOperation, ResetLog, TruncateLog
-from raft.core.messages import Entry, EntryKind, InstallSnapshotResponse, Message
+from raft.core.messages import Entry, EntryKind, InstallSnapshot, InstallSnapshotResponse, Message
+from raft.core.snapshots import needs_snapshot, takes_chunk
 from raft.core.state import CoreOptions, Role
 from tests.proof.simulation.disk import Disk, Snapshot
 from tests.proof.simulation.streaming import Library, Receiver, Sender
@@ -137,7 +138,9 @@ class Node:
     def receive(self, sender: int, message: Message) -> None:
         self.running.receive(sender, message, self.clock())
         self._changed()
-        if isinstance(message, InstallSnapshotResponse):
+        if isinstance(message, InstallSnapshot) and takes_chunk(self.running.state, message):
+            self.receiver.arrived.append((sender, message))
+        elif isinstance(message, InstallSnapshotResponse):
             self._on_snapshot_response(sender, message)
 
     def tick(self) -> None:
@@ -215,11 +218,11 @@ class Node:
             effects = self.running.take_effects()
             self._changed()
             self.news.extend(effects.news)
-            work = _has_work(effects)
+            work = _has_work(effects) or bool(self.receiver.arrived)
             if work:
                 yield from self._write_and_send(effects)
                 yield from self._apply_and_answer(effects)
-            yield from self._stream(effects)
+            yield from self._stream()
             if not work:
                 return
 
@@ -273,16 +276,17 @@ class Node:
         if entry.kind == EntryKind.CONFIGURATION:
             self.applied_configuration = entry.data
 
-    def _stream(self, effects: Effects) -> Iterator[str]:
+    def _stream(self) -> Iterator[str]:
         state = self.running.state
         if state.role is not Role.LEADER:
             self.sender.streams.clear()
-        for peer in effects.snapshots_wanted:
+        for peer in [peer for peer in state.progress if needs_snapshot(state, peer)]:
             chunk = self.sender.want(peer, state.term, self.disk.snapshot, self.clock())
             if chunk is not None and state.role is Role.LEADER:
                 yield "chunk"
                 self._send(peer, chunk)
-        for leader, arrived in effects.snapshot_chunks:
+        while self.receiver.arrived:
+            leader, arrived = self.receiver.arrived.pop(0)
             yield "receive chunk"
             self._send(leader, self.receiver.on_chunk(leader, arrived, state.term))
             if self.receiver.complete is not None and self.loads_at_once:
@@ -312,7 +316,6 @@ def _has_work(effects: Effects) -> bool:
         or effects.committed is not None
         or effects.reads_ready
         or effects.reads_failed
-        or effects.snapshot_chunks
     )
 
 

@@ -31,10 +31,8 @@ from raft.node import RaftNode
 from raft.peers.messages import Forward, NodeMessage, PeerMessage
 from raft.storage.errors import DiskFullError
 from raft.storage.snapshots import SnapshotStore
-from raft.worker.installs import Installs
 from raft.worker.projection import ProjectorFeed
-from raft.worker.snapshot_receiver import SnapshotReceiver
-from raft.worker.snapshot_sender import SnapshotSender
+from raft.worker.snapshot_receiver import Incoming, SnapshotReceiver
 from raft.worker.writes import Applier
 from settings import (
     ClusterSettings,
@@ -52,7 +50,7 @@ from tests.proof.simulation.stored import CLUSTER, StoredDisk
 if TYPE_CHECKING:
     from tests.proof.simulation.faults import Scenario
 
-STALL_MS = 100.0
+REPEAT_MS = 100.0
 MAX_PENDING = 200
 READS = frozenset({b"MGET", b"KEYS", b"REWARD", b"~VERSION"})  # what clients ask without writing
 EVENTS = (  # after each of them the checker looks at the core
@@ -163,7 +161,7 @@ class SimulatedNode:
         self.applied_configuration = b""  # of the newest CONFIGURATION entry applied
         self.news: list[str] = []
         self.connections = Connections(self)
-        self.load_job: Load | None = None
+        self.load_job: Callable[[], None] | None = None
         self.loaded: Snapshot | None = None
         self.child: Iterator[None] | None = None  # writes a snapshot
         self.compact_to = 0
@@ -201,8 +199,10 @@ class SimulatedNode:
         process.machine.newest_rules = self.newest_rules
         self._refuse_unknown_rules(process.machine)
         process.feed = SimulatedFeed(self.connections.wake)
-        process.installs = self._new_installs(process)
-        process.snapshots.pinned = process.installs.pinned_index
+        process.snapshot_receiver = SimulatedReceiver(self, process)
+        process.snapshot_sender.repeat_ms = REPEAT_MS
+        if self.scenario.snapshots is not None:
+            process.snapshot_sender.chunk_bytes = self.scenario.snapshots.chunk_bytes
         self._watch(process)
         self.process = process
         self.observer.started(self)
@@ -306,7 +306,7 @@ class SimulatedNode:
         """Fork a child that writes what is applied now, if that is news."""
         process = self.process
         assert process is not None
-        if self.child is not None or process.installs.loading or not self.applied:
+        if self.child is not None or process.snapshot_receiver.loading or not self.applied:
             return False
         last = self.applied[-1]
         if last.index <= self.disk.snapshot.index:
@@ -332,41 +332,26 @@ class SimulatedNode:
     def compact(self) -> None:
         """Remove at most one file of the log (Snapshots._compact)."""
         assert self.process is not None
-        pinned = self.process.installs.pinned_index()
+        pinned = self.process.snapshot_sender.pinned_index()
         upto = min(self.compact_to, len(self.applied), self.disk.snapshot.index)
         if pinned is not None:
             upto = min(upto, pinned)
         if upto and not self.disk.compact_to(upto) and upto == self.compact_to:
             self.compact_to = 0
 
-    def _new_installs(self, process: RaftNode) -> Installs:
-        """As RaftNode has them, but that the loading thread is a job, and that this node hears of the end."""
-        store, send = self.disk.running.snapshots, self.connections.queue
-        plan = self.scenario.snapshots
-        chunk_bytes = plan.chunk_bytes if plan is not None else 1 << 20
-        self.sender = SnapshotSender(store, self.node_id, send, chunk_bytes=chunk_bytes, stall_ms=STALL_MS)
-        self.incoming = SnapshotReceiver(
-            store, send, self.connections.wake, load=self._load, start=self._start_load
-        )
-        machine, applier = cast(Machine, self), cast(Applier, self)  # see become and configuration
-        return Installs(process.core, machine, applier, self.sender, self.incoming)
-
-    def _start_load(self, run: Callable[[], None]) -> Load:
-        self.load_job = Load(run)
-        return self.load_job
-
     def load_now(self) -> None:
         """The thread that loads what has arrived ends now."""
         job, self.load_job = self.load_job, None
         if job is not None:
-            job.run()
+            job()
 
-    def _load(self, cluster: str, pieces: Iterable[bytes]) -> Machine:
+    def load(self, pieces: Iterable[bytes]) -> Machine:
+        """The machine in a snapshot that has arrived."""
         data = list(pieces)
         self.loaded = self.disk.library.snapshot_of(data)
         self.observer.saving(self, self.loaded)
         self.disk.candidates[self.loaded.index] = self.loaded
-        machine = Machine.load(cluster, data)
+        machine = Machine.load(CLUSTER, data)
         self._refuse_unknown_rules(machine)
         return machine
 
@@ -399,20 +384,27 @@ class SimulatedNode:
 
     def abort_snapshot(self) -> int:
         """Forget a snapshot that comes in. Returns how much of it had come."""
-        progress = self.incoming.progress()
-        self.incoming.drop()
+        assert self.process is not None
+        incoming = self.process.snapshot_receiver.incoming
+        self.process.snapshot_receiver.drop()
         self.load_job = self.loaded = None
-        return 0 if progress is None else progress[0]
+        return 0 if incoming is None else incoming.file.size
 
 
-class Load:
-    """The thread that loads a snapshot, as a job that the simulation runs when it likes."""
+class SimulatedReceiver(SnapshotReceiver):
+    """Its thread is a job that the simulation runs when it likes, and the node hears what is installed: see
+    SimulatedNode.become and configuration."""
 
-    def __init__(self, run: Callable[[], None]) -> None:
-        self.run = run
+    def __init__(self, node: SimulatedNode, process: RaftNode) -> None:
+        machine, applier = cast(Machine, node), cast(Applier, node)
+        super().__init__(process.core, machine, applier, process.storage, process.network)
+        self.node = node
 
-    def join(self, timeout: float | None = None) -> None:
-        """Nothing runs beside the simulation."""
+    def _start_loading(self, incoming: Incoming) -> None:
+        self.node.load_job = lambda: self._load(incoming)
+
+    def _machine_of(self, pieces: Iterator[bytes]) -> Machine:
+        return self.node.load(pieces)
 
 
 class WatchedEvents(Events):

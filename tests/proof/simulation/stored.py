@@ -175,7 +175,7 @@ class StoredDisk(Witness):
         The last one is the parent's again: it adopts the file. Raises DiskFullError, StorageError."""
         store = self.running.snapshots
         child = copy.copy(store)
-        child._damaged, child._readers = dict(store._damaged), {}
+        child._damaged = dict(store._damaged)
         self.candidates[snapshot.index] = snapshot
         try:
             writer = child.writer(snapshot.index, snapshot.term, snapshot.configuration)

@@ -1,4 +1,4 @@
-"""How a simulated node streams snapshots: raft/worker/snapshot_sender.py without files, windows and threads.
+"""How a simulated node streams snapshots: raft/worker/snapshot_sender.py without files and threads.
 
 A snapshot travels as the bytes of its name; the library, which all nodes share, knows what they stand for.
 A receiver that mixed up chunks of two snapshots would ask for a name that nobody ever gave.
@@ -99,6 +99,7 @@ class Receiver:
     def __init__(self, library: Library, save: Callable[[Snapshot], None]) -> None:
         self.library = library
         self.save = save
+        self.arrived: list[tuple[int, InstallSnapshot]] = []  # taken in once the turn's term is stored
         self.source = (0, 0, 0)  # leader, last index, total
         self.data = b""
         self.complete: Snapshot | None = None  # durable, and being loaded

@@ -6,6 +6,7 @@ import pytest
 
 from raft.core.effects import HardState
 from raft.core.messages import AppendEntries, AppendEntriesResponse, RequestVoteResponse
+from raft.core.snapshots import needs_snapshot
 from raft.core.state import CoreOptions, Role
 from tests.raft.core.lab import HEARTBEAT, TIMEOUT_MAX, TIMEOUT_MIN, Lab, acknowledge_all, leader_alone
 
@@ -316,4 +317,4 @@ def test_who_leads_no_more_wants_no_snapshot_sent() -> None:
         core.tick(lab.now)
         if step_down:
             core.receive(2, AppendEntriesResponse(9, False, 0), lab.now)
-        assert core.take_effects().snapshots_wanted == ([] if step_down else [3])
+        assert [peer for peer in (2, 3) if needs_snapshot(state, peer)] == ([] if step_down else [3])

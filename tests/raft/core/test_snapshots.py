@@ -14,6 +14,7 @@ from raft.core.messages import (
     InstallSnapshot,
     InstallSnapshotResponse,
 )
+from raft.core.snapshots import takes_chunk
 from raft.core.state import Role
 from tests.raft.core.lab import Lab, append, leader_alone
 
@@ -46,7 +47,8 @@ def test_a_snapshot_brings_word_of_its_leader_and_its_term() -> None:
     lab.nodes[1].receive(2, chunk(9, in_term=3))
     effects = lab.nodes[1].running.take_effects()
     assert effects.hard_state == HardState(3, None)
-    assert effects.snapshot_chunks == [(2, chunk(9, in_term=3))]
+    assert takes_chunk(lab.state(1), chunk(9, in_term=3))
+    assert not takes_chunk(lab.state(1), chunk(9, in_term=2)), "of an earlier leader"
     assert lab.state(1).leader_id == 2
 
 
@@ -102,7 +104,7 @@ def test_a_snapshot_of_what_is_committed_changes_nothing_bugs_43() -> None:
     lab.settle(1)
     lab.nodes[1].receive(2, chunk(2))
     effects = lab.nodes[1].running.take_effects()
-    assert not effects.snapshot_chunks
+    assert not takes_chunk(lab.state(1), chunk(2))
     assert effects.messages == [(2, AppendEntriesResponse(1, True, 3))]
     assert not installed(lab, 3, 1), "a second one, loaded in vain"
     assert answers(lab) == [AppendEntriesResponse(1, True, 3)]
@@ -150,7 +152,7 @@ def test_a_peers_answer_about_a_snapshot_is_contact_and_no_match() -> None:
 
 def test_after_compaction_prev_index_0_is_checked_by_what_is_committed_bugs_23() -> None:
     lab = follower()
-    lab.nodes[1].receive(2, chunk(5))
+    lab.nodes[1].running.receive(2, chunk(5), lab.now)
     lab.nodes[1].running.take_effects()
     installed(lab, 5, 1)
     lab.settle(1)

@@ -21,7 +21,7 @@ from raft.storage.errors import (
     StorageError,
 )
 from raft.storage.snapshot_format import MAX_CHUNK
-from raft.storage.snapshots import SYNC_BYTES, IncomingSnapshot, SnapshotInfo
+from raft.storage.snapshots import SYNC_BYTES, SnapshotInfo, SnapshotStore
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import (
@@ -50,6 +50,14 @@ def raw(index: int, cluster: str = "test", term: int = 1) -> bytes:
     disk = make_disk()
     take_snapshot(open_snapshots(disk, cluster), index, term)
     return disk.file(snapshot_path(index))
+
+
+def receive(store: SnapshotStore, index: int, data: bytes) -> SnapshotInfo:
+    """What a follower does with a leader's file."""
+    file = store.new_file(index, incoming=True)
+    for offset in range(0, len(data), 150):
+        file.write(data[offset : offset + 150])
+    return store.put_in_place(file, store.verify_incoming(file, index, 1).header)
 
 
 def snapshot_files(disk: FaultyDisk) -> list[str]:
@@ -249,7 +257,7 @@ def test_leftovers_of_unfinished_snapshots_are_removed() -> None:
     disk = with_snapshots(9)
     store = open_snapshots(disk)
     store.writer(12, 1, b"").write(b"half")
-    store.receive(13, 1).write(0, raw(13)[:100])
+    store.new_file(13, incoming=True).write(raw(13)[:100])
     assert len(snapshot_files(disk)) == 3
     store.discard_unfinished()
     assert snapshot_files(disk) == [snapshot_path(9).name, "snapshot-0000000000000013.incoming.tmp"]
@@ -320,9 +328,7 @@ def test_a_write_error_leaves_the_one_before(call: str, error: int, incoming: bo
 
     def make() -> None:
         if incoming:
-            receiver = store.receive(9, 1)
-            receiver.write(0, raw(9))
-            receiver.finish()
+            receive(store, 9, raw(9))
         else:
             take_snapshot(store, 9)
 
@@ -368,11 +374,7 @@ def take_three(disk: FaultyDisk, note: Callable[[int], None]) -> None:
 def receive_two(disk: FaultyDisk, note: Callable[[int], None]) -> None:
     store = open_snapshots(disk)
     for index in (5, 9):
-        data = raw(index)
-        receiver = store.receive(index, 1)
-        for offset in range(0, len(data), 150):
-            receiver.write(offset, data[offset : offset + 150])
-        receiver.finish()
+        receive(store, index, raw(index))
         note(index)
     store.prune(keep=1)
 
@@ -420,63 +422,18 @@ def test_power_loss_at_every_operation_leaves_a_whole_snapshot(
 # --- receiving
 
 
-def feed(receiver: IncomingSnapshot, data: bytes, step: int) -> SnapshotInfo:
-    offset = 0
-    while offset < len(data):
-        assert not receiver.complete
-        offset = receiver.write(offset, data[offset : offset + step])
-    assert receiver.complete
-    return receiver.finish()
-
-
-@pytest.mark.parametrize("step", [1, 7, 100, 1 << 20])
-def test_a_streamed_snapshot_equals_the_senders(step: int) -> None:
-    sender_disk, disk = with_snapshots(5, 9), make_disk()
-    sender, store = open_snapshots(sender_disk), open_snapshots(disk)
-    info = sender.latest()
-    assert info is not None
-    receiver = store.receive(9, 1)
-    while not receiver.complete:
-        receiver.write(receiver.received, sender.read_at(info, receiver.received, step))
-    assert receiver.finish().bytes == info.bytes
-    assert sender.read_at(info, info.bytes, 10) == b""
-    assert disk.file(snapshot_path(9)) == sender_disk.file(snapshot_path(9))
-    check_snapshot(store, 9)
-    check_snapshot(open_snapshots(disk), 9)
-
-
 def test_a_snapshot_that_is_being_sent_outlives_its_pruning() -> None:
-    disk = with_snapshots(9)
+    disk = make_disk()
     store = open_snapshots(disk)
-    info = store.latest()
-    assert info is not None
-    content = store.read_at(info, 0, 100)
+    info = take_snapshot(store, 9)
+    reader = store.reader(info)
     for index in (20, 30):
         take_snapshot(store, index)
         store.prune()
     assert snapshot_path(9).name not in snapshot_files(disk)
-    while data := store.read_at(info, len(content), 100):
-        content += data
-    assert content == raw(9)
-    store.release(info)
-    store.release(info)
+    assert reader.read_at(0, 100) + reader.read_at(100, info.bytes) == raw(9)
+    reader.close()
     assert disk.open_files == []
-
-
-def test_pieces_that_come_twice_or_too_early_do_no_harm() -> None:
-    """Within one install: the network repeats and reorders."""
-    disk, data = make_disk(), raw(9)
-    store = open_snapshots(disk)
-    receiver = store.receive(9, 1)
-    rng = random.Random(4)
-    pieces = [(at, data[at : at + 64]) for at in range(0, len(data), 40)]  # they overlap as well
-    while not receiver.complete:
-        offset, piece = rng.choice(pieces)
-        before = receiver.received
-        after = receiver.write(offset, piece)
-        assert after == receiver.received == max(before, offset + len(piece) if offset <= before else before)
-    receiver.finish()
-    check_snapshot(open_snapshots(disk), 9)
 
 
 def test_the_same_snapshot_installed_again_changes_nothing() -> None:
@@ -484,75 +441,27 @@ def test_the_same_snapshot_installed_again_changes_nothing() -> None:
     disk = with_snapshots(5)
     store = open_snapshots(disk)
     for _ in range(3):
-        assert feed(store.receive(9, 1), raw(9), 100).index == 9
+        assert receive(store, 9, raw(9)).index == 9
         check_snapshot(store, 9)
-    assert feed(store.receive(5, 1), raw(5), 100).index == 9, "an older one neither"
+    assert receive(store, 5, raw(5)).index == 9, "an older one neither"
     check_snapshot(open_snapshots(disk), 9)
     assert disk.open_files == []
     assert snapshot_files(disk) == [snapshot_path(5).name, snapshot_path(9).name]
 
 
-@pytest.mark.parametrize("done", [0, 1, 50, 300])
-def test_an_install_that_is_given_up_is_begun_afresh(done: int) -> None:
-    disk = make_disk()
-    store = open_snapshots(disk)
-    first = store.receive(9, 1)
-    first.write(0, raw(9)[:done])
-    second = store.receive(9, 1)  # without abort: the leader began again
-    assert second.received == 0
-    with pytest.raises(StorageError, match="given up"):
-        first.write(done, raw(9)[done:])
-    feed(second, raw(9), 33)
-    check_snapshot(store, 9)
-    third = store.receive(20, 1)
-    third.write(0, raw(20)[:done])
-    third.abort()
-    third.abort()
-    assert disk.open_files == []
-    assert snapshot_files(disk) == [snapshot_path(9).name]
-
-
-def test_a_whole_snapshot_may_be_read_before_it_is_put_in_place() -> None:
-    disk, data = with_snapshots(5), raw(9)
-    store = open_snapshots(disk)
-    receiver = store.receive(9, 1)
-    receiver.write(0, data)
-    staged = receiver.staged()
-    assert (staged.index, staged.term, staged.bytes) == (9, 1, len(data))
-    assert list(store.open_chunks(staged)) == make_chunks(9)
-    check_snapshot(store, 5)
-    receiver.finish()
-    check_snapshot(store, 9)
-    cut = store.receive(20, 1)
-    cut.write(0, raw(20)[:-1])
-    with pytest.raises(SnapshotRefusedError, match="before its end"):
-        cut.staged()
-    assert snapshot_files(disk) == [snapshot_path(5).name, snapshot_path(9).name]
-
-
 def test_every_damaged_byte_and_every_early_end_is_refused_before_the_rename() -> None:
-    """What was refused leaves nothing behind, and the next install works."""
     data = raw(9)
     disk = with_snapshots(5)
     store = open_snapshots(disk)
     for at in range(len(data)):
         flipped = bytearray(data)
         flipped[at] ^= 1 << at % 8
-        with pytest.raises(SnapshotRefusedError, match="entry 9"):
-            receiver = store.receive(9, 1)
-            for offset in range(0, len(data), 64):
-                receiver.write(offset, bytes(flipped)[offset : offset + 64])
-            receiver.finish()  # a length that grew waits for more, which never comes
-        early = store.receive(9, 1)
-        early.write(0, data[:at])
-        assert not early.complete
-        with pytest.raises(SnapshotRefusedError, match="before its end"):
-            early.finish()
-        assert snapshot_files(disk) == [snapshot_path(5).name]
-    assert disk.open_files == []
-    check_snapshot(store, 5)
-    feed(store.receive(9, 1), data, 64)
-    check_snapshot(store, 9)
+        for damaged in (data[:at], bytes(flipped)):
+            with pytest.raises(SnapshotRefusedError, match="entry 9"):
+                receive(store, 9, damaged)
+    check_snapshot(open_snapshots(disk), 5)
+    receive(store, 9, data)
+    assert disk.file(snapshot_path(9)) == data
 
 
 @pytest.mark.parametrize(
@@ -571,6 +480,5 @@ def test_a_foreign_snapshot_is_refused(data: bytes, reason: str) -> None:
     disk = make_disk()
     store = open_snapshots(disk)
     with pytest.raises(SnapshotRefusedError, match=reason):
-        feed(store.receive(9, 1), data, 1 << 20)
-    assert snapshot_files(disk) == []
-    assert store.latest() is None
+        receive(store, 9, data)
+    assert store.latest() is open_snapshots(disk).latest() is None

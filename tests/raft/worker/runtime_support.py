@@ -283,11 +283,7 @@ class Bench:
         if backups is not None:
             self.router.backups = Backups(backups)
             self.router.takers[Backups] = self.router.backups.take
-        self.applier, self.snapshots, self.installs = (
-            self.node.applier,
-            self.node.snapshots,
-            self.node.installs,
-        )
+        self.applier, self.snapshots = self.node.applier, self.node.snapshots
         self.pings, self.feed, self.digests = self.node.pings, self.node.feed, self.node.digests
         self.policy = policy(settings)
         self.waiters: list[Waiter] = []

@@ -105,11 +105,11 @@ def test_what_a_follower_is_sent_and_a_backup_do_not_get_in_each_others_way(
 ) -> None:
     info = take(store, 1)
     ask("OPEN")
-    store.read_at(info, 0, 10)
+    reader = store.reader(info)
     for index in (2, 3):
         take(store, index)
     store.prune()
-    store.release(info)
+    reader.close()
     assert isinstance(ask("READ", 1, 0), bytes)
 
 

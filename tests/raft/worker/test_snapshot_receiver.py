@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import logging
 import threading
 import tracemalloc
 from collections.abc import Iterator
@@ -16,10 +15,11 @@ from machine.machine import Machine
 from machine.rules import OtherReleaseError
 from machine.snapshot import SnapshotFormatError
 from raft.core.configuration import ConfigurationFormatError, encode_configuration
-from raft.core.messages import InstallSnapshot
+from raft.core.messages import InstallSnapshot, InstallSnapshotResponse
+from raft.core.state import Role
 from raft.storage.disk import Disk
 from raft.storage.errors import StorageError
-from raft.storage.snapshots import SnapshotInfo, SnapshotStore
+from raft.storage.snapshots import SnapshotStore
 from raft.worker import snapshot_receiver as install_receive
 from raft.worker.snapshot_receiver import DISK_FULL_PAUSE_MS, LONGEST_PAUSE_MS, REFUSED_PAUSE_MS
 from tests.raft.storage.memory_disk import PowerLoss
@@ -33,6 +33,7 @@ from tests.raft.worker.install_support import (
     make_machine,
     memory_disk,
 )
+from tests.raft.worker.runtime_support import Bench
 
 
 class Gate:
@@ -70,7 +71,7 @@ def leftovers(follower: Follower) -> list[str]:
 
 def install(follower: Follower, source: Source, now: float = 0.0) -> None:
     assert follower.feed(source, now=now) == source.info.bytes
-    assert follower.install() is not None
+    assert follower.install(now)
 
 
 # --- the plain way
@@ -78,25 +79,31 @@ def install(follower: Follower, source: Source, now: float = 0.0) -> None:
 
 def test_a_snapshot_is_received_loaded_and_put_in_place(tmp_path: Path) -> None:
     follower, source = Follower(Disk(), tmp_path), Source(30)
-    assert follower.receiver.take_installed() is None
-    middle = follower.feed(source, end=5 * CHUNK)
-    assert follower.receiver.progress() == (middle, source.info.bytes)
-    assert (follower.receiver.index, follower.receiver.loading) == (30, False)
+    assert follower.feed(source, end=5 * CHUNK) == 5 * CHUNK
+    assert not follower.install() and not follower.receiver.loading
     assert follower.feed(source, 5 * CHUNK) == source.info.bytes
-    assert (follower.receiver.index, follower.receiver.loading) == (30, True)
-    assert follower.receiver.progress() == (source.info.bytes, source.info.bytes)
+    assert follower.receiver.loading
     follower.wait_for_loader()
-    assert follower.wakes == 1
+    assert follower.network.wakes == 1
     assert follower.store.latest() is None, "not before the machine is loaded"
-    assert follower.install() is not None
-    assert follower.install() is None
-    assert (follower.receiver.index, follower.receiver.loading) == (0, False)
-    assert follower.receiver.progress() is None
+    assert follower.install()
+    assert not follower.install() and not follower.receiver.loading
+    assert follower.applier.configuration == source.info.configuration
     assert (tmp_path / source.info.path.name).read_bytes() == source.data
     check_installed(follower, source)
 
 
-def test_neither_side_holds_the_file_in_memory(tmp_path: Path) -> None:
+def test_a_chunk_is_taken_only_once_its_term_is_on_disk(tmp_path: Path) -> None:
+    """Else a crash could leave a snapshot of a term that the node has not stored: it would not start."""
+    bench, source = Bench(directory=tmp_path), Source(20)
+    for wanted in ([], [CHUNK]):
+        assert not list(tmp_path.glob("*.incoming.tmp"))
+        bench.turn((2, source.chunk(0)))
+        assert [answer.wanted for answer in bench.network.take(InstallSnapshotResponse)] == wanted
+    bench.node.snapshot_receiver.close()
+
+
+def test_the_file_is_not_held_in_memory(tmp_path: Path) -> None:
     source = Source(1600, cut=(200_000,))
     assert source.info.bytes > 9_000_000
     follower = Follower(Disk(), tmp_path)
@@ -123,7 +130,7 @@ def test_snapshots_received_one_after_another_do_not_fill_the_disk() -> None:
 
 
 def test_a_duplicate_snapshot_does_not_disable_the_follower(gate: Gate) -> None:
-    """Every chunk twice, the whole of it again while it loads and after it was installed, then on."""
+    """Every chunk twice, the whole of it again while it loads, then on."""
     follower, source = Follower(), Source(20)
     for offset in range(0, source.info.bytes, CHUNK):
         for _ in range(2):
@@ -132,10 +139,8 @@ def test_a_duplicate_snapshot_does_not_disable_the_follower(gate: Gate) -> None:
     for _ in range(2):
         assert follower.feed(source) == source.info.bytes
     gate.open.set()
-    assert follower.install() is not None
+    assert follower.install()
     assert gate.loads == 1
-    install(follower, source)  # the core keeps this away; the receiver alone must not break on it either
-    assert follower.installs == 1
     newer = Source(30)
     install(follower, newer)
     assert follower.machine.digest() == newer.machine.digest()
@@ -145,14 +150,14 @@ def test_a_duplicate_snapshot_does_not_disable_the_follower(gate: Gate) -> None:
 def test_chunks_in_the_wrong_place_are_dropped_and_answered_with_what_is_wanted() -> None:
     follower, source = Follower(), Source(20)
     assert follower.wanted(2, source.chunk(CHUNK)) == 0
-    assert follower.receiver.index == 0
+    assert leftovers(follower) == []
     assert follower.wanted(2, source.chunk(0)) == CHUNK
     assert follower.wanted(2, source.chunk(2 * CHUNK)) == CHUNK
     assert follower.wanted(2, source.chunk(CHUNK - 10, 20)) == CHUNK + 10
     assert follower.wanted(2, source.chunk(0)) == CHUNK + 10
     assert follower.wanted(2, source.chunk(source.info.bytes)) == CHUNK + 10, "the empty one asks"
     assert follower.feed(source, CHUNK + 10) == source.info.bytes
-    assert follower.install() is not None
+    assert follower.install()
     check_installed(follower, source)
 
 
@@ -171,7 +176,7 @@ def test_the_same_leader_resumes_in_a_later_term() -> None:
     assert follower.wanted(2, source.chunk(0, term=9)) == 4 * CHUNK
     assert follower.wanted(2, source.chunk(4 * CHUNK, term=9)) == 5 * CHUNK
     assert follower.feed(source, 5 * CHUNK) == source.info.bytes
-    assert follower.install() is not None
+    assert follower.install()
     check_installed(follower, source)
 
 
@@ -190,10 +195,10 @@ def test_two_files_are_never_mixed(
     assert (first.info.bytes == second.info.bytes) == (len(cut) > 1)
     follower.feed(first, end=4 * CHUNK)
     assert follower.wanted(leader, second.chunk(4 * CHUNK)) == 0
-    assert follower.receiver.progress() == (4 * CHUNK, first.info.bytes), "it may yet go on"
+    assert follower.wanted(2, first.chunk(0)) == 4 * CHUNK, "it may yet go on"
     assert follower.wanted(leader, second.chunk(0)) == CHUNK
     assert follower.feed(second, CHUNK) == second.info.bytes
-    assert follower.install() is not None
+    assert follower.install()
     assert "refused" not in caplog.text
     check_installed(follower, second)
 
@@ -205,7 +210,7 @@ def test_the_beginning_of_another_snapshot_replaces_the_unfinished_one(entries: 
     follower, first, second = Follower(), Source(30), Source(entries, leader=leader)
     follower.feed(first, end=4 * CHUNK)
     assert follower.wanted(leader, second.chunk(4 * CHUNK)) == 0
-    assert follower.receiver.progress() == (4 * CHUNK, first.info.bytes), "not before its beginning comes"
+    assert follower.wanted(2, first.chunk(0)) == 4 * CHUNK, "not before its beginning comes"
     install(follower, second)
     check_installed(follower, second)
 
@@ -219,11 +224,12 @@ def test_while_it_loads_what_it_covers_is_whole_and_a_newer_one_has_to_wait(gate
     assert follower.wanted(3, other.chunk(0)) == other.info.bytes
     assert follower.wanted(3, older.chunk(0)) == older.info.bytes
     assert follower.wanted(2, newer.chunk(0)) == 0
-    assert follower.receiver.take_installed() is None
+    follower.receiver.advance(0.0)
+    assert follower.receiver.loading
     gate.open.set()
     follower.wait_for_loader()
     assert follower.wanted(2, newer.chunk(0)) == 0, "the load is not taken yet"
-    assert follower.install() is not None
+    assert follower.install()
     check_installed(follower, source)
     install(follower, newer)
     assert follower.machine.digest() == newer.machine.digest()
@@ -241,11 +247,10 @@ def test_a_refused_snapshot_leaves_nothing_that_the_next_attempt_meets(
     for at in range(0, len(good), 1789):
         follower = Follower()
         source.data = good[:at] + bytes([good[at] ^ 4]) + good[at + 1 :]
-        wanted = [follower.wanted(2, source.chunk(offset)) for offset in range(0, len(good), CHUNK)]
-        refused = wanted.index(0)
-        assert wanted[refused:] == [0] * (len(wanted) - refused)
-        assert leftovers(follower) == []
-        assert (follower.receiver.index, follower.receiver.loading) == (0, False)
+        follower.feed(source)
+        assert not follower.install()
+        assert follower.wanted(2, source.chunk(len(good))) == 0
+        assert follower.disk.listdir(DIRECTORY) == []
         source.data = good
         assert follower.wanted(2, source.chunk(0), REFUSED_PAUSE_MS - 1) == 0
         install(follower, source, now=REFUSED_PAUSE_MS)
@@ -258,32 +263,11 @@ def test_a_wrong_total_does_not_wedge(change: int) -> None:
     """The file ends before or after it was said to end: neither side may wait for ever."""
     follower, source = Follower(), Source(6)
     total = source.info.bytes + change
-    data = source.data + bytes(change) if change > 0 else source.data[:change]
-    wanted = 0
-    for offset in range(0, total, CHUNK):
-        piece = data[offset : offset + CHUNK]
-        wanted = follower.wanted(2, InstallSnapshot(5, 2, 6, 1, offset, total, piece))
-    assert wanted == 0
+    assert follower.wanted(2, InstallSnapshot(5, 2, 6, 1, 0, total, source.data + bytes(100))) == total
+    assert not follower.install()
+    assert follower.wanted(2, InstallSnapshot(5, 2, 6, 1, total, total, b"")) == 0
     assert leftovers(follower) == []
     install(follower, source, now=REFUSED_PAUSE_MS)
-
-
-def test_a_chunk_that_goes_beyond_the_end_is_refused() -> None:
-    follower, source = Follower(), Source(6)
-    total = source.info.bytes - 10
-    wanted = [
-        follower.wanted(2, InstallSnapshot(5, 2, 6, 1, offset, total, source.data[offset : offset + CHUNK]))
-        for offset in range(0, total, CHUNK)
-    ]
-    assert wanted[-1] == 0
-    assert not follower.receiver.loading
-
-
-def test_a_file_that_ends_with_a_chunk_but_before_its_total_is_refused() -> None:
-    follower, source = Follower(), Source(6)
-    whole = InstallSnapshot(5, 2, 6, 1, 0, source.info.bytes + 10, source.data)
-    assert follower.wanted(2, whole) == 0
-    assert not follower.receiver.loading
 
 
 def test_a_leader_whose_file_is_damaged_is_asked_ever_more_rarely() -> None:
@@ -291,12 +275,12 @@ def test_a_leader_whose_file_is_damaged_is_asked_ever_more_rarely() -> None:
     good, source.data = source.data, source.data[:-1] + b"x"
     now, pauses = 0.0, []
     for _ in range(9):
-        assert follower.feed(source, now=now) == 0
+        follower.feed(source, now=now)
+        assert not follower.install(now)
         began = now
         while follower.wanted(2, source.chunk(0), now) == 0:
             now += 500
         pauses.append(now - began)
-        follower.receiver.drop()
     assert pauses[:4] == [1000, 2000, 4000, 8000]
     assert pauses[-1] == LONGEST_PAUSE_MS
     source.data = good
@@ -308,21 +292,22 @@ def test_what_is_no_machine_stops_the_node_but_is_never_put_in_place(broken: str
     """A file that no start could load. The disk still holds what it held."""
     follower, before = Follower(), Source(20)
     install(follower, before)
-    store = SnapshotStore.open(DIRECTORY, CLUSTER, disk=memory_disk())
+    disk = memory_disk()
+    store = SnapshotStore.open(DIRECTORY, CLUSTER, disk=disk)
     configuration = b"rubbish" if broken == "configuration" else encode_configuration(CONFIGURATION)
     writer = store.writer(30, 1, configuration)
     pieces = {"machine": [b"rubbish"], "release": [b"\x99\0\0\0\x01\x9a\xb2super-node-machine"]}
     for piece in pieces.get(broken) or make_machine(29 if broken == "index" else 30).dump():
         writer.write(piece)
     info = writer.commit()
-    data = store.read_at(info, 0, info.bytes)
+    data = disk.file(info.path)
     for offset in range(0, info.bytes, CHUNK):
         piece = data[offset : offset + CHUNK]
         follower.wanted(2, InstallSnapshot(5, 2, 30, 1, offset, info.bytes, piece))
     errors = {"configuration": ConfigurationFormatError, "release": OtherReleaseError}
     with pytest.raises(errors.get(broken, SnapshotFormatError)):
         follower.install()
-    assert follower.wakes == 2
+    assert follower.network.wakes == 2
     check_installed(follower, before)
     install(follower, Source(30))
 
@@ -357,7 +342,7 @@ def test_a_disk_that_is_full_at_the_beginning_or_the_very_end(call: str) -> None
     follower, source = Follower(), Source(30)
     follower.disk.fail(call, errno.ENOSPC, name="snapshot-", times=1)
     follower.feed(source)
-    assert follower.install() is None
+    assert not follower.install()
     assert follower.wanted(2, source.chunk(source.info.bytes)) == 0
     assert leftovers(follower) == []
     install(follower, source, DISK_FULL_PAUSE_MS)
@@ -387,7 +372,7 @@ def test_a_power_loss_at_every_operation_leaves_what_can_be_started() -> None:
         finished = False
         try:
             follower.feed(source)
-            finished = follower.install() is not None
+            finished = follower.install()
         except PowerLoss:
             follower.wait_for_loader()
         digests = {before.machine.digest(), source.machine.digest()}
@@ -395,7 +380,7 @@ def test_a_power_loss_at_every_operation_leaves_what_can_be_started() -> None:
             again = Follower(after)
             assert again.machine.digest() in (digests if not finished else {source.machine.digest()})
             assert leftovers(again) == []
-            if again.commit_index < 9:
+            if again.state.commit_index < 9:
                 install(again, source)
             assert again.machine.digest() == source.machine.digest()
         if finished:
@@ -407,20 +392,19 @@ def test_a_power_loss_at_every_operation_leaves_what_can_be_started() -> None:
 
 
 @pytest.mark.parametrize("loading", [False, True])
-def test_what_is_dropped_is_gone_and_the_next_one_comes(loading: bool, gate: Gate) -> None:
-    follower, source = Follower(), Source(30)
-    follower.feed(source, end=None if loading else 4 * CHUNK)
-    load = follower.receiver._load
-    follower.receiver.drop()
-    follower.receiver.drop()
-    assert follower.receiver.index == 0
-    assert leftovers(follower) == []
+@pytest.mark.parametrize("why", [{"role": Role.LEADER}, {"commit_index": 30}], ids=["leads", "overtaken"])
+def test_what_is_of_no_use_any_more_is_gone_and_the_next_one_comes(
+    loading: bool, why: dict[str, object], gate: Gate
+) -> None:
+    follower, source = Follower(), Source(40)
+    follower.feed(Source(30), end=None if loading else 4 * CHUNK)
+    vars(follower.state).update(why)
+    follower.receiver.advance(0.0)
+    assert leftovers(follower) == [] and not follower.receiver.loading
     gate.open.set()
-    if load is not None:
-        load.thread.join(20)
-        assert follower.wakes == 0
-    assert follower.receiver.take_installed() is None
-    assert follower.disk.open_files == []
+    assert not follower.install()
+    assert follower.network.wakes == 0 and follower.disk.open_files == []
+    follower.state.role = Role.FOLLOWER
     install(follower, source)
     check_installed(follower, source)
 
@@ -428,43 +412,20 @@ def test_what_is_dropped_is_gone_and_the_next_one_comes(loading: bool, gate: Gat
 def test_close_waits_for_the_thread_which_ends_with_the_next_piece(monkeypatch: pytest.MonkeyPatch) -> None:
     follower, source = Follower(), Source(30, cut=(1000,))
     reading, closing, pieces = threading.Event(), threading.Event(), 0
-    original = follower.store.open_chunks
 
-    def open_chunks(info: SnapshotInfo) -> Iterator[bytes]:
+    def load(_cluster: str, chunks: Iterator[bytes]) -> Machine:
         nonlocal pieces
-        for piece in original(info):
+        for _ in chunks:
             pieces += 1
             reading.set()
             assert closing.wait(20)
-            yield piece
+        return source.machine
 
-    monkeypatch.setattr(follower.store, "open_chunks", open_chunks)
+    monkeypatch.setattr(install_receive.Machine, "load", load)
     follower.feed(source)
-    load = follower.receiver._load
-    assert load is not None
     assert reading.wait(20)
     threading.Timer(0.05, closing.set).start()
     follower.receiver.close()
-    assert not load.thread.is_alive()
-    assert pieces == 1
+    assert closing.is_set() and pieces == 1
     follower.receiver.close()
     assert follower.disk.open_files == []
-
-
-def test_a_snapshot_that_this_node_overtook_is_not_installed(gate: Gate, caplog: Any) -> None:
-    """While it loaded, this node applied entries from another leader and took a newer snapshot itself."""
-    follower, source = Follower(), Source(30)
-    follower.feed(source)
-    writer = follower.store.writer(35, 1, encode_configuration(CONFIGURATION))
-    for piece in make_machine(35).dump():
-        writer.write(piece)
-    writer.commit()
-    gate.open.set()
-    follower.wait_for_loader()
-    with caplog.at_level(logging.ERROR):
-        assert follower.receiver.take_installed() is None
-    assert caplog.text == ""
-    latest = follower.store.latest()
-    assert latest is not None
-    assert latest.index == 35
-    assert leftovers(follower) == []

@@ -388,14 +388,14 @@ def test_compaction_stops_at_what_is_being_streamed(tmp_path: Path) -> None:
     bench = leading(tmp_path)
     write(bench, 30, size=500)
     pinned = take(bench)
-    bench.snapshots.pinned = lambda: pinned
+    bench.node.snapshot_sender.pinned_index = lambda: pinned
     for _ in range(3):
         write(bench, 30, size=500)
         take(bench)
     for _ in range(50):
         bench.turn(after_ms=25)
     assert pinned - 8 <= bench.storage.log.first_index <= pinned + 1
-    bench.snapshots.pinned = lambda: None
+    bench.node.snapshot_sender.pinned_index = lambda: None
     until(bench, lambda: bench.snapshots.next_deadline() == float("inf"), after_ms=25)
     assert bench.storage.log.first_index > pinned + 30
 

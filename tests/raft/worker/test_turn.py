@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
@@ -16,7 +17,7 @@ from raft.core.messages import (
     RequestVote,
     RequestVoteResponse,
 )
-from raft.core.state import Progress, Role
+from raft.core.state import Role
 from raft.node import CLOCKS_TOLD_MS, HOUSEKEEPING_MS, MAX_POSTED, raft_node_worker
 from raft.peers.messages import DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
 from raft.storage.errors import DiskFullError, StorageError
@@ -486,47 +487,12 @@ def test_run_ends_with_an_answer_for_everybody() -> None:
 # --- snapshots for peers ------------------------------------------------------------------------------
 
 
-def wants(bench: Bench) -> list[int]:
-    """Whom the node begins to send a snapshot; node 1 leads, and its log begins behind what node 3 needs."""
-    bench.lead()
-    bench.state.log.floor = bench.state.log.last_index + 1
-    asked: list[int] = []
-    bench.installs._sender.want = lambda peer, _term, _now: asked.append(peer)  # type: ignore[method-assign]
-    return asked
-
-
-def test_a_leader_streams_to_whose_next_entry_is_compacted_away() -> None:
-    bench = Bench()
-    asked = wants(bench)
-    bench.turn((3, AppendEntriesResponse(1, True, 0)))
-    assert set(asked) == {3}
-
-
-def test_a_leader_deposed_in_the_same_turn_streams_to_nobody() -> None:
-    """Its chunks would bear the new term: whoever leads that would find two leaders in it, and stop."""
-    bench = Bench()
-    asked = wants(bench)
-    bench.turn((3, AppendEntriesResponse(1, True, 0)), (2, RequestVote(2, 2, 99, 1, transfer=True)))
-    assert (bench.state.role, bench.state.term) == (Role.FOLLOWER, 2)
-    assert asked == []
-
-
-def test_nobody_streams_to_a_peer_that_parted_in_the_same_turn() -> None:
-    bench = Bench()
-    asked = wants(bench)
-    bench.state.progress[4] = Progress(1)  # on its way out: in no configuration any more
-    bench.core.receive(4, AppendEntriesResponse(1, True, 0), bench.node.now)
-    del bench.state.progress[4]
-    bench.turn()
-    assert 4 not in asked
-
-
 def test_the_worker_does_not_spin_while_a_received_snapshot_is_loaded() -> None:
     """Snapshots are left alone meanwhile, so that their deadline may long have passed."""
     bench = Bench()
     bench.turn()
     bench.snapshots._compact_to, bench.snapshots._compact_at = 1, bench.clock.now
-    bench.installs._receiver._load = cast(Any, object())
+    bench.node.snapshot_receiver = cast(Any, SimpleNamespace(loading=True))
     assert bench.node.wait_s() * 1000 == HOUSEKEEPING_MS
 
 

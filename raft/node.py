@@ -311,9 +311,7 @@ class RaftNode:
         self.full_disk = FullDisk(core, self.router, self.meter)
         self.pings = PingBoard(self.meter)
         self.feed = ProjectorFeed(network.wake)
-        self.digests = DigestComparison(
-            core, machine, network.queue, interval_s=settings.raft.digest_interval_s
-        )
+        self.digests = DigestComparison(core, machine, network, interval_s=settings.raft.digest_interval_s)
         self.applier = Applier(
             core,
             machine,
@@ -655,6 +653,7 @@ class RaftNode:
         confirmed = self.storage.hard_state.term, min(state.commit_index, state.durable_index)
         told = self.meter.figures, self.clock.wall_ms(), state.identity, confirmed, self._moved_to()
         self.network.queue(sender, Pong(ping.nonce, ping.sent_ms, *told))
+        self.digests.tell(sender)
 
     def _take_pong(self, sender: int, pong: Pong) -> None:
         self.pings.answered(sender, pong.nonce, self.now, pong.figures, pong.wall_ms)

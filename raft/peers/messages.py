@@ -69,8 +69,8 @@ class ForwardReply(msgspec.Struct, frozen=True, array_like=True, tag="fwr"):
 class DigestReport(msgspec.Struct, frozen=True, array_like=True, tag="dr", gc=False):
     """The digest of the sender's replicated state right after the entry at index: raft/worker/digests.py.
 
-    digest: SHA-256 in hex; "" if the sender has taken none there and will not; "?" if it comes later.
-    wanted: the sender asks for the receiver's own (an answer never asks).
+    digest: SHA-256 in hex. Release 0.1.0 also asks for the receiver's own (wanted) and may answer "" or "?":
+    both are ignored, for each answer to a ping brings a report.
     """
 
     index: int

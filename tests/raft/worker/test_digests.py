@@ -15,17 +15,13 @@ from machine.machine import Machine
 from raft.core.configuration import Configuration
 from raft.core.state import Role
 from raft.peers.frames import MessageCodec
-from raft.peers.messages import DigestReport
+from raft.peers.messages import DigestReport, Ping
 from raft.worker import digests as digesting_module
 from raft.worker.child import ChildSnapshot, Outcome, Result
 from raft.worker.digests import (
-    ASK_MS,
     INLINE_BYTES,
     INLINE_WEIGHT,
-    LONGEST_WAIT_MS,
-    ROUNDS_KEPT,
     SHARE,
-    WAIT_MS,
     DigestComparison,
     Digesting,
     DivergedError,
@@ -83,7 +79,8 @@ class One:
         self.now = 0.0
         core: Any = SimpleNamespace(state=self.state)
         machine: Any = self.machine
-        self.digests = DigestComparison(core, machine, self._send, interval_s=interval_s, digesting=self.stub)
+        network: Any = SimpleNamespace(queue=self._send)
+        self.digests = DigestComparison(core, machine, network, interval_s=interval_s, digesting=self.stub)
 
     def _send(self, peer: int, message: Any) -> bool:
         MessageCodec().encode(message)
@@ -102,12 +99,6 @@ class One:
 
     def hear(self, sender: int, index: int, digest: str, *, wanted: bool = False) -> None:
         self.digests.on_report(sender, DigestReport(index, digest, wanted))
-
-    def asked(self) -> list[tuple[int, int]]:
-        """(peer, index) of every question since the last call."""
-        found = [(peer, report.index) for peer, report in self.sent if report.wanted]
-        self.sent = [each for each in self.sent if not each[1].wanted]
-        return found
 
     def diverged(self) -> str:
         with pytest.raises(DivergedError) as caught:
@@ -131,9 +122,6 @@ def test_members_that_agree_go_on() -> None:
     one.hear(2, 10, A)
     one.poll()
     assert one.digests.agreed_index == 10
-    one.hear(3, 10, A)
-    one.poll(WAIT_MS * 10)
-    assert one.asked() == []
 
 
 def test_who_differs_from_a_majority_ends_and_says_all() -> None:
@@ -224,101 +212,78 @@ def test_without_a_majority_nobody_ends(
     for peer, digest in enumerate(others, start=2):
         one.hear(peer, 10, digest)
     one.poll()
-    one.poll(WAIT_MS)
+    one.hear(2, 11, B)
+    one.poll()
     (record,) = caplog.records
     assert "index 10" in record.getMessage() and "no verdict" in record.getMessage()
     assert one.digests.agreed_index == 0
 
 
-def test_a_voter_that_is_silent_is_asked_and_nobody_ends_without_it(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_silent_voter_has_time_until_the_next_comparison_and_nobody_ends_without_it(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     """The leader may be the one with damaged data."""
     one = One()
-    one.apply(10, A)
-    one.hear(2, 10, B)
-    one.poll()
-    assert one.asked() == []
-    for _ in range(4):
-        one.poll(ASK_MS)
-        assert one.asked() == [(3, 10)]
-    one.poll(WAIT_MS)
-    assert "no verdict" in caplog.text and "[3]" in caplog.text
+    for index in (10, 20):
+        assert caplog.records == []
+        one.apply(index, A)
+        one.hear(2, index, B)
+        one.poll()
+    (record,) = caplog.records
+    assert "no verdict" in record.getMessage() and "[3]" in record.getMessage()
+    one.hear(3, 20, B)  # and yet: now there is a majority
+    one.diverged()
 
 
 def test_a_voter_that_needs_longer_is_waited_for(caplog: pytest.LogCaptureFixture) -> None:
     """It may be the one that makes this node's digest the majority's."""
     one = One()
+    for index in (10, 20):
+        one.apply(index, A)
+        one.hear(2, index, B)
+        one.poll(50_000)
+        one.hear(3, index, A)
+        one.poll()
+        assert one.digests.agreed_index == index
+    assert "no verdict" not in caplog.text
+
+
+def test_alone_with_its_digest_nobody_is_blamed(caplog: pytest.LogCaptureFixture) -> None:
+    one = One()
+    for index in (10, 20, 30):
+        one.apply(index, A)
+        one.poll(60_000)
+    assert caplog.records == [] and one.digests.agreed_index == 0
+
+
+# --- what a peer cannot do ----------------------------------------------------------------------------
+
+
+def test_what_the_first_release_asks_and_answers_does_no_harm(caplog: pytest.LogCaptureFixture) -> None:
+    one = One()
     one.apply(10, A)
-    one.hear(2, 10, B)
-    one.hear(3, 10, "?")
-    for _ in range(20):
-        one.poll(WAIT_MS / 2)
-    assert caplog.records == []
-    one.hear(3, 10, A)
+    one.hear(2, 10, "?")
+    one.hear(2, 10, A, wanted=True)
+    one.hear(2, 5, B, wanted=True)  # of an earlier comparison
+    one.hear(2, 20, "")
     one.poll()
-    assert one.digests.agreed_index == 10
-
-
-@pytest.mark.parametrize("answer", ["", "?"])
-def test_without_a_majority_a_voter_that_took_no_digest_stays_the_verdict(
-    answer: str, caplog: pytest.LogCaptureFixture
-) -> None:
-    one = One()
-    one.apply(10, A)
-    one.hear(2, 10, B)
-    one.hear(3, 10, answer)
-    for _ in range(int(LONGEST_WAIT_MS / WAIT_MS) + 1):
-        one.poll(WAIT_MS)
-    (record,) = caplog.records
-    assert "no verdict" in record.getMessage() and "[3]" in record.getMessage()
-    one.hear(3, 10, B)  # and yet: now there is a majority
-    one.diverged()
-
-
-def test_alone_with_its_digest_nobody_is_blamed() -> None:
-    one = One()
-    one.apply(10, A)
-    one.poll(WAIT_MS)
-    one.poll(WAIT_MS)
-    one.asked()
-    one.poll(WAIT_MS)
-    assert one.asked() == []
-
-
-# --- what a peer asks, and what it cannot do ----------------------------------------------------------
-
-
-def test_who_asks_is_answered() -> None:
-    one = One()
-    one.apply(10, A)
-    one.machine.applied_index = 30
-    one.stub.later = 30
-    one.sent.clear()
-    for index in (10, 15, 30, 31):
-        one.hear(2, index, B, wanted=True)
-    assert one.sent == [
-        (2, DigestReport(10, A)), (2, DigestReport(15, "")),
-        (2, DigestReport(30, "?")), (2, DigestReport(31, "?")),
-    ]  # fmt: skip
-    one.sent.clear()
-    one.hear(9, 10, B, wanted=True)
-    one.hear(2, 10, A)
-    assert one.sent == []
+    assert one.digests.agreed_index == 10 and caplog.records == []
 
 
 @pytest.mark.parametrize("liar", [2, 3])
 def test_no_single_peer_ends_anyone_by_rubbish(liar: int) -> None:
     one, honest = One(leader=ME), 5 - liar
-    for index in range(10, 2000, 10):
-        for wrong in (index - 1, index, index + 10, 2**63, 0, -index):
-            for digest in ("b" * 10**6, B + "\n", "x", "A" * 64, "", "?", B, C):
-                one.hear(liar, wrong, digest, wanted=True)
+    for index in range(10, 200, 10):
         one.apply(index, A)
+        for wrong in (index - 1, index + 10, 2**63, 0, -index, index):
+            for digest in ("b" * 10**6, B + "\n", "x", "A" * 64, "", "?", B, C):
+                for sender in (liar, 9):
+                    one.hear(sender, wrong, digest)
+                one.poll()
         one.hear(honest, index, A)
-        one.poll(ASK_MS)
+        one.poll()
         assert one.digests.agreed_index == index
-    assert len(one.digests._heard[liar]) <= ROUNDS_KEPT
-    assert len(one.digests._rounds) <= ROUNDS_KEPT
-    assert all(len(digest) <= 64 for digest in one.digests._heard[liar].values())
+    assert one.digests._heard == {liar: DigestReport(190, B), honest: DigestReport(190, A)}
 
 
 def test_a_peer_has_one_say_an_index() -> None:
@@ -330,24 +295,6 @@ def test_a_peer_has_one_say_an_index() -> None:
     one.hear(3, 10, B)
     one.poll()
     assert one.digests.agreed_index == 10
-
-
-def test_reports_for_old_indexes_are_dropped_and_memory_is_bounded() -> None:
-    one = One()
-    for index in range(10, 10 * (ROUNDS_KEPT + 5), 10):
-        one.apply(index, A)
-        one.hear(2, index, A)
-        one.hear(3, index + 5, A)
-        one.poll()
-    for index in range(10, 50, 10):
-        one.hear(3, index, B)
-        one.hear(2, index, B)
-    one.poll()
-    assert min(one.digests._rounds) == 50 and len(one.digests._rounds) == ROUNDS_KEPT
-    assert min(one.digests._heard[2]) == 50
-    one.state.configuration = Configuration((1, 2))
-    one.apply(500, A)
-    assert 3 not in one.digests._heard
 
 
 # --- when ---------------------------------------------------------------------------------------------
@@ -408,9 +355,8 @@ def test_a_new_leader_counts_from_the_last_one_too() -> None:
 def test_who_catches_up_takes_none() -> None:
     one = One()
     one.apply(5, live=False)
+    one.digests.tell(2)
     assert one.sent == []
-    one.hear(2, 5, B, wanted=True)
-    assert one.sent == [(2, DigestReport(5, ""))]
 
 
 # --- in the node's worker -----------------------------------------------------------------------------
@@ -443,7 +389,9 @@ def test_the_worker_proposes_and_compares() -> None:
     pass_time(bench, 10_000)
     assert 4 <= digests_in(bench) <= 6
     told = {report.index for report in bench.network.take(DigestReport, 3)}
-    assert digests_in(bench) == len(told) + 1, "each is told (and node 3, which says nothing, is asked)"
+    assert digests_in(bench) == len(told) + 1, "each is told"
+    bench.turn((3, Ping(1, 0)))
+    assert [report.index for report in bench.network.take(DigestReport, 3)] == [max(told)], "and again"
 
 
 def test_the_worker_that_differs_ends_before_it_serves_anything() -> None:

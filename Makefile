@@ -67,16 +67,14 @@ $(INSTALLED): requirements.lock pyproject.toml setup.py _syscalls.c config.yaml 
 	touch $@
 
 BENCH ?=
-bench: bench-peers installed  ## all benchmarks beside redis, etcd, PySyncObj (about 70 minutes), then docs/benchmarks.md: BENCH="--only speed"
+bench: bench-peers installed  ## all benchmarks, then docs/benchmarks.md, in 13 minutes at most: BENCH="--only million"
 	$(BIN)/python -m bench --program $(INSTALLED) $(BENCH)
 
-bench-quick: bench-peers installed  ## the first four rows of the benchmarks beside the recorded ratios, in 3 minutes
-	$(BIN)/python -m bench --quick --program $(INSTALLED) $(BENCH)
+bench-quick: bench-peers installed  ## the five ratios to redis-server, in 2 minutes: BENCH="--against OTHER/super-node"
+	$(BIN)/python -m bench --program $(INSTALLED) --only speed $(BENCH)
 
-# PySyncObj has no wheel: the setuptools of requirements.lock builds it, not the newest.
 bench-peers: setup
 	sh bench/install.sh
-	$(BIN)/pip install --quiet --disable-pip-version-check --no-build-isolation pysyncobj==0.3.17
 
 SEEDS ?= 20000
 FIRST ?= 0

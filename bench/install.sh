@@ -1,5 +1,5 @@
 #!/bin/sh
-# The peers of the benchmarks, from apt: redis-server with redis-benchmark, etcd with etcdctl. Nothing is done where
+# The peers of the benchmarks, from apt: redis-server with redis-benchmark, and etcd. Nothing is done where
 # they are there already. Debian starts both as services; `systemctl disable --now redis-server etcd` ends that.
 set -eu
 
@@ -13,7 +13,6 @@ wanted=
 have redis-server || wanted="$wanted redis-server"
 have redis-benchmark || wanted="$wanted redis-tools"
 have etcd || wanted="$wanted etcd-server"
-have etcdctl || wanted="$wanted etcd-client"
 if [ -n "$wanted" ]; then
   as_root apt-get update -qq
   # shellcheck disable=SC2086

@@ -1,34 +1,38 @@
-"""The benchmarks' driver: arguments, what is left to measure, failures; the smallest runs of its parts."""
+"""The benchmarks' driver: arguments, cases that fail or hang, and the page."""
 
 from __future__ import annotations
 
-import json
-import subprocess
-import sys
-from collections.abc import Callable
+import time
 from pathlib import Path
+from typing import Any
 
 import pytest
+import yaml
 
 from bench import __main__ as driver
-from bench import etcd_client
-from bench.cases import followers, scale, speed
-from bench.context import Case, Context, Group, Options
-from bench.results import OURS, Results
+from bench.figures import percentile
+from bench.followers import unpaid
+from bench.loads import OURS, REDIS
+from bench.page import RATIOS, page, sections
+from bench.run import Run
 
-ROOT = Path(__file__).resolve().parents[2]
+
+def recorded() -> Any:
+    return yaml.safe_load(driver.RESULTS.read_text())
+
+
+def row(text: str, beginning: str) -> str:
+    return next(line for line in text.splitlines() if line.startswith(f"| {beginning}"))
 
 
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        (("--only", "sped"), "there is no case sped; there are set-1, set-50,"),
-        (("--rounds", "0"), "rounds wants 1 or more, got 0"),
-        (("--seconds", "0"), "seconds wants 0.05 or more"),
+        (("--only", "sped"), "there is no case 'sped'; there are speed,"),
+        (("--rounds", "0"), "--rounds wants more than 0"),
         (("--kills", "many"), "--kills"),
-        (("--quick", "--only", "speed"), "leave --only out"),
-        (("--quick", "--render"), "not allowed with"),
-        (("--dance",), "--dance"),
+        (("--against", "nothing-here"), "is no program"),
+        (("--dir", "nothing-here"), "is no directory"),
     ],
 )
 def test_wrong_arguments_are_exit_2(
@@ -40,125 +44,53 @@ def test_wrong_arguments_are_exit_2(
     assert words in capsys.readouterr().err
 
 
-def test_the_usual_run_and_the_quick_one_stay_in_their_time() -> None:
-    def seconds(options: Options, wanted: frozenset[str]) -> float:
-        return sum(g.seconds(options, names) for g, names in driver.plan_of(wanted, frozenset(), options))
-
-    assert seconds(Options(), driver.select([])) <= 75 * 60
-    assert seconds(Options(**driver.QUICK), frozenset(speed.FIRST_FOUR)) <= 170  # type: ignore[arg-type]
-
-
-def test_what_is_done_is_left_out() -> None:
-    plan = driver.plan_of(driver.select(["nodes", "set-1"]), frozenset({"nodes-3", "set-1"}), Options())
-    assert plan == [(scale.NODES_GROUP, frozenset({"nodes-5", "nodes-7"}))]
-
-
-def test_no_more_keys_than_asked_for() -> None:
-    plan = driver.plan_of(driver.select(["keys"]), frozenset(), Options(most_keys=10_000))
-    assert plan == [(scale.KEYS_GROUP, frozenset({"keys-1000", "keys-10000"}))]
-
-
-def group(name: str, run: Callable[[Context, frozenset[str]], None]) -> Group:
-    return Group(name, (Case(name, name),), run, lambda *_: 1.0, lambda *_: 1)
-
-
-def test_one_group_that_fails_does_not_lose_the_others(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+def test_a_case_that_fails_or_hangs_does_not_lose_the_others(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def good(context: Context, _names: frozenset[str]) -> None:
-        context.tell("measuring")
-        context.results.add("good", 1, OURS, rate=1.0)
-        context.step()
-
-    def bad(context: Context, _names: frozenset[str]) -> None:
-        (context.directory / "node-1.log").write_text("hello\nit burns\n")
+    def fails(run: Run) -> None:
+        (run.directory / "node-1.log").write_text("it burns\n")
         raise RuntimeError("nobody leads")
 
-    results = Results(tmp_path / "raw.json")
-    plan = [(group(name, run), frozenset({name})) for name, run in (("bad", bad), ("good", good))]
-    assert not driver.run(plan, Options(), results, str(tmp_path))
-    told = capsys.readouterr().err
-    assert "bad: RuntimeError: nobody leads" in told and "node-1.log: it burns" in told
-    assert set(Results.load(tmp_path / "raw.json").done) == {"good"}
-    assert [path.name for path in tmp_path.iterdir()] == ["raw.json"]
+    cases = {
+        "speed": (lambda _run: time.sleep(600), 1),
+        "etcd": (fails, 500),
+        "failover": (lambda _run: {"gaps_ms": [40.0, 300.0, 50.0]}, 500),
+    }
+    monkeypatch.setattr(driver, "CASES", cases)
+    monkeypatch.setattr(driver, "RESULTS", tmp_path / "results.yaml")
+    monkeypatch.setattr(driver, "PAGE", tmp_path / "page.md")
+    monkeypatch.setattr(driver, "IN_MEMORY", ())
+    assert driver.main(["--minutes", "2", "--dir", str(tmp_path)]) == 1
+    assert "node-1.log: it burns" in capsys.readouterr().err
+    written = driver.PAGE.read_text()
+    assert "OutOfTime" in written and "RuntimeError: nobody leads" in written
+    assert row(written, "3 |") == "| 3 | 40.0 | 50.0 | 300 | 300 | median < 100 ms | reached |"
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["page.md", "results.yaml"]
+
+    driver.PAGE.unlink()
+    assert driver.main(["--only", "failover", "--dir", str(tmp_path)]) == 0
+    assert not driver.PAGE.exists(), "a part is only printed"
+    assert driver.main(["--render"]) == 0
+    assert driver.PAGE.read_text() == written
 
 
-def test_rendering_and_recording_measure_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    results = Results(tmp_path / "raw.json", {})
-    results.add("set-50", 1, OURS, rate=1.0, p50_ms=1.0, p99_ms=1.0)
-    results.finish("set-50", 1.0)
-    monkeypatch.setattr(driver, "RECORDED", tmp_path / "results" / "recorded.json")  # the first one ever
-    words = ["--results", str(tmp_path / "raw.json"), "--page", str(tmp_path / "b.md")]
-    words += ["--plots", str(tmp_path / "plots")]
-    assert driver.main([*words, "--render"]) == 0
-    assert "SET 50 clients" in (tmp_path / "b.md").read_text()
-    assert driver.main([*words, "--record"]) == 0
-    assert (tmp_path / "results" / "recorded.json").read_bytes() == (tmp_path / "raw.json").read_bytes()
-    assert driver.main(["--render", "--results", str(tmp_path / "none.json")]) == 1
+def test_the_page_is_that_of_the_recorded_results() -> None:
+    assert driver.PAGE.read_text() == page(recorded()), "`python -m bench --render` writes it"
 
 
-# --- etcd's frames
+def test_ratios_are_taken_within_a_round() -> None:
+    """The ratio of the medians would be 0.5."""
+    rest = {"p50_ms": [1.0], "p99_ms": [2.0], "cpu_us": [3.0]}
+    systems = {OURS: {"rate": [60, 100, 280], **rest}, REDIS: {"rate": [100, 200, 400], **rest}}
+    text = sections({"amounts": {"rounds": 3}, "cases": {"speed": dict.fromkeys(RATIOS, systems)}})
+    assert row(text, "SET, 1 client").endswith("| 0.50 | **0.60** (0.50–0.70) | reached |")
+    assert row(text, "SET, 50 clients").endswith("| 0.65 | **0.60** (0.50–0.70) | **missed** |")
 
 
-def test_a_put_as_it_goes_out() -> None:
-    assert etcd_client.put_request(b"k", b"v") == b"\0\0\0\0\x06" + b"\x0a\x01k" + b"\x12\x01v"
-    assert etcd_client.put_request(b"k", b"v" * 300)[8:11] == b"\x12\xac\x02"
-    assert etcd_client.frame(0, 1, 3, b"ab") == b"\0\0\x02\0\x01\0\0\0\x03ab"
+def test_a_lost_turn_is_noticed() -> None:
+    acknowledged = {"paid": 2, "short": 2, "absent": 1, "overpaid": 1}
+    assert unpaid(acknowledged, {"paid": 20, "short": 10, "overpaid": 50}) == 2
 
 
-def test_the_timed_node_notes_the_close_of_an_interval(tmp_path: Path) -> None:
-    """In a process of its own: the wrapping is for good."""
-    program = f"""
-import json, select, sys
-from pathlib import Path
-sys.path[:0] = [{str(ROOT)!r}, {str(ROOT / "tests" / "cli")!r}]
-from backup_support import MEMBERS, POLICY, START_MS
-from bench.timed_node import note_steps
-from machine.machine import Machine
-note_steps(Path({str(tmp_path / "steps")!r}))
-epoll, other = select.epoll(), select.epoll()
-assert epoll.poll(0) == other.poll(0) == []
-machine = Machine("bench")
-words = {{"{{policy}}": POLICY, "{{members}}": MEMBERS}}
-lines = ["~TERM 1 {{policy}} {{members}}", "~OPEN 1 9 1 {{policy}}", "~CLOSE 1 1 0 node-1"]
-for index, line in enumerate(lines, 1):
-    command = [words.get(word, word).encode() for word in line.split()]
-    machine.apply_commands(index, index, START_MS + index, [command])
-assert machine.ledger.intervals.open is None
-other.poll(0)
-epoll.poll(0)
-epoll.poll(0)
-"""
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60)
-    assert done.returncode == 0, done.stderr
-    (step,) = map(json.loads, (tmp_path / "steps").read_text().splitlines())
-    assert 0 < step["judge_ms"] < step["wall_ms"]
-
-
-def test_a_lost_turn_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Two acknowledged turns, one paid: the comparison must say so."""
-    acknowledged = [("first", 2), ("second", 2), ("third", 0)]
-    earned = {"first": 20, "second": 10, "third": 10}
-
-    class Answers:
-        def __init__(self, *_: object) -> None: ...
-
-        def __enter__(self) -> Answers:
-            return self
-
-        def __exit__(self, *_: object) -> None: ...
-
-        def ask(self, *_: str) -> list[object]:
-            return ["interval", 2, "closed_at", 5]
-
-        def ask_all(self, commands: list[list[str]]) -> list[list[object]]:
-            return [["earned", earned[words[2]]] for words in commands]
-
-    monkeypatch.setattr(followers, "Link", Answers)
-    assert followers.compare(("127.0.0.1", 1), acknowledged, 2, 1.0) == (1, 1)
-
-
-def test_the_json_has_no_verdict_where_there_is_none() -> None:
-    rows = json.loads(driver.as_json(driver.judge(Results(None), driver.GOALS)))
-    assert len(rows) == len(driver.GOALS)
-    assert {row["reached"] for row in rows} == {None}
+def test_percentile() -> None:
+    assert [percentile([3, 1, 2, 4], p) for p in (0, 25, 50, 75, 99, 100)] == [1, 1, 2, 3, 4, 4]

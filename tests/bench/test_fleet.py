@@ -9,8 +9,9 @@ from typing import Any
 
 import pytest
 
-from bench.fleet import LargeFleet
+from bench.fleet import Fleet, name_of
 from tests.cli.cli_fakes import FakeCluster, FakeError, FakeNode, fake_cluster
+from tests.support.waiting import eventually
 
 INTERVAL_S, TURN_EVERY = 0.1, 3
 Fault = Callable[[FakeNode, tuple[str, ...]], Any]  # ...: there is none; called before the turn is taken
@@ -53,16 +54,12 @@ def cluster() -> Iterator[FakeCluster]:
         yield made
 
 
-def serve(cluster: FakeCluster, ledger: Ledger, missing: float, over: Callable[[], bool]) -> LargeFleet:
+def serve(cluster: FakeCluster, ledger: Ledger, missing: float, over: Callable[[], bool]) -> Fleet:
     """Until over() is true."""
     cluster.script = ledger.answer
-    fleet = LargeFleet([node.address for node in cluster.nodes], 60, missing, INTERVAL_S)
-    try:
-        fleet.serve(30, over)
-        assert over()
+    with Fleet([node.address for node in cluster.nodes], 60, 9, INTERVAL_S, missing) as fleet:
+        eventually(over, timeout_s=30)
         fleet.finish(30)
-    finally:
-        fleet.close()
     assert fleet.joined == 60
     return fleet
 
@@ -93,7 +90,7 @@ def test_what_was_told_ok_is_what_the_ledger_has(cluster: FakeCluster) -> None:
     ledger.before, ledger.after = before, after
     fleet = serve(cluster, ledger, 0.0, lambda: asked["after"] > 150 and len(ledger.turns) > 200)
     counted = Counter(name for name, _ in ledger.turns)
-    assert {fleet.name(n): turns for n, turns in enumerate(fleet.acknowledged) if turns} == counted
+    assert {name_of(n): turns for n, turns in enumerate(fleet.acknowledged) if turns} == counted
     assert fleet.errors["LOST"] and fleet.errors["INDETERMINATE"]
     assert elsewhere and all(elsewhere)
 

@@ -1,117 +1,99 @@
-"""The smallest runs of the benchmarks' parts, with real processes."""
+"""The smallest runs of the benchmarks' cases, with real processes."""
 
 from __future__ import annotations
 
+import signal
 import subprocess
 import sys
+from contextlib import suppress
+from dataclasses import asdict
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from bench import etcd_client
-from bench.cases import failover, followers, million, speed
-from bench.context import Context, Options
-from bench.results import OURS, Results
+from bench.__main__ import CASES
+from bench.loads import OTHER, OURS, REDIS
+from bench.page import sections
+from bench.run import ROOT, SOURCES, Amounts, Run
+from bench.servers import etcd, etcd_metric
+from tests.support.waiting import eventually
 
-ROOT = Path(__file__).resolve().parents[3]
+pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
+
+SMALL = Amounts(
+    rounds=1, seconds=0.05, keys=1000, kills=1, followers=40, interval_s=1.5, million=500,
+    million_interval_s=1.0, intervals=2,
+)  # fmt: skip
 
 
-def small(path: Path, results: Results, **options: float) -> Context:
-    return Context(Options(**options), path, results, lambda _text: None, lambda: None)  # type: ignore[arg-type]
+def measured(case: str, path: Path) -> tuple[Any, str]:
+    """What the case finds, and its section of the page."""
+    found = CASES[case][0](Run(SMALL, path, lambda *_: None, against=SOURCES))
+    return found, sections({"amounts": asdict(SMALL), "cases": {case: found}})
 
 
-@pytest.mark.process
-@pytest.mark.timeout(300)
 @pytest.mark.needs_tool("etcd")
-@pytest.mark.needs_tool("etcdctl")
 def test_etcd_has_what_was_put(tmp_path: Path) -> None:
-    from bench.cluster import etcd_members
-
-    with etcd_members(tmp_path, 1) as (server, urls):
-        outcome = etcd_client.load(server.port, 3, 0.3, keys=1_000_000)
-        command = ["etcdctl", "--endpoints", urls[0], "get", "--prefix", "key:", "--keys-only"]
-        environ = {"ETCDCTL_API": "3", "PATH": "/usr/local/bin:/usr/bin:/bin"}
-        listed = subprocess.run(command, capture_output=True, text=True, env=environ, check=True).stdout
-    keys = [line for line in listed.splitlines() if line]
-    assert outcome.total.count > 0 and outcome.total.count * 0.99 <= len(keys) <= outcome.total.count
+    with etcd(tmp_path) as leader:
+        _, times = etcd_client.put(leader.port, 3, 100, keys=1000, size=64)
+        assert len(times) == etcd_metric(leader.port, "etcd_mvcc_put_total") == 100
 
 
-@pytest.mark.process
-@pytest.mark.timeout(300)
 @pytest.mark.needs_tool("redis-server")
 @pytest.mark.needs_tool("redis-benchmark")
-def test_loads_of_every_kind_against_both(tmp_path: Path) -> None:
-    results = Results(None)
-    names = frozenset({"set-50-p16", "mixed-90-10", "once-incr", "multi-5", "get-50-follower"})
-    speed.run(small(tmp_path, results, rounds=1, seconds=0.1), names)
-    for name in names:
-        for system in (OURS, speed.REDIS):
-            assert results.median(name, system, "rate"), (name, system)
+def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
+    found, section = measured("speed", tmp_path)
+    assert len(found) == 5 and section.count(f"| {OTHER} |") == 5
+    for systems in found.values():
+        assert all(systems[each]["rate"][0] > 0 < systems[each]["cpu_us"][0] for each in (OURS, OTHER, REDIS))
 
 
-@pytest.mark.process
-@pytest.mark.timeout(300)
-def test_a_killed_leader(tmp_path: Path) -> None:
-    results = Results(None)
-    failover.run(small(tmp_path, results, kills=1), frozenset({"failover-150"}))
-    (gap,) = results.series("failover-150", "gap_ms")
-    assert 0 < gap < 1000 * failover.PATIENCE_S
+@pytest.mark.needs_tool("redis-server")
+@pytest.mark.needs_tool("redis-benchmark")
+@pytest.mark.needs_tool("etcd")
+@pytest.mark.parametrize(
+    ("case", "row"),
+    [
+        ("etcd", "|  | etcd |"),
+        ("sizes", "| SET, 50 clients, 5 nodes |"),
+        ("keys", "| SET, 50 clients, 1,000 keys |"),
+        ("steady", "| per second |"),
+        ("failover", "| 1 |"),
+    ],
+)
+def test_a_case_fills_its_table(tmp_path: Path, case: str, row: str) -> None:
+    assert row in measured(case, tmp_path)[1]
 
 
-@pytest.mark.process
-@pytest.mark.timeout(300)
 def test_followers_are_paid_for_every_acknowledged_turn(tmp_path: Path) -> None:
-    results = Results(None)
-    followers.run(
-        small(tmp_path, results, followers=40, interval_s=1.5, intervals=1), frozenset({"followers"})
-    )
-    figures = results.records[0]["figures"]
-    assert figures["acknowledged"] > 40
-    assert (figures["lost"], figures["wrong_in_mongodb"]) == (0, 0)
-    assert figures["close_ms"] and all(each > 0 for each in figures["close_ms"])
+    found, section = measured("followers", tmp_path)
+    assert found["acknowledged"] >= 30 and "| missing in MongoDB | 0 of" in section
+    assert (found["lost"], found["lost_in_mongodb"]) == (0, 0)
 
 
-@pytest.mark.process
-@pytest.mark.timeout(300)
-def test_no_turn_is_lost_with_a_killed_leader(tmp_path: Path) -> None:
-    results = Results(None)
-    options = {"million": 500, "million_minutes": 0.3, "million_interval_s": 1.0, "million_turn_every": 3}
-    million.run(small(tmp_path, results, **options), frozenset({"million"}))
-    figures = results.records[0]["figures"]
-    assert figures["acknowledged"] > 500
-    assert figures["lost"] == 0
-    assert figures["elections"] >= 1 and figures["step_ms"] > 0
+def test_no_turn_is_lost_through_a_snapshot_a_kill_and_a_hash(tmp_path: Path) -> None:
+    found, section = measured("million", tmp_path)
+    assert found["acknowledged"] > 500 and "| acknowledged turns lost | 0 of" in section
+    assert found["elections"] >= 2
 
 
-@pytest.mark.process
-@pytest.mark.timeout(300)
 def test_ctrl_c_leaves_no_process(tmp_path: Path) -> None:
-    import signal
-    import time
+    def nodes() -> int:
+        count = 0
+        for file in Path("/proc").glob("[0-9]*/cmdline"):
+            with suppress(OSError):
+                count += b"--config\0" + bytes(tmp_path) in file.read_bytes()
+        return count
 
     command = [sys.executable, "-m", "bench", "--only", "failover", "--dir", str(tmp_path)]
-    command += ["--results", str(tmp_path / "raw.json"), "--page", str(tmp_path / "page.md")]
-    process = subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE, text=True)
-
-    def nodes() -> list[str]:
-        lines = []
-        for file in Path("/proc").glob("[0-9]*/cmdline"):
-            try:
-                lines.append(file.read_bytes().replace(b"\0", b" ").decode(errors="replace"))
-            except OSError:
-                continue
-        return [line for line in lines if str(tmp_path) in line and "super_node.py" in line]
-
-    try:
-        deadline = time.monotonic() + 40
-        while len(nodes()) < 3:
-            assert time.monotonic() < deadline and process.poll() is None
-            time.sleep(0.05)
-        process.send_signal(signal.SIGINT)
-        _, told = process.communicate(timeout=40)
-        assert process.returncode == 130, told
-        assert "2 cases, about 6 minutes" in told and "interrupted" in told
-        assert nodes() == []
-    finally:
-        process.kill()
-        process.wait()
+    with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            eventually(lambda: nodes() == 3, "three nodes")
+            process.send_signal(signal.SIGINT)
+            _, told = process.communicate(timeout=40)
+        finally:
+            process.kill()
+    assert process.returncode == 130, told
+    assert nodes() == 0 and not list(tmp_path.iterdir())

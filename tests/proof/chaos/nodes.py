@@ -18,7 +18,7 @@ from typing import Any
 from tests.proof.chaos import login
 from tests.proof.chaos.books import REWARDS
 from tests.proof.chaos.network import Loopback, Network
-from tests.support.cluster import ROOT, TROUBLE, Cluster
+from tests.support.cluster import TROUBLE, Cluster
 from tests.support.usage import Usage, usage_of
 from tests.support.waiting import eventually
 
@@ -75,26 +75,18 @@ class ChaosCluster(Cluster):
 
     # --- processes ----------------------------------------------------------------------------------------
 
-    def start(self, *ids: int, before: Sequence[str] = (), program: Sequence[str] = ()) -> None:
-        """See Cluster. Main thread only: the nodes end with the thread that started them."""
+    def start(self, *ids: int, before: Sequence[str] = ()) -> None:
+        """before: words before the program. Main thread only: nodes end with the thread that starts them."""
         for n in ids or self.ids:
             self._disk(n)
-            environment = dict(os.environ)
-            wrapped = self.clocks or self.power or isinstance(self.network, Loopback)
-            if self.clocks:
-                environment["CHAOS_CLOCK"] = str(self._clock(n))
+            holes = [f"CHAOS_CLOCK={self._clock(n)}"] if self.clocks else []
             if self.power:
-                environment["CHAOS_POWER"] = "1"
+                holes.append("CHAOS_POWER=1")
             if isinstance(self.network, Loopback):
-                environment["CHAOS_ROUTES"] = str(self.network.routes(n))
-            what = program or (["tests/proof/chaos/node_program.py"] if wrapped else ["super_node.py"])
-            config = self.configs.get(n, self.config)
-            command = [*self.prefix(n), *before, sys.executable, *what]
-            command += ["--id", str(n), "--config", str(config), "--die-with-parent", str(os.getpid())]
-            with (self.directory / f"node-{n}.log").open("ab") as out:
-                self.processes[n] = subprocess.Popen(
-                    command, cwd=ROOT, stdout=out, stderr=out, start_new_session=True, env=environment
-                )
+                holes.append(f"CHAOS_ROUTES={self.network.routes(n)}")
+            program = "tests/proof/chaos/node_program.py" if holes else "super_node.py"
+            command = [*self.prefix(n), "env", *holes, *before, sys.executable, program]
+            super().start(n, program=[*command, "--die-with-parent", str(os.getpid())])
             self.watch.down.discard(n)
 
     def prefix(self, node: int) -> list[str]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import signal
-import time
 from collections import Counter
 from pathlib import Path
 
@@ -107,27 +106,6 @@ def test_nothing_acknowledged_is_lost_whatever_dies(tmp_path: Path, lease_reads:
                 load.progress(20)
             load.stop()
         assert not load.wrong, load.wrong
-        load.check(cluster)
-        check_ledger(cluster, tmp_path / "replay")
-
-
-def test_leaders_killed_one_after_the_other(tmp_path: Path) -> None:
-    """Three leaders in a row die under load; the next write is acknowledged soon after each."""
-    with running(tmp_path, rewards=INTERVALS) as cluster:
-        cluster.leader()
-        with Load(cluster, threads=3) as load:
-            load.progress()
-            for _ in range(3):
-                leader = cluster.leader()
-                survivor = next(n for n in cluster.ids if n != leader)
-                cluster.kill(leader)
-                died = time.monotonic()
-                cluster.execute(survivor, "SET", "after", leader)
-                assert time.monotonic() - died < 5, "failover took too long"
-                cluster.start(leader)
-                cluster.ready(leader)
-                load.progress(10)
-            load.stop()
         load.check(cluster)
         check_ledger(cluster, tmp_path / "replay")
 

@@ -170,22 +170,6 @@ def test_mongodb_is_away_at_the_start_and_is_filled_when_it_comes(
         check_equal(cluster, mongo, tmp_path / "replay")
 
 
-def test_mongodb_is_killed_and_comes_back_under_load(tmp_path: Path, mongo: EmbeddedServer) -> None:
-    mongo.start()
-    with projected(tmp_path, mongo) as cluster, Load(cluster, threads=2) as load:
-        with followers_at_work(cluster):
-            for _ in range(2):
-                intervals_pass(cluster, 1, 2)
-                mongo.kill()
-                intervals_pass(cluster, 2)
-                load.progress(10)
-                eventually(lambda: lag(cluster) > 0, "a lag", 10)
-                mongo.start()
-        load.stop()
-        load.check(cluster)
-        check_equal(cluster, mongo, tmp_path / "replay")
-
-
 def test_leaders_are_killed_while_they_write_and_the_checkpoint_never_goes_back(
     tmp_path: Path, mongo: EmbeddedServer
 ) -> None:

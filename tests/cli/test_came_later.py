@@ -19,7 +19,7 @@ from raft.storage.snapshots import SnapshotStore
 from settings import Settings
 from tests.cli.backup_support import FilledMachine, write_snapshot
 from tests.cli.test_restore import config_of, opened, settings_of
-from tests.support.ports import free_port
+from tests.support.ports import absent_mongodb, free_port
 
 
 @pytest.fixture(name="server", scope="module")
@@ -64,7 +64,7 @@ def _lost(tmp_path: Path, server: EmbeddedServer) -> Lost:
 @pytest.fixture(name="alone")
 def _alone(tmp_path: Path) -> Lost:
     """Its MongoDB is away."""
-    return Lost(tmp_path, f"mongodb://127.0.0.1:{free_port()}/?serverSelectionTimeoutMS=50")
+    return Lost(tmp_path, absent_mongodb())
 
 
 def pay(lost: Lost, name: str) -> list[Any]:

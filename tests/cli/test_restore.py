@@ -28,6 +28,7 @@ from raft.storage.snapshots import SnapshotFile, SnapshotStore
 from settings import Settings, settings_from
 from tests.cli.backup_support import TERM, FilledMachine, write_snapshot
 from tests.support.cluster import ROOT
+from tests.support.ports import absent_mongodb
 from tests.support.waiting import eventually
 
 
@@ -55,7 +56,11 @@ def settings_of(tmp_path: Path, name: str = "old", ids: tuple[int, ...] = (1, 2,
         for n in ids
     ]
     return settings_from(
-        {"cluster": {"name": name, "nodes": nodes}, "storage": {"data_dir": str(tmp_path / "data")}}
+        {
+            "cluster": {"name": name, "nodes": nodes},
+            "storage": {"data_dir": str(tmp_path / "data")},
+            "database": {"uri": absent_mongodb()},
+        }
     )
 
 

@@ -18,7 +18,7 @@ from database.report import DAY
 from tests.cli.cli_fakes import fake_cluster
 from tests.database.conftest import client, name, server  # noqa: F401 - fixtures
 from tests.database.test_report import TODAY, Story
-from tests.support.ports import free_port
+from tests.support.ports import absent_mongodb, free_port
 
 
 @pytest.fixture
@@ -111,7 +111,7 @@ def test_beside_the_demo_it_reads_the_demos_database(
 
 def test_without_mongodb_one_line_says_so(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     config = tmp_path / "config.yaml"
-    config.write_text(f"database: {{uri: 'mongodb://127.0.0.1:{free_port()}'}}\ncluster: {cluster()}")
+    config.write_text(f"database: {{uri: '{absent_mongodb()}'}}\ncluster: {cluster()}")
     assert super_node.main(["rewards", "--config", str(config)]) == 1
     said = capsys.readouterr()
     assert said.out == "" and said.err.splitlines()[-1].startswith("super_node.py: rewards: MongoDB at ")

@@ -28,6 +28,7 @@ def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("demo.follower.ANSWER_S", 1.0)
     monkeypatch.setattr("demo.follower.PAUSE_S", 0.01)
     monkeypatch.setattr("demo.follower.AGAIN_S", 0.05)
+    monkeypatch.setattr("demo.follower.LISTEN_S", 0.05)
 
 
 @pytest.fixture

@@ -39,7 +39,7 @@ def test_a_node_whose_disk_hangs_answers_its_clients_and_ends(
         log = next(cluster.data(victim).glob("log-*.seg"))
         with Load(cluster, threads=2) as load:
             load.progress(10)
-            hang = "fdatasync:delay_enter=5s"
+            hang = "fdatasync:delay_enter=3s"
             began = time.monotonic()
             with injected(strace, cluster.processes[victim].pid, hang, tmp_path / "strace", log):
                 questions = [("SET", "k", "hung"), ("GET", "k"), ("INCR", "n"), ("SET", "a", "b")]

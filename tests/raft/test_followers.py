@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 from pathlib import Path
-from typing import Any
 
 import pytest
 import redis
@@ -163,7 +162,7 @@ def test_a_follower_that_left_has_no_turns(calm: Cluster) -> None:
 
 def test_a_leader_killed_in_mid_interval_excuses_the_silent(tmp_path: Path) -> None:
     """Rule 3: nobody pays for an interval in which the leader changed; who answered in it is paid."""
-    rewards = {**REWARDS, "interval_ms": 3000, "ban_threshold": 10}
+    rewards = {**REWARDS, "interval_ms": 2000, "ban_threshold": 10}
     with running(tmp_path, rewards=rewards) as cluster:
         for name in ("busy", "idle"):
             join(cluster, 1, name)
@@ -173,8 +172,8 @@ def test_a_leader_killed_in_mid_interval_excuses_the_silent(tmp_path: Path) -> N
         cluster.kill(leader)
         # The same answer again through the other node: once more OK, still one outcome.
         assert cluster.execute(others[1], "FOLLOWER", "REPORT", "busy", number, "done").startswith("OK ")
-        assert outcome(cluster_view(cluster, others[0]), "busy", number)[:2] == ["hit", 10]
-        assert outcome(cluster_view(cluster, others[0]), "idle", number)[:3] == ["excused", 0, 0]
+        assert outcome(cluster, "busy", number, through=others[0])[:2] == ["hit", 10]
+        assert outcome(cluster, "idle", number, through=others[0])[:3] == ["excused", 0, 0]
         for node in (1, 2, 3):
             assert history(cluster, others[1], f"node-{node}")[number][1] >= 0, (
                 "a member paid for the failover"
@@ -184,10 +183,10 @@ def test_a_leader_killed_in_mid_interval_excuses_the_silent(tmp_path: Path) -> N
         # The dead member misses the next whole interval, and its balance shrinks. An interval in which this
         # busy machine stopped the new leader for 0.3 s is excused.
         name, new = f"node-{leader}", interval(cluster, others[0])["interval"]
-        missed = outcome(cluster_view(cluster, others[0]), name, new)
+        missed = outcome(cluster, name, new, through=others[0])
         while missed[:2] == ["excused", 0] and new < number + 5:
             new += 1
-            missed = outcome(cluster_view(cluster, others[0]), name, new)
+            missed = outcome(cluster, name, new, through=others[0])
         balance = follower_info(cluster, others[0], name)["balance"]
         assert missed[:2] == ["missed", -5] and balance == missed[2]
         assert follower_info(cluster, others[1], name)["misses_in_row"] >= 1
@@ -200,16 +199,6 @@ def test_a_leader_killed_in_mid_interval_excuses_the_silent(tmp_path: Path) -> N
         eventually(answers_again, "the member being paid again", 20)
         cluster.agree()
         check_balances(cluster)
-
-
-def cluster_view(cluster: Cluster, node: int) -> Any:
-    """The cluster as asked through one node only (others may be down)."""
-
-    class View:
-        def execute(self, _node: int, *words: str | int, **options: Any) -> Any:
-            return cluster.execute(node, *words, **options)
-
-    return View()
 
 
 def test_without_a_quorum_nobody_is_punished(tmp_path: Path) -> None:

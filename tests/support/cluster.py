@@ -26,7 +26,7 @@ from demo.protection import protect
 from security.authority import make_certificate
 from security.tls import node_name
 from settings import SecuritySettings
-from tests.support.ports import free_port, free_ports
+from tests.support.ports import absent_mongodb, free_ports
 from tests.support.waiting import eventually
 
 NAME = "test-cluster"
@@ -54,8 +54,7 @@ class Cluster:
             "cluster": {"name": NAME, "nodes": list(self.addresses.values())},
             "raft": {},
             "storage": {"data_dir": str(directory / "data")},
-            # Nobody listens here: MongoDB is away unless a test brings it.
-            "database": {"uri": f"mongodb://127.0.0.1:{free_port()}/?directConnection=true"},
+            "database": {"uri": absent_mongodb()},  # unless a test brings one
             "rewards": {"interval_ms": 2000, "ban_threshold": 10},  # quicker than the shipped ones
         }
         self.protect(secure, settings)

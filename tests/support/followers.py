@@ -38,10 +38,10 @@ def history(cluster: Cluster, node: int, name: str) -> dict[int, list[Any]]:
     return {row[0]: row[1:] for row in rows}
 
 
-def outcome(cluster: Cluster, name: str, number: int, timeout_s: float = 15.0) -> list[Any]:
+def outcome(cluster: Cluster, name: str, number: int, timeout_s: float = 15.0, through: int = 1) -> list[Any]:
     """What an interval brought to a follower, once it is closed."""
     return eventually(
-        lambda: history(cluster, 1, name).get(number, []), f"outcome of {number} for {name}", timeout_s
+        lambda: history(cluster, through, name).get(number, []), f"outcome of {number} for {name}", timeout_s
     )
 
 

@@ -52,3 +52,8 @@ def free_ports(count: int) -> list[int]:
 def free_port() -> int:
     """One of them."""
     return free_ports(1)[0]
+
+
+def absent_mongodb() -> str:
+    """The URI of a MongoDB that is not there, and for which nobody waits long."""
+    return f"mongodb://127.0.0.1:{free_port()}/?directConnection=true&serverSelectionTimeoutMS=50"

@@ -29,6 +29,7 @@ KINDS = {".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".s
 NODE = "http://node.test"
 EVIL = "<img src=x onerror=alert(1)>"
 LONG = "w" * 64
+POLL_MS = 2000  # the dashboard asks so often
 NOW = 1_766_000_000_000  # ms
 RULES = {
     "interval_ms": 2000, "reward": 10, "penalty": 5, "ban_threshold": 10, "ban_cooldown_s": 600,
@@ -188,9 +189,11 @@ def test_shows_what_a_node_knows_before_the_first_leader(page: Page) -> None:
 def test_says_how_old_the_figures_of_a_silent_node_are(page: Page) -> None:
     silent = False
     serve(page, lambda path: None if silent else overview())
+    page.clock.install()
     page.goto(NODE)
     expect(page.get_by_role("status").first).to_have_text("Healthy: node 2 leads")
     silent = True
+    page.clock.run_for(POLL_MS)
     expect(page.get_by_role("status").first).to_have_text("Node 1 does not answer")
     expect(page.locator("#seen")).to_contain_text("ago")
     links = page.locator("#seen a")
@@ -199,17 +202,20 @@ def test_says_how_old_the_figures_of_a_silent_node_are(page: Page) -> None:
         "http://127.0.0.1:7303/",
     ]
     silent = False
+    page.clock.run_for(POLL_MS)
     expect(page.get_by_role("status").first).to_have_text("Healthy: node 2 leads")
 
 
 def test_a_poll_moves_neither_the_page_nor_the_focus(page: Page) -> None:
     balance = 1
     serve(page, lambda path: overview(balance=balance))
+    page.clock.install()
     page.goto(NODE)
     page.locator("#balances a").focus()
     places = "headings => headings.map(heading => heading.offsetTop)"
     before = page.locator("h2").evaluate_all(places)
     balance = 20_000
+    page.clock.run_for(POLL_MS)
     expect(page.locator("#balances")).to_have_text("w-120,000")
     assert page.locator("h2").evaluate_all(places) == before
     expect(page.locator("#balances a")).to_be_focused()

@@ -71,7 +71,7 @@ def test_clients_that_never_finish_keep_no_monitor_out(server: HttpServer) -> No
 def test_a_client_that_never_reads_is_cut_off_and_disturbs_nobody(server: HttpServer) -> None:
     with dial(server) as greedy:
         greedy.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-        greedy.settimeout(10)
+        greedy.settimeout(1)
         try:
             for _ in range(200):
                 greedy.sendall(b"GET /status HTTP/1.1\r\nHost: x\r\n\r\n" * 500)

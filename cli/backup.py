@@ -217,7 +217,7 @@ def _fetch(
     except (StorageError, DiskFullError) as error:
         raise BackupError(str(error)) from error
     finally:
-        if new is not None and new.alive:
+        if new is not None:
             new.discard()
     return header
 

@@ -6,6 +6,7 @@ import re
 import time
 from contextlib import suppress
 from datetime import UTC, datetime
+from itertools import islice
 from pathlib import Path
 
 from cli.verify import ReadOnlyDisk
@@ -30,9 +31,11 @@ def drop_oldest(new: Path, cluster: str, keep: int) -> tuple[str, ...]:
         if not _DATED.fullmatch(file.name) or file >= new or file.is_symlink() or not file.is_file():
             continue
         with suppress(StorageError, FileNotFoundError):  # nothing shows that it is ours
-            if SnapshotFile(ReadOnlyDisk(), file).header.cluster != cluster:
+            snapshot = SnapshotFile(ReadOnlyDisk(), file)
+            if snapshot.header.cluster != cluster:
                 continue
             if file.suffix != ".partial":
+                list(islice(snapshot.chunks(), 4))  # raises: a damaged one must not push out a sound one
                 backups.append(file)
             elif file.stat().st_mtime < time.time() - ABANDONED_S:
                 abandoned.append(file)

@@ -58,13 +58,11 @@ def handle_install_snapshot_response(
 def snapshot_installed(state: CoreState, index: int, term: int, configuration: Configuration) -> bool:
     """A received snapshot is durable and loaded (paper figure 13, steps 5 to 8). Returns whether it counts:
     not if the log has been committed past it meanwhile."""
-    if index <= state.commit_index:
-        counts = False
-    else:
+    counts = index > state.commit_index
+    if counts:
         require(term <= state.term, f"a snapshot of term {term} in term {state.term}")
         state.install(index, term, configuration)
         state.effects.news.append(f"installed the snapshot of entry {index}, term {term}")
-        counts = True
     if state.role is Role.FOLLOWER and state.leader_id is not None:
         _tell_match(state, state.leader_id)
     return counts

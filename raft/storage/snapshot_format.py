@@ -38,6 +38,7 @@ from __future__ import annotations
 
 import re
 import struct
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 import google_crc32c
@@ -58,6 +59,7 @@ HEADER_SIZE, CHUNK_OVERHEAD, FOOTER_SIZE = _HEADER.size, _CHUNK.size, _FOOTER.si
 
 _NAME = re.compile(r"snapshot-(\d{16,20})\.snap")
 _TEMPORARY = re.compile(r"snapshot-\d+\.(?:taking|incoming)\.tmp")
+ReadAt = Callable[[int, int], bytes]  # so many bytes (second) from an offset (first); fewer only at the end
 _crc32c, _extend = google_crc32c.value, google_crc32c.extend
 
 
@@ -110,7 +112,10 @@ class SnapshotEncoder:
         cluster = header.cluster.encode()
         fields = (header.index, header.term, len(cluster), len(header.configuration))
         rest = _HEADER.pack(MAGIC, VERSION, 0, *fields)[16:] + cluster + header.configuration
-        blob = _HEADER.pack(MAGIC, VERSION, _header_crc(rest), *fields) + rest[24:]
+        blob = (
+            _HEADER.pack(MAGIC, VERSION, _crc32c(MAGIC + VERSION.to_bytes(4, "little") + rest), *fields)
+            + rest[24:]
+        )
         self._crc = _crc32c(blob)
         return blob
 
@@ -132,103 +137,15 @@ class SnapshotEncoder:
         return _FOOTER.pack(_crc32c(_FOOTER.pack(0, *fields)[4:]), *fields)
 
 
-class SnapshotDecoder:
-    """Verifies a file's bytes as they come, in pieces of any size.
-
-    header: None until it is complete; finished: the footer came and everything agreed.
-    """
-
-    def __init__(self) -> None:
-        self.header: SnapshotHeader | None = None
-        self.finished = False
-        self._waiting = bytearray()  # bytes not yet understood
-        self._at = 0  # offset in the file of the first of them
-        self._crc = 0
-        self._chunks = 0
-        self._bytes = 0
-
-    def feed(self, data: bytes) -> list[bytes]:
-        """The data of the chunks that are complete now.
-
-        Raises FormatError with the byte at which something is wrong, VersionMismatchError.
-        """
-        self._waiting += data
-        if self.header is None and not self._take_header():
-            return []
-        found: list[bytes] = []
-        while not self.finished and len(self._waiting) >= CHUNK_OVERHEAD:
-            crc, length = _CHUNK.unpack_from(self._waiting)
-            if length > MAX_CHUNK:
-                raise FormatError(self._at, f"a chunk of {length} bytes, the limit is {MAX_CHUNK}")
-            if length == 0:
-                if len(self._waiting) < FOOTER_SIZE:
-                    break
-                self._take_footer()
-                continue
-            if len(self._waiting) < CHUNK_OVERHEAD + length:
-                break
-            blob = bytes(self._waiting[: CHUNK_OVERHEAD + length])
-            if _crc32c(blob[4:]) != crc:
-                raise FormatError(self._at, f"chunk {self._chunks + 1} has a wrong checksum")
-            self._chunks += 1
-            self._bytes += length
-            self._pass(blob)
-            found.append(blob[CHUNK_OVERHEAD:])
-        if self.finished and self._waiting:
-            raise FormatError(self._at, "there is something behind the end")
-        return found
-
-    def end(self) -> None:
-        """Nothing more comes. Raises FormatError if the file is not complete."""
-        if not self.finished:
-            raise FormatError(self._at + len(self._waiting), "the snapshot is cut short")
-
-    def _pass(self, blob: bytes) -> None:
-        self._crc = _extend(self._crc, blob)
-        self._at += len(blob)
-        del self._waiting[: len(blob)]
-
-    def _take_header(self) -> bool:
-        size = header_size(bytes(self._waiting[:HEADER_SIZE]))
-        if size is None or len(self._waiting) < size:
-            return False
-        blob = bytes(self._waiting[:size])
-        self.header = decode_header(blob)
-        self._pass(blob)
-        return True
-
-    def _take_footer(self) -> None:
-        found = decode_footer(bytes(self._waiting[:FOOTER_SIZE]), self._at)
-        if found != (self._chunks, self._bytes, self._crc):
-            raise FormatError(self._at, "the footer does not fit the chunks: some are missing or moved")
-        self._at += FOOTER_SIZE
-        del self._waiting[:FOOTER_SIZE]
-        self.finished = True
-
-
-def _header_crc(rest: bytes) -> int:
-    return int(_crc32c(MAGIC + VERSION.to_bytes(4, "little") + rest))
-
-
-def header_size(blob: bytes) -> int | None:
-    """How long the header is that begins with these bytes; None if that takes more than are there.
-
-    Raises FormatError, so that nonsense is not waited for.
-    """
-    magic = blob[: len(MAGIC)]
-    if magic != MAGIC[: len(magic)]:
+def read_header(read_at: ReadAt) -> tuple[SnapshotHeader, bytes]:
+    """A file's header, and its bytes. Raises FormatError with the byte at which something is wrong;
+    VersionMismatchError for another version."""
+    if not MAGIC.startswith(read_at(0, len(MAGIC))):
         raise FormatError(0, "not a snapshot: wrong magic")
-    if len(blob) < HEADER_SIZE:
-        return None
-    *_, cluster, configuration = _HEADER.unpack_from(blob)
+    _, version, crc, index, term, cluster, configuration = _HEADER.unpack(_whole(read_at, 0, HEADER_SIZE))
     if cluster > MAX_CLUSTER or configuration > MAX_CONFIGURATION:
         raise FormatError(32, "impossible lengths in the snapshot's header")
-    return int(HEADER_SIZE + cluster + configuration)
-
-
-def decode_header(blob: bytes) -> SnapshotHeader:
-    """A whole header, header_size bytes. Raises FormatError; VersionMismatchError for another version."""
-    _, version, crc, index, term, cluster, _ = _HEADER.unpack_from(blob)
+    blob = _whole(read_at, 0, HEADER_SIZE + cluster + configuration)
     if _crc32c(blob[:12] + blob[16:]) != crc:
         raise FormatError(0, "the snapshot's header has a wrong checksum")
     if version != VERSION:
@@ -239,12 +156,42 @@ def decode_header(blob: bytes) -> SnapshotHeader:
         name = blob[HEADER_SIZE : HEADER_SIZE + cluster].decode()
     except UnicodeDecodeError:
         raise FormatError(HEADER_SIZE, "the cluster's name is not UTF-8") from None
-    return SnapshotHeader(index, term, name, blob[HEADER_SIZE + cluster :])
+    return SnapshotHeader(index, term, name, blob[HEADER_SIZE + cluster :]), blob
 
 
-def decode_footer(blob: bytes, at: int) -> tuple[int, int, int]:
-    """(chunks, bytes, total crc) of a footer at byte `at`. Raises FormatError."""
+def read_chunks(read_at: ReadAt) -> Iterator[bytes]:
+    """The data of a file's chunks, each verified; the file is whole and sound when the iterator has ended.
+    Raises as read_header()."""
+    _, blob = read_header(read_at)
+    at, chunks, size, total = len(blob), 0, 0, _crc32c(blob)
+    while True:
+        crc, length = _CHUNK.unpack(_whole(read_at, at, CHUNK_OVERHEAD))
+        if length == 0:
+            break
+        if length > MAX_CHUNK:
+            raise FormatError(at, f"a chunk of {length} bytes, the limit is {MAX_CHUNK}")
+        blob = _whole(read_at, at, CHUNK_OVERHEAD + length)
+        if _crc32c(blob[4:]) != crc:
+            raise FormatError(at, f"chunk {chunks + 1} has a wrong checksum")
+        at, chunks, size, total = at + len(blob), chunks + 1, size + length, _extend(total, blob)
+        yield blob[CHUNK_OVERHEAD:]
+    if read_footer(read_at, at) != (chunks, size, total):
+        raise FormatError(at, "the footer does not fit the chunks: some are missing or moved")
+    if read_at(at + FOOTER_SIZE, 1):
+        raise FormatError(at + FOOTER_SIZE, "there is something behind the end")
+
+
+def read_footer(read_at: ReadAt, at: int) -> tuple[int, int, int]:
+    """(chunks, bytes, total crc) of the footer at that byte. Raises FormatError."""
+    blob = _whole(read_at, at, FOOTER_SIZE)
     crc, zero, chunks, size, total, magic = _FOOTER.unpack(blob)
     if zero != 0 or magic != END_MAGIC or _crc32c(blob[4:]) != crc:
         raise FormatError(at, "the snapshot's footer has a wrong checksum")
     return chunks, size, total
+
+
+def _whole(read_at: ReadAt, at: int, size: int) -> bytes:
+    blob = read_at(at, size)
+    if len(blob) < size:
+        raise FormatError(at + len(blob), "the snapshot is cut short")
+    return blob

@@ -33,12 +33,13 @@ from raft.storage.record import FormatError, VersionMismatchError
 from raft.storage.snapshot_format import (
     FOOTER_SIZE,
     VERSION,
-    SnapshotDecoder,
     SnapshotEncoder,
     SnapshotHeader,
-    decode_footer,
     index_of,
     is_temporary,
+    read_chunks,
+    read_footer,
+    read_header,
     snapshot_name,
     temporary_name,
 )
@@ -46,7 +47,6 @@ from raft.storage.snapshot_format import (
 logger = logging.getLogger(__name__)
 
 KEEP = 2
-READ_BYTES = 1 << 20
 SYNC_BYTES = 1 << 20  # written between two fsyncs: the log's own fsyncs must not wait behind a whole snapshot
 Progress = Callable[[int, int], None]  # bytes done, bytes in all
 
@@ -70,12 +70,9 @@ class SnapshotStore:
         another cluster), StorageError.
         """
         store = cls(disk or Disk(), directory, cluster)
-        try:
+        with _trying(directory, "read the snapshots"):
             store._remove_leftovers()
             store._recover()
-        except OSError as error:
-            at = error.filename or directory
-            raise StorageError(f"{at}: cannot read the snapshots: {error}") from error
         return store
 
     def latest(self) -> SnapshotInfo | None:
@@ -139,21 +136,17 @@ class SnapshotStore:
         if self._latest is not None and self._latest.index >= index:
             return self._latest
         path = self._directory / snapshot_name(index)
-        try:
-            info = self._describe(path, every_byte=index in self._damaged)
+        info = self._describe(path, every_byte=index in self._damaged)
+        with _trying(path, "fsync its directory"):
             self._disk.fsync_dir(self._directory)  # the child did; but a child's word is not this node's
-        except OSError as error:
-            raise StorageError(f"{path}: cannot read the snapshot: {error}") from error
         self._damaged.pop(index, None)
         self._latest = info
         return info
 
     def discard_unfinished(self) -> None:
         """Remove what a child that failed has left. Raises StorageError."""
-        try:
+        with _trying(self._directory, "remove an unfinished snapshot"):
             self._remove_leftovers(incoming=False)
-        except OSError as error:
-            raise StorageError(f"{self._directory}: cannot remove an unfinished snapshot: {error}") from error
 
     def open_chunks(self, info: SnapshotInfo) -> Iterator[bytes]:
         """The data of the chunks, each verified. Raises CorruptSnapshotError, StorageError on the way; what
@@ -171,14 +164,12 @@ class SnapshotStore:
         older = [(index, path) for index, path in self._list() if index < self._latest.index]
         sound = [index for index, _ in older if index not in self._damaged][: keep - 1]
         doomed = [(index, path) for index, path in older if index not in sound]
-        try:
+        with _trying(self._directory, "remove old snapshots"):
             for index, path in doomed:
                 self._disk.unlink(path)
                 self._damaged.pop(index, None)
             if doomed:
                 self._disk.fsync_dir(self._directory)
-        except OSError as error:
-            raise StorageError(f"{self._directory}: cannot remove old snapshots: {error}") from error
 
     # --- inside
 
@@ -268,10 +259,6 @@ class NewSnapshotFile:
                 raise DiskFullError(f"{self.path}: the disk is full") from error
             raise StorageError(f"{self.path}: cannot write the snapshot: {error}") from error
 
-    @property
-    def alive(self) -> bool:
-        return self._fd is not None
-
     def write(self, data: bytes) -> None:
         """Append data; fsync now and then. Raises DiskFullError, StorageError."""
         fd = self._descriptor()
@@ -290,10 +277,8 @@ class NewSnapshotFile:
             self._disk.fsync(fd)
             self._close()
             self._disk.rename(self.path, path)
-        try:
+        with _trying(path, "fsync its directory"):
             self._disk.fsync_dir(path.parent)
-        except OSError as error:
-            raise StorageError(f"{path}: cannot fsync its directory: {error}") from error
 
     def discard(self) -> None:
         """Close and remove it as far as possible; what remains is removed at the next start."""
@@ -334,8 +319,7 @@ class SnapshotWriter:
 
     def abort(self) -> None:
         """Give it up; a second call, or one after commit(), does nothing."""
-        if self._file.alive:
-            self._file.discard()
+        self._file.discard()
 
 
 class SnapshotFile:
@@ -345,19 +329,22 @@ class SnapshotFile:
         """Reads the header. Raises CorruptSnapshotError, FormatVersionError, StorageError."""
         self._disk = disk
         self.path = path
-        self.size = 0
-        decoder = SnapshotDecoder()
-        for _ in self._read(decoder):
-            if decoder.header is not None:
-                break
-        assert decoder.header is not None  # it has one, or the reading has raised
-        self.header: SnapshotHeader = decoder.header
+        with self._open() as reader:
+            self.size = reader.size()
+            self.header = read_header(reader.read_at)[0]
 
     def chunks(self, on_progress: Progress | None = None) -> Iterator[bytes]:
         """The data of all chunks. What was read may be relied on only when the iterator has ended: then every
         byte was checked, and the end was there. Raises as the constructor does."""
-        for pieces in self._read(SnapshotDecoder(), on_progress):
-            yield from pieces
+        done = 0
+        with self._open() as reader:
+            for data in read_chunks(reader.read_at):
+                yield data
+                done += len(data)
+                if on_progress is not None:
+                    on_progress(done, self.size)
+        if on_progress is not None:
+            on_progress(self.size, self.size)
 
     def verify(self, on_progress: Progress | None = None) -> SnapshotHeader:
         """Check every byte. Raises as the constructor does."""
@@ -367,54 +354,50 @@ class SnapshotFile:
 
     def verify_end(self) -> SnapshotHeader:
         """Check that it ends with a footer. Raises as the constructor does."""
-        at = self.size - FOOTER_SIZE
-        with _reading(self.path), contextlib.closing(RawReader(self._disk, self.path)) as reader:
-            decode_footer(reader.read_at(at, FOOTER_SIZE), at)
+        with self._open() as reader:
+            read_footer(reader.read_at, self.size - FOOTER_SIZE)
         return self.header
 
-    def _read(self, decoder: SnapshotDecoder, on_progress: Progress | None = None) -> Iterator[list[bytes]]:
-        with _reading(self.path), contextlib.closing(RawReader(self._disk, self.path)) as reader:
-            self.size, offset = reader.size(), 0
-            while data := reader.read_at(offset, READ_BYTES):
-                offset += len(data)
-                yield decoder.feed(data)
-                if on_progress is not None:
-                    on_progress(offset, self.size)
-            decoder.end()
+    @contextlib.contextmanager
+    def _open(self) -> Iterator[RawReader]:
+        try:
+            with contextlib.closing(RawReader(self._disk, self.path)) as reader:
+                yield reader
+        except FormatError as error:
+            raise CorruptSnapshotError(self.path, error.offset, error.reason) from error
+        except VersionMismatchError as error:
+            raise FormatVersionError(self.path, error.found, VERSION) from error
 
 
 class RawReader:
-    """The raw bytes of a snapshot file; it stays readable when it is pruned, until close(). The constructor
-    and the methods that read raise StorageError."""
+    """The raw bytes of a snapshot file; it stays readable when it is pruned, until close(). All of it raises
+    StorageError."""
 
     def __init__(self, disk: Disk, path: Path) -> None:
         self._disk = disk
         self._path = path
-        with _reading(path):
+        with _trying(path, "read the snapshot"):
             self._fd = disk.open(path)
 
     def size(self) -> int:
-        with _reading(self._path):
+        with _trying(self._path, "read the snapshot"):
             return self._disk.size(self._fd)
 
     def read_at(self, offset: int, size: int) -> bytes:
         """Up to size bytes, fewer only at the end of the file."""
-        with _reading(self._path):
+        with _trying(self._path, "read the snapshot"):
             return self._disk.pread(self._fd, size, offset)
 
     def close(self) -> None:
         """Let go of the file. Once."""
-        self._disk.close(self._fd)
+        with _trying(self._path, "close the snapshot"):
+            self._disk.close(self._fd)
 
 
 @contextlib.contextmanager
-def _reading(path: Path) -> Iterator[None]:
-    """Names the file in whatever goes wrong."""
+def _trying(path: Path, what: str) -> Iterator[None]:
+    """An OSError becomes a StorageError that names the file and what could not be done."""
     try:
         yield
-    except FormatError as error:
-        raise CorruptSnapshotError(path, error.offset, error.reason) from error
-    except VersionMismatchError as error:
-        raise FormatVersionError(path, error.found, VERSION) from error
     except OSError as error:
-        raise StorageError(f"{path}: cannot read the snapshot: {error.strerror or error}") from error
+        raise StorageError(f"{error.filename or path}: cannot {what}: {error.strerror or error}") from error

@@ -49,6 +49,9 @@ def worker_command(request: Request) -> Command | None:
     return found if isinstance(found, Command) and found.kind in (LEADER, NODE) else None
 
 
+_NOT_TAKEN_OVER = Error("ERR the other node did not take over in time; the leader has not changed")
+
+
 class Transfers:
     """Owned by the worker. A transfer is answered when its outcome shows."""
 
@@ -70,18 +73,12 @@ class Transfers:
 
     def advance(self) -> None:
         """Answer once another node leads, or the transfer was given up. Call once a turn."""
-        state = self._core.state
-        if self._under_way is None or state.leader_id is None:
+        state, request = self._core.state, self._under_way
+        if request is None or state.leader_id is None or state.transfer_target is not None:
             return
-        if state.role is not Role.LEADER:
-            self._finish(OK)  # another election may have come first, which is as good
-        elif state.transfer_target is None:
-            self._finish(Error("ERR the other node did not take over in time; the leader has not changed"))
-
-    def _finish(self, reply: Reply) -> None:
-        request, self._under_way = self._under_way, None
-        if request is not None:
-            request.answer(request.operations[0][0], reply)
+        self._under_way = None
+        # Another election may have come first, which is as good.
+        request.answer(request.operations[0][0], _NOT_TAKEN_OVER if state.role is Role.LEADER else OK)
 
 
 @command(
@@ -115,10 +112,8 @@ class _Open:
     """A snapshot being read. clients: how many have opened it; until: monotonic ms."""
 
     reader: RawReader
-    term: int
-    size: int
-    clients: int
-    until: float
+    clients: int = 0
+    until: float = 0.0
 
 
 class Backups:
@@ -159,11 +154,10 @@ class Backups:
             self.expire(now)
             if len(self._open) >= MAX_OPEN:
                 return _FULL
-            reader = self._store.reader(info)
-            opened = self._open[info.index] = _Open(reader, info.term, info.bytes, 0, 0.0)
+            opened = self._open[info.index] = _Open(self._store.reader(info))
         opened.clients += 1
         opened.until = now + FORGET_MS
-        return [info.index, opened.term, opened.size]
+        return [info.index, info.term, info.bytes]
 
     def read(self, index: int, offset: int, now: float) -> Reply:
         opened = self._find(index)
@@ -250,7 +244,6 @@ class Membership:
         self._hold = hold
         self._wanted: deque[Request] = deque()
         self._moved: dict[int, Server] = {}  # not recorded yet
-        self._complete: Configuration | None = None  # this one has all identities
         self._under_way: tuple[int, Request] | None = None  # the entry's index, and who asked for it
 
     def take(self, request: Request, now: float) -> None:
@@ -319,11 +312,7 @@ class Membership:
 
     def _record_identities(self, now: float) -> bool:
         configuration = self._state.configuration
-        if configuration is self._complete:
-            return False
-        unknown = [server.id for server in configuration.servers if not server.identity]
-        if not unknown and configuration.cluster_id:
-            self._complete = configuration
+        if configuration.cluster_id and all(server.identity for server in configuration.servers):
             return False
         heard = {**self._heard(), self._state.node_id: self._state.identity}
         changed = configuration.with_identities(heard, self._new_cluster_id)

@@ -351,6 +351,7 @@ def test_it_drops_nothing_but_its_own_older_files(node: SnapshotNode, file: Path
     dated(2003).symlink_to(file)
     other = SnapshotEncoder(SnapshotHeader(1, 1, "another cluster", b""))
     dated(2004).write_bytes(other.header() + other.footer())
+    dated(2000).write_bytes(file.read_bytes()[:-40] + bytes(40))
     own = {dated(2005), dated(2006, ".partial")}
     for each in (*own, dated(2007, ".keep"), dated(2008, ".partial"), dated(2999)):
         each.write_bytes(file.read_bytes())

@@ -7,7 +7,7 @@ from functools import cache
 from pathlib import Path
 
 from machine.prerelease import NAME as PRERELEASE
-from raft.storage.snapshot_format import SnapshotDecoder
+from raft.storage.snapshot_format import read_chunks
 
 HERE = Path(__file__).parent
 CLUSTER = "released"
@@ -25,4 +25,5 @@ def state_of_74e8c6b() -> bytes:
         newest = max(name for name in archive.getnames() if name.endswith(".snap"))
         file = archive.extractfile(newest)
         assert file is not None
-        return b"".join(SnapshotDecoder().feed(file.read()))
+        content = file.read()
+    return b"".join(read_chunks(lambda at, size: content[at : at + size]))

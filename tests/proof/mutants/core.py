@@ -423,13 +423,13 @@ MUTANTS = (
         "raft/core/snapshots.py",
         "    if request.last_index <= state.commit_index:\n",
         "    if False:\n",
-        "a late snapshot is received again",
+        "a late snapshot is not answered with how far the log goes",
     ),
     Mutant(
         43,
         "raft/core/snapshots.py",
-        "    if index <= state.commit_index:\n        counts = False\n",
-        "    if False:\n        counts = False\n",
+        "    counts = index > state.commit_index\n",
+        "    counts = True\n",
         "a late snapshot sets the log back",
     ),
     Mutant(

@@ -162,10 +162,7 @@ MUTANTS = (
     Mutant(
         0,
         "raft/storage/snapshots.py",
-        "        try:\n"
-        "            self._disk.fsync_dir(path.parent)\n"
-        "        except OSError as error:\n"
-        '            raise StorageError(f"{path}: cannot fsync its directory: {error}") from error\n',
+        '        with _trying(path, "fsync its directory"):\n            self._disk.fsync_dir(path.parent)\n',
         "",
         "a snapshot's name is not made durable",
     ),

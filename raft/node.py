@@ -52,7 +52,7 @@ from raft.peers.members import peer_addresses
 from raft.peers.messages import DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
 from raft.peers.network import PeerNetwork
 from raft.storage.confirmed import ConfirmedFile
-from raft.storage.disk import WatchedDisk
+from raft.storage.disk import Disk
 from raft.storage.errors import HungDiskError
 from raft.storage.node_storage import NodeStorage
 from raft.worker.advice import why_no_election, why_unreachable
@@ -136,7 +136,7 @@ class RaftNode:
         self._opened = ExitStack()  # closes what start() has opened, the last first
         self._running = False
         self._abandoned = False  # the disk hangs: nothing may wait for it
-        self._watched_disk = WatchedDisk()
+        self._watched_disk = Disk()
         self.meter = Meter()
         self.certificates: Certificates | None = None  # with TLS, from open() on
         self._tell_end_at_ms = 0.0  # when to tell again that the certificate ends soon
@@ -288,7 +288,6 @@ class RaftNode:
             snapshot_index=snapshot_index,
             later_configurations=storage.log.configurations(),
         )
-        core.state.room = storage.log.room
         self.confirmations.own = core.state.term, core.state.log.last_index
         self._server = replace(servers_of([self.member])[0], identity=core.state.identity)
         warn_of_differences(settings.cluster.nodes, core.state.configuration, node_id)
@@ -308,7 +307,7 @@ class RaftNode:
             new_cluster_id=f"{rng.getrandbits(128):032x}",
         )
         self.disk = DiskWriter(storage, self.clock, self._answer_while_full, self.meter)
-        self.full_disk = FullDisk(core, self.router, self.meter)
+        self.full_disk = FullDisk(core, storage.log, self.router, self.meter)
         self.pings = PingBoard(self.meter)
         self.feed = ProjectorFeed(network.wake)
         self.digests = DigestComparison(core, machine, network, interval_s=settings.raft.digest_interval_s)
@@ -526,14 +525,12 @@ class RaftNode:
     def watch_disk(self) -> None:
         """Disk-watch thread: ends the node when its disk hangs, and with it the worker
         (raft/worker/disk_trouble.py). Raises HungDiskError then."""
-        watch = DiskWatch(
-            self._watched_disk.calls, self.disk.wait, limit_ms(self.settings.raft.election_timeout_ms[1])
-        )
+        watch = DiskWatch(self._watched_disk.under_way, limit_ms(self.settings.raft.election_timeout_ms[1]))
         while not self._stopping.wait(watch.interval_ms / 1000):
-            hangs = watch.look(time.monotonic() * 1000)
+            hangs = watch.look(time.monotonic() * 1000, self._owner, self.now)
             if hangs is not None:
                 self._abandoned = True
-                if self.disk.wait.take() or self._watched_disk.abandon(self._owner):
+                if self._watched_disk.abandon(self._owner):
                     self.answer_all()
                 else:
                     self.end_worker()  # another thread hangs: the worker answers as it ends
@@ -751,8 +748,7 @@ class RaftNode:
         self.confirmations.note_replication(state)
         self.router.expire()
         if self.snapshots.busy and not self.snapshot_receiver.loading:
-            with self.disk.wait:
-                self.snapshots.advance(now)
+            self.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
         self.network.follow(state.leader_id, open_to_strangers=leaderless)
         self.network.require_rules(self.machine.rules)

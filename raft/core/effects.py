@@ -2,7 +2,7 @@
 
 1. hard_state      written and fsynced before anything else leaves or is stored
 2. early_messages  the leader's AppendEntries: may leave while the disk works (thesis 10.2.1)
-3. log             truncations and appends, in this order; then ONE fsync
+3. log             truncations and appends, in this order, each durable before the next
 4. disk_done()     told to the core, which may commit; its further effects come with the next take
 5. messages        votes and acknowledgements: promises that rest on 1 and 3
 6. committed       entries up to here may be applied; a leader that writes may do so before 3, since what it

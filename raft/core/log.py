@@ -1,18 +1,20 @@
-"""The core's view of the log: what is on disk, seen through a reader, and the tail that is not yet.
+"""The core's view of the log: the newest entries in memory, the others on disk, seen through a reader.
 
 The reader is the storage (or a list, in a simulation). The core never writes it: it records operations as
-effects, and keeps the entries here until the node reports them durable.
+effects, and keeps an entry here at least until the node reports it durable.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
-from typing import Protocol
+from typing import Final, Protocol
 
 from raft.core.effects import AppendLog, LogOperation, ResetLog, TruncateLog
-from raft.core.invariants import require
+from raft.core.invariants import InvariantViolation, require
 from raft.core.messages import Entry
+
+ENTRY_OVERHEAD: Final = 120  # bytes that an entry takes besides its data: roughly in memory, at most on disk
 
 
 class LogReader(Protocol):
@@ -30,53 +32,24 @@ class LogReader(Protocol):
     def entries(self, lo: int, hi: int, max_bytes: int) -> tuple[Entry, ...]: ...
 
 
-class Room(Protocol):
-    """What the disk has left. low: it is full but for a little; who leads should take nothing more.
-    fits: whether these entries, which are to be written next, will find room."""
-
-    @property
-    def low(self) -> bool: ...
-
-    def fits(self, entries: Sequence[Entry]) -> bool: ...
-
-
-class EndlessRoom:
-    """A disk that is never full."""
-
-    low = False
-
-    def fits(self, entries: Sequence[Entry]) -> bool:  # noqa: ARG002 - every entry does
-        """Always."""
-        return True
-
-
 class RaftLog:
     """The whole log as Raft sees it. Owned by the core; not thread-safe.
 
-    Terms are kept as runs (first index, term): there are as many runs as terms, so that finding a term's
-    bounds costs a bisection however long the log is.
+    cache_bytes: how much of what is durable stays in memory. room, low: see note_room().
     """
 
-    def __init__(self, reader: LogReader) -> None:
+    def __init__(self, reader: LogReader, cache_bytes: int = 0) -> None:
         self.reader = reader
+        self.cache_bytes = cache_bytes
         self.last_index = reader.last_index
         self.last_term = reader.term(reader.last_index)
-        self.tail: list[Entry] = []  # entries that the reader may not have yet
+        self.tail: list[Entry] = []  # the newest entries, with all that the reader may not have yet
         self.tail_first = reader.last_index + 1
+        self.tail_bytes = 0
         self.operations: list[LogOperation] = []
-        self.floor = 1  # a reset that the reader has not seen yet begins the log here
-        self.run_firsts: list[int] = []
-        self.run_terms: list[int] = []
-        self._find_runs()
-
-    def _find_runs(self) -> None:
-        """Terms never decrease along the log, so each run's end is found by bisection."""
-        index = self.reader.first_index - 1
-        while index <= self.last_index:
-            term = self.reader.term(index)
-            self.run_firsts.append(index)
-            self.run_terms.append(term)
-            index = bisect_right(range(self.last_index + 1), term, lo=index, key=self.reader.term)
+        self.floor, self.floor_term = 1, 0  # a reset that the reader has not seen yet begins the log here
+        self.room: int | None = None
+        self.low = False
 
     @property
     def first_index(self) -> int:
@@ -87,9 +60,11 @@ class RaftLog:
         """The term of the entry at index; 0 for index 0. Raises IndexError outside the log."""
         if index == self.last_index:
             return self.last_term
-        if not self.run_firsts[0] <= index < self.last_index:
-            raise IndexError(f"entry {index} is not in the log, {self.run_firsts[0]} to {self.last_index}")
-        return self.run_terms[bisect_right(self.run_firsts, index) - 1]
+        if self.tail_first <= index < self.last_index:
+            return self.tail[index - self.tail_first].term
+        if not self.first_index - 1 <= index < self.last_index:
+            raise IndexError(f"entry {index} is not in the log, {self.first_index} to {self.last_index}")
+        return self.floor_term if index == self.floor - 1 else self.reader.term(index)
 
     def matches(self, index: int, term: int) -> bool:
         """Whether the log holds an entry with this index and term (paper 5.3, the consistency check)."""
@@ -119,16 +94,17 @@ class RaftLog:
 
     def append(self, entries: Sequence[Entry]) -> None:
         """Append entries that follow directly on the last one. Records the operation."""
-        first = entries[0].index
-        require(first == self.last_index + 1, f"append of {first} after {self.last_index}")
-        self.tail.extend(entries)
+        size = 0
         for entry in entries:
-            if entry.term != self.run_terms[-1]:
-                require(entry.term > self.run_terms[-1], f"term {entry.term} after {self.run_terms[-1]}")
-                self.run_firsts.append(entry.index)
-                self.run_terms.append(entry.term)
-        self.last_index = entries[-1].index
-        self.last_term = entries[-1].term
+            if entry.index != self.last_index + 1 or entry.term < self.last_term:
+                what = f"entry {entry.index}, term {entry.term}"
+                raise InvariantViolation(f"append of {what}, after {self.last_index}, term {self.last_term}")
+            self.last_index, self.last_term = entry.index, entry.term
+            size += len(entry.data) + ENTRY_OVERHEAD
+        self.tail.extend(entries)
+        self.tail_bytes += size
+        if self.room is not None:
+            self.room -= size
         if self.operations and isinstance(self.operations[-1], AppendLog):
             self.operations[-1].entries.extend(entries)
         else:
@@ -137,32 +113,32 @@ class RaftLog:
     def truncate(self, from_index: int) -> None:
         """Remove every entry from from_index on. Records the operation."""
         require(self.first_index <= from_index <= self.last_index, f"truncation from {from_index}")
-        if from_index > self.tail_first:
-            del self.tail[from_index - self.tail_first :]
-        else:
-            self.tail.clear()
-            self.tail_first = from_index
         self.last_term = self.term(from_index - 1)
         self.last_index = from_index - 1
-        keep = bisect_left(self.run_firsts, from_index)
-        del self.run_firsts[keep:], self.run_terms[keep:]
+        self.tail_first = min(self.tail_first, from_index)
+        self.tail_bytes -= _size(self.tail[from_index - self.tail_first :])
+        del self.tail[from_index - self.tail_first :]
         self.operations.append(TruncateLog(from_index))
 
     def reset(self, index: int, term: int) -> None:
         """Empty the log: a snapshot, whose last entry is this one, stands for it (paper figure 13, step 7).
         Records the operation."""
-        self.tail.clear()
+        self.tail, self.tail_bytes = [], 0
         self.tail_first = self.floor = index + 1
-        self.last_index, self.last_term = index, term
-        self.run_firsts, self.run_terms = [index], [term]
+        self.last_index = index
+        self.last_term = self.floor_term = term
         self.operations.append(ResetLog(index, term))
 
-    def fits(self, room: Room, entries: Sequence[Entry]) -> bool:
+    def note_room(self, room: int | None, low: bool) -> None:
+        """The disk takes so many bytes more (None: any number), of which what is about to be written needs
+        some. low: it is full but for a little; who leads should take nothing more."""
+        if room is not None:
+            room -= sum([_size(each.entries) for each in self.operations if isinstance(each, AppendLog)])
+        self.room, self.low = room, low
+
+    def fits(self, entries: Sequence[Entry]) -> bool:
         """Whether entries will find room behind what is about to be written."""
-        if room.fits(entries):
-            waiting = [each for each in self.operations if isinstance(each, AppendLog)]
-            return not waiting or room.fits([*(e for each in waiting for e in each.entries), *entries])
-        return False
+        return self.room is None or _size(entries) <= self.room
 
     def take_operations(self) -> list[LogOperation]:
         """The operations since the last call, in order; they now belong to the caller."""
@@ -170,18 +146,29 @@ class RaftLog:
         return operations
 
     def stable_to(self, index: int) -> None:
-        """The reader has everything up to index: forget that part of the tail."""
-        if index >= self.tail_first:
-            del self.tail[: index + 1 - self.tail_first]
-            self.tail_first = index + 1
+        """The reader has everything up to index: of that, forget what it has compacted away, and the oldest
+        beyond cache_bytes. Those go many at a time, so that an entry costs the same on average."""
+        first_index = self.reader.first_index
+        if self.tail_bytes <= self.cache_bytes and self.tail_first >= first_index:
+            return
+        kept_bytes, gone = self.cache_bytes - self.cache_bytes // 32, 0
+        for entry in self.tail:
+            if entry.index > index or (self.tail_bytes <= kept_bytes and entry.index >= first_index):
+                break
+            self.tail_bytes -= len(entry.data) + ENTRY_OVERHEAD
+            gone += 1
+        del self.tail[:gone]
+        self.tail_first += gone
 
     def first_index_of_term_at(self, index: int) -> int:
-        """The first index of the run of equal terms that contains index."""
-        return self.run_firsts[bisect_right(self.run_firsts, index) - 1]
+        """The first index of the run of equal terms that contains index. Terms never fall along the log."""
+        return bisect_left(range(index), self.term(index), lo=self.first_index - 1, key=self.term)
 
     def last_index_of_term(self, term: int) -> int | None:
         """The last index whose entry has this term; None if the log has none."""
-        run = bisect_left(self.run_terms, term)
-        if run == len(self.run_terms) or self.run_terms[run] != term:
-            return None
-        return self.run_firsts[run + 1] - 1 if run + 1 < len(self.run_firsts) else self.last_index
+        index = bisect_right(range(self.last_index + 1), term, lo=self.first_index - 1, key=self.term) - 1
+        return index if self.matches(index, term) else None
+
+
+def _size(entries: Sequence[Entry]) -> int:
+    return sum([len(entry.data) + ENTRY_OVERHEAD for entry in entries])

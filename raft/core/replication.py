@@ -277,11 +277,11 @@ def append_to_log(state: CoreState, request: AppendEntries) -> AppendEntriesResp
     prev, entries = request.prev_log_index, request.entries
     if prev >= state.commit_index and not log.matches(prev, request.prev_log_term):
         return _refusal(state, request)
-    last_new, full = prev + len(entries), state.room.low
+    last_new, full = prev + len(entries), log.low
     for position, entry in enumerate(entries):
         if entry.index < log.first_index or log.matches(entry.index, entry.term):
             continue  # already here: never truncated, never written twice (paper 5.3)
-        if not log.fits(state.room, entries[position:]):
+        if log.room is not None and not log.fits(entries[position:]):
             last_new, full = entry.index - 1, True
             break
         if entry.index <= log.last_index:
@@ -303,4 +303,4 @@ def _refusal(state: CoreState, request: AppendEntries) -> AppendEntriesResponse:
     else:
         term = log.term(prev)
         where = max(log.first_index_of_term_at(prev), state.commit_index + 1)
-    return AppendEntriesResponse(state.term, False, 0, request.round, prev, where, term, state.room.low)
+    return AppendEntriesResponse(state.term, False, 0, request.round, prev, where, term, log.low)

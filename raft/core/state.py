@@ -26,7 +26,7 @@ from enum import Enum
 from raft.core.configuration import Configuration, decode_configuration
 from raft.core.effects import Effects, HardState
 from raft.core.invariants import require
-from raft.core.log import EndlessRoom, LogReader, RaftLog, Room
+from raft.core.log import LogReader, RaftLog
 from raft.core.messages import Entry, EntryKind, ReadIndexResponse
 
 
@@ -53,6 +53,7 @@ class CoreOptions:
     max_append_entries: int = 4096  # per AppendEntries: empty entries cost memory too
     max_inflight_bytes: int = 16 << 20  # per peer, sent and not acknowledged
     max_inflight_messages: int = 128
+    cache_bytes: int = 0  # of the newest durable entries, which stay in memory
 
 
 @dataclass(slots=True)
@@ -111,11 +112,7 @@ class PendingRead:
 
 
 class CoreState:
-    """The state of one Raft server (paper figure 2). Changed only by raft/core, on the owner's thread.
-
-    room: what the disk has left; set by the node before the first event."""
-
-    room: Room = EndlessRoom()
+    """The state of one Raft server (paper figure 2). Changed only by raft/core, on the owner's thread."""
 
     def __init__(
         self,
@@ -144,7 +141,7 @@ class CoreState:
         # Persistent state: mirrored in effects.hard_state and effects.log whenever it changes.
         self.term = hard_state.term
         self.voted_for = hard_state.voted_for
-        self.log = RaftLog(reader)
+        self.log = RaftLog(reader, options.cache_bytes)
         # Volatile state on all servers.
         self.role = Role.FOLLOWER
         self.leader_id: int | None = None
@@ -283,7 +280,7 @@ class CoreState:
         force), as far as full disks go. A node that does not answer cannot stand in for a full one."""
         voting = configuration or self.configuration
         full = {peer for peer, progress in self.progress.items() if progress.full}
-        if self.room.low:
+        if self.log.low:
             full.add(self.node_id)
         if full.isdisjoint(voting.voters):
             return True

@@ -1,6 +1,7 @@
 """Every file operation of the storage goes through a Disk, so that tests and the simulator can put a faulty
 one in its place. The real one is a thin name for the system calls: no buffering, no retry, OSError as it
-comes.
+comes. It notes each call while it is under way, since a thread that hangs in one cannot tell so itself
+(raft/worker/disk_trouble.py).
 """
 
 from __future__ import annotations
@@ -8,75 +9,135 @@ from __future__ import annotations
 import contextlib
 import errno
 import fcntl
-import itertools
 import os
-import time
 from collections.abc import Callable
 from pathlib import Path
 from threading import get_ident
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from time import monotonic
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from raft.storage.errors import DiskFullError, HungDiskError, StorageError
 
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT})  # the errors that a node outlives
-ZEROS = bytes(256 << 10)
+
+T = TypeVar("T")
+DiskCall = list[Any]  # what, for people; a path or a descriptor; when it began, in monotonic seconds
+
+
+class SyncError(OSError):
+    """The bytes were taken, but not made durable: the kernel may have dropped them."""
 
 
 class Disk:
-    """The real file system. Stateless; any thread may call. Sizes and offsets are in bytes."""
+    """The real file system. Any thread may call. Sizes and offsets are in bytes.
 
+    under_way: the call that each thread is in, by the thread's identifier; any thread may look."""
+
+    def __init__(self) -> None:
+        self.under_way: dict[int, DiskCall] = {}
+        self._abandoned: int | None = None  # the thread, once it knows
+
+    def abandon(self, thread: int) -> bool:
+        """Have the call in which that thread hangs raise HungDiskError when it returns, and all its later
+        ones: what the thread owns is the caller's now. False: it is in no call. Any thread.
+
+        Whoever takes the note out of under_way first has won, and dict.pop is atomic."""
+        return self.under_way.pop(thread, None) is not None
+
+    def _too_late(self) -> NoReturn:
+        self._abandoned = get_ident()
+        raise HungDiskError("the disk has answered too late")
+
+    def watched(self, what: str, where: Path | int, call: Callable[..., T], *arguments: object) -> T:
+        """call(*arguments), noted as under way."""
+        thread = get_ident()
+        self.under_way[thread] = [what, where, monotonic()]
+        try:
+            return call(*arguments)
+        finally:
+            if self.under_way.pop(thread, None) is None or thread == self._abandoned:
+                self._too_late()
+
+    def write(self, fd: int, data: bytes, offset: int, *, sync: bool = False) -> float:
+        """One pwrite and, with sync, one fdatasync. Returns the seconds that the latter took.
+
+        Raises OSError, ENOSPC for a short count: on Linux that is what it means. SyncError if the fdatasync
+        fails."""
+        thread = get_ident()
+        self.under_way[thread] = call = ["write", fd, monotonic()]
+        try:
+            written = self.pwrite(fd, data, offset)
+            if written != len(data):
+                raise OSError(errno.ENOSPC, f"short write: {written} of {len(data)} bytes")
+            if not sync:
+                return 0.0
+            began = monotonic()
+            call[:] = "fdatasync", fd, began  # in place: a new note would undo abandon()
+            try:
+                self.fdatasync(fd)
+            except OSError as error:
+                raise SyncError(error.errno, error.strerror) from error
+            return monotonic() - began
+        finally:
+            if self.under_way.pop(thread, None) is None or thread == self._abandoned:
+                self._too_late()
+
+    # The two halves of write(), for a faulty disk to replace. The real ones cost no Python frame.
     if TYPE_CHECKING:
 
         def pwrite(self, fd: int, data: bytes, offset: int) -> int: ...
         def fdatasync(self, fd: int) -> None: ...
-        def fsync(self, fd: int) -> None: ...
-        def truncate(self, fd: int, length: int) -> None: ...
-        def close(self, fd: int) -> None: ...
-    else:  # the system calls themselves: the hot path pays no Python frame for going through Disk
+    else:
         pwrite = staticmethod(os.pwrite)
         fdatasync = staticmethod(os.fdatasync)
-        fsync = staticmethod(os.fsync)
-        truncate = staticmethod(os.ftruncate)
-        close = staticmethod(os.close)
 
     def open(self, path: Path, *, create: bool = False) -> int:
         """A descriptor for reading and writing; create=True makes a new file and refuses an existing one."""
-        return os.open(path, os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT | os.O_EXCL if create else 0), 0o600)
+        flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT | os.O_EXCL if create else 0)
+        return self.watched("open", path, os.open, path, flags, 0o600)
+
+    def close(self, fd: int) -> None:
+        """The descriptor is gone even if this raises."""
+        self.watched("close", fd, os.close, fd)
+
+    def fsync(self, fd: int) -> None:
+        """Make the file's content and length durable."""
+        self.watched("fsync", fd, os.fsync, fd)
+
+    def truncate(self, fd: int, length: int) -> None:
+        """Durable only after fsync."""
+        self.watched("truncate", fd, os.ftruncate, fd, length)
 
     def pread(self, fd: int, count: int, offset: int) -> bytes:
         """Exactly count bytes, fewer only at the end of the file."""
-        data = os.pread(fd, count, offset)
-        if len(data) == count or not data:
-            return data
-        pieces = [data]
-        got = len(data)
-        while got < count and (data := os.pread(fd, count - got, offset + got)):
-            pieces.append(data)
-            got += len(data)
+        pieces = []
+        while count and (piece := self.watched("read", fd, os.pread, fd, count, offset)):
+            pieces.append(piece)
+            count, offset = count - len(piece), offset + len(piece)
         return b"".join(pieces)
 
     def size(self, fd: int) -> int:
         """The file's length."""
-        return os.fstat(fd).st_size
+        return self.watched("stat", fd, os.fstat, fd).st_size
 
     def rename(self, old: Path, new: Path) -> None:
         """Replaces new if it exists; durable only after fsync_dir."""
-        os.rename(old, new)  # noqa: PTH104 - Path.rename is a slower name for it
+        self.watched("rename", old, os.rename, old, new)
 
     def unlink(self, path: Path) -> None:
         """Durable only after fsync_dir. Raises FileNotFoundError."""
-        path.unlink()
+        self.watched("unlink", path, path.unlink)
 
     def listdir(self, directory: Path) -> list[str]:
         """The names in a directory, in no order."""
-        return os.listdir(directory)  # noqa: PTH208 - names are wanted, not paths
+        return self.watched("list", directory, os.listdir, directory)
 
     def exists(self, path: Path) -> bool:
         """Whether there is such a file or directory. Raises OSError if the disk cannot tell.
 
         Path.exists() answers False then (to EIO from Python 3.14 on): a node would start without its vote."""
         try:
-            path.stat()
+            self.watched("stat", path, path.stat)
         except FileNotFoundError:
             return False
         return True
@@ -88,16 +149,16 @@ class Disk:
     def free_bytes(self, directory: Path) -> int:
         """How much may still be written there, as far as the file system tells (quotas it does not)."""
         try:
-            there = os.statvfs(directory)
+            there = self.watched("statvfs", directory, os.statvfs, directory)
         except OSError:
             return 1 << 62
         return there.f_bavail * there.f_frsize
 
     def fsync_dir(self, directory: Path) -> None:
         """Make the creations, renames and removals in a directory durable."""
-        fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        fd = self.watched("open", directory, os.open, directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            os.fsync(fd)
+            self.watched("fsync of the directory", directory, os.fsync, fd)
         finally:
             os.close(fd)
 
@@ -121,21 +182,6 @@ class Disk:
 def is_full(error: OSError) -> bool:
     """Whether the error says that there is no space left (on the disk or in the quota)."""
     return error.errno in FULL
-
-
-def write_all(disk: Disk, fd: int, data: bytes, offset: int) -> None:
-    """One pwrite. A short count raises OSError ENOSPC: on Linux that is what a short write means."""
-    written = disk.pwrite(fd, data, offset)
-    if written != len(data):
-        raise OSError(errno.ENOSPC, f"short write: {written} of {len(data)} bytes")
-
-
-def write_zeros(disk: Disk, fd: int, size: int) -> None:
-    """Fill the first `size` bytes with zeros, durably, in steps that leave the disk free for others."""
-    for offset in range(0, size, len(ZEROS)):
-        write_all(disk, fd, ZEROS[: min(len(ZEROS), size - offset)], offset)
-        disk.fdatasync(fd)
-    disk.fsync(fd)
 
 
 def ensure_directory(disk: Disk, directory: Path) -> None:
@@ -171,7 +217,7 @@ def replace_file(disk: Disk, path: Path, content: bytes, *, reserved: bool = Fal
     try:
         fd = disk.open(temporary) if reserved else _new(disk, temporary)
         try:
-            write_all(disk, fd, content, 0)
+            disk.write(fd, content, 0)
             disk.fsync(fd)
         finally:
             disk.close(fd)
@@ -192,7 +238,7 @@ def reserve_file(disk: Disk, path: Path, size: int) -> bool:
     try:
         fd = _new(disk, path.with_name(path.name + ".tmp"))
         try:
-            write_all(disk, fd, bytes(size), 0)
+            disk.write(fd, bytes(size), 0)
         finally:
             disk.close(fd)
     except OSError:
@@ -229,94 +275,3 @@ def read_file(disk: Disk, path: Path, max_bytes: int) -> bytes | None:
     if len(content) > max_bytes:
         raise StorageError(f"{path}: larger than {max_bytes} bytes")
     return content
-
-
-T = TypeVar("T")
-
-
-class DiskCall(NamedTuple):
-    """A system call under way. number: its own; where: a path or a descriptor; began_ms: monotonic."""
-
-    number: int
-    what: str
-    where: Path | int
-    began_ms: float
-
-    def __str__(self) -> str:
-        """For people, with the file's name."""
-        try:
-            fds = Path("/proc/self/fd")
-            where = self.where if isinstance(self.where, Path) else (fds / str(self.where)).readlink()
-        except OSError:
-            return f"descriptor {self.where}: {self.what}"
-        return f"{where}: {self.what}"
-
-
-class WatchedDisk(Disk):
-    """The real disk, with a note of every call under way: a thread that hangs in one cannot tell so itself.
-
-    calls: by the thread's identifier; any thread may look. A call costs 1 µs more."""
-
-    def __init__(self) -> None:
-        self.calls: dict[int, DiskCall] = {}
-        self._numbers = itertools.count(1)
-
-    def abandon(self, thread: int) -> bool:
-        """Have the call in which that thread hangs raise HungDiskError when it returns: what the thread owns
-        is the caller's now. False: it is in no call. Any thread."""
-        return self.calls.pop(thread, None) is not None
-
-    def _returned(self, thread: int) -> None:
-        if self.calls.pop(thread, None) is None:
-            raise HungDiskError("the disk has answered too late")
-
-    def _run(self, what: str, where: Path | int, call: Callable[[], T]) -> T:
-        thread = get_ident()
-        self.calls[thread] = DiskCall(next(self._numbers), what, where, time.monotonic() * 1000.0)
-        try:
-            return call()
-        finally:
-            self._returned(thread)
-
-    def open(self, path: Path, *, create: bool = False) -> int:
-        return self._run("open", path, lambda: Disk.open(self, path, create=create))
-
-    def pwrite(self, fd: int, data: bytes, offset: int) -> int:
-        thread = get_ident()  # as _run, written out: this and fdatasync stand on the path of every write
-        self.calls[thread] = DiskCall(next(self._numbers), "write", fd, time.monotonic() * 1000.0)
-        try:
-            return os.pwrite(fd, data, offset)
-        finally:
-            self._returned(thread)
-
-    def fdatasync(self, fd: int) -> None:
-        thread = get_ident()
-        self.calls[thread] = DiskCall(next(self._numbers), "fdatasync", fd, time.monotonic() * 1000.0)
-        try:
-            os.fdatasync(fd)
-        finally:
-            self._returned(thread)
-
-    def fsync(self, fd: int) -> None:
-        self._run("fsync", fd, lambda: os.fsync(fd))
-
-    def truncate(self, fd: int, length: int) -> None:
-        self._run("truncate", fd, lambda: os.ftruncate(fd, length))
-
-    def close(self, fd: int) -> None:
-        self._run("close", fd, lambda: os.close(fd))
-
-    def pread(self, fd: int, count: int, offset: int) -> bytes:
-        return self._run("read", fd, lambda: Disk.pread(self, fd, count, offset))
-
-    def rename(self, old: Path, new: Path) -> None:
-        self._run("rename", old, lambda: Disk.rename(self, old, new))
-
-    def unlink(self, path: Path) -> None:
-        self._run("unlink", path, lambda: Disk.unlink(self, path))
-
-    def listdir(self, directory: Path) -> list[str]:
-        return self._run("list", directory, lambda: Disk.listdir(self, directory))
-
-    def fsync_dir(self, directory: Path) -> None:
-        self._run("fsync of the directory", directory, lambda: Disk.fsync_dir(self, directory))

@@ -11,7 +11,7 @@ from raft.storage.disk import Disk, ensure_directory
 from raft.storage.errors import DamageError
 from raft.storage.hard_state import HardStateFile
 from raft.storage.identity import DirectoryLock, Identity, check_identity, correct_addresses
-from raft.storage.log_store import CACHE_BYTES, SEGMENT_BYTES, LogStore
+from raft.storage.log_store import SEGMENT_BYTES, LogStore
 from raft.storage.prerelease import refuse_prerelease
 from raft.storage.snapshots import SnapshotStore
 
@@ -43,7 +43,6 @@ class NodeStorage:
         founding: Sequence[Server] = (),
         fsync: bool = True,
         segment_bytes: int = SEGMENT_BYTES,
-        cache_bytes: int = CACHE_BYTES,
         disk: Disk | None = None,
         prepare_ahead: bool = True,
     ) -> NodeStorage:
@@ -70,7 +69,6 @@ class NodeStorage:
                 directory,
                 segment_bytes=segment_bytes,
                 fsync=fsync,
-                cache_bytes=cache_bytes,
                 snapshot_index=0 if snapshot is None else snapshot.index,
                 snapshot_term=0 if snapshot is None else snapshot.term,
                 disk=disk,
@@ -98,7 +96,7 @@ class NodeStorage:
         self._hard_state.save(state)
 
     def close(self) -> None:
-        """Close everything and let go of the directory. Does not sync the log."""
+        """Close everything and let go of the directory."""
         try:
             self.log.close()
         finally:

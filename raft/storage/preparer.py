@@ -8,18 +8,15 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Sequence
 from pathlib import Path
 
-from raft.core.messages import Entry
 from raft.storage.disk import Disk, is_full
 from raft.storage.errors import StorageError
-from raft.storage.record import record_size
-from raft.storage.segments import NewFile, Segment, discard, new_file
+from raft.storage.segments import NewFile, discard, new_file
 
 SPARE_BYTES = 1 << 20  # left to the rest of the node, above all to its hard state
 RETRY_S = 0.2
-LOW_BYTES = 2 << 20  # a full disk leaves the log less than this: a leader should hand over
+WAIT_S = 0.1  # at a time, in take(): to the watch over the disk a file takes call after call, not one
 COSTLY_RETRY_S = 5.0  # after a try that wrote until it failed (a quota, say)
 
 logger = logging.getLogger(__name__)
@@ -28,8 +25,8 @@ logger = logging.getLogger(__name__)
 class SegmentPreparer:
     """Makes files ahead of use. take() and close() belong to the log store's thread.
 
-    failure: None, or the StorageError that ended the preparer; the store looks at it before every append
-    and sync. full: the disk has no room for another file. That is no failure: take() finds nothing, and the
+    failure: None, or the StorageError that ended the preparer; the store looks at it before every
+    append. full: the disk has no room for another file. That is no failure: take() finds nothing, and the
     thread tries again now and then.
     """
 
@@ -58,7 +55,7 @@ class SegmentPreparer:
                 self._wanted = True
                 self._changed.notify_all()
             while self._wanted and self.failure is None:
-                self._changed.wait()
+                self._disk.watched("wait for the next log file", self._directory, self._changed.wait, WAIT_S)
             file, self._ready = self._ready, None
             self._wanted = file is not None
             self._changed.notify_all()
@@ -119,31 +116,3 @@ class SegmentPreparer:
     def _say_full(self, why: str) -> None:
         if not self.full:
             logger.warning("no space for the next log segment: %s", why)
-
-
-class LogRoom:
-    """How much more the log can take: on a full disk, what its last file has left. Satisfies
-    raft.core.log.Room. Owned by the log store's thread.
-
-    segments: the store's own list. preparer: None if it has none; then the disk counts as endless.
-    """
-
-    def __init__(self, segments: list[Segment], preparer: SegmentPreparer | None, segment_bytes: int) -> None:
-        self._segments = segments
-        self._preparer = preparer
-        self._low_bytes = min(LOW_BYTES, segment_bytes // 4)
-
-    @property
-    def low(self) -> bool:
-        """Whether the disk is full, and so, nearly, is the last file: what matters most may still fit."""
-        return self._full() and self._left() < self._low_bytes
-
-    def fits(self, entries: Sequence[Entry]) -> bool:
-        """Whether append() of all these will find room, as far as that can be known."""
-        return not self._full() or sum(record_size(len(e.data)) for e in entries) <= self._left()
-
-    def _full(self) -> bool:
-        return self._preparer is not None and self._preparer.full
-
-    def _left(self) -> int:
-        return self._segments[-1].capacity - self._segments[-1].end if self._segments else 0

@@ -117,8 +117,10 @@ def record_size(data_length: int) -> int:
     return RECORD_OVERHEAD + ((data_length + 7) & ~7)
 
 
-def encode_records(entries: Sequence[Entry], synced: int, offset: int) -> tuple[list[bytes], list[int], int]:
-    """Encode entries for writing at byte `offset` of a segment.
+def encode_records(
+    entries: Sequence[Entry], synced: int, offset: int, capacity: int = 1 << 60
+) -> tuple[list[bytes], list[int], int]:
+    """Encode entries for writing at byte `offset` of a segment: as many as end within its capacity.
 
     Returns the pieces to join, the offset of each record, and the offset behind the last. Raises ValueError
     for data longer than MAX_DATA.
@@ -131,8 +133,10 @@ def encode_records(entries: Sequence[Entry], synced: int, offset: int) -> tuple[
         length = len(data)
         if length > MAX_DATA:
             raise ValueError(f"entry {entry.index} has {length} bytes of data, the limit is {MAX_DATA}")
-        body = pack_body(length, entry.index, entry.term, synced, entry.kind)
         padding = -length & 7
+        if offset + RECORD_OVERHEAD + length + padding > capacity:
+            break
+        body = pack_body(length, entry.index, entry.term, synced, entry.kind)
         offsets.append(offset)
         offset += RECORD_OVERHEAD + length + padding
         if length < 1024:  # copying a little is cheaper than another call

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from raft.storage import segments
-from raft.storage.disk import Disk, write_all
+from raft.storage.disk import Disk
 from raft.storage.errors import CorruptLogError, FormatVersionError, StorageError
 from raft.storage.record import (
     HEADER_SIZE,
@@ -107,8 +107,7 @@ class Recovery:
             lo = segment.cut_position(max(self._found.proven + 1, segment.first_index))
             fd = self._disk.open(segment.path) if segment.fd is None else segment.fd
             try:
-                write_all(self._disk, fd, self._disk.pread(fd, segment.end - lo, lo), lo)
-                self._disk.fdatasync(fd)
+                self._disk.write(fd, self._disk.pread(fd, segment.end - lo, lo), lo, sync=True)
             except OSError as error:
                 raise StorageError(f"{segment.path}: cannot make the log durable: {error}") from error
             finally:
@@ -173,7 +172,7 @@ class Recovery:
             found.segments.append(segment)
             synced = self._check_header(path, blob, first_index)
             try:
-                scan = scan_segment(blob, first_index, found.terms.last_term)
+                scan = scan_segment(blob, first_index, found.terms.terms[-1])
             except FormatError as error:
                 raise CorruptLogError(path, error.offset, error.reason) from error
             segment.offsets, segment.end = scan.offsets, scan.end

@@ -9,18 +9,19 @@ import contextlib
 import re
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from raft.core.messages import Entry, EntryKind
-from raft.storage.disk import Disk, write_all, write_zeros
+from raft.core.messages import Entry
+from raft.storage.disk import Disk
 from raft.storage.errors import CorruptLogError, StorageError
-from raft.storage.record import HEADER_SIZE, FormatError, decode_records, encode_header
+from raft.storage.record import HEADER_SIZE, RECORD_OVERHEAD, FormatError, decode_records, encode_header
 
 _NAME = re.compile(r"log-(\d{16,20})\.seg")
 _TEMPORARY = re.compile(r"prealloc-\w+\.tmp")
 _BLOCK = 4096
+_ZEROS = bytes(256 << 10)
+READ_BYTES = 1 << 20  # of data at a time, and as much of what is around it; unless one record is larger
 
 
 def segment_name(first_index: int) -> str:
@@ -81,7 +82,9 @@ def new_file(disk: Disk, path: Path, size: int) -> NewFile:
         disk.unlink(path)
     fd = disk.open(path, create=True)
     try:
-        write_zeros(disk, fd, size)
+        for offset in range(0, size, len(_ZEROS)):  # in steps that leave the disk free for others
+            disk.write(fd, _ZEROS[: size - offset], offset, sync=True)
+        disk.fsync(fd)
     except BaseException:
         discard(disk, NewFile(path, fd, size))
         raise
@@ -110,8 +113,7 @@ def put_in_place(disk: Disk, directory: Path, file: NewFile, first_index: int, s
     """
     path = directory / segment_name(first_index)
     try:
-        write_all(disk, file.fd, encode_header(first_index, synced), 0)
-        disk.fdatasync(file.fd)
+        disk.write(file.fd, encode_header(first_index, synced), 0, sync=True)
         disk.rename(file.path, path)
     except BaseException:
         discard(disk, file)
@@ -160,20 +162,31 @@ def close(disk: Disk, segment: Segment) -> None:
             raise StorageError(f"{segment.path}: cannot close the file: {error}") from error
 
 
-def read(disk: Disk, segment: Segment, fd: int, lo: int, hi: int) -> list[Entry]:
-    """Entries lo to hi - 1, all of this segment, checksums verified. Raises CorruptLogError, StorageError."""
+def read(disk: Disk, segment: Segment, lo: int, hi: int, max_bytes: int) -> list[Entry]:
+    """Entries from lo on, checksums verified: up to hi - 1, the segment's end or about max_bytes of data,
+    whichever is first, but at least one. Raises CorruptLogError, StorageError."""
+
+    def data_before(index: int) -> int:
+        return segment.cut_position(index) - RECORD_OVERHEAD * index  # padding is data here
+
+    # Whoever reads in small pieces must not have a large one decoded each time.
+    hi = min(hi, segment.last_index + 1, lo + READ_BYTES // RECORD_OVERHEAD)
+    limit = data_before(lo) + min(max(max_bytes, 0), READ_BYTES)
+    hi = lo + max(1, bisect_right(range(lo + 1, hi + 1), limit, key=data_before))
     start = segment.cut_position(lo)
     try:
-        blob = disk.pread(fd, segment.cut_position(hi) - start, start)
+        fd = disk.open(segment.path) if segment.fd is None else segment.fd
+        try:
+            blob = disk.pread(fd, segment.cut_position(hi) - start, start)
+        finally:
+            if fd != segment.fd:
+                disk.close(fd)
     except OSError as error:
         raise StorageError(f"{segment.path}: cannot read at byte {start}: {error}") from error
     try:
         return decode_records(blob, 0, hi - lo, lo)
     except FormatError as error:
         raise CorruptLogError(segment.path, start + error.offset, error.reason) from error
-
-
-_CONFIGURATION = EntryKind.CONFIGURATION.value
 
 
 class TermIndex:
@@ -189,23 +202,11 @@ class TermIndex:
         self.terms = [base_term]
         self.configurations: list[int] = []
 
-    @property
-    def last_term(self) -> int:
-        """The term of the log's last entry; the base's if the log is empty."""
-        return self.terms[-1]
-
     def add(self, index: int, term: int) -> None:
         """The entry at index, which follows on the last, has this term."""
         if term != self.terms[-1]:
             self.firsts.append(index)
             self.terms.append(term)
-
-    def extend(self, entries: Sequence[Entry]) -> None:
-        """These entries, at least one, follow on the last."""
-        if entries[-1].term != self.terms[-1]:
-            for entry in entries:
-                self.add(entry.index, entry.term)
-        self.configurations += [entry.index for entry in entries if entry.kind == _CONFIGURATION]
 
     def cut(self, from_index: int) -> None:
         """Forget all entries from from_index on, which is behind the base."""

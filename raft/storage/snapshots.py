@@ -20,7 +20,7 @@ from pathlib import Path
 
 from raft.core.invariants import require
 from raft.storage import segments
-from raft.storage.disk import Disk, is_full, write_all
+from raft.storage.disk import Disk, is_full
 from raft.storage.errors import (
     CorruptSnapshotError,
     DiskFullError,
@@ -263,12 +263,10 @@ class NewSnapshotFile:
         """Append data; fsync now and then. Raises DiskFullError, StorageError."""
         fd = self._descriptor()
         with self._guard():
-            write_all(self._disk, fd, data, self.size)
+            sync = self._unsynced + len(data) >= SYNC_BYTES
+            self._disk.write(fd, data, self.size, sync=sync)
             self.size += len(data)
-            self._unsynced += len(data)
-            if self._unsynced >= SYNC_BYTES:
-                self._disk.fdatasync(fd)
-                self._unsynced = 0
+            self._unsynced = 0 if sync else self._unsynced + len(data)
 
     def put_in_place(self, path: Path) -> None:
         """Make the content durable, then the name, durable too on return. Raises as write()."""

@@ -335,7 +335,7 @@ class Membership:
 
     def _has_room(self, wanted: Configuration) -> bool:
         """Whether this leader, and a majority of those voters, have space on their disks."""
-        return not self._state.room.low and self._state.quorum_has_room(wanted)
+        return not self._state.log.low and self._state.quorum_has_room(wanted)
 
     def _begin(self, request: Request, now: float) -> None:
         """Append the change, unless it is in force already. Raises RefusedError."""

@@ -3,14 +3,14 @@
 No thread can be called back from a system call that does not return. While the raft worker hangs in one it is
 silent, so another node is elected; but its own clients would wait as long as the disk does. So a thread looks
 at the calls under way, and once one has taken too long the node gives up: the thread takes the clients'
-requests from the worker (DiskWait, WatchedDisk.abandon), answers them all, closes the connections, and the
-process ends with exit 1. A supervisor starts it again.
+requests from the worker (Disk.abandon), answers them all, closes the connections, and the process
+ends with exit 1. A supervisor starts it again.
 
 What takes too long: LIMIT times the longest election timeout, at least LEAST_MS, in ONE system call. That is
 1 s by default, so that a node which hangs is gone within two election timeouts. By then a leader has been
 replaced in any case, and a restart costs no more than what the node has missed already. A disk that is slow
 (400 ms for each fsync) is no reason to end: then elections come often, until election_timeout_ms is raised,
-which raises this limit, too. A write that needs several slow calls has LONGEST_WAIT_MS.
+which raises this limit, too. A turn that needs several slow calls has LONGEST_WAIT_MS.
 
 Only time that this process was awake counts: after a pause (SIGSTOP, a suspended machine, no CPU) the call
 that was under way is not to blame. So each look adds what has passed since the last, but never more than
@@ -21,12 +21,14 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
 
 from meter import FULL_DISK, Meter
 from raft.core.core import RaftCore
 from raft.core.state import Role
 from raft.storage.disk import DiskCall
-from raft.worker.disk_writer import DiskWait
+from raft.worker.outside import Log
 from raft.worker.requests import NO_SPACE
 from raft.worker.router import RequestRouter
 
@@ -44,35 +46,46 @@ def limit_ms(longest_election_timeout_ms: float) -> float:
 
 
 class DiskWatch:
-    """Owned by the disk-watch thread. calls: see WatchedDisk."""
+    """Owned by the disk-watch thread. calls: Disk.under_way."""
 
-    def __init__(self, calls: Mapping[int, DiskCall], wait: DiskWait, call_limit_ms: float) -> None:
+    def __init__(self, calls: Mapping[int, DiskCall], call_limit_ms: float) -> None:
         self.interval_ms = call_limit_ms / LOOKS
         self._calls = calls
-        self._wait = wait
         self._limit_ms = call_limit_ms
         self._looked_ms: float | None = None
-        self._seen: dict[int, tuple[int, float]] = {}  # by thread: the call's number, how long it takes
-        self._seen_wait = (0, 0.0)
+        self._seen: dict[int, tuple[float, float]] = {}  # by thread: when its call began, how long it takes
+        self._turn = self._turn_waited_ms = 0.0
 
-    def look(self, now: float) -> str | None:
-        """To be called every interval_ms; now: monotonic ms. What hangs, for people; None: nothing does."""
+    def look(self, now: float, worker: int, turn: float) -> str | None:
+        """To be called every interval_ms. What hangs, for people; None: nothing does.
+
+        now: monotonic ms. worker: its thread's identifier. turn: when the worker's last turn began."""
         most = 2 * self.interval_ms
         passed = 0.0 if self._looked_ms is None else min(now - self._looked_ms, most)
         self._looked_ms = now
         seen, self._seen = self._seen, {}
         for thread, call in list(self._calls.items()):
-            number, took = seen.get(thread, (0, 0.0))
-            took = took + passed if number == call.number else min(now - call.began_ms, passed)
-            self._seen[thread] = (call.number, took)
+            what, where, began_s = call
+            seen_s, took = seen.get(thread, (0.0, 0.0))
+            took = took + passed if seen_s == began_s else min(now - began_s * 1000, passed)
+            self._seen[thread] = (began_s, took)
             if took >= self._limit_ms and self._calls.get(thread) is call:
-                return f"{call} has not returned for {took / 1000:.1f} s: is the disk ill?"
-        number, took = self._seen_wait
-        took = took + passed if number == self._wait.number != 0 else 0.0
-        self._seen_wait = (self._wait.number, took)
-        if took >= LONGEST_WAIT_MS:
-            return f"the disk has kept this node waiting for {took / 1000:.0f} s, call after call"
+                return f"{_name(where)}: {what} has not returned for {took / 1000:.1f} s: is the disk ill?"
+        # A look may fall between two calls; a worker that waits for space is seldom found in one.
+        waited = self._turn_waited_ms + (passed if worker in self._seen else -passed)
+        self._turn, self._turn_waited_ms = turn, max(waited, 0.0) if turn == self._turn else 0.0
+        if self._turn_waited_ms >= LONGEST_WAIT_MS:
+            return f"the disk has kept this node waiting for {waited / 1000:.0f} s, call after call"
         return None
+
+
+def _name(where: Path | int) -> str:
+    """The file's name, for people."""
+    if isinstance(where, Path):
+        return str(where)
+    with suppress(OSError):
+        return str(Path(f"/proc/self/fd/{where}").readlink())
+    return f"descriptor {where}"
 
 
 class FullDisk:
@@ -95,15 +108,17 @@ class FullDisk:
     command as large as a log file, a file system that needs room to overwrite a file) makes the worker wait
     in mid-turn until the write succeeds (raft/worker/disk_writer.py). Owned by the worker."""
 
-    def __init__(self, core: RaftCore, router: RequestRouter, meter: Meter) -> None:
+    def __init__(self, core: RaftCore, stored: Log, router: RequestRouter, meter: Meter) -> None:
         self._core = core
         self._state = core.state
+        self._stored = stored
         self._router = router
         self._meter = meter
         self._patience_ms = core.state.options.election_timeout_max_ms
         self._low = False
         self._blocked_since: float | None = None
         self._hand_over_at = 0.0
+        self._state.log.note_room(*stored.room())
 
     @property
     def blocked(self) -> bool:
@@ -113,7 +128,8 @@ class FullDisk:
     def advance(self, now: float) -> None:
         """Now and then, before the clients' batches are routed."""
         state = self._state
-        low = state.room.low
+        room, low = self._stored.room()
+        state.log.note_room(room, low)
         if low != self._low:
             self._low = low
             self._tell()

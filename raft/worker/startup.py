@@ -36,6 +36,7 @@ def core_options(raft: RaftSettings) -> CoreOptions:
         election_timeout_max_ms=high,
         heartbeat_interval_ms=raft.heartbeat_interval_ms,
         lease_reads=raft.lease_reads,
+        cache_bytes=64 << 20,
     )
 
 

@@ -250,12 +250,12 @@ def test_a_node_that_was_started_meanwhile_is_not_replaced(
 def test_a_disk_that_is_full_is_told_and_leaves_nothing(
     file: Path, settings: Settings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from raft.storage import snapshots as snapshot_files
+    def pwrite(_: Disk, fd: int, data: bytes, offset: int) -> int:
+        if "snapshot-" in os.readlink(f"/proc/self/fd/{fd}"):  # noqa: PTH115
+            raise OSError(28, "No space left on device")
+        return os.pwrite(fd, data, offset)
 
-    def full(*_: Any) -> None:
-        raise OSError(28, "No space left on device")
-
-    monkeypatch.setattr(snapshot_files, "write_all", full)
+    monkeypatch.setattr(Disk, "pwrite", pwrite)
     with pytest.raises(RestoreError, match="the disk is full; nothing was restored"):
         run(file, settings)
     assert left_in(settings) == []

@@ -33,7 +33,6 @@ def directory(tmp_path: Path) -> Path:
     machine = Machine("test")
     for index in range(1, 61):
         node.log.append([Entry(index, 1 + index // 30, 1, b"x" * 30)])
-        node.log.sync()
         machine.apply_commands(index, node.log.term(index), index, [[b"SET", b"key", b"%d" % index]])
         if index in (20, 40):
             write_snapshot(node.snapshots, machine)

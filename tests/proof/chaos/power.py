@@ -11,8 +11,9 @@ from __future__ import annotations
 import os
 import random
 from pathlib import Path
+from types import SimpleNamespace
 
-from raft.storage.disk import Disk, WatchedDisk
+from raft.storage.disk import Disk
 
 SECTOR = 512
 _Inode = tuple[int, int]
@@ -78,43 +79,41 @@ def _inode(fd: int) -> _Inode:
 
 
 def lose_unsynced_bytes(rng: random.Random) -> None:
-    """From now on every WatchedDisk of this process is like that."""
-    unsynced = Unsynced(rng)
+    """From now on every Disk of this process is like that."""
+    unsynced, real = Unsynced(rng), SimpleNamespace(**vars(Disk))
 
-    def opened(self: WatchedDisk, path: Path, *, create: bool = False) -> int:
-        fd = Disk.open(self, path, create=create)
+    def opened(self: Disk, path: Path, *, create: bool = False) -> int:
+        fd: int = real.open(self, path, create=create)
         if create:
             unsynced.forget(path)
         return fd
 
-    def pwrite(self: WatchedDisk, fd: int, data: bytes, offset: int) -> int:
-        return self._run("write", fd, lambda: unsynced.pwrite(fd, bytes(data), offset))
+    def pwrite(self: Disk, fd: int, data: bytes, offset: int) -> int:
+        return unsynced.pwrite(fd, bytes(data), offset)
 
-    def pread(self: WatchedDisk, fd: int, count: int, offset: int) -> bytes:
-        return self._run(
-            "read", fd, lambda: unsynced.overlay(fd, Disk.pread(self, fd, count, offset), offset)
-        )
+    def pread(self: Disk, fd: int, count: int, offset: int) -> bytes:
+        return unsynced.overlay(fd, real.pread(self, fd, count, offset), offset)
 
-    def fdatasync(self: WatchedDisk, fd: int) -> None:
+    def fdatasync(self: Disk, fd: int) -> None:
         unsynced.flush(fd)
-        self._run("fdatasync", fd, lambda: os.fdatasync(fd))
+        real.fdatasync(fd)
 
-    def fsync(self: WatchedDisk, fd: int) -> None:
+    def fsync(self: Disk, fd: int) -> None:
         unsynced.flush(fd)
-        self._run("fsync", fd, lambda: os.fsync(fd))
+        real.fsync(self, fd)
 
-    def truncate(self: WatchedDisk, fd: int, length: int) -> None:
+    def truncate(self: Disk, fd: int, length: int) -> None:
         unsynced.cut(fd, length)
-        self._run("truncate", fd, lambda: os.ftruncate(fd, length))
+        real.truncate(self, fd, length)
 
-    def rename(self: WatchedDisk, old: Path, new: Path) -> None:
+    def rename(self: Disk, old: Path, new: Path) -> None:
         unsynced.forget(new)
-        self._run("rename", old, lambda: Disk.rename(self, old, new))
+        real.rename(self, old, new)
 
-    def unlink(self: WatchedDisk, path: Path) -> None:
+    def unlink(self: Disk, path: Path) -> None:
         unsynced.forget(path)
-        self._run("unlink", path, lambda: Disk.unlink(self, path))
+        real.unlink(self, path)
 
     for method in (pwrite, pread, fdatasync, fsync, truncate, rename, unlink):
-        setattr(WatchedDisk, method.__name__, method)
-    WatchedDisk.open = opened  # type: ignore[method-assign]
+        setattr(Disk, method.__name__, method)
+    Disk.open = opened  # type: ignore[method-assign]

@@ -64,10 +64,7 @@ def _written() -> tuple[dict[str, bytes], list[Entry]]:
     for n in range(1, 13):
         entry = Entry(n, 1 + n // 5, 2 if n == 3 else 1, _data(n))
         store.append([entry])
-        if n % 2:
-            store.sync()
         entries.append(entry)
-    store.sync()
     store.close()
     return {path.name: disk.file(path) for path in sorted(disk.names)}, entries
 
@@ -123,7 +120,6 @@ def _goes_on(store: LogStore, found: list[Entry]) -> None:
     last = len(found)
     term = min(found[-1].term + 1 if found else 1, 2**64 - 1)
     store.append([Entry(last + 1, term, 0, b"more")])
-    store.sync()
     check(store.last_index == last + 1, "the recovered log does not go on")
 
 

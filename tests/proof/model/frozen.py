@@ -57,8 +57,11 @@ KNOWN_LOG = frozenset(
         "tail_first",
         "operations",
         "floor",
-        "run_firsts",
-        "run_terms",
+        "floor_term",
+        "tail_bytes",
+        "cache_bytes",
+        "room",
+        "low",
     )
 )
 KNOWN_CORE = frozenset(("state",))

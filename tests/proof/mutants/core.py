@@ -162,16 +162,23 @@ MUTANTS = (
         24,
         "raft/core/log.py",
         '            raise IndexError(f"entry {index} is not in the log, '
-        '{self.run_firsts[0]} to {self.last_index}")\n',
+        '{self.first_index} to {self.last_index}")\n',
         "            return 0\n",
         "a compacted term is read as 0",
     ),
     Mutant(
         24,
         "raft/core/log.py",
-        "        self.run_firsts, self.run_terms = [index], [term]\n",
-        "        self.run_firsts, self.run_terms = [index], [0]\n",
+        "        self.last_term = self.floor_term = term\n",
+        "        self.last_term, self.floor_term = term, 0\n",
         "the term of a snapshot's last entry is forgotten",
+    ),
+    Mutant(
+        0,
+        "raft/core/log.py",
+        "        del self.tail[from_index - self.tail_first :]\n",
+        "",
+        "the memory keeps truncated entries",
     ),
     Mutant(
         0,
@@ -346,8 +353,8 @@ MUTANTS = (
     Mutant(
         25,
         "raft/core/replication.py",
-        "False, 0, request.round, prev, where, term, state.room.low)\n",
-        "False, 0, request.round, log.last_index, where, term, state.room.low)\n",
+        "False, 0, request.round, prev, where, term, log.low)\n",
+        "False, 0, request.round, log.last_index, where, term, log.low)\n",
         "a refusal echoes its own end of the log instead of what was asked",
     ),
     Mutant(

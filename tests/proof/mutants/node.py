@@ -99,13 +99,6 @@ MUTANTS = (
         "writes are refused for ever once the disk was full",
     ),
     Mutant(
-        0,
-        "raft/worker/disk_writer.py",
-        "                self._append(first)\n                self._sync()\n",
-        "                self._append(first)\n",
-        "a follower acknowledges before its fsync",
-    ),
-    Mutant(
         53,
         "raft/worker/forwarding.py",
         "        protocol = session.requests[0].protocol\n",

@@ -34,42 +34,45 @@ MUTANTS = (
     ),
     Mutant(
         46,
-        "raft/storage/log_store.py",
-        "            self._undo_append()\n"
-        '            raise DiskFullError(f"{segment.path}: the disk is full") from error\n',
-        "",
+        "raft/storage/disk.py",
+        "            if written != len(data):\n",
+        "            if written < 0:\n",
         "a write that found the disk full counts as done",
+    ),
+    Mutant(
+        51,
+        "raft/storage/disk.py",
+        "                raise SyncError(error.errno, error.strerror) from error\n",
+        "                self.fdatasync(fd)\n",
+        "a failed fsync is tried again",
     ),
     Mutant(
         46,
         "raft/storage/log_store.py",
-        "            self._undo_append()\n"
-        '            raise DiskFullError(f"{segment.path}: the disk is full") from error\n',
-        '            raise DiskFullError(f"{segment.path}: the disk is full") from error\n',
+        "            self._cut(before + 1)\n",
+        "",
         "what a full disk took of a write stays behind the log",
     ),
     Mutant(
         47,
         "raft/storage/log_store.py",
-        "            if not is_full(error):\n"
-        '                raise self._die(path, "cannot make the segment", error) from error\n',
-        "            if error:\n"
-        '                raise self._die(path, "cannot make the segment", error) from error\n',
+        "                if not is_full(error):\n",
+        "                if error:\n",
         "a full disk kills the log",
     ),
     Mutant(
         50,
         "raft/storage/log_store.py",
-        "                self._disk.fdatasync(segment.fd)\n",
-        "                pass\n",
-        "sync() does not sync",
+        "segment.end, sync=self._fsync)",
+        "segment.end)",
+        "entries are acknowledged without an fsync",
     ),
     Mutant(
         51,
         "raft/storage/log_store.py",
-        '                raise self._die(segment.path, "fsync failed", error) from error\n',
-        "                self._disk.fdatasync(segment.fd)\n",
-        "a failed fsync is tried again",
+        "        if is_full(error) and not isinstance(error, SyncError):\n",
+        "        if is_full(error):\n",
+        "a full disk that the fsync tells of is outlived",
     ),
     Mutant(
         0,
@@ -77,13 +80,6 @@ MUTANTS = (
         "        while len(self._segments) > 1 and self._segments[0].last_index <= upto_index:\n",
         "        while len(self._segments) > 1 and self._segments[0].first_index <= upto_index:\n",
         "compaction removes a file whose end no snapshot covers",
-    ),
-    Mutant(
-        0,
-        "raft/storage/log_store.py",
-        "            self._cache.cut(from_index)\n",
-        "",
-        "the cache keeps truncated entries",
     ),
     Mutant(
         48,
@@ -109,8 +105,8 @@ MUTANTS = (
     Mutant(
         51,
         "raft/storage/recovery.py",
-        "                write_all(self._disk, fd, self._disk.pread(fd, segment.end - lo, lo), lo)\n",
-        "",
+        "self._disk.write(fd, self._disk.pread(fd, segment.end - lo, lo), lo, sync=True)",
+        "self._disk.fdatasync(fd)",
         "after a failed fsync the pages that count as clean are only fsynced",
     ),
     Mutant(

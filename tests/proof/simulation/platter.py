@@ -59,6 +59,7 @@ class Platter(MemoryDisk):
         self.injected = 0
         self.copies_on_write = copies_on_write
         self.failures = 0  # in all processes
+        self.before_log_sync: Callable[[], None] | None = None  # called once, between write and sync
         self._off = False
         self._failed: set[Inode] = set()
 
@@ -142,6 +143,9 @@ class Platter(MemoryDisk):
 
     def _fsync(self, call: str, fd: int) -> None:
         path, inode = self._open[fd]
+        if self.before_log_sync is not None and path.name.startswith("log-"):
+            pause, self.before_log_sync = self.before_log_sync, None
+            pause()
         if inode in self._failed:
             raise RetriedAfterFailureError(f"{path}: {call} again")
         try:

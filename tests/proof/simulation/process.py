@@ -24,7 +24,6 @@ from machine.rules import FIRST, NEWEST, OtherReleaseError
 from raft.core.configuration import Configuration, encode_configuration
 from raft.core.core import RaftCore
 from raft.core.effects import AppendLog, Effects, HardState, LogOperation, ResetLog, TruncateLog
-from raft.core.log import Room
 from raft.core.messages import Entry, EntryKind
 from raft.core.state import Role
 from raft.node import RaftNode
@@ -196,6 +195,7 @@ class SimulatedNode:
         process = RaftNode(self.node_id, settings=self.settings, clock=Clock(self), rng=rng)
         process.build(StoppingStorage(self), self.connections, self.founding, self._published)
         process.core.state.options = self.options
+        process.core.state.log.cache_bytes = self.disk.options.cache_bytes
         process.machine.newest_rules = self.newest_rules
         self._refuse_unknown_rules(process.machine)
         process.feed = SimulatedFeed(self.connections.wake)
@@ -539,11 +539,7 @@ class StoppingLog:
         self.node = node
         self.store = node.disk.running.log
         self.term, self.entries = self.store.term, self.store.entries
-        self.configurations = self.store.configurations
-
-    @property
-    def room(self) -> Room:
-        return self.store.room
+        self.configurations, self.room = self.store.configurations, self.store.room
 
     @property
     def first_index(self) -> int:
@@ -553,8 +549,14 @@ class StoppingLog:
     def last_index(self) -> int:
         return self.store.last_index
 
-    def append(self, entries: Sequence[Entry]) -> None:
-        self._write("append", AppendLog(list(entries)))
+    def append(self, entries: Sequence[Entry]) -> tuple[int, float]:
+        platter = self.node.disk.platter
+        platter.before_log_sync = lambda: self.node.pause("fsync")
+        try:
+            self._write("append", AppendLog(list(entries)))
+        finally:
+            platter.before_log_sync = None
+        return 0, 0.0
 
     def truncate_suffix(self, from_index: int) -> None:
         self._write("truncate", TruncateLog(from_index))
@@ -566,10 +568,6 @@ class StoppingLog:
         self.node.pause(step)
         self.node.observer.writing(self.node, operation)
         self.node.disk.write(operation)
-
-    def sync(self) -> None:
-        self.node.pause("fsync")
-        self.node.disk.sync()
 
     def check_alive(self) -> None:
         """There is no other thread."""

@@ -17,7 +17,7 @@ from raft.core.log import LogReader
 from raft.core.messages import Entry
 from raft.storage.errors import DiskFullError
 from raft.storage.node_storage import NodeStorage
-from raft.storage.preparer import LogRoom, SegmentPreparer
+from raft.storage.preparer import SegmentPreparer
 from raft.storage.snapshots import SnapshotInfo
 from tests.proof.simulation.disk import NO_SNAPSHOT, Snapshot
 from tests.proof.simulation.platter import DIRECTORY, Place, Platter
@@ -42,7 +42,9 @@ DEFAULT_STORAGE = StorageOptions()
 
 
 class Gauge:
-    """As much of the segment preparer as LogRoom looks at: whether there is space for another file."""
+    """As much of the segment preparer as needs no thread: whether there is space for another file."""
+
+    failure = None
 
     def __init__(self, platter: Platter, size: int) -> None:
         self._platter = platter
@@ -52,6 +54,9 @@ class Gauge:
     def full(self) -> bool:
         free = self._platter.free
         return free is not None and free < self._least
+
+    def take(self) -> None:
+        """The store makes its files itself."""
 
 
 class StoredDisk(Witness):
@@ -86,8 +91,7 @@ class StoredDisk(Witness):
         options = self.options
         storage = self._open_files()
         log = storage.log
-        gauge = cast(SegmentPreparer, Gauge(self.platter, options.segment_bytes))
-        log.room = LogRoom(log._segments, gauge, options.segment_bytes)
+        log._preparer = cast(SegmentPreparer, Gauge(self.platter, options.segment_bytes))
         self.storage = storage
         self.torn_tails += log.torn_tail is not None
         base = log.first_index - 1
@@ -102,7 +106,6 @@ class StoredDisk(Witness):
             CLUSTER,
             self.node_id,
             segment_bytes=self.options.segment_bytes,
-            cache_bytes=self.options.cache_bytes,
             disk=self.platter,
             prepare_ahead=False,
         )
@@ -155,10 +158,10 @@ class StoredDisk(Witness):
         else:
             log.reset(operation.index, operation.term)
         self.ended(operation)
+        self.synced_now()
 
     def sync(self) -> None:
-        self.running.log.sync()
-        self.synced_now()
+        """What the storage writes is durable on return."""
 
     def compact_to(self, index: int) -> bool:
         """Give up a file of the log that has no entries behind index. Returns whether more can go."""

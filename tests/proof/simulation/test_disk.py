@@ -10,6 +10,7 @@ import pytest
 from raft.core.effects import AppendLog, HardState, ResetLog, TruncateLog
 from raft.core.messages import Entry
 from raft.storage.errors import CorruptLogError, DiskFullError, StorageError
+from raft.storage.record import record_size
 from tests.proof.simulation.checker import SafetyViolation
 from tests.proof.simulation.disk import NO_SNAPSHOT, Image, Snapshot
 from tests.proof.simulation.platter import DIRECTORY, Place, RetriedAfterFailureError
@@ -164,7 +165,6 @@ def test_a_crash_between_any_two_calls_is_survived() -> None:
         for calls in range(60):
             disk = opened(segment_bytes=200)
             disk.write(AppendLog(log_of(*[1] * 9)))
-            disk.sync()
             if isinstance(operation, ResetLog):
                 entries = log_of(*[1] * 9, *[2] * 10, 3)
                 for _ in disk.take(Snapshot(20, 3, b"", tuple(entries))):
@@ -172,7 +172,6 @@ def test_a_crash_between_any_two_calls_is_survived() -> None:
             disk.platter.dies_in = calls
             try:
                 disk.write(operation)
-                disk.sync()
             except PowerLoss:
                 restarted(disk, calls)
             else:
@@ -184,11 +183,9 @@ def test_a_crash_between_any_two_calls_is_survived() -> None:
 def test_a_failed_fsync_ends_the_node_and_the_next_one_does_not_trust_the_page_cache() -> None:
     disk = opened()
     disk.write(AppendLog(log_of(1, 1)))
-    disk.sync()
-    disk.write(AppendLog(log_of(1, 1, 1)[2:]))
     disk.platter.failing, disk.platter.fails_in = ("fdatasync",), 0
     with pytest.raises(StorageError, match="fsync failed"):
-        disk.sync()
+        disk.write(AppendLog(log_of(1, 1, 1)[2:]))
     assert len(restarted(disk, power_cut=False)) == 3, "the cache still has it"
     assert len(restarted(disk, power_cut=True)) == 3, "and the start has written it again"
 
@@ -198,7 +195,7 @@ def test_a_file_whose_fsync_failed_is_not_touched_again() -> None:
     disk.write(AppendLog(log_of(1)))
     disk.platter.failing, disk.platter.fails_in = ("fdatasync",), 0
     with pytest.raises(StorageError):
-        disk.sync()
+        disk.write(AppendLog(log_of(1, 1)[1:]))
     with pytest.raises(RetriedAfterFailureError):
         disk.platter.fdatasync(next(fd for fd, (path, _) in disk.platter._open.items() if "log-" in path))
 
@@ -206,16 +203,13 @@ def test_a_file_whose_fsync_failed_is_not_touched_again() -> None:
 def test_a_full_disk_takes_no_more_and_goes_on_once_there_is_space() -> None:
     disk = opened(segment_bytes=200)
     disk.write(AppendLog(log_of(1)))
-    disk.sync()
-    room = disk.running.log.room
-    assert not room.low and room.fits(log_of(*[1] * 9))
+    assert disk.running.log.room() == (None, False)
     disk.platter.free = 0
-    assert not room.fits(log_of(*[1] * 9))
+    assert disk.running.log.room() == (200 - 32 - record_size(len(log_of(1)[0].data)), False)
     with pytest.raises(DiskFullError):
         disk.write(AppendLog(log_of(*[1] * 9)[1:]))
     disk.platter.free = None
     disk.write(AppendLog(log_of(*[1] * 9)[1:]))
-    disk.sync()
     assert len(restarted(disk)) == 9
 
 
@@ -238,7 +232,6 @@ def test_damage_before_the_last_batch_is_refused() -> None:
     disk = opened(segment_bytes=4096)
     for index in range(1, 4):
         disk.write(AppendLog(log_of(*[1] * index)[index - 1 :]))
-        disk.sync()
     disk.crash(random.Random(0), power_cut=False)
     name = next(path for path in disk.platter.names if path.name.startswith("log-"))
     disk.platter.names[name].content[40] ^= 1

@@ -53,9 +53,11 @@ def test_every_kind_of_race_is_staged(monkeypatch: pytest.MonkeyPatch) -> None:
     told: list[str] = []
     begin = Races.begin
     monkeypatch.setattr(Races, "begin", lambda races, rng: told.append(begin(races, rng)) or told[-1])
-    for seed in FIRST_RACES[:15]:
+    missing = {"is cut off", "behind", "hands over", "goes on", "hears of its successor", "gives way"}
+    for seed in filter(is_read_race, range(500)):  # any change of the timing deals the rarer kinds anew
         assert execute(Schedule(seed)).failure is None
-    words = " ".join(told)
-    for kind in ("is cut off", "behind", "hands over", "goes on", "hears of its successor", "gives way"):
-        assert kind in words, kind
+        missing = {kind for kind in missing if kind not in " ".join(told)}
+        if not missing and sum(map(bool, told)) >= 20:
+            break
+    assert not missing
     assert sum(map(bool, told)) >= 20

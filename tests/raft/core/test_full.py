@@ -2,30 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
-from raft.core.messages import AppendEntries, AppendEntriesResponse, Entry, RequestVote
+from raft.core.log import ENTRY_OVERHEAD
+from raft.core.messages import AppendEntries, AppendEntriesResponse, RequestVote
 from tests.raft.core.lab import HEARTBEAT, Lab, append, ask_vote, leader_alone
 
 
-class SmallRoom:
-    """Room for so many entries more, whatever their size."""
-
-    def __init__(self, entries: int, *, low: bool | None = None) -> None:
-        self.left = entries
-        self._low = low
-
-    @property
-    def low(self) -> bool:
-        return self.left == 0 if self._low is None else self._low
-
-    def fits(self, entries: Sequence[Entry]) -> bool:
-        return len(entries) <= self.left
+def leave_room(lab: Lab, entries: int) -> None:
+    """Node 1 has room for so many small entries more."""
+    lab.state(1).log.note_room(entries * (ENTRY_OVERHEAD + 20), entries == 0)
 
 
 def test_a_follower_takes_what_fits_and_acknowledges_no_more() -> None:
     lab = Lab(up=[1], logs={1: (1,)})
-    lab.state(1).room = SmallRoom(2)
+    leave_room(lab, 2)
     lab.receive(1, 2, append(1, 1, 1, (1, 1)))
     lab.receive(1, 2, append(1, 3, 1, (1, 1, 1)), append(1, 3, 1, (), commit=3))
     first, dropped, beat = lab.sent(1, 2, AppendEntriesResponse)
@@ -38,7 +27,7 @@ def test_a_follower_takes_what_fits_and_acknowledges_no_more() -> None:
 def test_what_is_accepted_but_not_yet_written_counts() -> None:
     """Two messages in one turn: the core never runs ahead of the disk."""
     lab = Lab(up=[1])
-    lab.state(1).room = SmallRoom(3)
+    leave_room(lab, 3)
     lab.receive(1, 2, append(1, 0, 0, (1, 1)), append(1, 2, 1, (1, 1)))
     assert [(each.match_index, each.full) for each in lab.sent(1, 2, AppendEntriesResponse)] == [
         (2, False),
@@ -49,7 +38,7 @@ def test_what_is_accepted_but_not_yet_written_counts() -> None:
 
 def test_a_conflict_that_finds_no_room_truncates_nothing() -> None:
     lab = Lab(up=[1], logs={1: (1, 1, 1)})
-    lab.state(1).room = SmallRoom(1)
+    leave_room(lab, 1)
     lab.receive(1, 2, append(2, 1, 1, (2, 2)))
     (answer,) = lab.sent(1, 2, AppendEntriesResponse)
     assert (answer.success, answer.match_index, answer.full) == (True, 1, True)
@@ -58,7 +47,7 @@ def test_a_conflict_that_finds_no_room_truncates_nothing() -> None:
 
 def test_a_follower_with_a_full_disk_votes() -> None:
     lab = Lab(up=[1], logs={1: (1,)})
-    lab.state(1).room = SmallRoom(0)
+    leave_room(lab, 0)
     answer = ask_vote(lab, 1, 2, RequestVote(2, 2, 1, 1))
     assert answer is not None and answer.vote_granted
 
@@ -86,7 +75,7 @@ def test_leadership_goes_to_nobody_whose_disk_is_full() -> None:
     for peer in (2, 3):
         lab.receive(1, peer, AppendEntriesResponse(state.term, True, 1, state.round, full=peer == 2))
     assert state.quorum_has_room()
-    state.room = SmallRoom(0)
+    leave_room(lab, 0)
     assert not state.quorum_has_room()
     assert lab.nodes[1].running.transfer(None, lab.now) is None
     assert state.transfer_target == 3

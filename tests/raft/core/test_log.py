@@ -61,3 +61,17 @@ def test_an_append_that_leaves_a_gap_or_lowers_the_term_is_a_bug() -> None:
         log.append([Entry(4, 3, EntryKind.COMMANDS, b"")])
     with pytest.raises(InvariantViolation):
         log.append([Entry(3, 2, EntryKind.COMMANDS, b"")])
+
+
+def test_what_is_about_to_be_written_takes_room_that_the_disk_still_counts_as_free() -> None:
+    log = RaftLog(Disk())
+    log.append([Entry(1, 1, 1, bytes(1000))])
+    log.note_room(2000, low=False)
+    assert log.fits([Entry(2, 1, 1, bytes(500))]) and not log.fits([Entry(2, 1, 1, bytes(1000))])
+
+
+def test_the_term_of_a_snapshot_is_known_before_the_disk_has_seen_the_reset() -> None:
+    log = RaftLog(Disk(log_of(1, 1, 1)))
+    log.reset(2, 4)
+    log.append([Entry(3, 5, 1, b"")])
+    assert (log.term(2), log.first_index_of_term_at(3), log.last_index_of_term(1)) == (4, 3, None)

@@ -38,6 +38,7 @@ class MemoryDisk(Disk):
     subclass lets calls, or the power, fail."""
 
     def __init__(self, sector: int = 64) -> None:
+        super().__init__()
         self.sector = sector
         self.names: dict[Path, Inode] = {}
         self.durable_names: dict[Path, Inode] = {}

@@ -38,12 +38,11 @@ def written(last: int = 40, term: int = 1, **options: object) -> tuple[FaultyDis
     entries = make_entries(1, last, term)
     for entry in entries:
         store.append([entry])
-        store.sync()
     return disk, store, entries
 
 
 def test_whole_files_go_and_the_rest_stays_readable() -> None:
-    disk, store, entries = written(cache_bytes=1000)
+    disk, store, entries = written()
     firsts = segment_firsts(disk)
     assert len(firsts) > 4
     for upto in range(41):
@@ -55,7 +54,6 @@ def test_whole_files_go_and_the_rest_stays_readable() -> None:
     assert segment_firsts(disk) == firsts[-1:], "the file that is being written stays"
     new = make_entries(41, 60, 2)
     store.append(new)
-    store.sync()
     assert read_log(store) == entries[firsts[-1] - 1 :] + new
     with pytest.raises(InvariantViolation, match="log ends at 60"):
         store.truncate_prefix(61)
@@ -94,7 +92,6 @@ def test_terms_survive_compaction() -> None:
     store = open_store(disk, segment_bytes=SMALL)
     entries = [make_entries(index, index, 1 + index // 5)[0] for index in range(1, 41)]
     store.append(entries)
-    store.sync()
     store.truncate_prefix(23)
     first = store.first_index
     assert store.term(first - 1) == entries[first - 2].term
@@ -119,7 +116,6 @@ def test_opened_again_the_log_goes_on_from_the_snapshot(snapshot: int) -> None:
     assert again.term(firsts[0]) == 3
     assert read_log(again) == entries[firsts[0] :]
     again.append(make_entries(41, 50, 4))
-    again.sync()
     again.close()
     once_more = open_store(disk, segment_bytes=SMALL, snapshot_index=snapshot, snapshot_term=3)
     assert read_log(once_more) == entries[firsts[0] :] + make_entries(41, 50, 4)
@@ -128,16 +124,14 @@ def test_opened_again_the_log_goes_on_from_the_snapshot(snapshot: int) -> None:
 def test_a_log_that_begins_right_behind_the_snapshot_has_the_snapshots_term() -> None:
     disk, store, _ = written()
     store.reset(100, 7)
-    assert (store.first_index, store.last_index, store.durable_index, store.term(100)) == (101, 100, 100, 7)
+    assert (store.first_index, store.last_index, store.term(100)) == (101, 100, 7)
     assert segment_firsts(disk) == []
     assert store.entries(101, 101, 10) == ()
     with pytest.raises(CompactedError):
         store.entries(100, 101, 10)
     new = make_entries(101, 130, 7)
     store.append(new[:2])
-    store.sync()
     store.append(new[2:])
-    store.sync()
     assert read_log(store) == new
     store.close()
     again = open_store(disk, segment_bytes=SMALL, snapshot_index=100, snapshot_term=7)
@@ -209,7 +203,7 @@ def test_a_failed_removal_kills_the_store() -> None:
             with pytest.raises(StorageError):
                 change(store)
             disk.faults.clear()
-            for dead in (store.sync, lambda: store.truncate_prefix(40), lambda: store.reset(99, 1)):  # noqa: B023
+            for dead in (store.check_alive, lambda: store.truncate_prefix(40), lambda: store.reset(99, 1)):  # noqa: B023
                 with pytest.raises(StorageError):
                     dead()
 
@@ -233,9 +227,6 @@ class Life:
         self.written = {index: each for index, each in self.written.items() if index < first}
         self.written |= {entry.index: entry for entry in entries}
         self.store.append(entries)
-
-    def sync(self) -> None:
-        self.store.sync()
         self.promised = self.store.last_index
 
     def compact(self, snapshot: int, upto: int) -> None:
@@ -254,34 +245,26 @@ class Life:
 
 def compaction(life: Life) -> None:
     life.append(12, 1)
-    life.sync()
     life.compact(9, 6)
     life.append(8, 2)
-    life.sync()
     life.append(3, 2)
     life.compact(20, 20)
     life.append(2, 3)
-    life.sync()
 
 
 def install_over_an_older_log(life: Life) -> None:
     life.append(14, 1)
-    life.sync()
     life.install(50, 2)
     life.append(9, 2)
-    life.sync()
     life.compact(55, 55)
 
 
 def install_over_a_conflicting_log(life: Life) -> None:
     life.append(20, 1)
-    life.sync()
     life.install(8, 2)
     life.append(3, 2)
-    life.sync()
     life.install(30, 4)
     life.append(1, 5)
-    life.sync()
 
 
 @pytest.mark.parametrize("sector", [32, 4096])
@@ -324,7 +307,6 @@ def check_and_go_on(disk: FaultyDisk, life: Life, rng: random.Random) -> None:
         assert store.last_index >= max(index, life.promised)
         new = make_entries(store.last_index + 1, store.last_index + 3, 99)
         store.append(new)
-        store.sync()
         for later in start.power_loss_choices(seed=1, limit=2):
             reread = read_log(open_store(later, **options))
             assert reread == found + new
@@ -338,7 +320,6 @@ def node_with(last: int, term: int = 1) -> tuple[FaultyDisk, NodeStorage]:
     node = open_node(disk)
     node.save_hard_state(HardState(9, None))
     node.log.append(make_entries(1, last, term))
-    node.log.sync()
     return disk, node
 
 

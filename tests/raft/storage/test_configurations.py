@@ -48,19 +48,17 @@ def written(*configurations: int, last: int = 40, **options: object) -> tuple[Fa
     disk = make_disk()
     store = open_store(disk, segment_bytes=SMALL, **options)
     store.append(mixed(1, last, *configurations))
-    store.sync()
     return disk, store
 
 
-@pytest.mark.parametrize("cache_bytes", [0, 1000, 1 << 20])
-def test_what_was_appended_is_found_before_and_after_a_restart(cache_bytes: int) -> None:
-    disk, store = written(1, 7, 8, 23, 40, cache_bytes=cache_bytes)
+def test_what_was_appended_is_found_before_and_after_a_restart() -> None:
+    disk, store = written(1, 7, 8, 23, 40)
     assert len(disk.listdir(DIRECTORY)) > 4
     expected = [entry for entry in mixed(1, 40, 1, 7, 8, 23, 40) if entry.kind == KIND]
     assert store.configurations() == expected
     store.append(mixed(41, 50, 45))
     store.close()
-    again = open_store(disk, segment_bytes=SMALL, cache_bytes=cache_bytes)
+    again = open_store(disk, segment_bytes=SMALL)
     assert again.configurations() == [*expected, *(e for e in mixed(41, 50, 45) if e.kind == KIND)]
 
 
@@ -156,7 +154,6 @@ def test_a_snapshot_carries_the_configuration_that_compaction_takes_away() -> No
     entries[4] = Entry(5, 1, KIND, encode_configuration(one))
     entries[34] = Entry(35, 1, KIND, encode_configuration(two))
     node.log.append(entries)
-    node.log.sync()
     writer = node.snapshots.writer(20, 1, encode_configuration(one))
     writer.commit()
     node.log.truncate_prefix(20)
@@ -175,7 +172,6 @@ def test_after_falling_back_to_the_snapshot_before_those_in_between_are_there() 
     node.save_hard_state(HardState(1, None))
     readable = encode_configuration(Configuration((1,)))
     node.log.append([replace(e, data=readable) if e.kind == KIND else e for e in mixed(1, 40, 5, 25)])
-    node.log.sync()
     take_snapshot(node.snapshots, 20)
     newest = take_snapshot(node.snapshots, 30)
     node.log.truncate_prefix(20)

@@ -1,6 +1,6 @@
 """Power loss at every single disk operation, with any part of what was not synced lost (S3 of docs).
 
-What must hold after each: the log opens; it is a prefix of what was written; nothing that sync() or
+What must hold after each: the log opens; it is a prefix of what was written; nothing that append() or
 truncate_suffix() had promised is missing; nothing that was truncated is back behind something new; and the
 log can be continued.
 """
@@ -46,9 +46,6 @@ class Driver:
         entries = make_entries(first, first + count - 1, self.term, size)
         self.model.written = self.model.written[: first - 1] + entries
         self.store.append(entries)
-
-    def sync(self) -> None:
-        self.store.sync()
         self.model.promised = self.store.last_index
 
     def truncate(self, from_index: int) -> None:
@@ -62,47 +59,38 @@ class Driver:
 def one_by_one(driver: Driver) -> None:
     for _ in range(9):
         driver.append(1)
-        driver.sync()
 
 
 def batches(driver: Driver) -> None:
     driver.append(4, size=40)
     driver.append(9)
-    driver.sync()
     driver.append(3, size=400)
     driver.append(2)
 
 
 def truncate_in_a_segment(driver: Driver) -> None:
     driver.append(5)
-    driver.sync()
     driver.truncate(3)
     driver.append(4)
-    driver.sync()
 
 
 def truncate_over_segments(driver: Driver) -> None:
     driver.append(14)
-    driver.sync()
     driver.append(6)
     driver.truncate(4)
     driver.append(3)
-    driver.sync()
     driver.truncate(1)
     driver.append(2)
-    driver.sync()
 
 
-def truncate_unsynced_then_the_same_sizes_again(driver: Driver) -> None:
+def truncate_then_the_same_sizes_again(driver: Driver) -> None:
     driver.append(2, size=24)
-    driver.sync()
     driver.append(4, size=24)
     driver.truncate(3)
     driver.append(1, size=24)
     driver.append(1, size=24)
     driver.truncate(4)
     driver.append(1, size=24)
-    driver.sync()
 
 
 SCENARIOS: list[Callable[[Driver], None]] = [
@@ -110,7 +98,7 @@ SCENARIOS: list[Callable[[Driver], None]] = [
     batches,
     truncate_in_a_segment,
     truncate_over_segments,
-    truncate_unsynced_then_the_same_sizes_again,
+    truncate_then_the_same_sizes_again,
 ]
 
 
@@ -144,7 +132,6 @@ def check_and_go_on(disk: FaultyDisk, model: Model, rng: random.Random) -> None:
     model.check(found)
     new = make_entries(len(found) + 1, len(found) + 3, term=99)
     store.append(new)
-    store.sync()
     for after in disk.power_loss_choices(seed=1, limit=4):
         assert reopen(after) == found + new
 
@@ -172,7 +159,6 @@ def test_power_loss_at_every_operation(scenario: Callable[[Driver], None], secto
 def test_a_full_disk_and_a_power_loss_at_every_operation() -> None:
     def scenario(driver: Driver) -> None:
         driver.append(3)
-        driver.sync()
         kept = list(driver.model.written)
         fault = disk.fail("pwrite", 28, name="log-", written=100, times=1)
         with pytest.raises(DiskFullError):
@@ -180,7 +166,6 @@ def test_a_full_disk_and_a_power_loss_at_every_operation() -> None:
         driver.model.written = kept
         disk.faults.remove(fault)
         driver.append(6, size=24)
-        driver.sync()
 
     rng = random.Random(5)
     for point in range(200):

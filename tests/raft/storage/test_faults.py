@@ -26,16 +26,14 @@ def test_a_full_disk_leaves_the_log_as_it_was(error: int, written: int, short: b
     disk = make_disk()
     store = open_store(disk)
     store.append(make_entries(1, 5))
-    store.sync()
     fault = disk.fail("pwrite", error, name="log-", written=written, short=short)
     for _ in range(3):  # however often it is tried
         with pytest.raises(DiskFullError, match="log-"):
             store.append(make_entries(6, 9, size=40))
         disk.faults[0].name = ""  # now no new segment can be made either
-    assert (store.last_index, store.durable_index) == (5, 5)
+    assert store.last_index == 5
     assert read_log(store) == make_entries(1, 5)
     assert reopen(disk.copy()) == make_entries(1, 5), "the failed append does not come back"
-    store.sync()
     disk.faults.remove(fault)
     new = make_entries(6, 9, term=2, size=40)  # as long as those that failed: nothing old may follow on them
     store.append(new[:2])
@@ -43,7 +41,6 @@ def test_a_full_disk_leaves_the_log_as_it_was(error: int, written: int, short: b
         found = reopen(after)
         assert found == (make_entries(1, 5) + new)[: len(found)]
     store.append(new[2:])
-    store.sync()
     assert read_log(store) == make_entries(1, 5) + new
     for after in disk.power_loss_choices(seed=3):
         assert reopen(after) == make_entries(1, 5) + new
@@ -64,7 +61,6 @@ def test_a_disk_too_full_for_a_new_segment_leaves_the_log_as_it_was(call: str) -
     assert reopen(disk.copy()) == before
     disk.faults.remove(fault)
     store.append(make_entries(4, 60))
-    store.sync()
     for after in disk.power_loss_choices(seed=4):
         assert reopen(after) == make_entries(1, 60)
 
@@ -82,7 +78,6 @@ def test_a_full_disk_at_the_very_first_append() -> None:
         store.append(make_entries(1, 3))
     disk.faults.remove(fault)
     store.append(make_entries(1, 3))
-    store.sync()
     for after in disk.power_loss_choices(seed=5):
         assert reopen(after) == make_entries(1, 3)
 
@@ -91,21 +86,17 @@ def test_a_failed_fsync_is_never_tried_again() -> None:
     disk = make_disk()
     store = open_store(disk)
     store.append(make_entries(1, 3))
-    store.sync()
-    store.append(make_entries(4, 6))
     disk.fail("fdatasync", errno.EIO, times=1)  # the next one would succeed, and lie
     with pytest.raises(StorageError, match="fsync failed") as caught:
-        store.sync()
+        store.append(make_entries(4, 6))
     assert str(segment_path(1)) in str(caught.value)
-    assert store.durable_index == 3
+    assert store.last_index == 3
     calls = list(disk.calls)
     for _ in range(2):
         with pytest.raises(StorageError, match="fsync failed"):
-            store.sync()
+            store.append(make_entries(4, 6))
         with pytest.raises(StorageError, match="fsync failed"):
-            store.append(make_entries(7, 7))
-        with pytest.raises(StorageError, match="fsync failed"):
-            store.truncate_suffix(5)
+            store.truncate_suffix(2)
     store.close()
     assert disk.calls == calls, "nothing touches the disk any more"
 
@@ -116,10 +107,9 @@ def test_a_full_disk_reported_by_fsync_is_fatal() -> None:
     store = open_store(disk)
     store.append(make_entries(1, 3))
     disk.fail("fdatasync", errno.ENOSPC, times=1)
-    with pytest.raises(StorageError):
-        store.sync()
-    with pytest.raises(StorageError):
-        store.sync()
+    for _ in range(2):
+        with pytest.raises(StorageError, match="fsync failed"):
+            store.append(make_entries(4, 6))
 
 
 def test_the_start_after_a_failed_fsync_does_not_trust_the_page_cache() -> None:
@@ -127,13 +117,11 @@ def test_the_start_after_a_failed_fsync_does_not_trust_the_page_cache() -> None:
     disk = make_disk()
     store = open_store(disk)
     store.append(make_entries(1, 3))
-    store.sync()
-    store.append(make_entries(4, 6))
     disk.fail("fdatasync", errno.EIO, times=1)
     with pytest.raises(StorageError):
-        store.sync()
+        store.append(make_entries(4, 6))
     again = open_store(disk)  # the machine stayed on
-    assert again.durable_index == 6
+    assert again.last_index == 6
     for after in disk.power_loss_choices(seed=6):
         assert reopen(after) == make_entries(1, 6)
 
@@ -145,14 +133,16 @@ def test_any_other_error_of_an_append_kills_the_store(call: str, name: str) -> N
     disk = make_disk()
     store = open_store(disk, segment_bytes=300)
     store.append(make_entries(1, 3))
-    store.sync()
     disk.fail(call, errno.EIO, name=name, times=1)
     with pytest.raises(StorageError, match="/data/log-"):
         store.append(make_entries(4, 30))
-    for operation in (store.sync, lambda: store.append(make_entries(4, 4)), lambda: store.truncate_suffix(2)):
+    for operation in (
+        store.check_alive,
+        lambda: store.append(make_entries(4, 4)),
+        lambda: store.truncate_suffix(2),
+    ):
         with pytest.raises(StorageError):
             operation()
-    assert store.durable_index == 3
     assert store.entries(1, 4, 1 << 20) == tuple(make_entries(1, 3)), "reading goes on"
 
 
@@ -161,7 +151,6 @@ def test_an_error_of_a_truncation_kills_the_store(call: str) -> None:
     disk = make_disk()
     store = open_store(disk, segment_bytes=300)
     store.append(make_entries(1, 30))
-    store.sync()
     disk.fail(call, errno.EIO, times=1)
     with pytest.raises(StorageError, match="/data/log-"):
         store.truncate_suffix(2)
@@ -178,7 +167,7 @@ def test_a_full_disk_that_cannot_even_be_tidied_up_is_fatal() -> None:
     with pytest.raises(StorageError, match="cannot cut"):
         store.append(make_entries(4, 9))
     with pytest.raises(StorageError, match="cannot cut"):
-        store.sync()
+        store.check_alive()
 
 
 @pytest.mark.parametrize("call", ["open", "pread", "fsync_dir", "pwrite", "fdatasync"])
@@ -197,7 +186,7 @@ def test_an_error_while_opening_names_the_place(call: str) -> None:
 
 def test_an_error_while_reading_names_the_file() -> None:
     disk = make_disk()
-    store = open_store(disk, cache_bytes=0)
+    store = open_store(disk)
     store.append(make_entries(1, 3))
     disk.fail("pread", errno.EIO)
     with pytest.raises(StorageError, match=str(segment_path(1))) as caught:

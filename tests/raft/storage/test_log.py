@@ -28,11 +28,10 @@ from tests.raft.storage.storage_helpers import (
 
 def test_an_empty_log() -> None:
     store = open_store(make_disk())
-    assert (store.first_index, store.last_index, store.durable_index) == (1, 0, 0)
+    assert (store.first_index, store.last_index) == (1, 0)
     assert store.term(0) == 0
     assert store.entries(1, 1, 100) == ()
     store.append([])
-    store.sync()
     store.truncate_suffix(1)
     assert store.last_index == 0
 
@@ -45,33 +44,28 @@ def test_what_was_appended_is_there_after_a_restart(tmp_path: Path, prepare_ahea
     store = LogStore.open(tmp_path, **options)  # type: ignore[arg-type]
     for start in range(0, 90, 7):
         store.append(entries[start : start + 7])
-        store.sync()
     assert read_log(store) == entries
     store.close()
     again = LogStore.open(tmp_path, **options)  # type: ignore[arg-type]
     assert read_log(again) == entries
-    assert again.durable_index == 90
+    assert again.last_index == 90
     assert (again.term(50), again.term(51)) == (1, 4)
     again.append(make_entries(91, 95, term=5))
-    again.sync()
     assert again.last_index == 95
     again.close()
     assert len(list(tmp_path.glob("log-*.seg"))) > 3
     assert not list(tmp_path.glob("*.tmp"))
 
 
-def test_one_write_an_append_and_one_fdatasync_a_sync() -> None:
+def test_an_append_is_one_write_and_one_fdatasync() -> None:
     disk = make_disk()
     store = open_store(disk)
     store.append(make_entries(1, 2))
-    store.sync()
     before = len(disk.calls)
-    store.append(make_entries(3, 6))
-    store.append(make_entries(7, 8))
-    store.sync()
-    store.sync()
+    size, _ = store.append(make_entries(3, 6, size=16))
+    assert size == 4 * record_size(16)
     name = segment_path(1).name
-    assert disk.calls[before:] == [f"pwrite {name}", f"pwrite {name}", f"fdatasync {name}"]
+    assert disk.calls[before:] == [f"pwrite {name}", f"fdatasync {name}"]
 
 
 def test_without_fsync_nothing_is_synced_on_the_way() -> None:
@@ -80,9 +74,8 @@ def test_without_fsync_nothing_is_synced_on_the_way() -> None:
     store.append(make_entries(1, 2))
     before = len(disk.calls)
     store.append(make_entries(3, 6))
-    store.sync()
     assert disk.calls[before:] == [f"pwrite {segment_path(1).name}"]
-    assert store.durable_index == 6
+    assert store.last_index == 6
 
 
 def test_a_new_segment_is_whole_before_it_gets_its_name_and_its_name_durable_before_use() -> None:
@@ -105,7 +98,6 @@ def test_a_record_larger_than_a_segment_gets_its_own() -> None:
     store = open_store(disk)
     entries = make_entries(1, 3) + make_entries(4, 4, size=50_000) + make_entries(5, 9)
     store.append(entries)
-    store.sync()
     assert read_log(store) == entries
     store.close()
     assert reopen(disk) == entries
@@ -117,19 +109,22 @@ def test_a_batch_over_several_segments() -> None:
     store = open_store(disk, segment_bytes=300)
     store.append(make_entries(1, 2))
     store.append(make_entries(3, 40))
-    store.sync()
     assert read_log(store) == make_entries(1, 40)
-    assert len(disk.open_files) == 1, "files behind the last one are closed once they are synced"
+    assert len(disk.open_files) == 1, "files behind the last one are closed"
     store.close()
     assert reopen(disk) == make_entries(1, 40)
 
 
 @pytest.mark.parametrize("cache_bytes", [0, 3000, 1 << 20])
 def test_entries_are_bounded_alike_from_memory_and_from_disk(cache_bytes: int) -> None:
-    store = open_store(make_disk(), segment_bytes=700, cache_bytes=cache_bytes)
+    store = open_store(make_disk(), segment_bytes=700)
+    log = RaftLog(store, cache_bytes)
     written = make_entries(1, 60)
     for entry in written:
+        log.append([entry])
         store.append([entry])
+        log.stable_to(entry.index)
+    assert log.tail_bytes <= cache_bytes and bool(log.tail) == bool(cache_bytes)
     rng = random.Random(1)
     for _ in range(300):
         lo = rng.randint(1, 61)
@@ -141,14 +136,28 @@ def test_entries_are_bounded_alike_from_memory_and_from_disk(cache_bytes: int) -
                 break
             expected.append(entry)
         assert store.entries(lo, hi, max_bytes) == tuple(expected)
+        if lo < log.tail_first:  # a page ends where the memory begins
+            del expected[log.tail_first - lo :]
+        assert log.entries(lo, hi, max_bytes) == tuple(expected)
+
+
+def test_the_core_forgets_what_is_compacted_away() -> None:
+    store = open_store(make_disk(), segment_bytes=300)
+    log = RaftLog(store, 1 << 20)
+    log.append(make_entries(1, 30))
+    store.append(make_entries(1, 30))
+    store.truncate_prefix(20)
+    log.stable_to(30)
+    assert log.tail == read_log(store) and 1 < log.tail_first == store.first_index
+    with pytest.raises(IndexError):
+        log.term(0)
 
 
 def test_reading_in_small_pieces_decodes_little_more_than_is_returned() -> None:
     """Once each piece of 64 KiB cost the decoding of a megabyte, and a restart took three times as long."""
     disk = make_disk()
-    store = open_store(disk, segment_bytes=1 << 20, cache_bytes=0)
+    store = open_store(disk, segment_bytes=1 << 20)
     store.append(make_entries(1, 9000, size=70))
-    store.sync()
     read, pread = 0, disk.pread
 
     def counted(fd: int, count: int, offset: int) -> bytes:
@@ -165,7 +174,7 @@ def test_reading_in_small_pieces_decodes_little_more_than_is_returned() -> None:
 
 def test_empty_entries_are_read_in_pieces_too() -> None:
     disk = make_disk()
-    store = open_store(disk, segment_bytes=8 << 20, cache_bytes=0)
+    store = open_store(disk, segment_bytes=8 << 20)
     written = make_entries(1, 60_000, size=0)
     store.append(written)
     largest, pread = 0, disk.pread
@@ -217,12 +226,11 @@ def test_truncate_suffix(from_index: int) -> None:
     old = make_entries(1, 10) + make_entries(11, 20, term=2) + make_entries(21, 30, term=3)
     store.append(old)
     store.truncate_suffix(from_index)
-    assert (store.last_index, store.durable_index) == (from_index - 1, from_index - 1)
+    assert store.last_index == from_index - 1
     assert read_log(store) == old[: from_index - 1]
     new = make_entries(from_index, from_index + 12, term=4)
     store.append(new[:5])
     store.append(new[5:])
-    store.sync()
     assert read_log(store) == old[: from_index - 1] + new
     store.close()
     assert reopen(disk) == old[: from_index - 1] + new
@@ -254,16 +262,14 @@ def test_segments_of_another_size_than_configured_are_fine() -> None:
         more = make_entries(len(written) + 1, len(written) + 20)
         store.append(more)
         written += more
-        store.sync()
         store.close()
     assert reopen(disk) == written
 
 
 def test_a_closed_store_refuses_to_write_and_leaves_nothing_open() -> None:
     disk = make_disk()
-    store = open_store(disk, segment_bytes=300, cache_bytes=0)
+    store = open_store(disk, segment_bytes=300)
     store.append(make_entries(1, 30))
-    store.sync()
     store.entries(1, 5, 1000)  # opens an old file
     store.close()
     assert disk.open_files == []
@@ -274,9 +280,8 @@ def test_a_closed_store_refuses_to_write_and_leaves_nothing_open() -> None:
 def test_descriptors_do_not_leak(tmp_path: Path) -> None:
     def rounds(count: int) -> int:
         for _ in range(count):
-            store = LogStore.open(tmp_path, segment_bytes=512, cache_bytes=0)
+            store = LogStore.open(tmp_path, segment_bytes=512)
             store.append(make_entries(store.last_index + 1, store.last_index + 20))
-            store.sync()
             store.entries(1, 10, 1000)
             store.truncate_suffix(store.last_index - 5)
             store.close()
@@ -297,7 +302,6 @@ def test_the_preparer_keeps_a_file_ready() -> None:
     disk = make_disk()
     store = open_store(disk, segment_bytes=300, prepare_ahead=True)
     store.append(make_entries(1, 40))
-    store.sync()
     store.close()
     assert "create prealloc-now.tmp" not in disk.calls
     assert "create prealloc-5.tmp" in disk.calls
@@ -310,7 +314,7 @@ def test_an_exception_in_the_preparer_reaches_the_worker() -> None:
     store = open_store(disk, segment_bytes=300, prepare_ahead=True)
     with pytest.raises(StorageError, match="segment preparer failed"):
         store.append(make_entries(1, 40))  # needs the second file
-    for call in (store.sync, store.check_alive):
+    for call in (lambda: store.append([]), store.check_alive):
         with pytest.raises(StorageError, match="segment preparer failed"):
             call()
     store.close()
@@ -335,7 +339,6 @@ def test_a_full_disk_in_the_preparer_is_not_fatal() -> None:
     fault = disk.fail("pwrite", 28, name="prealloc-1", times=1)
     store = open_store(disk, segment_bytes=300, prepare_ahead=True)
     store.append(make_entries(1, 40))
-    store.sync()
     store.close()
     assert fault.times == 0
     assert reopen(disk) == make_entries(1, 40)

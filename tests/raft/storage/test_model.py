@@ -11,6 +11,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from raft.core.messages import Entry
 from raft.storage.errors import DiskFullError
+from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import make_disk, make_entries, open_store, read_log
 
 
@@ -21,7 +22,7 @@ class LogMachine(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
         self.disk = make_disk(sector=32)
-        self.store = open_store(self.disk, segment_bytes=400, cache_bytes=1500)
+        self.store = open_store(self.disk, segment_bytes=400)
         self.model: list[Entry] = []
         self.promised = 0
         self.term = 1
@@ -32,7 +33,6 @@ class LogMachine(RuleBasedStateMachine):
         self.store = open_store(
             self.disk,
             segment_bytes=segment_bytes,
-            cache_bytes=1500,
             snapshot_index=index,
             snapshot_term=term,
         )
@@ -51,6 +51,7 @@ class LogMachine(RuleBasedStateMachine):
         entries = self.more(count, size)
         self.store.append(entries)
         self.model += entries
+        self.promised = len(self.model)
 
     @rule(count=st.integers(1, 12), size=st.none() | st.integers(0, 200), written=st.integers(0, 300))
     def append_on_a_full_disk(self, count: int, size: int | None, written: int) -> None:
@@ -59,12 +60,23 @@ class LogMachine(RuleBasedStateMachine):
         with contextlib.suppress(DiskFullError):
             self.store.append(entries)
             self.model += entries
+            self.promised = len(self.model)
         self.disk.faults.remove(fault)
 
-    @rule()
-    def sync(self) -> None:
-        self.store.sync()
-        self.promised = len(self.model)
+    @rule(count=st.integers(1, 12), calls=st.integers(0, 12), seed=st.none() | st.integers(0, 2**32))
+    def die_in_an_append(self, count: int, calls: int, seed: int | None) -> None:
+        """The process dies before so many calls; with a seed the power goes, too."""
+        entries = self.more(count, None)
+        self.model += entries
+        self.disk.power_fails_at = len(self.disk.calls) + calls
+        with contextlib.suppress(PowerLoss):
+            self.store.append(entries)
+            self.promised = len(self.model)
+        self.disk.power_fails_at, self.disk.off = None, False
+        if seed is None:
+            self.recover()
+        else:
+            self.power_loss(seed)
 
     @rule(data=st.data(), most=st.none() | st.integers(0, 2))
     def compact(self, data: st.DataObject, most: int | None) -> None:
@@ -109,6 +121,9 @@ class LogMachine(RuleBasedStateMachine):
         rng = random.Random(seed)
         share = rng.choice([0.0, 0.5, 0.9, 1.0])
         self.disk = self.disk.after_power_loss(lambda _: rng.random() < share)
+        self.recover()
+
+    def recover(self) -> None:
         self.open()
         found, first = read_log(self.store), self.store.first_index
         assert found == self.model[first - 1 : self.store.last_index]
@@ -128,7 +143,6 @@ class LogMachine(RuleBasedStateMachine):
     @invariant()
     def agrees(self) -> None:
         assert self.store.last_index == len(self.model)
-        assert self.promised <= self.store.durable_index <= self.store.last_index
         assert self.store.first_index <= self.snapshot[0] + 1
         assert self.store.term(self.snapshot[0]) == self.snapshot[1]
         expected = self.model[self.store.first_index - 1 :]

@@ -38,7 +38,6 @@ def test_everything_is_there_after_a_restart(tmp_path: Path) -> None:
     assert (storage.hard_state, storage.log.last_index) == (HardState(0, None), 0)
     storage.save_hard_state(HardState(4, 2))
     storage.log.append(make_entries(1, 5, term=4))
-    storage.log.sync()
     created = storage.identity
     storage.close()
     storage = NodeStorage.open(directory, "super", 2)
@@ -256,7 +255,6 @@ def test_a_lost_hard_state_is_noticed_by_the_log() -> None:
     storage = open_node(disk)
     storage.save_hard_state(HardState(4, 2))
     storage.log.append(make_entries(1, 5, term=4))
-    storage.log.sync()
     storage.close()
     disk.drop(DIRECTORY / "hard-state")
     with pytest.raises(StorageError, match="hard-state"):

@@ -11,7 +11,7 @@ import pytest
 from raft.core.messages import Entry
 from raft.storage.errors import CorruptLogError, FormatVersionError
 from raft.storage.record import HEADER_SIZE, encode_header, encode_records, record_size
-from tests.raft.storage.faulty_disk import FaultyDisk
+from tests.raft.storage.faulty_disk import FaultyDisk, PowerLoss
 from tests.raft.storage.storage_helpers import (
     DIRECTORY,
     make_disk,
@@ -31,7 +31,6 @@ def written_log(last: int = 9, segment_bytes: int = 4096, step: int = 1) -> tupl
     entries = make_entries(1, last)
     for start in range(0, last, step):
         store.append(entries[start : start + step])
-        store.sync()
     store.close()
     return disk, entries
 
@@ -242,7 +241,6 @@ def test_records_appended_behind_a_torn_tail_stay() -> None:
     new = make_entries(6, 20, term=2)
     for entry in new:
         store.append([entry])
-        store.sync()
     store.close()
     assert reopen(disk) == entries[:5] + new
     for after in disk.power_loss_choices(seed=1):
@@ -251,7 +249,7 @@ def test_records_appended_behind_a_torn_tail_stay() -> None:
 
 def test_a_bad_record_found_while_reading_is_named() -> None:
     disk, entries = written_log(last=20)
-    store = open_store(disk, cache_bytes=0)
+    store = open_store(disk)
     offset = offsets_of(entries)[10]
     disk.names[segment_path(1)].content[offset + 41] ^= 4
     assert store.entries(1, 11, 1 << 20) == tuple(entries[:10])
@@ -263,10 +261,14 @@ def test_a_bad_record_found_while_reading_is_named() -> None:
 def test_what_is_found_is_durable_before_it_is_told() -> None:
     """A process killed before its fsync leaves records that only the page cache has."""
     disk = make_disk()
-    store = open_store(disk, segment_bytes=300)
-    store.append(make_entries(1, 30))
+    store = open_store(disk, segment_bytes=4096)
+    store.append(make_entries(1, 29))
+    disk.power_fails_at = len(disk.calls) + 1  # after the write
+    with pytest.raises(PowerLoss, match="fdatasync log-"):
+        store.append(make_entries(30, 30))
+    disk.power_fails_at, disk.off = None, False
     again = open_store(disk)  # killed and started again: the machine stayed on
-    assert again.durable_index == 30
+    assert again.last_index == 30
     for after in disk.power_loss_choices(seed=2):
         assert reopen(after) == make_entries(1, 30)
 
@@ -277,7 +279,6 @@ def test_a_log_with_fsync_off_counts_every_bad_record_as_torn(caplog: pytest.Log
     entries = make_entries(1, 20)
     for entry in entries:
         store.append([entry])
-        store.sync()
     store.close()
     flip(disk, 1, offsets_of(entries)[10] + 8)
     with caplog.at_level(logging.WARNING):

@@ -183,7 +183,6 @@ def test_a_snapshot_under_another_name_is_refused() -> None:
 def with_log(disk: FaultyDisk, first: int, last: int) -> None:
     store = open_store(disk, snapshot_index=first - 1, snapshot_term=1)
     store.append(make_entries(first, last))
-    store.sync()
     store.close()
 
 

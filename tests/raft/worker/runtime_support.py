@@ -17,7 +17,6 @@ from machine.rules import FIRST
 from machine.sessions import decode_batch, decode_commands, encode_batch
 from raft.core.configuration import Configuration
 from raft.core.effects import HardState
-from raft.core.log import EndlessRoom
 from raft.core.messages import AppendEntries, AppendEntriesResponse, Entry, EntryKind, RequestVoteResponse
 from raft.core.state import Role
 from raft.node import RaftNode
@@ -75,7 +74,10 @@ class MemoryLog:
         self.check_alive: Callable[[], None] = lambda: None
 
     first_index = 1
-    room = EndlessRoom()
+    low = False  # the disk is full
+
+    def room(self) -> tuple[int | None, bool]:
+        return None, self.low
 
     @property
     def last_index(self) -> int:
@@ -99,19 +101,18 @@ class MemoryLog:
             chosen.append(entry)
         return tuple(chosen)
 
-    def append(self, entries: list[Entry]) -> None:
+    def append(self, entries: list[Entry]) -> tuple[int, float]:
         self.on_append()
         assert entries[0].index == self.last_index + 1
         self.stored.extend(entries)
         self.events.append(f"append {entries[0].index}-{entries[-1].index}")
+        self.on_sync()
+        self.events.append("sync")
+        return 0, 0.0
 
     def truncate_suffix(self, from_index: int) -> None:
         del self.stored[from_index - 1 :]
         self.events.append(f"truncate {from_index}")
-
-    def sync(self) -> None:
-        self.on_sync()
-        self.events.append("sync")
 
 
 class NoSnapshots:

@@ -92,6 +92,7 @@ def test_the_snapshot_is_the_state_at_the_fork(tmp_path: Path) -> None:
 def test_errors_are_told_with_their_kind(tmp_path: Path) -> None:
     class FullDisk(Disk):
         def __init__(self, error: int) -> None:
+            super().__init__()
             self.error = error
 
         def pwrite(self, fd: int, data: bytes, offset: int) -> int:

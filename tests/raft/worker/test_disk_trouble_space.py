@@ -11,15 +11,6 @@ from tests.raft.worker.runtime_support import INTERVAL_MS, TIMEOUT_MAX, Bench, W
 SET, GET = [b"SET", b"a", b"1"], [b"GET", b"a"]
 
 
-class Room:
-    """As the log store's."""
-
-    low = False
-
-    def fits(self, entries: object) -> bool:
-        return True
-
-
 def full(bench: Bench, *peers: int) -> None:
     """These peers answer that their disks are full."""
     state = bench.state
@@ -69,8 +60,7 @@ def test_the_space_of_a_node_that_is_away_does_not_count() -> None:
 def test_a_leader_without_space_hands_over_and_refuses_meanwhile() -> None:
     bench = Bench()
     bench.lead()
-    bench.state.room = Room()
-    bench.state.room.low = True
+    bench.storage.log.low = True
     bench.turn()
     assert bench.state.transfer_target == 2
     held = bench.ask(SET)
@@ -110,14 +100,13 @@ def test_a_leader_without_space_sleeps_also_when_an_interval_is_due() -> None:
 def test_a_follower_without_space_passes_reads_on() -> None:
     bench = Bench()
     bench.turn()
-    bench.state.room = Room()
-    bench.state.room.low = True
+    bench.storage.log.low = True
     bench.turn()
     assert bench.router.pass_reads_on
     bench.follow(2)
     bench.ask(GET)
     assert [forward.commands for forward in bench.network.take(Forward)] == [[GET]]
-    bench.state.room.low = False
+    bench.storage.log.low = False
     bench.turn()
     assert not bench.router.pass_reads_on
 
@@ -126,8 +115,7 @@ def test_what_watch_asks_is_never_passed_on() -> None:
     """No entry may hold it: if this node came to lead before the answer, all machines would end for good."""
     bench = Bench()
     bench.follow(2)
-    bench.state.room = Room()
-    bench.state.room.low = True
+    bench.storage.log.low = True
     bench.turn()
     bench.ask([b"~VERSION"])
     assert not bench.network.take(Forward)

@@ -155,7 +155,7 @@ def test_a_fork_finds_all_effects_carried_out(tmp_path: Path) -> None:
 
     def check() -> None:
         assert bench.state.log.operations == []
-        assert bench.storage.log.durable_index == bench.state.log.last_index
+        assert bench.storage.log.last_index == bench.state.log.last_index
         assert bench.machine.applied_index == bench.state.commit_index
         assert [waiter.answer is None for waiter in waiters].count(True) == 0
 

@@ -55,7 +55,6 @@ def append(directory: Path, *configurations: Configuration) -> None:
             for n, each in enumerate(configurations)
         ]
     )
-    storage.log.sync()
     storage.close()
 
 

@@ -15,7 +15,7 @@ import msgspec
 
 from settings import Member
 
-VERSION = "0.4.0"
+VERSION = "0.5.0"
 ENDS_SOON_DAYS = 30  # before a certificate ends, operators are told
 APPLYING = 100  # entries that a node has not applied: more than writes under way leave
 

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import msgspec
 
 from commands import Error, Reply
+from ledger.large_dict import LargeDict
 from ledger.policy import Long, Time
 
 
@@ -39,6 +42,28 @@ class PayoutClaim(Claim, frozen=True, array_like=True, gc=False, kw_only=True, t
     """What a payout has claimed for a follower, or, less than 0, has given back to it."""
 
     payout: str
+
+
+class Claims(LargeDict[Claim]):
+    """Accepted claims by key(), in the order in which they came. None is ever removed."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.in_order: list[Claim] = []
+
+    def __setitem__(self, its_key: str, claim: Claim) -> None:
+        known = self.get(its_key)
+        if known is None:
+            self.in_order.append(claim)
+        else:
+            self.in_order[self.in_order.index(known)] = claim
+        super().__setitem__(its_key, claim)
+
+    def __iter__(self) -> Iterator[str]:
+        return (key(each.node, each.id) for each in self.in_order)
+
+    def __len__(self) -> int:
+        return len(self.in_order)
 
 
 class AdjustmentRow(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):

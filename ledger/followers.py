@@ -11,6 +11,7 @@ from typing import NamedTuple
 import msgspec
 
 from ledger.arguments import MEMBER_PREFIX
+from ledger.large_dict import LargeDict
 from ledger.policy import Long, Time
 
 MEMBER, OUTSIDE = "member", "outside"
@@ -142,11 +143,11 @@ class Followers:
 
     def __init__(self) -> None:
         self.in_order: list[Follower] = []  # by ordinal
-        self.by_id: dict[str, Follower] = {}  # the same
+        self.by_id: LargeDict[Follower] = LargeDict()  # the same
         self.counts: dict[str, int] = {ACTIVE: 0, BANNED: 0, LEFT: 0}
         self.members: list[str] = []  # the cluster's members now
         # Ordinals of those that may be forgotten, in the order in which they went: free_place(). A
-        # plain dict that has lost many keys takes a millisecond to find its first one, at each JOIN.
+        # plain dict that has lost many keys is slow to find its first one, at each JOIN.
         self.idle: OrderedDict[int, None] = OrderedDict()
         self.balances = array("q")  # by ordinal, to find the highest quickly; made anew after a snapshot
 
@@ -180,7 +181,8 @@ class Followers:
 
     def restored(self) -> None:
         """Make what a snapshot leaves out."""
-        self.by_id = {follower.id: follower for follower in self.in_order}
+        for follower in self.in_order:
+            self.by_id[follower.id] = follower
         self.balances = array("q", [follower.balance for follower in self.in_order])
 
     def richest(self, count: int) -> list[Follower]:

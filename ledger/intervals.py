@@ -1,6 +1,15 @@
-"""Intervals: the open one with its turns and answers, and a short memory of the closed ones."""
+"""Intervals: the open one with its turns and answers, and a short memory of the closed ones.
+
+~OPEN deals the turns out and ~CLOSE judges them, but each only a piece of them: ~PIECE goes on with the rest.
+So a large interval holds nothing up, for other entries come between its pieces.
+"""
 
 from __future__ import annotations
+
+from array import array
+from bisect import bisect_left, insort
+from collections import defaultdict
+from collections.abc import Sequence
 
 import msgspec
 
@@ -8,11 +17,13 @@ from ledger.followers import ACTIVE, Follower, Followers
 from ledger.policy import Long, Policy, Time
 
 KEPT_CLOSED = 1000
-MOST_TURNS = 10_000  # in an interval: with more, opening and closing it holds everything up
+MOST_TURNS = 10_000  # in an interval, unless turn_every is too low for that
+PIECE = 500  # turns that one entry deals or judges; part of the rules
 
 
 class OpenInterval(msgspec.Struct, array_like=True):
-    """The interval between its ~OPEN and its ~CLOSE. turns: follower id -> its answer, None before it."""
+    """The interval from its ~OPEN until its last turn is judged. turns: those that are dealt and not judged;
+    follower id -> its answer, None before it."""
 
     number: int
     opened_at: int
@@ -24,9 +35,9 @@ class OpenInterval(msgspec.Struct, array_like=True):
     answered: int = 0
     excuse: str | None = None  # why nobody is to blame for silence in it
 
-    def waits_for(self, follower_id: str) -> bool:
-        """Whether that follower has a turn in it and did not answer yet."""
-        return self.turns.get(follower_id, b"") is None
+    def is_gone(self, follower: Follower) -> bool:
+        """Who was excused for others so often in a row is gone for good, and no longer an excuse for them."""
+        return follower.excused_in_row >= self.policy.ban_threshold
 
     def ends_at(self, interval_ms: int) -> int:
         """When it is to be closed. interval_ms: how long intervals are now; a shorter one counts at once."""
@@ -51,17 +62,53 @@ class ClosedInterval(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_
     excuse: str | None  # why those who did not answer are excused
 
 
+class Verdict(msgspec.Struct, frozen=True, array_like=True):
+    """What ~CLOSE has decided of the open interval. Each turn's outcome follows from it, whatever comes."""
+
+    closed: ClosedInterval
+    mass: bool  # too many were silent at once: that excuses all but those that are gone
+    pinged: list[str]  # members that have answered their turns
+
+
 class Intervals:
-    """last: number of the newest interval ever opened. coming: interval -> ordinals of the followers that
-    have their next turn in it; made anew from the followers after a snapshot."""
+    """last: number of the newest interval ever opened. verdict: of the open one, from its ~CLOSE on.
+
+    Made anew after a snapshot: coming, interval -> ordinals of the followers that have their next turn in it,
+    in order (of the open interval: those not dealt yet); silent_and_gone, how many of the open interval's
+    turns wait for followers that are gone, so that ~CLOSE need not look at them all."""
 
     def __init__(self) -> None:
         self.open: OpenInterval | None = None
+        self.verdict: Verdict | None = None
         self.closed: dict[int, ClosedInterval] = {}  # the last KEPT_CLOSED, in order
         self.last = 0
-        self.coming: dict[int, dict[int, None]] = {}  # dicts of numbers cost the garbage collector nothing
+        self.coming: dict[int, array[int]] = {}
+        self.silent_and_gone = 0
         self._emptiest_ones: list[int] = []  # of the next _looked_at intervals, the last one first
         self._looked_at = 0
+
+    @property
+    def unfinished(self) -> bool:
+        """Whether ~OPEN or ~CLOSE has left something for ~PIECE."""
+        return self.verdict is not None or self.last in self.coming
+
+    @property
+    def undealt(self) -> int:
+        """How many turns of the open interval are still to be dealt."""
+        return len(self.coming.get(self.last, ()))
+
+    @property
+    def expected(self) -> int:
+        """How many turns the open interval has in all."""
+        if self.verdict is not None:
+            return self.verdict.closed.expected
+        return 0 if self.open is None else len(self.open.turns) + self.undealt
+
+    def waits_for(self, follower: Follower) -> bool:
+        """Whether an active follower has a turn that it may answer now, and did not answer yet."""
+        if self.open is None or self.verdict is not None:
+            return False
+        return follower.next_turn == self.last or self.open.turns.get(follower.id, b"") is None
 
     def keep_closed(self, interval: ClosedInterval) -> None:
         """Remember a closed interval and forget what is too old."""
@@ -75,7 +122,7 @@ class Intervals:
             follower.next_turn = self._emptiest(turn_every)
         else:
             self._emptiest_ones.clear()
-        self.coming.setdefault(follower.next_turn, {})[follower.ordinal] = None
+        insort(self.coming.setdefault(follower.next_turn, array("q")), follower.ordinal)
 
     def _emptiest(self, turn_every: int) -> int:
         """The first of the next turn_every intervals with the fewest turns. All of these are noted at once:
@@ -84,38 +131,64 @@ class Intervals:
             self._looked_at = turn_every
             soon = range(self.last + turn_every, self.last, -1)
             turns = {number: len(self.coming.get(number, ())) for number in soon}
+            turns[soon[0]] += self.undealt
             fewest = min(turns.values())
             self._emptiest_ones = [number for number, count in turns.items() if count == fewest]
         return self._emptiest_ones.pop()
 
     def take_turns(self, follower: Follower) -> None:
-        """A follower is active no longer."""
+        """A follower's next turn does not come, or not any more."""
         self._emptiest_ones.clear()
         others = self.coming[follower.next_turn]
-        del others[follower.ordinal]
+        del others[bisect_left(others, follower.ordinal)]
         if not others:
             del self.coming[follower.next_turn]
 
-    def begin(self, followers: Followers, turn_every: int) -> dict[str, bytes | None]:
-        """The next interval begins: who has a turn in it, in join order. Each has its next one turn_every
-        intervals later.
+    def deal(self, followers: Followers, most: int) -> int:
+        """Deal the open interval's next turns, in join order. Returns how many."""
+        waiting = self.coming.pop(self.last, array("q"))
+        if len(waiting) > most:
+            self.coming[self.last] = waiting[most:]
+        self._deal(followers, waiting[:most])
+        return min(len(waiting), most)
+
+    def deal_to(self, followers: Followers, follower: Follower) -> None:
+        """Deal an active follower's turn in the open interval now, if it has one that is not dealt."""
+        if follower.next_turn == self.last:
+            self.take_turns(follower)
+            self._deal(followers, [follower.ordinal])
+
+    def _deal(self, followers: Followers, ordinals: Sequence[int]) -> None:
+        """Each has its next turn turn_every intervals later.
 
         But where too many have theirs at once, as after turn_every was raised, the next ones are spread: the
         same crowd would come back together for ever.
         """
-        self.last += 1
+        interval = self.open
+        assert interval is not None
         self._emptiest_ones.clear()
-        ordinals = sorted(self.coming.pop(self.last, ()))
+        turn_every = interval.policy.turn_every
         share = max(MOST_TURNS, -(-followers.counts[ACTIVE] // turn_every))
-        for begin in range(0, len(ordinals), share):
-            next_turn, some = self.last + turn_every - begin // share, ordinals[begin : begin + share]
-            self.coming.setdefault(next_turn, {}).update(dict.fromkeys(some))
-            for ordinal in some:
-                followers.in_order[ordinal].next_turn = next_turn
-        return dict.fromkeys([followers.in_order[ordinal].id for ordinal in ordinals])
+        while ordinals:
+            full_shares, begun = divmod(len(interval.turns), share)
+            next_turn = self.last + max(1, turn_every - full_shares)
+            coming = self.coming.setdefault(next_turn, array("q"))
+            for ordinal in ordinals[: share - begun]:
+                follower = followers.in_order[ordinal]
+                follower.next_turn = next_turn
+                insort(coming, ordinal)
+                interval.turns[follower.id] = None
+                self.silent_and_gone += interval.is_gone(follower)
+            ordinals = ordinals[share - begun :]
 
-    def restored(self, followers: Followers) -> None:
-        """Make what a snapshot leaves out."""
+    def derived(self, followers: Followers) -> tuple[dict[int, array[int]], int]:
+        """coming and silent_and_gone, as they follow from what a snapshot has."""
+        coming: defaultdict[int, array[int]] = defaultdict(lambda: array("q"))
         for follower in followers.in_order:
             if follower.state == ACTIVE:
-                self.coming.setdefault(follower.next_turn, {})[follower.ordinal] = None
+                coming[follower.next_turn].append(follower.ordinal)
+        interval = self.open
+        if interval is None or self.verdict is not None:
+            return dict(coming), 0
+        silent = (followers.by_id[name] for name, data in interval.turns.items() if data is None)
+        return dict(coming), sum(map(interval.is_gone, silent))

@@ -1,7 +1,7 @@
 """The outbox: what MongoDB may not have yet, trimmed by ~PROJECTED.
 
-Outcomes wait as one packed record per closed interval; claims, adjustments, bans and the ends of days are
-rows of their own. A follower's applied_index tells whether it has changed; only the order is kept here.
+Outcomes wait as one packed record per piece of an interval; claims, adjustments, bans and the ends of days
+are rows of their own. A follower's applied_index tells whether it has changed; only the order is kept here.
 
 When full, the outbox drops the oldest outcomes, and does not take new days, bans and refused claims. All
 of these are counted. Totals stay right: what was earned on a day without a row counts for the next one.
@@ -24,8 +24,10 @@ from ledger.policy import Long, Time
 
 DEFAULT_BYTES = 256 * 2**20
 MOST_ROWS = 2_000_000  # waiting ones; a payout alone can make a million
-MOST_RECORDS = 100_000  # likewise, of intervals, which may have no outcomes that MongoDB gets
-ENTRIES_A_DICT = 1024  # in Outbox.touched
+MOST_RECORDS = (
+    100_000  # likewise, of intervals, which may have no outcomes that MongoDB gets; pieces count once
+)
+ENTRIES_A_DICT = 16  # in Outbox.touched
 DAY_MS = 86_400_000
 
 PackedOutcome = tuple[str, int, int, int, bytes | None]  # follower id, outcome, delta, balance after, data
@@ -89,7 +91,7 @@ Row = Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow
 
 
 class IntervalRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A closed interval with its outcomes: msgpack of a list of PackedOutcome. applied_index: its entry."""
+    """An interval with the outcomes that one entry gave it: msgpack of a list of PackedOutcome."""
 
     applied_index: int
     interval: ClosedInterval
@@ -156,7 +158,7 @@ class Outbox:
         self.records: deque[IntervalRecord] = deque()
         self.rows: deque[Row] = deque()
         # What changed() tells, by ordinal. Each dict has the changes of so many entries: a single one of a
-        # million followers would be made anew now and then, in 200 ms.
+        # million followers would be made anew now and then, while everything waits.
         self.touched: dict[int, dict[int, Follower]] = {}
         self.touched_rows = 0
         self.bytes = 0  # of the records' outcomes
@@ -202,9 +204,15 @@ class Outbox:
         self.bytes += len(record.outcomes)
         self.record_rows += record.size
         before = self.record_rows
-        while self.bytes > self.max_bytes or len(self.records) > MOST_RECORDS:
+        while self.bytes > self.max_bytes or self._has_too_many_intervals():
             self._forget_oldest()
         return before > self.record_rows and self._dropped(before - self.record_rows)
+
+    def _has_too_many_intervals(self) -> bool:
+        records = self.records
+        if len(records) <= MOST_RECORDS:
+            return False
+        return records[-1].interval.number - records[0].interval.number >= MOST_RECORDS
 
     def _dropped(self, rows: int) -> bool:
         self.dropped_rows += rows
@@ -226,13 +234,13 @@ class Outbox:
             self._forget_oldest()
         while self.rows and self.rows[0].applied_index <= index:
             self.rows.popleft()
-        for number, followers in list(self.touched.items()):
+        for number in list(takewhile(lambda each: each <= index // ENTRIES_A_DICT, self.touched)):
+            followers = self.touched[number]
             for follower in list(takewhile(lambda each: each.applied_index <= index, followers.values())):
                 del followers[follower.ordinal]
                 self.touched_rows -= 1
-            if followers:
-                break
-            del self.touched[number]
+            if not followers:
+                del self.touched[number]
 
     def lacks(self, follower: Follower) -> bool:
         """Whether MongoDB may not have the follower as it is now."""

@@ -1,12 +1,11 @@
 """Pages of the ledger as the HTTP port shows them: internal reads that answer JSON.
 
-The worker makes the JSON, since it owns the ledger: a page of 1,000 followers takes half a millisecond.
+The worker makes the JSON, since it owns the ledger.
 """
 
 from __future__ import annotations
 
 from functools import partial
-from itertools import islice
 from typing import Any
 
 import msgspec
@@ -89,9 +88,8 @@ def closed_intervals(ledger: Ledger, before: int, count: int) -> list[dict[str, 
 )
 def claims_page(ledger: Ledger, _context: Context, words: Words) -> Reply:
     """They are numbered from 1 in the order in which they came, and stay for ever; refused ones do not."""
-    claims, count = ledger.claims, integer(words[2], "count", low=1, high=_MOST)
-    newest = min(integer(words[1], "before", low=0) - 1, len(claims))
-    skipped = len(claims) - newest
+    claims, count = ledger.claims.in_order, integer(words[2], "count", low=1, high=_MOST)
+    newest = min(max(integer(words[1], "before", low=0) - 1, 0), len(claims))
     page = [
         {
             "id": each.id,
@@ -100,7 +98,7 @@ def claims_page(ledger: Ledger, _context: Context, words: Words) -> Reply:
             "at": each.at,
             "balance": each.balance,
         }
-        for each in islice(reversed(claims.values()), skipped, skipped + count)
+        for each in reversed(claims[max(newest - count, 0) : newest])
     ]
     left = newest - len(page)
     return _json(before=left + 1 if left > 0 else None, claims=page)

@@ -24,7 +24,7 @@ from ledger.claims import Claim, Payout, PayoutRecord, PayoutRow, key
 from ledger.followers import MEMBER, Follower
 from ledger.state import Context, Ledger
 
-PIECE = 1000  # followers: 5 ms
+PIECE = 1000  # followers
 MOST_LISTED = 1000
 _DATED = 100  # followers whose claims may tell when a payout without a record was made
 
@@ -260,6 +260,7 @@ def _claim_until(ledger: Ledger, context: Context, name: str, payout: Payout, en
 
 def _claims(ledger: Ledger, name: str, begin: int, end: int) -> list[Reply]:
     """Lists what the payout has claimed for the followers from begin to end: their names and points."""
+    ledger.events.worked_on += end - begin
     found = [_claim_of(ledger, each, name) for each in ledger.followers.in_order[begin:end]]
     return [[claim.node, claim.amount] for claim in found if claim is not None]
 

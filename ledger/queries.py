@@ -50,10 +50,9 @@ def follower_info(ledger: Ledger, _context: Context, words: Words) -> Reply:
 
 def _turn_of(ledger: Ledger, follower: Follower) -> int | None:
     """The interval that the follower may answer now: open, with a turn for it that it has not answered."""
-    interval = ledger.intervals.open
-    if interval is None or follower.state != ACTIVE or not interval.waits_for(follower.id):
-        return None
-    return interval.number
+    return (
+        ledger.intervals.last if follower.state == ACTIVE and ledger.intervals.waits_for(follower) else None
+    )
 
 
 def _many_wanted(words: Words) -> bool:
@@ -147,7 +146,7 @@ def current_interval(ledger: Ledger, _context: Context, _words: Words) -> Reply:
     intervals = ledger.intervals
     if intervals.last == 0:
         return None
-    return _describe(intervals.open or intervals.closed[intervals.last])
+    return _describe(ledger, intervals.open or intervals.closed[intervals.last])
 
 
 @_reward(
@@ -157,16 +156,16 @@ def show_interval(ledger: Ledger, _context: Context, words: Words) -> Reply:
     number = integer(words[2], "interval")
     intervals = ledger.intervals
     if intervals.open is not None and intervals.open.number == number:
-        return _describe(intervals.open)
+        return _describe(ledger, intervals.open)
     closed = intervals.closed.get(number)
     if closed is None:
         raise RefusedError(
             f"ERR no such interval {number}: the last 1000 are kept, the newest is {intervals.last}"
         )
-    return _describe(closed)
+    return _describe(ledger, closed)
 
 
-def _describe(interval: OpenInterval | ClosedInterval) -> Reply:
+def _describe(ledger: Ledger, interval: OpenInterval | ClosedInterval) -> Reply:
     found: dict[str, Reply] = {
         "interval": interval.number,
         "opened_at": interval.opened_at,
@@ -181,6 +180,6 @@ def _describe(interval: OpenInterval | ClosedInterval) -> Reply:
         "excuse": None,
     }
     if isinstance(interval, OpenInterval):
-        return found | {"expected": len(interval.turns)}
+        return found | {"expected": ledger.intervals.expected}
     names = ("closed_at", "expected", "missed", "excused", "excuse")
     return found | {name: getattr(interval, name) for name in names}

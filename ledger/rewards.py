@@ -1,4 +1,4 @@
-"""The life of an interval – opened, answered, closed, each step one log entry – and what it earns.
+"""The life of an interval – opened, answered, closed, all by log entries – and what it earns.
 
 Amounts are integers. Balance = earned − penalties − claimed + adjusted, for each follower, always.
 """
@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from functools import partial
+from itertools import islice
 
 from commands import ANY, OK, WRITE, Error, Reach, RefusedError, Reply, Words, command
 from ledger import admission, arguments
@@ -23,7 +24,7 @@ from ledger.followers import (
     OUTSIDE,
     Follower,
 )
-from ledger.intervals import ClosedInterval, OpenInterval
+from ledger.intervals import PIECE, ClosedInterval, OpenInterval, Verdict
 from ledger.outbox import DAY_MS, PackedOutcome
 from ledger.policy import Policy
 from ledger.state import OUTBOX_FULL, Context, Ledger
@@ -42,19 +43,22 @@ def next_system_command(
     excused: bool,
     policy: Policy,
 ) -> list[bytes]:
-    """~CLOSE when an interval is open, else ~OPEN. The leader asks when it is time for that.
+    """~PIECE while one is left, else ~CLOSE when an interval is open, else ~OPEN. The leader asks when it is
+    time for that.
 
     now_ms: the leader's stamp, ms since the epoch. answered_members: ids of the members that answered pings
     since the interval was opened. excused: the leader had no quorum at some time in it. To be asked only by
     a leader whose ~TERM is applied and that has no earlier answer of this function still in flight.
     """
+    if ledger.intervals.unfinished:
+        return [b"~PIECE", b"%d" % ledger.intervals.last]
     interval = ledger.intervals.open
     if interval is None:
         number, due_at = ledger.intervals.last + 1, now_ms + policy.interval_ms
         return [b"~OPEN", b"%d" % number, b"%d" % due_at, b"%d" % leader_id, policy.encode()]
     members = [name for name in ledger.followers.members if name in answered_members]
     # Who answered in its turn and was removed afterwards has answered all the same.
-    removed = set(answered_members).intersection(interval.turns).difference(members)
+    removed = {name for name in answered_members if name in interval.turns}.difference(members)
     names = [name.encode() for name in (*members, *sorted(removed))]
     return [b"~CLOSE", b"%d" % interval.number, b"%d" % leader_id, b"1" if excused else b"0", *names]
 
@@ -95,7 +99,7 @@ def open_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError(f"ERR interval {number} cannot follow interval {intervals.last}")
     ledger.policy = policy
     admission.readmit_members(ledger, context)
-    turns = intervals.begin(ledger.followers, policy.turn_every)
+    intervals.last = number
     intervals.open = OpenInterval(
         number=number,
         opened_at=context.at_ms,
@@ -103,8 +107,9 @@ def open_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
         leader=leader,
         term=context.term,
         policy=policy,
-        turns=turns,
+        turns={},
     )
+    _deal(ledger, context)
     ledger.events.turns(number, due_at)
     return OK
 
@@ -134,10 +139,14 @@ def report(ledger: Ledger, context: Context, words: Words) -> Reply:
     if follower.state == LEFT:
         raise RefusedError(f"NOFOLLOWER {follower_id} has left; JOIN again")
     interval = ledger.intervals.open
+    ledger.intervals.deal_to(ledger.followers, follower)
     if interval is not None and interval.number == number and follower_id in interval.turns:
         if interval.turns[follower_id] is None:
+            if ledger.intervals.verdict is not None:
+                raise RefusedError(f"NOTURN {follower_id} is late: interval {number} is over")
             interval.turns[follower_id] = data
             interval.answered += 1
+            ledger.intervals.silent_and_gone -= interval.is_gone(follower)
             if follower.spam:
                 follower.spam = 0
                 ledger.changed(follower, context)
@@ -171,42 +180,86 @@ def close_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     number, leader = integer(words[1], "interval", low=1), integer(words[2], "leader", low=1)
     excused = bool(integer(words[3], "excused", low=0, high=1))
     answered = frozenset(arguments.follower_id(word) for word in words[4:])
-    interval = ledger.intervals.open
-    if interval is None or interval.number != number:
+    intervals, interval = ledger.intervals, ledger.intervals.open
+    if interval is None or interval.number != number or intervals.verdict is not None:
         raise RefusedError(f"ERR interval {number} is not open")
-    _close(ledger, context, interval, leader, NO_QUORUM if excused else interval.excuse, answered)
+    intervals.deal(ledger.followers, intervals.undealt)  # none, if a leader has waited for its pieces
+    verdict = _decide(ledger, context, interval, leader, NO_QUORUM if excused else interval.excuse, answered)
+    intervals.verdict, intervals.silent_and_gone = verdict, 0
+    _judge(ledger, context, interval, verdict)
     return OK
 
 
-def _close(
+@_internal("~PIECE n", words=2, rules=5, help="Deals or judges the next turns of a large interval")
+def next_piece(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """The ledger keeps how far it got, so any leader may ask for the next piece."""
+    number, intervals = integer(words[1], "interval", low=1), ledger.intervals
+    if intervals.open is None or intervals.open.number != number or not intervals.unfinished:
+        raise RefusedError(f"ERR interval {number} has no piece left")
+    if intervals.verdict is None:
+        _deal(ledger, context)
+    else:
+        _judge(ledger, context, intervals.open, intervals.verdict)
+    return OK
+
+
+def _piece(ledger: Ledger, context: Context) -> int:
+    """How many turns one entry deals or judges at most."""
+    return PIECE if context.rules >= 5 else len(ledger.followers.in_order)
+
+
+def _deal(ledger: Ledger, context: Context) -> None:
+    ledger.events.worked_on += ledger.intervals.deal(ledger.followers, _piece(ledger, context))
+
+
+def _decide(
     ledger: Ledger,
     context: Context,
     interval: OpenInterval,
     leader: int,
     excuse: str | None,
     answered_members: Collection[str],
-) -> None:
-    """Judge every turn of the open interval.
-
-    excuse: why nobody is to blame for silence. Nobody is either where too many are silent at once. A follower
-    that left or was banned meanwhile is judged like the others: it had its turn.
-    """
-    by_id, policy = ledger.followers.by_id, interval.policy
-    silent = {
-        name
-        for name, data in interval.turns.items()
-        if data is None and not (name in answered_members and by_id[name].kind == MEMBER)
-    }
-    blamed = silent if excuse is None else set()
+) -> Verdict:
+    """excuse: why nobody is to blame for silence. Nobody is either where too many are silent at once."""
+    by_id, policy, turns = ledger.followers.by_id, interval.policy, interval.turns
+    pinged = sorted(
+        name for name in answered_members if turns.get(name, b"") is None and by_id[name].kind == MEMBER
+    )
+    hit = interval.answered + len(pinged)
+    silent = len(turns) - hit
+    blamed = silent if excuse is None else 0
     mass = False
     if excuse is None:
-        # Who was excused for others so often in a row is gone for good, and no longer an excuse for them.
-        gone = {name for name in silent if by_id[name].excused_in_row >= policy.ban_threshold}
-        missed, counted = len(silent) - len(gone), len(interval.turns) - len(gone)
+        gone = ledger.intervals.silent_and_gone - sum(interval.is_gone(by_id[name]) for name in pinged)
+        missed, counted = silent - gone, len(turns) - gone
         mass = counted >= FEWEST_TURNS and missed * 100 > policy.excuse_above_percent * counted
         if mass:
             excuse, blamed = f"{missed} of {counted} missed it", gone
             ledger.events.cluster(f"excused interval {interval.number}: {excuse}")
+    closed = ClosedInterval(
+        number=interval.number,
+        opened_at=interval.opened_at,
+        due_at=interval.due_at,
+        closed_at=context.at_ms,
+        leader=leader,
+        term=context.term,
+        expected=len(turns),
+        answered=hit,
+        missed=blamed,
+        excused=silent - blamed,
+        earned=hit * policy.reward,
+        penalties=blamed * policy.penalty,
+        excuse=excuse if silent > blamed else None,
+    )
+    return Verdict(closed, mass, pinged)
+
+
+def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Verdict) -> None:
+    """Give the next turns their rewards and penalties; with the last of them the interval is closed.
+
+    A follower that left or was banned meanwhile is judged like the others: it had its turn.
+    """
+    by_id, policy, closed = ledger.followers.by_id, interval.policy, verdict.closed
     deltas = (-policy.penalty, policy.reward, 0)  # by outcome
     news = [f"{interval.number} {OUTCOME_NAMES[each]} {deltas[each]} " for each in range(3)]
     outcomes: list[PackedOutcome] = []
@@ -214,14 +267,22 @@ def _close(
     at_ms = context.at_ms
     midnight = at_ms - at_ms % DAY_MS
     balances, tell = ledger.followers.balances, ledger.events.follower
-    for name, data in interval.turns.items():  # up to 10,000, while everything waits
-        follower = by_id[name]
+    first = len(interval.turns) == closed.expected > 0
+    judged = [by_id[name] for name in islice(interval.turns, _piece(ledger, context))]
+    for follower in judged:
+        name = follower.id
+        data = interval.turns.pop(name)
         if follower.updated_at < midnight:
             ledger.begin_day(follower, context)
-        outcome = HIT if name not in silent else MISSED if name in blamed else EXCUSED
+        if data is not None or name in verdict.pinged:
+            outcome = HIT
+        elif closed.excuse is None or (verdict.mass and interval.is_gone(follower)):
+            outcome = MISSED
+        else:
+            outcome = EXCUSED
         delta = deltas[outcome]
         balance = balances[follower.ordinal] = follower.balance = follower.balance + delta
-        follower.remember(interval.number, at_ms, outcome, delta)
+        follower.remember(interval.number, closed.closed_at, outcome, delta)
         follower.updated_at = at_ms
         tell(name, f"{news[outcome]}{balance}")
         if outcome == HIT:
@@ -237,32 +298,19 @@ def _close(
             _warn_or_ban(ledger, context, follower, policy)
         else:
             follower.excused += 1
-            follower.excused_in_row += mass
+            follower.excused_in_row += verdict.mass
         if outcome != HIT or keeps_all:
             outcomes.append((name, outcome, delta, balance, data))
-    counts = len(blamed), len(interval.turns) - len(silent), len(silent) - len(blamed)  # by outcome
-    closed = ClosedInterval(
-        number=interval.number,
-        opened_at=interval.opened_at,
-        due_at=interval.due_at,
-        closed_at=context.at_ms,
-        leader=leader,
-        term=context.term,
-        expected=len(interval.turns),
-        answered=counts[HIT],
-        missed=counts[MISSED],
-        excused=counts[EXCUSED],
-        earned=counts[HIT] * policy.reward,
-        penalties=counts[MISSED] * policy.penalty,
-        excuse=excuse if counts[EXCUSED] else None,
-    )
-    ledger.events.turns_judged.update(dict(zip(OUTCOME_NAMES, counts, strict=True)))
-    ledger.events.amounts.update(earned=closed.earned, penalty=closed.penalties)
-    ledger.intervals.open = None
-    ledger.intervals.keep_closed(closed)
-    ledger.outbox.touch(context.index, map(by_id.__getitem__, interval.turns))
-    if interval.turns and ledger.outbox.add_outcomes(context.index, closed, outcomes):
+    ledger.events.worked_on += len(judged)
+    ledger.outbox.touch(context.index, judged)
+    # MongoDB gets the summary before any balance of this interval: by it a restore knows not to pay again.
+    if (first or outcomes) and ledger.outbox.add_outcomes(context.index, closed, outcomes):
         ledger.events.cluster(OUTBOX_FULL)
+    if not interval.turns:
+        ledger.events.turns_judged.update(missed=closed.missed, hit=closed.answered, excused=closed.excused)
+        ledger.events.amounts.update(earned=closed.earned, penalty=closed.penalties)
+        ledger.intervals.open = ledger.intervals.verdict = None
+        ledger.intervals.keep_closed(closed)
 
 
 def _warn_or_ban(ledger: Ledger, context: Context, follower: Follower, policy: Policy) -> None:

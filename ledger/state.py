@@ -12,9 +12,9 @@ import msgspec
 
 from commands import OK, WRITE, Error, RefusedError, Reply, Simple, Words, command
 from ledger.arguments import integer
-from ledger.claims import Adjustment, Claim, Payout, PayoutClaim, PayoutRecord
+from ledger.claims import Adjustment, Claim, Claims, Payout, PayoutClaim, PayoutRecord
 from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, Follower, Followers
-from ledger.intervals import ClosedInterval, Intervals, OpenInterval
+from ledger.intervals import ClosedInterval, Intervals, OpenInterval, Verdict
 from ledger.outbox import DAY_MS, DEFAULT_BYTES, DayRow, IntervalRecord, Outbox, ProjectionBatch, Row
 from ledger.policy import Policy
 
@@ -28,6 +28,7 @@ REPLICATED: dict[str, Any] = {
     "followers.idle": dict[int, None],
     "intervals.last": int,
     "intervals.open": OpenInterval | None,
+    "intervals.verdict": Verdict | None,
     "intervals.closed": dict[int, ClosedInterval],
     "claims": dict[str, Claim | PayoutClaim],
     "refused_claims": dict[str, Claim],
@@ -75,7 +76,7 @@ class Ledger:
         self.policy: Policy | None = None  # the latest set by ~TERM or ~OPEN
         self.followers = Followers()
         self.intervals = Intervals()
-        self.claims: dict[str, Claim] = {}  # accepted, by claims.key, for ever: else they were paid twice
+        self.claims = Claims()  # for ever: else they were paid twice
         self.refused_claims: dict[str, Claim] = {}  # each follower's last
         self.adjustments: dict[str, Adjustment] = {}  # by claims.key, for ever
         self.payouts: dict[str, Payout] = {}  # by name, for ever
@@ -101,6 +102,8 @@ class Ledger:
     def set_state(self, follower: Follower, state: str) -> None:
         """Move follower to state. Only active ones have turns."""
         was, follower.state = follower.state, state
+        if was == ACTIVE:
+            self.intervals.deal_to(self.followers, follower)  # it has had its turn since ~OPEN
         if state == ACTIVE:
             self.followers.idle.pop(follower.ordinal, None)
         elif follower.never_earned:
@@ -131,9 +134,8 @@ class Ledger:
     def turn_told(self, follower: Follower, context: Context) -> Reply:
         """OK, the interval of an active follower's next turn, and in how many ms that opens: 0 for one that
         is open and waits for its answer."""
-        interval = self.intervals.open
-        if interval is not None and interval.waits_for(follower.id):
-            return Simple(f"OK {interval.number} 0")
+        if self.intervals.waits_for(follower):
+            return Simple(f"OK {self.intervals.last} 0")
         return Simple(f"OK {follower.next_turn} {self.ms_until(follower.next_turn, context)}")
 
     def ms_until(self, number: int, context: Context) -> int:
@@ -200,7 +202,7 @@ class Ledger:
         claim-id the accepted claim comes last."""
         return [
             *self.refused_claims.values(),
-            *self.claims.values(),
+            *self.claims.in_order,
             *self.payout_records.values(),
             *self.adjustments.values(),
         ]
@@ -208,7 +210,7 @@ class Ledger:
     def restored(self) -> None:
         """Everything REPLICATED has been read from a snapshot: make the rest. Raises InvariantError."""
         self.followers.restored()
-        self.intervals.restored(self.followers)
+        self.intervals.coming, self.intervals.silent_and_gone = self.intervals.derived(self.followers)
         self.outbox.restored(self.followers.in_order)
         self.check()
 
@@ -227,9 +229,6 @@ class Ledger:
                 raise InvariantError(f"the balance of {follower.id} is not what REWARD TOP would say")
             if follower.ordinal != ordinal or self.followers.by_id.get(follower.id) is not follower:
                 raise InvariantError(f"{follower.id} is out of join order")
-            coming = self.intervals.coming.get(follower.next_turn, ())
-            if (follower.state == ACTIVE) is not (follower.ordinal in coming):
-                raise InvariantError(f"{follower.id} is {follower.state}, its next turn {follower.next_turn}")
             if follower.state == BANNED and follower.banned_until is None:
                 raise InvariantError(f"{follower.id} is banned without an end")
         for name, payout in self.payouts.items():
@@ -237,13 +236,22 @@ class Ledger:
                 raise InvariantError(f"payout {name} got to {payout.done} of {payout.total} followers")
         if counts != self.followers.counts:
             raise InvariantError(f"states are counted as {self.followers.counts} but are {counts}")
-        if any(number <= self.intervals.last for number in self.intervals.coming):
-            raise InvariantError("a turn is still to come in an interval that was opened")
-        if any(number > self.intervals.last for number in self.intervals.closed):
-            raise InvariantError("an interval is closed that was never opened")
-        if self.intervals.open is not None and self.intervals.open.number in self.intervals.closed:
-            raise InvariantError(f"interval {self.intervals.open.number} is open and closed")
+        self._check_intervals()
         self._check_outbox()
+
+    def _check_intervals(self) -> None:
+        intervals = self.intervals
+        if (intervals.coming, intervals.silent_and_gone) != intervals.derived(self.followers):
+            raise InvariantError("the turns to come are not the next turns of the active followers")
+        dealing = intervals.open is not None and intervals.verdict is None
+        if any(number <= intervals.last - dealing for number in intervals.coming):
+            raise InvariantError("a turn is still to come in an interval that was closed")
+        if any(number > intervals.last for number in intervals.closed):
+            raise InvariantError("an interval is closed that was never opened")
+        if intervals.open is not None and intervals.open.number in intervals.closed:
+            raise InvariantError(f"interval {intervals.open.number} is open and closed")
+        if intervals.verdict is not None and not (intervals.open and intervals.open.turns):
+            raise InvariantError("there is a verdict, but no turn to judge")
 
     def _check_outbox(self) -> None:
         outbox = self.outbox
@@ -284,6 +292,7 @@ class Events:
 
     def __init__(self) -> None:
         self._pending: list[tuple[str, str]] = []
+        self.worked_on = 0  # followers, by pieces of intervals and payouts
         self.forget_counts()
 
     def forget_counts(self) -> None:
@@ -303,6 +312,11 @@ class Events:
     def cluster(self, news: str) -> None:
         """One line of news about the whole."""
         self._pending.append(("cluster", news))
+
+    def take_worked_on(self) -> int:
+        """How many followers were worked on since the last call: one command can be much work."""
+        taken, self.worked_on = self.worked_on, 0
+        return taken
 
     def take(self) -> list[tuple[str, str]]:
         """All news since the last call, in order."""

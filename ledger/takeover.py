@@ -65,10 +65,22 @@ def take_over(ledger: Ledger, later: Later, context: Context) -> None:
 
 def _take_intervals(ledger: Ledger, later: Later) -> None:
     intervals = ledger.intervals
-    if intervals.open is not None and intervals.open.number <= later.last_interval:
-        intervals.open = None
+    interval, verdict = intervals.open, intervals.verdict
+    if interval is not None and intervals.undealt:
+        intervals.deal(ledger.followers, intervals.undealt)
+    if interval is not None and verdict is not None and interval.number >= later.last_interval:
+        # The backup came between two pieces. Whoever has changed since may have been judged; the others wait.
+        for name in {each.id for each in later.followers}.union(_changes(later)):
+            interval.turns.pop(name, None)
+        if not interval.turns:
+            intervals.keep_closed(verdict.closed)
+            intervals.open = intervals.verdict = None
+    elif interval is not None and interval.number <= later.last_interval:
+        intervals.open = intervals.verdict = None
     intervals.last = max(intervals.last, later.last_interval)
     closed = intervals.closed | {each.number: each for each in later.closed}
+    if intervals.open is not None:
+        closed.pop(intervals.open.number, None)
     kept = sorted(number for number in closed if number > intervals.last - KEPT_CLOSED)
     intervals.closed = {number: closed[number] for number in kept}
 
@@ -160,7 +172,7 @@ def _take_payouts(ledger: Ledger, later: Later, context: Context) -> None:
     an undo skips those that have got their points back."""
     records = {each.name: each for each in later.payouts}
     claims: dict[str, list[PayoutClaim]] = {}
-    for claim in ledger.claims.values():
+    for claim in ledger.claims.in_order:
         if isinstance(claim, PayoutClaim):
             claims.setdefault(claim.payout, []).append(claim)
     for claim in later.claims:

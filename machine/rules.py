@@ -7,6 +7,7 @@
              undone. An answer that comes too late to one's own turn is no spam. A jump of the
              log's time does not change when a follower is told to come
     4        the user `default` has the same sessions with a users file and without
+    5        the turns of a large interval are dealt and judged in pieces, each an entry of its own
 
 A cluster begins with version 1. The leader raises it with the entry `~RULES n` once every member has said
 that it knows n, so nodes of two releases never judge one entry differently. All entries before it are judged
@@ -18,7 +19,7 @@ state holds may change with the version too: see machine/snapshot.py.
 
 from __future__ import annotations
 
-FIRST, NEWEST = 1, 4
+FIRST, NEWEST = 1, 5
 
 
 class OtherReleaseError(Exception):

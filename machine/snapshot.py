@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import hashlib
 import struct
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, MutableMapping
 from operator import attrgetter
 from typing import Any, Protocol, TypeVar, get_origin
 
@@ -69,6 +69,7 @@ REPLICATED: dict[str, Any] = {
     "sessions.hours": list[list[int]],
     **{f"ledger.{path}": kind for path, kind in ledger_state.REPLICATED.items()},
 }
+SINCE = {"ledger.intervals.verdict": 5}  # left out under older rules; an empty table always is
 
 MAGIC = "super-node-machine"
 _BEFORE_FIRST = 2  # the format is so much more than the version of the rules
@@ -111,7 +112,7 @@ class SnapshotVersionError(SnapshotFormatError, OtherReleaseError):
 def digest(machine: State) -> str:
     """SHA-256 (hex) of all replicated state: equal on all nodes that applied the same entries.
 
-    Takes 0.3 to 1 s for a million keys. Raises InvariantError if the ledger contradicts itself."""
+    Raises InvariantError if the ledger contradicts itself."""
     machine.ledger.check()
     hasher = _sha256.copy()
     for _, content in _contents(machine):
@@ -154,13 +155,13 @@ def _contents(machine: State) -> Iterator[tuple[int, bytes]]:
     for path, get in _getters.items():
         if path in _tables:
             yield from _pieces(path, get(machine))
-        else:
+        elif machine.rules >= SINCE.get(path, FIRST):
             yield 0, _encode((path, get(machine)))
 
 
 def _pieces(path: str, table: Any) -> Iterator[tuple[int, bytes]]:
     """The same for a dict, list or deque: as many rows in a frame as have _PIECE bytes, but at least one."""
-    keyed = isinstance(table, dict)
+    keyed = isinstance(table, MutableMapping)
     head = b"\x92" + _encode(path) + (b"\xdf" if keyed else b"\xdd")  # msgpack: two items; a map, or an array
     rows, count = bytearray(), 0
     for row in table.items() if keyed else table:
@@ -244,7 +245,7 @@ def _put(machine: State, path: str, value: msgspec.Raw) -> int:
         setattr(attrgetter(owner)(machine) if owner else machine, name, decoded)
         return 0
     table = _getters[path](machine)
-    if isinstance(table, dict):
+    if isinstance(table, MutableMapping):
         table.update(decoded)
     else:
         table.extend(decoded)

@@ -728,8 +728,7 @@ class RaftNode:
         self.intervals.advance(now, self.at_ms)
         if not self.intervals.established:
             return
-        has_time = self.intervals.has_time_for(self.digests.takes_ms, now)
-        if has_quorum and has_time and self.digests.due(now):
+        if has_quorum and self.digests.due(now):
             self.router.proposals.add_system([b"~DIGEST"])
         projected = self.feed.serve(
             self.machine.ledger,

@@ -75,7 +75,6 @@ class DigestComparison:
         self._named: set[int] = set()  # in the log, for _own: who differs; this node for "no verdict"
         self._undecided_since = 0  # the first index since the last verdict at which digests differed
         self._news = False
-        self.takes_ms = 0.0  # a digest, as the last one tells
         self.agreed_index = 0  # the last at which this node was found to agree with a majority of the voters
 
     # --- the leader ---
@@ -140,7 +139,6 @@ class DigestComparison:
         """This node's own digest: tell everyone."""
         now = self._now
         self._next_ms = max(self._next_ms, now + taken.cost_s * 1000 * SHARE)
-        self.takes_ms = 2000 * taken.cost_s  # others want the processor too
         log.debug("digest at %d: %s, in %.1f ms", taken.index, taken.digest, taken.cost_s * 1000)
         self._own, self._news = DigestReport(taken.index, taken.digest), True
         self._named.clear()

@@ -2,9 +2,9 @@
 
 A leadership begins with ~TERM, which brings policy and members into the log; what a former leader left open
 goes on until it is due. Only once that is applied does this leader know the ledger; then one system command
-is in the log at a time. ~MEMBERS tells the ledger of a change of the cluster's members in between. What is
-proposed is decided by ledger/rewards.py from the applied state; when, by the monotonic clock: an interval
-lasts as long as it should whatever the log's time does.
+is in the log at a time, so clients' commands come between the pieces of a large interval. ~MEMBERS tells the
+ledger of a change of the cluster's members. What is proposed is decided by ledger/rewards.py from the applied
+state; when, by the monotonic clock: an interval lasts as long as it should whatever the log's time does.
 """
 
 from __future__ import annotations
@@ -80,13 +80,6 @@ class IntervalKeeper:
         """Whether this leader's ~TERM is applied: it knows everything that came before it."""
         return self._pending_index is None or self._machine.applied_index >= self._pending_index
 
-    def has_time_for(self, takes_ms: float, now: float) -> bool:
-        """Whether a digest that takes so long ends before the next close, or begins early at least.
-
-        While its child process runs, whatever this node changes is copied first: a close of 10,000 turns
-        takes ten times as long."""
-        return (self._due_ms or 0) - now >= min(takes_ms, 0.75 * self._policy.interval_ms)
-
     def advance(self, now: float, at_ms: int) -> None:
         """Propose what is due. Call while leading, before the turn's proposals are flushed.
 
@@ -111,7 +104,7 @@ class IntervalKeeper:
             proposed = True
         if self._due_ms is None:
             self._due_ms = now + self._left_ms(at_ms)
-        if now >= self._due_ms:
+        if now >= self._due_ms or self._machine.ledger.intervals.unfinished:
             self._propose_interval(now, at_ms)
             proposed = True
         if proposed:
@@ -140,7 +133,8 @@ class IntervalKeeper:
         command = next_system_command(
             self._machine.ledger, at_ms, self._state.node_id, answered, self._excused, self._policy
         )
-        self._tell(self._machine.ledger.intervals.open)
+        if command[0] != b"~PIECE":
+            self._tell(self._machine.ledger.intervals.open)
         self._proposals.add_system(command)
         if command[0] == b"~OPEN":
             self._opened_ms, self._due_ms = now, now + self._policy.interval_ms
@@ -163,7 +157,11 @@ class IntervalKeeper:
 
     def next_due_ms(self, now: float, at_ms: int) -> float:
         """When advance() may have something to do, monotonic ms. now, at_ms: of the last turn."""
-        if self._due_ms is None or self._members != self._told_members:
+        if (
+            self._due_ms is None
+            or self._members != self._told_members
+            or self._machine.ledger.intervals.unfinished
+        ):
             return now
         expiry = self._machine.next_expiry_ms()
         return self._due_ms if expiry is None else min(self._due_ms, now + expiry - at_ms)

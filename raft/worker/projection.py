@@ -8,7 +8,7 @@ from collections.abc import Callable
 from ledger.outbox import ProjectionBatch
 from ledger.state import Ledger
 
-ROWS_PER_BATCH = 20_000  # what the worker gives at once: the turns of a large interval, and their followers
+ROWS_PER_BATCH = 2000  # what the worker copies in one turn
 
 
 class ProjectorFeed:

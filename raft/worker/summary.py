@@ -16,7 +16,7 @@ from ledger.pages import closed_intervals
 from ledger.state import Ledger
 from machine.machine import Machine
 
-LEAST_LOOKED_AT = 1000  # followers in one turn: 0.1 ms
+LEAST_LOOKED_AT = 1000  # followers in one turn
 TURNS = 100  # all of them are looked at in so many turns, however many there are
 SHOWN = 20  # followers in each list
 INTERVALS = 60
@@ -76,7 +76,7 @@ def summary(ledger: Ledger, richest: list[Follower], missing: list[Follower]) ->
             "interval": interval.number,
             "opened_at": interval.opened_at,
             "due_at": interval.due_at,
-            "expected": len(interval.turns),
+            "expected": ledger.intervals.expected,
             "answered": interval.answered,
         }
     close = [

@@ -34,8 +34,9 @@ GATHER_MS = 2.0  # where the peers are far away their answers are not waited for
 WORD_BYTES = 5  # what a word takes in an entry beside its own bytes, at most
 COMMANDS_PER_TURN = 4096
 BYTES_PER_COMMAND = 16  # stored entries are counted by their size: about a short command's
+COMMANDS_PER_FOLLOWER = 10  # a piece of an interval or a payout counts for so many: one piece fills a turn
 BYTES_PER_READ = COMMANDS_PER_TURN * BYTES_PER_COMMAND
-NEWS_PER_TURN = 2000  # messages published: the close of an interval has one for each of up to 10,000 turns
+NEWS_PER_TURN = 2000  # messages published: under older rules one entry judges all turns of an interval
 LIVE_ENTRIES = 1000  # a node further behind the commit index is catching up
 
 Publish = Callable[[str, str], None]
@@ -270,7 +271,7 @@ class Applier:
             done = self._proposals.next_if(machine.applied_index + 1)
             if done is not None:
                 replies = machine.apply_commands(done.index, done.term, done.at_ms, done.commands)
-                self._applied()
+                commands += self._applied()
                 self._proposals.answer(done, replies)
                 commands += len(replies)
             else:
@@ -290,14 +291,13 @@ class Applier:
             apply_stored(self._machine, entry)
             if entry.kind == EntryKind.CONFIGURATION:
                 self.configuration = entry.data
-            self._applied()
-            commands += 1 + len(entry.data) // BYTES_PER_COMMAND
+            commands += self._applied() + 1 + len(entry.data) // BYTES_PER_COMMAND
             if commands >= COMMANDS_PER_TURN:
                 break
         return commands
 
-    def _applied(self) -> None:
-        """An entry is applied, all of it."""
+    def _applied(self) -> int:
+        """An entry is applied, all of it. Returns for how many commands its work on followers counts."""
         machine = self._machine
         new = machine.applied_index > self._silent_until
         news = machine.take_events()
@@ -307,3 +307,4 @@ class Applier:
             machine.ledger.events.forget_counts()  # an earlier run has counted what was applied again
         if machine.take_digest_due():
             self._digests.applied(new and self._state.commit_index - machine.applied_index <= LIVE_ENTRIES)
+        return machine.ledger.events.take_worked_on() * COMMANDS_PER_FOLLOWER

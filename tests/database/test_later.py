@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from datetime import UTC, datetime
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from hypothesis import HealthCheck, example, given, settings
@@ -167,6 +168,34 @@ def test_what_a_projection_that_was_cut_short_has_left_counts_too(
     first = max(number for number, (index, _) in enumerate(lost.sums) if index <= known)
     for name, found in sums(restored).items():
         assert found in [each.get(name) for _, each in lost.sums[first:]], name
+
+
+@few
+@given(st.integers(0, 7), st.integers(0, 7), st.integers(0, 30), st.integers(0, 6), st.booleans())
+def test_no_turn_is_paid_twice_wherever_the_pieces_of_a_close_are_cut(
+    server: EmbeddedServer, client: Any, before: int, after: int, rows: int, chunks: int, exceptions: bool
+) -> None:
+    """before, after: how many entries of the close come before the backup, and after it."""
+    lost, fleet = Projected(server.uri, client), [f"w{number}" for number in range(10)]
+    book, close = lost.run.book, [("~CLOSE", 1, 1, 0, "node-1", "node-2"), *[("~PIECE", 1)] * 5]
+    book.join(*fleet)
+    book.open(outcomes="exceptions" if exceptions else "all")
+    book.report(*fleet)
+    lost.project()
+    with patch("ledger.rewards.PIECE", 2):
+        lost.do(close[:before])
+        backup = lost.backup()
+        lost.do(close[before : before + after])
+        lost.project(rows)
+        lost.chunks = chunks
+        with contextlib.suppress(InterruptedWriteError):
+            lost.project()
+        book.ledger, book.index = lost.restore(backup), book.index + 10
+        lost.do(close)  # refused, as far as nothing is left to do
+    earned = {book.info(name)["earned"] for name in fleet}
+    assert book.ledger.intervals.open is None and book.read("INTERVAL SHOW", 1)["answered"] == 12
+    # What a close that came after the backup has not brought to MongoDB is lost, like all else.
+    assert earned == {10} if before else earned <= {0, 10}
 
 
 @pytest.fixture(name="lost")

@@ -104,7 +104,7 @@ class Driver:
     def machine(self) -> Machine:
         """One with this ledger."""
         machine = Machine("test")
-        machine.ledger = self.ledger
+        machine.ledger, machine.rules = self.ledger, self.rules
         return machine
 
     def digest(self) -> str:

@@ -39,7 +39,7 @@ from raft.storage import confirmed, hard_state, identity, record, snapshot_forma
 FILE = Path(__file__).with_name("formats.yaml")
 IN_MONGODB = {Time: "date", Long: "int64"}
 Fields = dict[str, Any]
-SINCE = {"PayoutClaim": 3, "PayoutRecord": 3}  # structs that came with a version of the rules
+SINCE = {"PayoutClaim": 3, "PayoutRecord": 3, "Verdict": 5}  # structs that came with a version of the rules
 
 
 def stored() -> dict[str, Fields]:

@@ -37,7 +37,7 @@ def replay(cluster: Cluster, node: int, scratch: Path) -> Replay:
             for entry in log.entries(said.machine.applied_index + 1, log.last_index + 1, 1 << 20):
                 apply_stored(said.machine, entry)
                 said.entries.append(entry)
-                if any(name in entry.data.upper() for name in (b"~CLOSE", b"~TERM", b"CLAIM")):
+                if any(name in entry.data.upper() for name in (b"~CLOSE", b"~PIECE", b"~TERM", b"CLAIM")):
                     _collect(said, entry.index)
         said.machine.ledger.check()
         return said

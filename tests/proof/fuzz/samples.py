@@ -52,6 +52,7 @@ SYSTEM: tuple[list[bytes], ...] = (
     [b"~OPEN", b"1", b"1700000002000", b"1", POLICY],
     [b"~CLOSE", b"1", b"1", b"0", b"node-1"],
     [b"~OPEN", b"2", b"1700000004000", b"1", POLICY],
+    [b"~PIECE", b"2"],
     [b"~PROJECTED", b"3"],
     [b"~EXPIRE"],
     [b"~DIGEST"],

@@ -22,14 +22,14 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/rewards.py",
-        "    ledger.intervals.open = None\n",
-        "",
+        "        ledger.intervals.open = ledger.intervals.verdict = None\n",
+        "        ledger.intervals.verdict = None\n",
         "an interval is closed twice",
     ),
     Mutant(
         0,
         "ledger/rewards.py",
-        "    blamed = silent if excuse is None else set()\n",
+        "    blamed = silent if excuse is None else 0\n",
         "    blamed = silent\n",
         "a penalty for an excused miss",
     ),
@@ -46,6 +46,13 @@ MUTANTS = (
         '    "intervals.open": OpenInterval | None,\n',
         "",
         "a snapshot forgets the open interval",
+    ),
+    Mutant(
+        0,
+        "ledger/state.py",
+        '    "intervals.verdict": Verdict | None,\n',
+        "",
+        "a snapshot between two pieces forgets that the interval is over",
     ),
     Mutant(
         0,

@@ -45,15 +45,21 @@ class Books:
     sums: defaultdict[str, Sums] = field(default_factory=lambda: defaultdict(Sums))
     acknowledged: set[Turn] = field(default_factory=set)
     bans: int = 0
+    pieces: int = 0
+    excused: dict[int, bool] = field(default_factory=dict)  # by interval, as its ~CLOSE has it
 
     def write(self, index: int, machine: Machine, commands: list[list[bytes]], events: Happenings) -> None:
         """The entry at index was applied."""
+        for words in commands:
+            self.pieces += words[0] == b"~PIECE"
+            if words[0] == b"~CLOSE":
+                self._close(machine, int(words[1]), no_quorum=words[3] == b"1")
         for channel, payload in events:
             if channel.startswith("rewards:"):
                 if payload.startswith("warning"):
                     continue
                 number, outcome, delta, _balance = payload.split()
-                self._outcome(index, machine, commands, (int(number), channel[8:]), outcome, int(delta))
+                self._outcome(index, (int(number), channel[8:]), outcome, int(delta))
             elif channel == "turns":
                 self._open(index, machine, int(payload.split()[0]))
             elif payload.startswith("banned"):
@@ -88,9 +94,12 @@ class Books:
             violated(f"interval {number} is opened at {self.opened[number][0]} and at {index}")
         self.opened[number] = (index, machine.applied_term)
 
-    def _outcome(
-        self, index: int, machine: Machine, commands: list[list[bytes]], turn: Turn, outcome: str, delta: int
-    ) -> None:
+    def _close(self, machine: Machine, number: int, *, no_quorum: bool) -> None:
+        """Silence is excused if the leader has changed, or says that its quorum was away."""
+        changed = self.opened.get(number, (0, machine.applied_term))[1] != machine.applied_term
+        self.excused.setdefault(number, changed or no_quorum)
+
+    def _outcome(self, index: int, turn: Turn, outcome: str, delta: int) -> None:
         number, follower = turn
         if turn in self.outcomes:
             violated(f"the turn {turn} has the outcome {self.outcomes[turn]}, and at {index} {outcome}")
@@ -104,16 +113,10 @@ class Books:
         sums.penalties += self.policy.penalty if outcome == "missed" else 0
         if delta != wanted:
             violated(f"the turn {turn} at {index} is {outcome}, and gives {delta}")
-        if outcome == "missed" and self._is_excused(number, machine, commands):
+        if outcome == "missed" and self.excused[number]:
             violated(f"the turn {turn} at {index} counts as missed, though it is excused")
         if turn in self.acknowledged and outcome != "hit":
             violated(f"the report of {turn} was acknowledged, but at {index} its turn is {outcome}")
-
-    def _is_excused(self, number: int, machine: Machine, commands: list[list[bytes]]) -> bool:
-        """The leader has changed, or says that its quorum was away."""
-        closing = (words for words in commands if words[:2] == [b"~CLOSE", b"%d" % number])
-        changed = self.opened.get(number, (0, machine.applied_term))[1] != machine.applied_term
-        return changed or any(words[3] == b"1" for words in closing)
 
     def judged_between(self, after: int, upto: int) -> list[tuple[Turn, int]]:
         """The turns whose outcomes stand in the entries from after + 1 to upto, with their entries."""

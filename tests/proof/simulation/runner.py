@@ -22,7 +22,7 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "changes committed": 100, "disks lost": 3, "reports acknowledged": 150, "turns answered": 500,
     "claims": 60, "bans": 40, "fault: crash": 100, "fault: race": 10, "fault: disk_full": 50,
     "fault: damage": 8, "torn tails": 6, "disk errors": 20, "damaged disks refused": 5,
-    "updates that raised the rules": 6, "nodes too old for the rules": 5,
+    "updates that raised the rules": 6, "nodes too old for the rules": 5, "pieces of intervals": 100,
 }  # fmt: skip
 
 

@@ -99,6 +99,7 @@ def figures_of(simulation: Simulation) -> Counter[str]:
             "updates that raised the rules": simulation.scenario.updates
             and simulation.machines.rules > FIRST,
             "schedules with steady load": bool(simulation.scenario.load_every_ms),
+            "pieces of intervals": books.pieces,
             "bans": books.bans,
             "claims": len(books.claims),
             "simulated seconds": round(simulation.now / 1000),

@@ -12,6 +12,7 @@ from __future__ import annotations
 import heapq
 import random
 from collections.abc import Callable
+from unittest.mock import patch
 
 from raft.core.configuration import encode_configuration
 from raft.core.state import Role
@@ -30,6 +31,8 @@ from tests.proof.simulation.races import Races
 from tests.proof.simulation.stored import StoredDisk
 from tests.proof.simulation.streaming import Library
 from tests.proof.simulation.workload import Workload
+
+TURNS_A_PIECE = (2, 3, 100)  # so that a few followers make intervals of several pieces
 
 
 def is_read_race(seed: int) -> bool:
@@ -163,9 +166,10 @@ class Simulation(FaultEvents, Aftermath):
 
     def run(self, steps: int) -> None:
         """`steps` events with faults, then healing; raises at the first thing that is not as it must be."""
-        for _ in range(steps):
-            self.step()
-        self.expect_progress()
+        with patch("ledger.rewards.PIECE", TURNS_A_PIECE[self.seed % len(TURNS_A_PIECE)]):
+            for _ in range(steps):
+                self.step()
+            self.expect_progress()
 
     # --- clients ----------------------------------------------------------------------------------------
 

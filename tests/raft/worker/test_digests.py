@@ -405,18 +405,6 @@ def test_the_worker_that_differs_ends_before_it_serves_anything() -> None:
     assert waiter.answer is None and [b"SET", b"a", b"1"] not in commands(bench)
 
 
-def test_one_that_takes_long_ends_before_the_interval() -> None:
-    bench = leading(digest_interval_s=0.5)
-    while digests_in(bench) < 5:
-        before = digests_in(bench)
-        bench.digests.takes_ms = 1300  # of the 2000 of an interval
-        bench.submit([b"SET", b"a", b"1"])  # an idle cluster compares nothing
-        pass_time(bench, 40)
-        interval = bench.machine.ledger.intervals.open
-        if digests_in(bench) > before:
-            assert interval is not None and interval.due_at - bench.at_ms >= 1300 - 40
-
-
 def test_not_before_the_term_is_applied() -> None:
     bench = following(digest_interval_s=2)
     bench.replicate([b"SET", b"a", b"1"])

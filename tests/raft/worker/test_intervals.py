@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from ledger.intervals import PIECE
 from raft.core.configuration import Configuration, Server, encode_configuration
 from raft.core.messages import Entry, EntryKind
 from raft.peers.messages import Pong
@@ -91,6 +92,22 @@ def test_intervals_follow_each_other_and_name_who_answered() -> None:
     numbers = [command[1] for command in system(bench) if command[0] == b"~OPEN"]
     assert numbers == [b"1", b"2"]
     assert ("rewards:node-3", "2 missed -5 5") in bench.published
+
+
+def test_clients_are_served_between_the_pieces_of_a_large_interval() -> None:
+    bench = leading(newest_rules=5, max_pending=10 * PIECE)
+    bench.network.releases = {2: 5, 3: 5}
+    bench.ask(*[[b"FOLLOWER", b"JOIN", b"w%d" % n, b"1.0"] for n in range(2 * PIECE)])
+    while open_interval(bench) != 3:
+        bench.submit([b"INCR", b"n"])
+        bench.turn(after_ms=50)
+        bench.ack()
+    entries = [[command[0] for command in commands] for commands in bench.logged()]
+    steps = [name for entry in entries for name in entry if name in (b"~OPEN", b"~PIECE", b"~CLOSE")]
+    assert steps[2:] == [b"~OPEN", b"~PIECE", b"~PIECE", b"~CLOSE", b"~PIECE", b"~PIECE", b"~OPEN"]
+    pieces = [at for at, entry in enumerate(entries) if b"~PIECE" in entry]
+    assert any(b"INCR" in entry for entry in entries[pieces[-2] : pieces[-1]])
+    assert bench.machine.ledger.intervals.closed[2].expected == 2 * PIECE + 3
 
 
 def test_an_answer_to_a_ping_of_the_former_interval_does_not_count() -> None:

@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from ledger.intervals import PIECE
 from machine.machine import Machine
 from machine.rules import OtherReleaseError
 from machine.sessions import BatchFormatError, encode_batch
@@ -20,7 +21,8 @@ from raft.worker.writes import (
     UnknownEntryError,
     apply_stored,
 )
-from tests.raft.worker.runtime_support import Bench, is_error, leading, passed_on
+from tests.raft.worker.runtime_support import Bench, following, is_error, leading, passed_on
+from tests.support.policy import members_json, policy_json
 
 
 def test_all_that_arrives_in_a_turn_is_one_entry_and_one_sync() -> None:
@@ -34,6 +36,19 @@ def test_all_that_arrives_in_a_turn_is_one_entry_and_one_sync() -> None:
     assert sorted(waiter.answers[1] for waiter in waiters if waiter.answers) == sorted(
         b":%d\r\n" % (3 + 2 * i) for i in range(10)
     )
+
+
+def test_a_node_that_is_behind_applies_one_piece_of_an_interval_in_a_turn() -> None:
+    bench = following(newest_rules=5)
+    joins = [[b"FOLLOWER", b"JOIN", b"w%d" % n, b"1.0"] for n in range(3 * PIECE)]
+    bench.replicate([b"~TERM", b"2", policy_json(), members_json()], [b"~RULES", b"5"], *joins)
+    piece, first = [b"~PIECE", b"1"], bench.machine.applied_index + 1
+    commands = [b"~OPEN", b"1", b"9", b"2", policy_json()], piece, piece, [b"~CLOSE", b"1", b"2", b"0"], piece
+    entries = [bench.entry(index, each, term=bench.state.term) for index, each in enumerate(commands, first)]
+    bench.turn((2, bench.heartbeat(2, None, *entries)))
+    for index in range(first, first + len(commands)):
+        assert bench.machine.applied_index == index
+        bench.turn()
 
 
 def test_an_entry_is_applied_with_the_term_it_was_proposed_in() -> None:

@@ -160,7 +160,7 @@ def measure(name: str, options: argparse.Namespace, amounts: Amounts, began: flo
             traceback.print_exc()
             for log in sorted(Path(path).rglob("*.log")):
                 for line in log.read_text(errors="replace").splitlines()[-3:]:
-                    print(f"  {log.relative_to(path)}: {line}", file=sys.stderr)
+                    print(f"  {log.relative_to(path)}: {line[:200]}", file=sys.stderr)
             return {"failed": " ".join(f"{type(error).__name__}: {error}".split())}
 
 

@@ -32,6 +32,7 @@ TURNS = 10_000  # in an interval, of a million followers
 LONG_STEP_MS = 50
 JOINING = "joining"
 PATIENCE_S = 600.0  # the driver's limit comes first
+MONGODB_S = 25.0  # to catch up
 _AROUND_CLOSE_S = 0.5
 
 
@@ -86,19 +87,20 @@ class Watch:
         waits = (at - _AROUND_CLOSE_S - time.monotonic() for at in closes)
         time.sleep(next((wait for wait in waits if wait > 0), 0))
 
-    def finish(self) -> None:
-        """Ends the turns, and waits until the last interval that had any is closed."""
+    def finish(self) -> dict[str, int]:
+        """Ends the turns and waits for the last close. Returns the acknowledged turns by follower."""
         self._run.tell("comparing the sums", self._phases, self._phases)
         self._fleet.finish(30)
         with Link((HOST, self._nodes.server().port), 30) as link:
             last = str(self._fleet.interval)
             until(lambda: fields(link.ask("INTERVAL", "SHOW", last)).get("closed_at"), "the last close")
+        return {name_of(n): turns for n, turns in enumerate(self._fleet.acknowledged) if turns}
 
-    def audit(self) -> dict[str, int]:
-        """Compares the ledger with the turns that were acknowledged, which it returns by name."""
+    def audit(self, acknowledged: Mapping[str, int]) -> None:
+        """Compares the ledger with the turns that were acknowledged."""
         fleet, nodes = self._fleet, self._nodes
-        acknowledged = {name_of(n): turns for n, turns in enumerate(fleet.acknowledged) if turns}
-        names, earned = list(acknowledged), {}
+        names = list(acknowledged)
+        earned: dict[str, int] = {}
         with Link((HOST, nodes.server().port), 30) as link:
             for first in range(0, len(names), 2000):
                 some = names[first : first + 2000]
@@ -108,7 +110,6 @@ class Watch:
                 }
         self.found |= {"acknowledged": sum(fleet.acknowledged), "lost": unpaid(acknowledged, earned)}
         self.found["errors"] = dict(fleet.errors)
-        return acknowledged
 
 
 def unpaid(acknowledged: Mapping[str, int], earned: Mapping[str, int]) -> int:
@@ -136,14 +137,18 @@ def ten_thousand(run: Run) -> dict[str, Any]:
         until(lambda: fleet.report_ms, "the first turn")
         with watch.phase("turns", intervals=run.amounts.intervals):
             pass
-        watch.finish()
-        with watch.timed("mongodb"):
-            time.sleep(0.1)  # until RAFT INFO tells of the close
-            until(lambda: nodes.number(nodes.leader(), "database_lag") == 0, "MongoDB has everything")
-        acknowledged = watch.audit()
+        acknowledged = watch.finish()
         with MongoClient[dict[str, Any]](mongo.uri) as client:
-            earned = {row["_id"]: row["earned"] for row in client["bench"]["rewards"].find({}, {"earned": 1})}
-        return watch.found | {"database": mongo.program, "lost_in_mongodb": unpaid(acknowledged, earned)}
+
+            def lacks() -> int:
+                rows = client["bench"]["rewards"].find({}, {"earned": 1})
+                return unpaid(acknowledged, {row["_id"]: row["earned"] for row in rows})
+
+            with suppress(RuntimeError), watch.timed("mongodb"):
+                until(lambda: not lacks(), "MongoDB has every turn", MONGODB_S, pause_s=0.5)
+            watch.found |= {"database": mongo.program, "lost_in_mongodb": lacks()}
+        watch.audit(acknowledged)
+        return watch.found
 
 
 def million(run: Run) -> dict[str, Any]:
@@ -189,8 +194,7 @@ def million(run: Run) -> dict[str, Any]:
                     lambda: all(nodes.number(n, "last_digest_index") for n in nodes.ids), "a hash", PATIENCE_S
                 )
         watch.found["elections"] = nodes.number(nodes.leader(), "term") - term
-        watch.finish()
-        watch.audit()
+        watch.audit(watch.finish())
         return watch.found
 
 

@@ -54,7 +54,8 @@ def speed(run: Run) -> Compared:
     """The five loads beside redis-server, and beside another build if there is one."""
     keys = run.amounts.keys // 10
     with ExitStack() as stack:
-        servers = {OURS: stack.enter_context(cluster(run.directory, run.program)).server}
+        servers: dict[str, Callable[[], Server]] = {}
+        servers[OURS] = stack.enter_context(cluster(run.directory, run.program)).server
         if run.against:
             servers[OTHER] = stack.enter_context(cluster(run.directory / "other", run.against)).server
         yardstick = stack.enter_context(redis_server(run.directory))

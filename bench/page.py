@@ -8,7 +8,7 @@ from textwrap import fill
 from typing import Any
 
 from bench.figures import percentile
-from bench.followers import JOINING, LONG_STEP_MS, TURNS
+from bench.followers import JOINING, LONG_STEP_MS, MONGODB_S, TURNS
 from bench.loads import OURS, REDIS, SNAPSHOT_EVERY, Compared, Series
 from bench.timed_node import LONG_MS
 
@@ -154,12 +154,13 @@ def _failover(found: Found, _amounts: Found) -> list[str]:
 
 
 def _followers(found: Found, amounts: Found) -> list[str]:
+    lag = _number(found["mongodb"]["seconds"]) if "mongodb" in found else f"over {MONGODB_S:g}"
     rows = [
         _lost("acknowledged turns lost", found["lost"], found),
         _lost("missing in MongoDB", found["lost_in_mongodb"], found),
         [
-            "from the last close until MongoDB has everything, s",
-            _number(found["mongodb"]["seconds"]),
+            "from the last close until MongoDB has every turn, s",
+            lag,
             "",
             "",
         ],

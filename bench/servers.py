@@ -43,14 +43,14 @@ def spawn(command: Sequence[str], log: Path) -> subprocess.Popen[bytes]:
         return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, process_group=0)
 
 
-def until(check: Callable[[], T], what: str, seconds: float = 60.0) -> T:
+def until(check: Callable[[], T], what: str, seconds: float = 60.0, pause_s: float = 0.1) -> T:
     """The first answer of check() that is true. It asks too seldom to be a load. Raises RuntimeError."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         with suppress(OSError, redis.RedisError):
             if answer := check():
                 return answer
-        time.sleep(0.1)
+        time.sleep(pause_s)
     raise RuntimeError(f"not within {seconds:.0f} s: {what}")
 
 

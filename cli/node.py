@@ -32,8 +32,8 @@ from settings import ConfigError, Settings, load_settings, meant_path
 from sockets import end_with_parent, try_port
 from status import VERSION, how_it_runs
 
-# A full collection looks at every object of the state, and holds up all threads: with 10,000 followers for 60
-# to 80 ms. The state has no cycles; those that come up are young, and found by the smaller ones.
+# A full collection looks at every object of the state, and holds up all threads. The state has no cycles;
+# those that come up are young, and found by the smaller ones.
 COLLECTOR = (10_000, 5, 5_000)
 REFRESH_S = 60.0  # how often a node looks for a renewed certificate
 STOP_LIMIT_S = 20.0  # a node that has not stopped by then is ended: never a zombie
@@ -170,7 +170,7 @@ def supervise(node: Node, signals: NodeSignals, replace: str) -> int:
         log.critical("cannot start: %s", what, exc_info=_unexpected(error))
         _stop(node)
         return 2 if isinstance(error, OtherReleaseError | UnfitFileError) else 1
-    gc.freeze()  # else a small collection looks at the whole register once: 0.7 s for a million followers
+    gc.freeze()  # else a small collection looks at the whole register once
     refresh_at = time.monotonic() + REFRESH_S
     while not signals.requested and not node.wait(0.2):
         if signals.take_hangup():

@@ -4,7 +4,7 @@ Why fork: the child has the machine as it is at one index, whole, without a copy
 worker waiting. The kernel shares the pages and copies one only when either side writes to it. CPython writes
 to every object that it looks at (the reference count), so a dump makes the child copy most pages that hold
 keys and values: for its few seconds a snapshot may take up to as much memory again as they do. The parent is
-paused only while the kernel copies the page tables.
+paused while the kernel copies the page tables, and a little for each page that it changes afterwards.
 
 What makes it safe beside other threads: the child has only the thread that forked, so whatever lock another
 thread held at that moment stays locked in the child for ever. The child therefore runs nothing but the dump
@@ -22,7 +22,6 @@ import contextlib
 import gc
 import os
 import signal
-import struct
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -39,13 +38,8 @@ NICE = 19
 # CPU or the disk, and a bit: so it never takes more than half a core, nor more than 40 MB/s of the disk.
 REST_S = 0.006
 LONGEST_REST_S = 0.025
-_PROGRESS_EVERY_S = 0.1
 
-_MESSAGE_BYTES = 2000
-_PROGRESS, _ERROR, _RESULT = 0, 1, 2
-_RECORD = struct.Struct("<BQQ")  # kind; rows done and in all, or the length of the text behind it and 0
-
-Report = Callable[[int, int], None]  # rows done, rows in all
+_MESSAGE_BYTES = 2000  # a child writes one message, its result or its error; a pipe takes so many at once
 
 
 class Result(Enum):
@@ -74,26 +68,21 @@ class ChildSnapshot:
     def __init__(self, pid: int, pipe: int, timeout_s: float, pause_s: float) -> None:
         self.pid = pid
         self.pause_s = pause_s  # how long fork() held this process up
-        self.progress: tuple[int, int] | None = None  # rows done, rows in all, as last heard
-        self.result: bytes | None = None  # what fork_result's compute() has returned, once it is DONE
+        self.result: bytes | None = None  # what compute() has returned, once it is DONE
         self._pipe = pipe
         self._started = time.monotonic()
         self._deadline = self._started + timeout_s
-        self._heard = bytearray()
-        self._error = ""
         self._outcome: Outcome | None = None
 
     def poll(self) -> Outcome | None:
         """How the child ended; None while it runs. Never waits; kills a child that is over its time."""
         if self._outcome is not None:
             return self._outcome
-        self._listen()
         try:
             pid, status = os.waitpid(self.pid, os.WNOHANG)
         except ChildProcessError:
             return self._end(Result.FAILED, "somebody else has collected its exit code")
         if pid:
-            self._listen()  # what it said at its very end
             return self._end(*_result_of(status))
         if time.monotonic() >= self._deadline:
             return self._kill(Result.TIMEOUT, "took too long")
@@ -111,58 +100,24 @@ class ChildSnapshot:
         return self._end(result, message)
 
     def _end(self, result: Result, message: str) -> Outcome:
+        said = b""
+        with contextlib.suppress(BlockingIOError):
+            said = os.read(self._pipe, _MESSAGE_BYTES)
         os.close(self._pipe)
-        seconds = time.monotonic() - self._started
-        self._outcome = Outcome(result, self._error or message, seconds)
+        if result is Result.DONE:
+            self.result = said
+        elif said and result in (Result.FAILED, Result.DISK_FULL):
+            message = said.decode("utf-8", "replace")
+        self._outcome = Outcome(result, message, time.monotonic() - self._started)
         return self._outcome
 
-    def _listen(self) -> None:
-        with contextlib.suppress(BlockingIOError):
-            while data := os.read(self._pipe, 65536):
-                self._heard += data
-        while len(self._heard) >= _RECORD.size:
-            kind, first, second = _RECORD.unpack_from(self._heard)
-            if kind == _PROGRESS:
-                self.progress = (first, second)
-                del self._heard[: _RECORD.size]
-                continue
-            if len(self._heard) < _RECORD.size + first:
-                break
-            text = bytes(self._heard[_RECORD.size : _RECORD.size + first])
-            if kind == _RESULT:
-                self.result = text
-            else:
-                self._error = text.decode("utf-8", "replace")
-            del self._heard[: _RECORD.size + first]
 
+def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S) -> ChildSnapshot:
+    """Fork a child that calls compute(), hands back the few bytes that it returns, and ends.
 
-def fork_snapshot(
-    write: Callable[[Report], None], *, timeout_s: float = TIMEOUT_S, nice: int = NICE
-) -> ChildSnapshot:
-    """Fork a child that calls write(report) and ends: exit 0, 1 for an error, 2 for DiskFullError.
-
-    Returns in the parent at once. write must keep to what this module's docstring allows; report(rows done,
-    rows in all) may be called often. Raises OSError if there can be no child (memory, process limit).
+    Returns in the parent at once. compute must keep to what this module's docstring allows. Raises OSError if
+    there can be no child (memory, process limit).
     """
-    return _fork(lambda pipe: write(_reporter(pipe)), timeout_s, nice)
-
-
-def fork_result(
-    compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S, nice: int = NICE
-) -> ChildSnapshot:
-    """The same for a child that hands back a few bytes (at most 2,000): `result`, once it is DONE."""
-
-    def work(pipe: int) -> None:
-        blob = compute()
-        if len(blob) > _MESSAGE_BYTES:
-            raise ValueError(f"a result of {len(blob)} bytes, at most {_MESSAGE_BYTES}")
-        os.write(pipe, _RECORD.pack(_RESULT, len(blob), 0) + blob)  # less than a pipe takes at once
-
-    return _fork(work, timeout_s, nice)
-
-
-def _fork(work: Callable[[int], None], timeout_s: float, nice: int) -> ChildSnapshot:
-    """A child that calls work(the pipe to its parent)."""
     reader, writer = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     parent = os.getpid()
     started = time.monotonic()
@@ -173,25 +128,23 @@ def _fork(work: Callable[[int], None], timeout_s: float, nice: int) -> ChildSnap
         os.close(writer)
         raise
     if pid == 0:
-        _be_the_child(work, writer, parent, nice)
+        _be_the_child(compute, writer, parent)
     pause_s = time.monotonic() - started
     os.close(writer)
     return ChildSnapshot(pid, reader, timeout_s, pause_s)
 
 
-def take_snapshot(
-    machine: Machine, store: SnapshotStore, configuration: bytes, *, timeout_s: float = TIMEOUT_S
-) -> ChildSnapshot:
+def take_snapshot(machine: Machine, store: SnapshotStore, configuration: bytes) -> ChildSnapshot:
     """Fork a child that writes the machine, as it is now, to the store. Once it is DONE call
     store.adopt(index), otherwise store.discard_unfinished(). configuration: the one in force at the machine's
     applied_index. Raises OSError."""
     index, term = machine.applied_index, machine.applied_term
 
-    def write(report: Report) -> None:
+    def write() -> bytes:
         writer = store.writer(index, term, configuration)
         try:
             began = time.monotonic()
-            for chunk in machine.dump(report):
+            for chunk in machine.dump():
                 writer.write(chunk)
                 time.sleep(min(REST_S + time.monotonic() - began, LONGEST_REST_S))
                 began = time.monotonic()
@@ -199,20 +152,24 @@ def take_snapshot(
         except BaseException:
             writer.abort()
             raise
+        return b""
 
-    return fork_snapshot(write, timeout_s=timeout_s)
+    return fork_result(write)
 
 
 # --- in the child
 
 
-def _be_the_child(work: Callable[[int], None], pipe: int, parent: int, nice: int) -> None:
+def _be_the_child(compute: Callable[[], bytes], pipe: int, parent: int) -> None:
     """Never returns, and never runs what the parent has registered for its own end."""
     code = Result.FAILED.value
     try:
         gc.disable()
-        _detach(pipe, parent, nice)
-        work(pipe)
+        _detach(pipe, parent)
+        result = compute()
+        if len(result) > _MESSAGE_BYTES:
+            raise ValueError(f"a result of {len(result)} bytes, at most {_MESSAGE_BYTES}")
+        os.write(pipe, result)
         code = Result.DONE.value
     except DiskFullError as error:
         code = Result.DISK_FULL.value
@@ -223,7 +180,7 @@ def _be_the_child(work: Callable[[int], None], pipe: int, parent: int, nice: int
         os._exit(code)
 
 
-def _detach(pipe: int, parent: int, nice: int) -> None:
+def _detach(pipe: int, parent: int) -> None:
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
         signal.signal(number, signal.SIG_DFL)
     signal.set_wakeup_fd(-1)
@@ -235,7 +192,7 @@ def _detach(pipe: int, parent: int, nice: int) -> None:
         os.dup2(nothing, standard)
     os.close(nothing)
     with contextlib.suppress(OSError):
-        os.nice(nice)
+        os.nice(NICE)
     # When memory runs out the kernel ends the largest process, the node, unless another one offers itself.
     with contextlib.suppress(OSError):
         score = os.open("/proc/self/oom_score_adj", os.O_WRONLY)
@@ -245,24 +202,9 @@ def _detach(pipe: int, parent: int, nice: int) -> None:
             os.close(score)
 
 
-def _reporter(pipe: int) -> Report:
-    told = 0.0
-
-    def report(done: int, total: int) -> None:
-        nonlocal told
-        now = time.monotonic()
-        if now - told >= _PROGRESS_EVERY_S or done == total:
-            told = now
-            with contextlib.suppress(BlockingIOError):  # the parent does not listen: never mind
-                os.write(pipe, _RECORD.pack(_PROGRESS, done, total))
-
-    return report
-
-
 def _tell_error(pipe: int, text: str) -> None:
-    blob = text.encode("utf-8", "replace")[:_MESSAGE_BYTES]
     with contextlib.suppress(OSError):
-        os.write(pipe, _RECORD.pack(_ERROR, len(blob), 0) + blob)
+        os.write(pipe, text.encode("utf-8", "replace")[:_MESSAGE_BYTES])
 
 
 # --- in the parent

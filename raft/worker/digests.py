@@ -35,7 +35,7 @@ log = logging.getLogger(__name__)
 SHARE = 100  # of the time between two comparisons, one part at most goes into a digest: 1 % of a core
 _DIGEST = re.compile(r"[0-9a-f]{64}")
 TIMEOUT_S = 120.0  # of a child
-# Up to here the digest takes about 1 ms, as much as to fork (measured: 0.1 µs a key, 1 µs a ledger row).
+# Up to here the digest takes no longer than to fork.
 INLINE_WEIGHT = 10_000
 INLINE_BYTES = 1 << 20
 _LEDGER_ROW = 10
@@ -211,8 +211,7 @@ class Digesting:
 
     A small state is hashed on the spot, which takes less than a fork would. Of a large one a forked child has
     a copy that nobody changes (raft/worker/child.py says why that is safe): the worker is held up while the
-    kernel copies the page tables, about 10 ms with a million keys; the hash takes the child 0.2 to 0.6 s of
-    CPU. Worker only."""
+    kernel copies the page tables. Worker only."""
 
     def __init__(self, machine: Machine, fork: Fork = fork) -> None:
         self._machine = machine

@@ -18,15 +18,7 @@ import pytest
 from machine.machine import Machine
 from raft.storage.disk import Disk
 from raft.storage.snapshots import SnapshotStore
-from raft.worker.child import (
-    ChildSnapshot,
-    Outcome,
-    Report,
-    Result,
-    fork_result,
-    fork_snapshot,
-    take_snapshot,
-)
+from raft.worker.child import ChildSnapshot, Outcome, Result, fork_result, take_snapshot
 from tests.support.waiting import eventually
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -48,8 +40,8 @@ def no_child_stays() -> Iterator[None]:
     children.clear()
 
 
-def start(write: Callable[[Report], None], **options: float) -> ChildSnapshot:
-    child = fork_snapshot(write, **options)  # type: ignore[arg-type]
+def start(work: Callable[[], None], **options: float) -> ChildSnapshot:
+    child = fork_result(lambda: work() or b"", **options)
     children.append(child)
     return child
 
@@ -81,7 +73,6 @@ def test_the_snapshot_is_the_state_at_the_fork(tmp_path: Path) -> None:
     outcome = child.poll()
     assert outcome is not None
     assert (outcome.result, outcome.message) == (Result.DONE, "")
-    assert child.progress[0] == child.progress[1] > 20_000
     info = store.adopt(1)
     assert (info.index, info.term, info.configuration) == (1, 1, b"configuration")
     loaded = Machine.load("test", store.open_chunks(info))
@@ -113,8 +104,8 @@ def test_errors_are_told_with_their_kind(tmp_path: Path) -> None:
     assert outcome.result is Result.DONE
 
 
-def raise_it(error: BaseException) -> Callable[[Report], None]:
-    def write(_report: Report) -> None:
+def raise_it(error: BaseException) -> Callable[[], None]:
+    def write() -> None:
         raise error
 
     return write
@@ -141,7 +132,6 @@ def test_a_child_may_hand_back_a_few_bytes() -> None:
     children.append(child)
     assert end_of(child).result is Result.DONE
     assert child.result == bytes(range(256)) * 7
-    assert child.progress is None
     empty = fork_result(lambda: b"")
     children.append(empty)
     assert end_of(empty).result is Result.DONE and empty.result == b""
@@ -159,14 +149,13 @@ def test_a_child_without_a_result_has_failed(compute: Callable[[], bytes]) -> No
 def test_a_killed_child_is_told_and_what_it_left_is_removed(tmp_path: Path) -> None:
     store = SnapshotStore.open(tmp_path, "test")
 
-    def write(report: Report) -> None:
+    def write() -> None:
         writer = store.writer(9, 1, b"")
         writer.write(b"half")
-        report(1, 2)
         signal.pause()
 
     child = start(write)
-    eventually(lambda: child.poll() is None and child.progress == (1, 2))
+    eventually(lambda: child.poll() is None and names(tmp_path))
     os.kill(child.pid, signal.SIGKILL)
     outcome = end_of(child)
     assert (outcome.result, outcome.message) == (Result.KILLED, "killed by signal 9")
@@ -177,16 +166,16 @@ def test_a_killed_child_is_told_and_what_it_left_is_removed(tmp_path: Path) -> N
 
 
 def test_a_child_over_its_time_is_killed() -> None:
-    outcome = end_of(start(lambda _: time.sleep(60), timeout_s=0.1))
+    outcome = end_of(start(lambda: time.sleep(60), timeout_s=0.1))
     assert (outcome.result, outcome.message) == (Result.TIMEOUT, "took too long")
     assert outcome.seconds < 10
 
 
 def test_a_child_can_be_cancelled() -> None:
-    child = start(lambda _: time.sleep(60))
+    child = start(lambda: time.sleep(60))
     assert child.cancel().result is Result.CANCELLED
     assert child.cancel().result is Result.CANCELLED
-    done = start(lambda _: None)
+    done = start(lambda: None)
     end_of(done)
     assert done.cancel().result is Result.DONE
 
@@ -196,14 +185,13 @@ def test_the_child_has_none_of_the_parents_descriptors_and_a_low_priority(tmp_pa
     left, right = socket.socketpair()
     answer = tmp_path / "answer"
 
-    def write(report: Report) -> None:
+    def write() -> None:
         found = names(OPEN)
         answer.write_text(f"{len(found)} {os.nice(0)} {signal.getsignal(signal.SIGTERM).name}")  # type: ignore[union-attr]
-        report(1, 1)
         signal.pause()
 
     child = start(write)
-    eventually(lambda: child.poll() is None and child.progress == (1, 1))
+    eventually(lambda: child.poll() is None and answer.exists() and answer.read_text())
     right.close()
     left.settimeout(5)
     assert left.recv(1) == b"", "the other end sees the close while the child runs"
@@ -211,17 +199,6 @@ def test_the_child_has_none_of_the_parents_descriptors_and_a_low_priority(tmp_pa
     fds, nice, handler = answer.read_text().split()
     assert (fds, handler) == ("5", "SIG_DFL")  # 0, 1, 2, the pipe and the listing itself
     assert int(nice) >= 10
-
-
-def test_a_talkative_child_does_not_wait_for_the_parent() -> None:
-    def write(report: Report) -> None:
-        for _ in range(100_000):
-            report(5, 5)
-
-    child = start(write)
-    time.sleep(0.05)
-    assert end_of(child).result is Result.DONE
-    assert child.progress == (5, 5)
 
 
 def test_it_works_beside_threads_that_hold_locks(tmp_path: Path) -> None:
@@ -260,8 +237,8 @@ def test_it_works_beside_threads_that_hold_locks(tmp_path: Path) -> None:
 def test_the_child_dies_with_its_parent() -> None:
     script = (
         "import sys, time, os\n"
-        "from raft.worker.child import fork_snapshot\n"
-        "child = fork_snapshot(lambda _: time.sleep(60))\n"
+        "from raft.worker.child import fork_result\n"
+        "child = fork_result(lambda: time.sleep(60))\n"
         "print(child.pid, flush=True)\n"
         "time.sleep(0.3)\n"
         "os.kill(os.getpid(), 9)\n"
@@ -283,9 +260,9 @@ def alive(pid: int) -> bool:
 def test_no_descriptor_and_no_child_is_left_behind() -> None:
     before = len(names(OPEN))
     for _ in range(5):
-        end_of(start(lambda _: None))
+        end_of(start(lambda: None))
         end_of(start(raise_it(ValueError("x"))))
-        start(lambda _: time.sleep(60)).cancel()
+        start(lambda: time.sleep(60)).cancel()
     assert len(names(OPEN)) == before
 
 

@@ -24,7 +24,7 @@ from raft.peers.messages import Forward
 from raft.storage.errors import StorageError
 from raft.storage.snapshots import SnapshotStore
 from raft.worker import snapshots as snapshots_module
-from raft.worker.child import ChildSnapshot, Outcome, Report, Result, fork_snapshot
+from raft.worker.child import ChildSnapshot, Outcome, Result, fork_result
 from raft.worker.snapshots import RETRY_MS
 from tests.raft.worker.runtime_support import Bench, Waiter, is_error
 
@@ -304,17 +304,18 @@ def test_no_child_can_be_made(tmp_path: Path, caplog: pytest.LogCaptureFixture) 
 def test_a_real_child_is_killed(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     """Half a snapshot is left, and nobody takes it for a whole one, this node nor its next start."""
     pids: list[int] = []
+    written = tmp_path / "written"
 
     def slow(machine: Machine, store: SnapshotStore, configuration: bytes) -> ChildSnapshot:
         index, term = machine.applied_index, machine.applied_term
 
-        def writing(report: Report) -> None:
+        def writing() -> None:
             writer = store.writer(index, term, configuration)
             writer.write(next(machine.dump()))
-            report(1, 2)
+            written.touch()
             signal.pause()
 
-        child = fork_snapshot(writing)
+        child = fork_result(writing)
         pids.append(child.pid)
         return child
 
@@ -327,9 +328,10 @@ def test_a_real_child_is_killed(tmp_path: Path, caplog: pytest.LogCaptureFixture
     child = bench.snapshots._child
     assert child is not None
     deadline = time.monotonic() + 30
-    while child.progress is None:
+    while not written.exists():
         assert child.poll() is None and time.monotonic() < deadline
         time.sleep(0.001)
+    written.unlink()
     left = next(path for path in tmp_path.iterdir() if path.name.endswith(".taking.tmp"))
     content = left.read_bytes()
     os.kill(pids[0], signal.SIGKILL)
@@ -349,7 +351,7 @@ def test_a_real_child_is_killed(tmp_path: Path, caplog: pytest.LogCaptureFixture
 
 def test_the_node_stops_during_one(tmp_path: Path) -> None:
     bench = leading(tmp_path)
-    bench.snapshots.fork = lambda *_: fork_snapshot(lambda _report: signal.pause())
+    bench.snapshots.fork = lambda *_: fork_result(signal.pause)
     write(bench, 1)
     waiter = bench.ask(ASK)
     child = bench.snapshots._child

@@ -53,8 +53,8 @@ class ProjectionSource(Protocol):
         """The oldest rows that are not yet written; blocks up to timeout_s for some.
 
         None: not the leader, nothing to write, or stopping. The same rows come again until `written` has
-        taken effect. begin: instead, some followers from that ordinal on, whether they were written or not;
-        with the first of them come all claims and adjustments.
+        taken effect. begin: instead, some followers and claims from that place on, whether they were written
+        or not; with the first of them come all adjustments and payouts.
         """
 
     def written(self, upto_index: int) -> None:

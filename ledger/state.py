@@ -173,19 +173,18 @@ class Ledger:
         Whole entries with at most max_rows documents, but at least one entry. A follower comes as it is now,
         once, with its last change. Once written, propose ~PROJECTED upto_index.
 
-        begin: instead, max_rows followers from that ordinal on, whatever MongoDB has; never None. With the
-        first of them comes all else that is kept for ever: not in pieces, since references to a million rows
-        that never change are copied in 20 ms.
+        begin: instead, max_rows followers and as many accepted claims from that place on, whatever MongoDB
+        has; never None. With the first of them comes all else that is kept for ever.
         """
         outbox, in_order = self.outbox, self.followers.in_order
         if begin is not None:
-            end = begin + max_rows
+            end, claims = begin + max_rows, self.claims.in_order
             some = tuple(map(copy, in_order[begin:end]))
             return ProjectionBatch(
                 outbox.projected_index,
                 some,
-                rows=() if begin else self.kept(),
-                next_ordinal=end if end < len(in_order) else None,
+                rows=(*(() if begin else self._seldom_rows()), *claims[begin:end]),
+                next_ordinal=end if end < max(len(in_order), len(claims)) else None,
             )
         if outbox.lag() == 0:
             return None
@@ -197,15 +196,10 @@ class Ledger:
             rows=tuple(takewhile(lambda row: row.applied_index <= upto, outbox.rows)),
         )
 
-    def kept(self) -> Sequence[Row]:
-        """All rows for MongoDB that the ledger never forgets, and each follower's last refused claim. Of one
-        claim-id the accepted claim comes last."""
-        return [
-            *self.refused_claims.values(),
-            *self.claims.in_order,
-            *self.payout_records.values(),
-            *self.adjustments.values(),
-        ]
+    def _seldom_rows(self) -> Sequence[Row]:
+        """Each follower's last refused claim, which must come before an accepted one with its id; payouts and
+        adjustments."""
+        return [*self.refused_claims.values(), *self.payout_records.values(), *self.adjustments.values()]
 
     def restored(self) -> None:
         """Everything REPLICATED has been read from a snapshot: make the rest. Raises InvariantError."""

@@ -367,10 +367,23 @@ def test_with_all_followers_comes_what_is_kept_for_ever(book: Driver) -> None:
     rows = [row_document(row) for row in pull(book, 1, 0).rows]
     assert [(name, each["_id"], each.get("accepted")) for name, each in rows] == [
         ("claims", {"node": "a", "claim": "y"}, False),
-        ("claims", {"node": "a", "claim": "y"}, True),
-        ("claims", {"node": "a", "claim": "2026-11"}, True),
         ("payouts", "2026-11", None),
         ("adjustments", {"node": "a", "adjust": "x"}, None),
         ("adjustments", {"node": "a", "adjust": "z"}, None),
+        ("claims", {"node": "a", "claim": "y"}, True),
     ]
-    assert pull(book, 1, 1).rows == ()
+    assert [claim.id for claim in pull(book, 1, 1).rows] == ["2026-11"]
+
+
+def test_claims_that_outnumber_the_followers_are_all_given_anew_in_parts(book: Driver) -> None:
+    book.join("a")
+    book.round("a")
+    book.do("REWARD CLAIM", "a", 99, "refused")
+    for number in range(5):
+        book.do("REWARD CLAIM", "a", 1, number)
+    parts, begin = [], 0
+    while begin is not None:
+        batch = book.ledger.pull(2, begin)
+        parts.append([claim.id for claim in batch.claims])
+        begin = batch.next_ordinal
+    assert parts == [["refused", "0", "1"], ["2", "3"], ["4"]]

@@ -31,6 +31,7 @@ from tests.support.waiting import eventually
 HOUR_MS = 3_600_000
 TURNS = 36  # a follower's latest 32 are kept
 FOLLOWERS = ("always", "seldom", "silent", "noisy", "pardoned", "gone")
+CROWD = [f"crowd-{number}" for number in range(520)]  # more turns than one piece of an interval has
 INFO = ("state", "earned", "penalties", "claimed", "adjusted", "joined_at", "banned_until", "pardon_reason")
 
 BEFORE: list[Words] = [
@@ -40,6 +41,7 @@ BEFORE: list[Words] = [
     ["SET", "soon", "x", "PX", 1],
     *(["ONCE", "session", number, "INCRBY", "counter", 5] for number in (1, 2, 3)),
     *(["FOLLOWER", "JOIN", name, "1.0", "10.0.0.1:80"] for name in FOLLOWERS),
+    *(["FOLLOWER", "JOIN", name, "1.0"] for name in CROWD),
 ]
 AFTER: list[Words] = [
     ["REWARD", "CLAIM", "always", 10, "bill-1"],
@@ -61,7 +63,7 @@ QUESTIONS: list[Words] = [
     *(["GET", key] for key in ("key:0", "key:19", "bytes", "late", "soon", "counter", "between")),
     *(["FOLLOWER", "INFO", name] for name in FOLLOWERS),
     *(["REWARD", "BALANCE", name] for name in FOLLOWERS),
-    *(["REWARD", "HISTORY", name, "COUNT", 32] for name in FOLLOWERS),
+    *(["REWARD", "HISTORY", name, "COUNT", 32] for name in (*FOLLOWERS, CROWD[-1])),
     ["REWARD", "PAYOUTS"],
     *(["REWARD", "DUE", name, 0] for name in ("typo", "bill-1", "begun")),
     ["FOLLOWER", "JOIN", "silent", "1.0"],

@@ -149,7 +149,7 @@ class Acceptor:
                     self._broken_off.discard(thread)
             _logger.info("node %d: has dialed in from %s (run %s)", hello.from_id, host, hello.run_id[:40])
             told = hello.identity, hello.cluster_id, hello.newest_rules
-            self._handover.put_incoming(Incoming(hello.from_id, hello.run_id, peer, *told))
+            self._handover.put(hello.from_id, Incoming(hello.from_id, hello.run_id, peer, *told))
             self._on_peer(hello.from_id)
         except HandshakeError as failure:
             sock.close()

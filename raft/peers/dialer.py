@@ -8,22 +8,13 @@ import logging
 import random
 import socket
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, NamedTuple
 
 from machine.rules import FIRST
-from raft.peers.handshake import (
-    DEADLINE_S,
-    Address,
-    HandshakeError,
-    Hello,
-    NoTlsError,
-    RefusedByPeerError,
-    Welcome,
-    introduce,
-    wrap_outgoing,
-)
+from raft.peers.handshake import Address, HandshakeError, NoTlsError, Welcome, wrap_outgoing
 from security.quiet_log import QuietLog
 from security.tls import Certificates
 from sockets import Stream
@@ -65,31 +56,27 @@ class Dialer:
     addresses: where the peer may be, tried in this order; any thread may replace them. address: the one at
     which it was reached last, which is tried before the others.
 
-    The dialer's thread calls hello(address) for what to say at each dial; check(answer), which raises
-    HandshakeError if somebody else has answered; and on_refusal(cause) when the peer refuses this node.
+    The dialer's thread calls greet(socket, address) for the handshake; it raises HandshakeError if either
+    side refuses the other.
     """
 
     def __init__(
         self,
         peer_id: int,
         addresses: tuple[Address, ...],
-        hello: Callable[[Address], Hello],
-        check: Callable[[Welcome], None],
+        greet: Callable[[Stream, Address], Welcome],
         handover: Handover,
         quiet_log: QuietLog,
         on_fatal: Callable[[str, BaseException], None],
-        on_refusal: Callable[[str], None],
         certificates: Certificates | None,
     ) -> None:
         self.peer_id = peer_id
         self.addresses = addresses
         self.address = self._dialed = addresses[0]
-        self._hello = hello
-        self._check = check
+        self._greet = greet
         self._handover = handover
         self._quiet_log = quiet_log
         self._on_fatal = on_fatal
-        self._on_refusal = on_refusal
         self._certificates = certificates
         self._backoff = Backoff(random.Random())
         self._condition = threading.Condition()
@@ -144,7 +131,7 @@ class Dialer:
                     else:
                         self._connected = True  # before the worker can say that it is broken
                 if connection is not None:
-                    self._handover.put_outgoing(connection)
+                    self._handover.put(self.peer_id, connection)
         except Exception as error:  # noqa: BLE001  a node without a dialer is a zombie: let it stop
             self._on_fatal(self._thread.name, error)
 
@@ -168,6 +155,7 @@ class Dialer:
     def _dial_at(self, where: Address) -> Outgoing | None:
         """The connection, or None (the reason is logged)."""
         host, port = self._dialed = where
+        who = f"node {self.peer_id} at {host}:{port}"
         try:
             candidates = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
             for number, (family, kind, protocol, _, address) in enumerate(candidates, start=1):
@@ -177,17 +165,13 @@ class Dialer:
                     if number == len(candidates):
                         raise
         except HandshakeError as failure:
-            if isinstance(failure, RefusedByPeerError):
-                self._on_refusal(failure.cause)
-            who = f"node {self.peer_id} at {host}:{port}"
             self._quiet_log.write(failure.level, failure.cause, who, str(failure))
         except OSError as error:
             if error.errno == errno.ECONNREFUSED and where == self.address:
                 self._handover.put_refused(self.peer_id)
             if not self._stopped:
                 cause = errno.errorcode.get(error.errno or 0, type(error).__name__)
-                text = f"no connection: {error.strerror or error}"
-                self._quiet_log.warning(cause, f"node {self.peer_id} at {host}:{port}", text)
+                self._quiet_log.warning(cause, who, f"no connection: {error.strerror or error}")
         except (ValueError, OverflowError) as error:  # no such host name or port can exist: not a fault here
             self._quiet_log.warning(
                 "address", f"node {self.peer_id} at {host!r}:{port}", f"bad address: {error}"
@@ -217,8 +201,7 @@ class Dialer:
             sock.settimeout(CONNECT_TIMEOUT_S)
             sock.connect(address)
             peer = wrap_outgoing(sock, certificates)
-            welcome = introduce(peer, self._hello(self._dialed), DEADLINE_S)
-            self._check(welcome)
+            welcome = self._greet(peer, self._dialed)
             peer.setblocking(False)
         except BaseException:
             sock.close()
@@ -260,15 +243,16 @@ class Outgoing(NamedTuple):
     cluster_id: str = ""
 
 
-class News(NamedTuple):
-    """What the other threads have handed to the worker since its last take.
+@dataclass(slots=True)
+class News:
+    """What the other threads have handed to the worker since its last take, by peer.
 
     review: the members have changed, look at every connection that there was before the new ones."""
 
-    review: bool
-    incoming: list[Incoming]
-    outgoing: list[Outgoing]
-    refused: set[int]
+    review: bool = False
+    incoming: dict[int, Incoming] = field(default_factory=dict)
+    outgoing: dict[int, Outgoing] = field(default_factory=dict)
+    refused: set[int] = field(default_factory=set)
 
 
 class Handover:
@@ -278,80 +262,48 @@ class Handover:
     def __init__(self, wake: Callable[[], None]) -> None:
         self._wake = wake
         self._lock = threading.Lock()
-        self._incoming: dict[int, Incoming] = {}
-        self._outgoing: dict[int, Outgoing] = {}
-        self._review = False
-        self._refused: set[int] = set()
+        self._news = News()
         self._closed = False
-        self._empty = True  # read without the lock: the worker asks in every turn
+        self.empty = True  # read without the lock: the worker asks in every turn
 
-    def put_incoming(self, connection: Incoming) -> None:
-        """A peer has dialed in."""
-        with self._lock:
-            stale = self._put(self._incoming, connection.peer_id, connection)
-        _close(stale)
-        self._wake()
-
-    def put_outgoing(self, connection: Outgoing) -> None:
-        """A dialer has reached its peer."""
-        with self._lock:
-            stale = self._put(self._outgoing, connection.dialer.peer_id, connection)
-        _close(stale)
-        self._wake()
+    def put(self, peer_id: int, connection: Incoming | Outgoing) -> None:
+        """A peer has dialed in, or a dialer has reached its peer."""
+        with self._adding() as news:
+            waiting: dict[int, Any] = news.incoming if isinstance(connection, Incoming) else news.outgoing
+            stale = connection if self._closed else waiting.get(peer_id)
+            if not self._closed:
+                waiting[peer_id] = connection
+        if stale is not None:
+            stale.sock.close()
 
     def put_refused(self, peer_id: int) -> None:
         """Nobody listens at the peer's address (ECONNREFUSED)."""
-        with self._lock:
-            self._refused.add(peer_id)
-            self._empty = False
-        self._wake()
+        with self._adding() as news:
+            news.refused.add(peer_id)
 
     def review(self) -> None:
         """The members have changed: connections of who is none any more, or somebody else, have to go."""
+        with self._adding() as news:
+            news.review = True
+
+    @contextlib.contextmanager
+    def _adding(self) -> Iterator[News]:
         with self._lock:
-            self._review = True
-            self._empty = False
+            yield self._news
+            self.empty = False
         self._wake()
 
-    def take(self) -> News | None:
-        """All that came since the last call, or None. Worker only."""
-        if self._empty:
-            return None
+    def take(self) -> News:
+        """All that came since the last call. Worker only."""
         with self._lock:
-            news = News(
-                self._review, list(self._incoming.values()), list(self._outgoing.values()), self._refused
-            )
-            self._review, self._refused = False, set()
-            self._incoming.clear()
-            self._outgoing.clear()
-            self._empty = True
+            news, self._news, self.empty = self._news, News(), True
         return news
 
     def close(self) -> None:
         """Close what nobody took, and from now on whatever is put."""
         with self._lock:
             self._closed = True
-            stale: list[Incoming | Outgoing] = [*self._incoming.values(), *self._outgoing.values()]
-            self._incoming.clear()
-            self._outgoing.clear()
+        news = self.take()
+        stale: list[Incoming | Outgoing] = [*news.incoming.values(), *news.outgoing.values()]
         for each in stale:
-            _close(each)
-
-    def _put(
-        self,
-        waiting: dict[int, Incoming] | dict[int, Outgoing],
-        peer_id: int,
-        connection: Incoming | Outgoing,
-    ) -> Incoming | Outgoing | None:
-        """Store connection under the lock; returns the one that has to be closed, if any."""
-        if self._closed:
-            return connection
-        stale = waiting.get(peer_id)
-        waiting[peer_id] = connection  # type: ignore[assignment]  # the two callers pass matching types
-        self._empty = False
-        return stale
-
-
-def _close(connection: Incoming | Outgoing | None) -> None:
-    if connection is not None:
-        connection.sock.close()
+            each.sock.close()

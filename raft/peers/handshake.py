@@ -15,7 +15,8 @@ import logging
 import socket
 import ssl
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import NamedTuple, TypeVar
 
 import msgspec
@@ -142,12 +143,9 @@ def wrap_incoming(
     HandshakeError if this node does not. Handshake threads."""
     _tune(sock)
     sock.settimeout(deadline_s)
-    try:
-        speaks_tls = sock.recv(1, socket.MSG_PEEK) == FIRST_BYTE
-    except TimeoutError:
-        raise HandshakeError("silence", _SILENCE) from None
-    if not speaks_tls:
-        return sock
+    with _as_handshake_error():
+        if sock.recv(1, socket.MSG_PEEK) != FIRST_BYTE:
+            return sock
     if certificates is None:
         text = "the dialer speaks TLS, this node does not: set security.tls in its config.yaml"
         raise HandshakeError("tls", text)
@@ -186,17 +184,13 @@ def introduce(sock: Stream, hello: Hello, deadline_s: float = DEADLINE_S) -> Wel
     closes the socket on any of them.
     """
     until = time.monotonic() + deadline_s
-    try:
+    with _as_handshake_error():
         sock.settimeout(deadline_s)
         if isinstance(sock, TlsSocket):
             _begin_tls(sock)
             _check_certificate(sock, hello.cluster, hello.to_id)
-        sock.sendall(encode_frame(FrameType.HELLO, msgspec.msgpack.encode(hello), MAX_HELLO_BYTES))
+        _send(sock, FrameType.HELLO, hello)
         frame_type, payload = _read_frame(sock, until)
-    except FrameError as error:
-        raise _broken(error) from error
-    except ssl.SSLError as error:
-        raise _tls_failed(error) from error
     if frame_type is FrameType.REFUSED:
         refused = _decode(payload, Refused)
         raise RefusedByPeerError(refused.cause[:40], f"the peer refuses this node: {refused.reason[:400]}")
@@ -211,15 +205,9 @@ def introduce(sock: Stream, hello: Hello, deadline_s: float = DEADLINE_S) -> Wel
 def _begin_tls(sock: TlsSocket) -> None:
     try:
         sock.handshake()
-    except TimeoutError:
-        raise HandshakeError("silence", _SILENCE) from None
     except ConnectionError:
         text = "the peer closed the connection in the TLS handshake: if it runs without TLS, set security.tls"
         raise NoTlsError("tls", f"{text} in its config.yaml") from None
-
-
-def _tls_failed(error: ssl.SSLError) -> HandshakeError:
-    return HandshakeError("tls", f"TLS fails: {reason(error)}")
 
 
 def receive(sock: Stream, admit: Callable[[Hello], Welcome], deadline_s: float = DEADLINE_S) -> Hello:
@@ -230,25 +218,19 @@ def receive(sock: Stream, admit: Callable[[Hello], Welcome], deadline_s: float =
     """
     until = time.monotonic() + deadline_s
     try:
-        frame_type, payload = _read_frame(sock, until)
+        with _as_handshake_error():
+            frame_type, payload = _read_frame(sock, until)
         if frame_type is not FrameType.HELLO:
             raise HandshakeError("garbage", f"the first frame is a {frame_type.name} frame, not a hello")
         hello = _decode_hello(payload)
         welcome = admit(hello)
-    except BadVersionError as error:
-        failure = _broken(error)
-        _refuse(sock, failure)
-        raise failure from error
-    except FrameError as error:  # a stranger: no answer
-        raise _broken(error) from error
-    except ssl.SSLError as error:  # who has heard why already
-        raise _tls_failed(error) from error
     except HandshakeError as failure:
-        if failure.cause not in ("garbage", "silence", "closed"):
-            _refuse(sock, failure)
+        if failure.cause not in ("garbage", "silence", "closed", "tls"):  # a stranger; TLS has told why
+            why = str(failure).encode()[:600].decode(errors="ignore")
+            _send(sock, FrameType.REFUSED, Refused(failure.cause, why))
         raise
     sock.settimeout(max(0.001, until - time.monotonic()))
-    sock.sendall(encode_frame(FrameType.WELCOME, msgspec.msgpack.encode(welcome), MAX_HELLO_BYTES))
+    _send(sock, FrameType.WELCOME, welcome)
     return hello
 
 
@@ -260,14 +242,9 @@ def _decode_hello(payload: bytes) -> Hello:
     return _decode(payload, Hello)
 
 
-def _refuse(sock: Stream, failure: HandshakeError) -> None:
-    """Tell the dialer why. It has a fresh, empty send buffer, so this neither blocks nor sends a part."""
-    reason = str(failure).encode()[:600].decode(errors="ignore")
-    payload = msgspec.msgpack.encode(Refused(failure.cause, reason))
-    sock.sendall(encode_frame(FrameType.REFUSED, payload, MAX_HELLO_BYTES))
-
-
-_SILENCE = "the peer did not finish the handshake in time"
+def _send(sock: Stream, frame_type: FrameType, content: Hello | Welcome | Refused) -> None:
+    """The send buffer is fresh and empty, so this neither blocks nor sends a part."""
+    sock.sendall(encode_frame(frame_type, msgspec.msgpack.encode(content), MAX_HELLO_BYTES))
 
 
 def _read_frame(sock: Stream, until: float) -> tuple[FrameType, bytes]:
@@ -276,12 +253,9 @@ def _read_frame(sock: Stream, until: float) -> tuple[FrameType, bytes]:
     while True:
         left_s = until - time.monotonic()
         if left_s <= 0:
-            raise HandshakeError("silence", _SILENCE)
+            raise TimeoutError
         sock.settimeout(left_s)
-        try:
-            data = sock.recv(decoder.missing_bytes)
-        except TimeoutError:
-            continue
+        data = sock.recv(decoder.missing_bytes)
         if not data:
             raise HandshakeError("closed", "the peer closed the connection in the handshake")
         frames = decoder.feed(data)
@@ -299,5 +273,14 @@ def _decode(payload: bytes, kind: type[_T]) -> _T:
         raise HandshakeError("garbage", f"not a {kind.__name__}: {error}") from error
 
 
-def _broken(error: FrameError) -> HandshakeError:
-    return HandshakeError("version" if isinstance(error, BadVersionError) else "garbage", str(error))
+@contextmanager
+def _as_handshake_error() -> Iterator[None]:
+    try:
+        yield
+    except TimeoutError:
+        raise HandshakeError("silence", "the peer did not finish the handshake in time") from None
+    except ssl.SSLError as error:
+        raise HandshakeError("tls", f"TLS fails: {reason(error)}") from error
+    except FrameError as error:
+        cause = "version" if isinstance(error, BadVersionError) else "garbage"
+        raise HandshakeError(cause, str(error)) from error

@@ -30,11 +30,14 @@ from raft.peers.handshake import (
     Hello,
     Mark,
     PeerAddress,
+    RefusedByPeerError,
     Welcome,
+    introduce,
 )
 from raft.peers.links import PeerStatistics
 from security.quiet_log import QuietLog
 from security.tls import Certificates
+from sockets import Stream
 
 MAX_GUESTS = 16
 GUEST_LINGER_S = 10.0  # a guest that has been gone for so long is forgotten
@@ -156,7 +159,8 @@ class Peers:
             own = self._own
             if not self._running:
                 raise HandshakeError("closed", "this node is stopping")
-            self._hear(hello.cluster, hello.cluster_id)
+            if hello.cluster_id and hello.cluster == own.cluster:
+                self.cluster_heard = True
             try:
                 check_hello(hello, own)
             except HandshakeError as refusal:
@@ -175,26 +179,43 @@ class Peers:
         if new:
             text = "node %d: is no member here, let in as a guest; answered at %s:%d"
             _logger.info(text, hello.from_id, *answer_address(hello, source))
-        return own.welcome(self._confirmations.of(hello.identity))
+        confirmed = self._confirmations.of(hello.identity)
+        return Welcome(own.node_id, own.run_id, own.identity, own.cluster_id, NEWEST, confirmed)
 
-    def check_welcome(self, welcome: Welcome) -> None:
-        """Raises HandshakeError unless the node that answered is the one meant. Dialer threads."""
+    def _greet(self, peer_id: int, sock: Stream, dialed: Address) -> Welcome:
+        """Introduce this node. Raises HandshakeError if it is refused, or unless the node that answers is the
+        one meant; OSError. Dialer threads."""
         with self._lock:
-            own, recorded = self._own, self._expected(welcome.node_id)
-            self._hear(own.cluster, welcome.cluster_id)
-        check_cluster_id(welcome.node_id, welcome.cluster_id, own)
-        self._check_identity(welcome.node_id, recorded, welcome.identity)
-        check_rules(welcome.node_id, welcome.newest_rules, self.rules)
-        self._check_own_data(welcome.node_id, welcome.confirmed)
+            expected = self._expected(peer_id)
+            hello = self._own.hello(peer_id, expected, self._confirmations.of(expected), dialed)
+        try:
+            welcome = introduce(sock, hello)
+        except RefusedByPeerError as refusal:
+            # Members of a cluster refuse nodes that have lost their disk, were never added or are too old.
+            if refusal.cause in ("sender", "guests", "identity", "rules"):
+                self.cluster_heard = True
+            raise
+        with self._lock:
+            own, expected = self._own, self._expected(peer_id)
+        if welcome.cluster_id:
+            self.cluster_heard = True
+        check_cluster_id(peer_id, welcome.cluster_id, own)
+        self._check_identity(peer_id, expected, welcome.identity)
+        check_rules(peer_id, welcome.newest_rules, self.rules)
+        self._check_own_data(peer_id, welcome.confirmed)
+        return welcome
 
     def _has_leader(self) -> bool:
         return self._leader_id is not None and not self._open_to_strangers
 
     def _check_identity(self, peer_id: int, recorded: str, said: str) -> None:
-        """A follower leaves it to its leader to call for `replace`: its own record may be from before one."""
-        if recorded not in ("", said) and self._has_leader() and self._leader_id != self._own.node_id:
+        """Raises HandshakeError if another data directory than the peer's is recorded for it. A follower
+        leaves it to its leader to call for `replace`: its own record may be from before one."""
+        if recorded in ("", said):
+            return
+        if self._has_leader() and self._leader_id != self._own.node_id:
             raise _out_of_date(self._own.node_id, peer_id)
-        check_identity(peer_id, recorded, said)
+        raise HandshakeError("identity", _lost_directory(peer_id), peer_id)
 
     def _check_nameless(self, hello: Hello) -> None:
         """A restored node checks a peer that names no cluster id, even while it has no leader.
@@ -234,21 +255,6 @@ class Peers:
             self._announced[peer_id] = address
             self._dial(peer_id, self._addresses(peer_id))
 
-    def _hear(self, cluster: str, cluster_id: str) -> None:
-        if cluster_id and cluster == self._own.cluster:
-            self.cluster_heard = True
-
-    def _on_refusal(self, cause: str) -> None:
-        """Members of a cluster refuse nodes that have lost their disk, were never added or are too old.
-        Dialer threads."""
-        if cause in ("sender", "guests", "identity", "rules"):
-            self.cluster_heard = True
-
-    def _hello(self, peer_id: int, dialed: Address) -> Hello:
-        with self._lock:
-            expected = self._expected(peer_id)
-            return self._own.hello(peer_id, expected, self._confirmations.of(expected), dialed)
-
     def _admit_guest(self, hello: Hello, source: str) -> bool:
         """Under the lock. True for a new one. One that is there already may come again while the door is
         closed: it may be the very leader that closed it."""
@@ -270,12 +276,8 @@ class Peers:
         with self._lock:
             own, recorded = self._own, self._recorded(peer_id)
             known = peer_id in self._members or peer_id in self._guests
-        try:
-            check_cluster_id(peer_id, cluster_id, own)
-            check_identity(peer_id, recorded, identity)
-        except HandshakeError:
-            return False
-        return known and not self._confirmations.set_back
+        same = recorded in ("", identity) and own.may_be_of(cluster_id)
+        return known and same and not self._confirmations.set_back
 
     def dialer(self, peer_id: int) -> Dialer | None:
         """Who dials the peer, None if nobody does."""
@@ -367,12 +369,10 @@ class Peers:
         dialer = self._dialers[peer_id] = Dialer(
             peer_id,
             addresses,
-            partial(self._hello, peer_id),
-            self.check_welcome,
+            partial(self._greet, peer_id),
             self._handover,
             self._quiet_log,
             self._on_fatal,
-            self._on_refusal,
             self._certificates,
         )
         dialer.start()
@@ -430,9 +430,9 @@ class Credentials(NamedTuple):
             dialed,
         )
 
-    def welcome(self, confirmed: Mark = NOTHING) -> Welcome:
-        """The answer to who is let in."""
-        return Welcome(self.node_id, self.run_id, self.identity, self.cluster_id, NEWEST, confirmed)
+    def may_be_of(self, cluster_id: str) -> bool:
+        """False if both nodes know their cluster, and it is not the same."""
+        return not cluster_id or self.cluster_id in ("", cluster_id)
 
 
 def check_hello(hello: Hello, own: Credentials) -> None:
@@ -457,8 +457,8 @@ def check_hello(hello: Hello, own: Credentials) -> None:
 
 
 def check_cluster_id(peer_id: int, cluster_id: str, own: Credentials) -> None:
-    """Raises HandshakeError (cluster) if both nodes know their cluster, and it is not the same."""
-    if cluster_id and own.cluster_id and cluster_id != own.cluster_id:
+    """Raises HandshakeError (cluster) if the peer is of another cluster of this name."""
+    if not own.may_be_of(cluster_id):
         raise HandshakeError(
             "cluster",
             f"node {peer_id} and node {own.node_id} are of different clusters: another cluster of the same "
@@ -466,12 +466,6 @@ def check_cluster_id(peer_id: int, cluster_id: str, own: Credentials) -> None:
             "an empty data directory and RAFT ADD",
             peer_id,
         )
-
-
-def check_identity(peer_id: int, recorded: str, said: str) -> None:
-    """Raises HandshakeError (identity) if another data directory than the peer's is recorded for it."""
-    if recorded and recorded != said:
-        raise HandshakeError("identity", _lost_directory(peer_id), peer_id)
 
 
 def check_rules(peer_id: int, newest: int, in_force: int) -> None:

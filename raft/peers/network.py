@@ -341,15 +341,15 @@ class PeerNetwork:
             del self._incoming[link.peer_id]
 
     def _take_handover(self) -> None:
-        news = self._handover.take()
-        if news is None:
+        if self._handover.empty:
             return
+        news = self._handover.take()
         self._refused |= news.refused
         if news.review:
             self._review()
-        for incoming in news.incoming:
+        for incoming in news.incoming.values():
             self._adopt_incoming(incoming)
-        for outgoing in news.outgoing:
+        for outgoing in news.outgoing.values():
             self._adopt_outgoing(outgoing)
 
     def _review(self) -> None:

@@ -184,6 +184,15 @@ def is_full(error: OSError) -> bool:
     return error.errno in FULL
 
 
+def read_part(disk: Disk, path: Path, count: int | None = None, offset: int = 0) -> bytes:
+    """So many bytes of a file that is not open; None: all. Raises OSError."""
+    fd = disk.open(path)
+    try:
+        return disk.pread(fd, disk.size(fd) if count is None else count, offset)
+    finally:
+        disk.close(fd)
+
+
 def ensure_directory(disk: Disk, directory: Path) -> None:
     """Make the directory and its missing parents, durably. Raises StorageError naming the one that failed."""
     missing = []

@@ -99,20 +99,12 @@ def decode_identity(content: bytes, file: Path) -> Identity:
 
 
 def check_identity(
-    directory: Path,
-    cluster: str,
-    node_id: int,
-    *,
-    founding: Sequence[Server] = (),
-    cluster_id: str = "",
-    disk: Disk | None = None,
-    now: str | None = None,
+    directory: Path, cluster: str, node_id: int, *, founding: Sequence[Server] = (), disk: Disk | None = None
 ) -> Identity:
     """Make sure that an existing directory belongs to this node; a new one is made to belong to it.
 
-    founding, cluster_id, now (an ISO 8601 time): for a new identity; an existing one keeps its own. Raises
-    IdentityError saying what was found and what is wanted, DamageError, FormatVersionError, StorageError,
-    DiskFullError.
+    founding: for a new identity; an existing one keeps its own. Raises IdentityError saying what was found
+    and what is wanted, DamageError, FormatVersionError, StorageError, DiskFullError.
     """
     disk = disk or Disk()
     path = directory / NAME
@@ -124,9 +116,7 @@ def check_identity(
                 f"{directory}: has data ({foreign[0]}) but no {NAME}, so nobody can tell whose it is; "
                 f"wanted node {node_id} of cluster {cluster!r}"
             )
-        return new_identity(
-            directory, cluster, node_id, founding=founding, cluster_id=cluster_id, disk=disk, now=now
-        )
+        return new_identity(directory, cluster, node_id, founding=founding, disk=disk)
     found = decode_identity(content, path)
     if (found.cluster, found.node_id) != (cluster, node_id):
         raise IdentityError(
@@ -145,15 +135,14 @@ def new_identity(
     cluster_id: str = "",
     name: str | None = None,
     disk: Disk | None = None,
-    now: str | None = None,
 ) -> Identity:
     """Give a directory without data an identity of its own, in place of any that it had. name: if the random
-    name is known already; other arguments as for check_identity. Raises StorageError, DiskFullError."""
+    name is known already; founding, cluster_id: see Identity. Raises StorageError, DiskFullError."""
     identity = Identity(
         format_version=VERSION,
         cluster=cluster,
         node_id=node_id,
-        created_at=now or datetime.now(UTC).isoformat(timespec="seconds"),
+        created_at=datetime.now(UTC).isoformat(timespec="seconds"),
         identity=name or os.urandom(16).hex(),
         founding=_founders(founding),
         cluster_id=cluster_id,

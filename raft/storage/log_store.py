@@ -19,7 +19,7 @@ from raft.storage.disk import Disk, SyncError, is_full
 from raft.storage.errors import CompactedError, DiskFullError, StorageError
 from raft.storage.preparer import SegmentPreparer
 from raft.storage.record import HEADER_SIZE, RECORD_OVERHEAD, encode_records, record_size
-from raft.storage.recovery import Recovered, Recovery, remove_all
+from raft.storage.recovery import Recovery, remove_all
 from raft.storage.segments import Segment, TermIndex
 
 SEGMENT_BYTES = 16 << 20
@@ -28,7 +28,7 @@ _CONFIGURATION: Final[int] = EntryKind.CONFIGURATION.value
 
 
 class LogStore:
-    """The log on disk. Make one with LogStore.open. Satisfies raft.core.log.LogReader.
+    """The log on disk. Satisfies raft.core.log.LogReader.
 
     first_index: of the oldest entry that can be read; one after the snapshot's when the log is empty.
     last_index: of the newest entry; first_index - 1 when the log is empty.
@@ -39,29 +39,6 @@ class LogStore:
 
     def __init__(
         self,
-        disk: Disk,
-        directory: Path,
-        recovered: Recovered,
-        preparer: SegmentPreparer | None,
-        *,
-        segment_bytes: int,
-        fsync: bool,
-    ) -> None:
-        self.first_index = recovered.base_index + 1
-        self.last_index = recovered.last_index
-        self.torn_tail = recovered.torn  # what was cut when the log was opened, for people
-        self._disk = disk
-        self._directory = directory
-        self._segment_bytes = segment_bytes
-        self._fsync = fsync
-        self._segments = recovered.segments  # only the last one's file is open
-        self._terms = recovered.terms
-        self._failure: StorageError | None = None
-        self._preparer = preparer
-
-    @classmethod
-    def open(
-        cls,
         directory: Path,
         *,
         segment_bytes: int = SEGMENT_BYTES,
@@ -70,7 +47,7 @@ class LogStore:
         snapshot_term: int = 0,
         disk: Disk | None = None,
         prepare_ahead: bool = True,
-    ) -> LogStore:
+    ) -> None:
         """Open the log in an existing directory, verifying every record; all that is found is durable then.
 
         segment_bytes: size of a segment file. fsync=False: append() does not sync, and a power loss may cost
@@ -83,10 +60,19 @@ class LogStore:
         """
         if segment_bytes < HEADER_SIZE + RECORD_OVERHEAD:
             raise ValueError(f"segment_bytes {segment_bytes} has no room for a record")
-        disk = disk or Disk()
-        recovered = Recovery(disk, directory, snapshot_index, snapshot_term).run(fsync)
-        preparer = SegmentPreparer(disk, directory, segment_bytes) if prepare_ahead else None
-        return cls(disk, directory, recovered, preparer, segment_bytes=segment_bytes, fsync=fsync)
+        self._disk = disk = disk or Disk()
+        self._directory = directory
+        self._segment_bytes = segment_bytes
+        self._fsync = fsync
+        self._failure: StorageError | None = None
+        found = Recovery(disk, directory, snapshot_index, snapshot_term)
+        found.run(fsync)
+        self.first_index = found.base_index + 1
+        self.last_index = found.last_index
+        self.torn_tail = found.torn  # what was cut, for people
+        self._segments = found.segments  # only the last one's file is open
+        self._terms = found.terms
+        self._preparer = SegmentPreparer(disk, directory, segment_bytes) if prepare_ahead else None
 
     def close(self) -> None:
         """Stop the preparer, close the files."""

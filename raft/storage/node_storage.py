@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from raft.core.configuration import ConfigurationFormatError, Server, decode_configuration
@@ -16,22 +17,15 @@ from raft.storage.prerelease import refuse_prerelease
 from raft.storage.snapshots import SnapshotStore
 
 
+@dataclass(eq=False)
 class NodeStorage:
     """Make one with NodeStorage.open. Owned by the raft worker."""
 
-    def __init__(
-        self,
-        lock: DirectoryLock,
-        identity: Identity,
-        hard_state: HardStateFile,
-        snapshots: SnapshotStore,
-        log: LogStore,
-    ) -> None:
-        self._lock = lock
-        self._hard_state = hard_state
-        self.identity = identity
-        self.snapshots = snapshots
-        self.log = log
+    _lock: DirectoryLock
+    identity: Identity
+    _hard_state: HardStateFile
+    snapshots: SnapshotStore
+    log: LogStore
 
     @classmethod
     def open(
@@ -49,7 +43,7 @@ class NodeStorage:
         """Open the data directory of node node_id, making it if it is new.
 
         founding: the founding members, which a new directory notes; of an existing one only their addresses
-        are changed, and only while its log is empty. Other arguments as for LogStore.open.
+        are changed, and only while its log is empty. Other arguments as for LogStore.
 
         Raises DirectoryLockedError, IdentityError, FormatVersionError, PrereleaseError, DamageError,
         StorageError, DiskFullError (only while a new directory is set up). After an error nothing stays open.
@@ -65,7 +59,7 @@ class NodeStorage:
             hard_state.load()
             snapshots = SnapshotStore.open(directory, cluster, disk=disk)
             snapshot = snapshots.latest()
-            log = LogStore.open(
+            log = LogStore(
                 directory,
                 segment_bytes=segment_bytes,
                 fsync=fsync,

@@ -8,7 +8,7 @@ from pathlib import Path
 from machine.prerelease import PrereleaseError, wrote_entry, wrote_state
 from raft.core.messages import EntryKind
 from raft.storage import segments, snapshot_format
-from raft.storage.disk import Disk
+from raft.storage.disk import Disk, read_part
 from raft.storage.errors import StorageError
 from raft.storage.record import HEADER_SIZE, decode_header, decode_records, scan_segment
 from raft.storage.snapshots import SnapshotFile
@@ -37,11 +37,7 @@ def refuse_prerelease(directory: Path, disk: Disk) -> None:
 def _wrote_log(path: Path, disk: Disk) -> bool:
     """Whether the log that begins with this file is one of 74e8c6b."""
     with suppress(OSError, ValueError):
-        fd = disk.open(path)
-        try:
-            blob = disk.pread(fd, BEGINNING, 0)
-        finally:
-            disk.close(fd)
+        blob = read_part(disk, path, BEGINNING)
         first, _ = decode_header(blob)
         entries = decode_records(blob, HEADER_SIZE, len(scan_segment(blob, first, 0).offsets), first)
         return any(entry.kind == EntryKind.COMMANDS and wrote_entry(entry.data) for entry in entries)

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from raft.core.messages import Entry
-from raft.storage.disk import Disk
+from raft.storage.disk import Disk, read_part
 from raft.storage.errors import CorruptLogError, StorageError
 from raft.storage.record import HEADER_SIZE, RECORD_OVERHEAD, FormatError, decode_records, encode_header
 
@@ -132,10 +132,9 @@ def cut(disk: Disk, segment: Segment, from_index: int) -> None:
     """
     position = segment.cut_position(from_index)
     try:
-        if segment.fd is None:
-            segment.fd = disk.open(segment.path)
-        disk.truncate(segment.fd, position)
-        disk.fsync(segment.fd)
+        fd = descriptor(disk, segment)
+        disk.truncate(fd, position)
+        disk.fsync(fd)
     except OSError as error:
         raise StorageError(f"{segment.path}: cannot cut the file at byte {position}: {error}") from error
     del segment.offsets[max(0, from_index - segment.first_index) :]
@@ -150,6 +149,13 @@ def remove(disk: Disk, directory: Path, segment: Segment) -> None:
         disk.fsync_dir(directory)
     except OSError as error:
         raise StorageError(f"{segment.path}: cannot remove the file: {error}") from error
+
+
+def descriptor(disk: Disk, segment: Segment) -> int:
+    """Open the file, unless it is open, until close(). Raises OSError."""
+    if segment.fd is None:
+        segment.fd = disk.open(segment.path)
+    return segment.fd
 
 
 def close(disk: Disk, segment: Segment) -> None:
@@ -174,13 +180,9 @@ def read(disk: Disk, segment: Segment, lo: int, hi: int, max_bytes: int) -> list
     limit = data_before(lo) + min(max(max_bytes, 0), READ_BYTES)
     hi = lo + max(1, bisect_right(range(lo + 1, hi + 1), limit, key=data_before))
     start = segment.cut_position(lo)
+    count, fd = segment.cut_position(hi) - start, segment.fd
     try:
-        fd = disk.open(segment.path) if segment.fd is None else segment.fd
-        try:
-            blob = disk.pread(fd, segment.cut_position(hi) - start, start)
-        finally:
-            if fd != segment.fd:
-                disk.close(fd)
+        blob = read_part(disk, segment.path, count, start) if fd is None else disk.pread(fd, count, start)
     except OSError as error:
         raise StorageError(f"{segment.path}: cannot read at byte {start}: {error}") from error
     try:

@@ -52,7 +52,7 @@ def _open(disk: FaultyDisk) -> LogStore:
     level = _recovery_log.level
     _recovery_log.setLevel(logging.CRITICAL)  # a line for each torn tail would be most of the time
     try:
-        return LogStore.open(DIRECTORY, disk=disk, segment_bytes=512, prepare_ahead=False)
+        return LogStore(DIRECTORY, disk=disk, segment_bytes=512, prepare_ahead=False)
     finally:
         _recovery_log.setLevel(level)
 
@@ -167,7 +167,7 @@ def identity(data: bytes) -> None:
 
 def _identity_seeds() -> Iterator[bytes]:
     disk = _disk()
-    check_identity(DIRECTORY, "test", 1, founding=samples.SERVERS, disk=disk, now="2026-01-01T00:00:00+00:00")
+    check_identity(DIRECTORY, "test", 1, founding=samples.SERVERS, disk=disk)
     yield disk.file(DIRECTORY / "identity.json")
     yield b'{"format_version": 3, "x": [[[[[[[[]]]]]]]]}'
 

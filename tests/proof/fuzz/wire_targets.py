@@ -167,7 +167,7 @@ def _handshake_seeds() -> Iterator[bytes]:
         for mode in (0, 1, 5, 0x35):
             yield bytes([mode]) + encode_frame(FrameType.HELLO, _pack(own.hello(1, "ab" * 16)))
     for mode in (2, 3):
-        yield bytes([mode]) + encode_frame(FrameType.WELCOME, _pack(theirs.welcome()))
+        yield bytes([mode]) + encode_frame(FrameType.WELCOME, _pack(Welcome(2, "run", "ab" * 16, "cd" * 16)))
         yield bytes([mode]) + encode_frame(FrameType.REFUSED, _pack(Refused("sender", "because")))
     old = msgspec.structs.replace(theirs.hello(1, ""), protocol=1)
     yield b"\x01" + encode_frame(FrameType.HELLO, _pack(old))

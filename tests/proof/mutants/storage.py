@@ -85,7 +85,7 @@ MUTANTS = (
         48,
         "raft/storage/recovery.py",
         "        segments.cut(self._disk, segment, fault.bad_index)\n",
-        "        segment.end = segment.capacity = len(self._read(segment.path)[1])\n",
+        "        segment.end = segment.capacity = len(read_part(self._disk, segment.path))\n",
         "the log goes on behind a torn tail",
     ),
     Mutant(
@@ -119,8 +119,8 @@ MUTANTS = (
     Mutant(
         0,
         "raft/storage/recovery.py",
-        "        if found.last_index < index or (first <= index and found.terms.term(index) != term):\n",
-        "        if found.last_index < index:\n",
+        "        if self.last_index < index or (first <= index and self.terms.term(index) != term):\n",
+        "        if self.last_index < index:\n",
         "after a crash in an install the log goes on with another entry than the snapshot's",
     ),
     Mutant(
@@ -137,8 +137,8 @@ MUTANTS = (
     Mutant(
         0,
         "raft/storage/segments.py",
-        "        disk.truncate(segment.fd, position)\n        disk.fsync(segment.fd)\n",
-        "        disk.truncate(segment.fd, position)\n",
+        "        disk.truncate(fd, position)\n        disk.fsync(fd)\n",
+        "        disk.truncate(fd, position)\n",
         "a truncation is not made durable",
     ),
     Mutant(

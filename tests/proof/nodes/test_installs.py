@@ -39,7 +39,9 @@ KILLS = {
     "before the log is emptied": wrapped(LOG, "LogStore.reset", before="die()"),
     "with the log half emptied": wrapped("raft.storage.segments", "remove", after="die()"),
     "after the log was emptied": wrapped(LOG, "LogStore.reset", after="die()"),
-    "with the first entries behind": wrapped(LOG, "LogStore.append", after="args[0]._base_index and die()"),
+    "with the first entries behind": wrapped(
+        LOG, "LogStore.append", after="args[0].first_index - 1 and die()"
+    ),
 }
 
 
@@ -100,11 +102,11 @@ def test_kill_9_of_the_receiver_at_each_step_of_an_install(tmp_path: Path) -> No
         assert cluster.info(leader)["term"] == term, "nobody was disturbed"
 
 
-@pytest.mark.parametrize(("step", "call"), [("write", "pwrite"), ("put_in_place", "rename")])
+@pytest.mark.parametrize(("step", "call"), [("write", "args[0]._disk.pwrite"), ("put_in_place", "os.rename")])
 def test_clients_are_answered_when_the_disk_hangs_under_a_snapshot(
     tmp_path: Path, step: str, call: str
 ) -> None:
-    hang = f"os.{call} = lambda *_: (print('it hangs', flush=True), time.sleep(60))"
+    hang = f"{call} = lambda *_: (print('it hangs', flush=True), time.sleep(60))"
     with running(tmp_path, allowed=["fatal", "Traceback", "HungDiskError"], **STEADY) as cluster:
         victim = cluster.followers()[0]
         outrun(cluster, kill_leave(cluster, victim))

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from raft.peers import dialer as dialer_module
-from raft.peers.dialer import Backoff, Handover, Incoming, Outgoing
+from raft.peers.dialer import Backoff, Handover, Incoming, News, Outgoing
 from raft.peers.frames import FrameType, encode_frame
 from raft.peers.handshake import PeerAddress
 from raft.peers.messages import Ping
@@ -210,13 +210,13 @@ def test_a_newer_handover_closes_the_older_and_a_closed_one_closes_all() -> None
     handover = Handover(lambda: None)
     pairs = [socket.socketpair() for _ in range(3)]
     first, second, third = (Incoming(2, "run", ours) for ours, _ in pairs)
-    handover.put_incoming(first)
-    handover.put_incoming(second)
+    handover.put(2, first)
+    handover.put(2, second)
     assert first.sock.fileno() == -1
-    assert handover.take() == (False, [second], [], set())
-    assert handover.take() is None
+    assert handover.take() == News(incoming={2: second})
+    assert handover.empty
     handover.close()
-    handover.put_incoming(third)
+    handover.put(2, third)
     assert third.sock.fileno() == -1
     for sock in (*pairs[1], pairs[0][1], pairs[2][1]):
         sock.close()
@@ -231,7 +231,7 @@ def test_a_connection_of_a_replaced_dialer_is_not_adopted(net: Any, listener: so
         stale = one._peers._dialers[2]
         one.set_members(members({2: free_port()}), "")
         drive([one], lambda: not one.connected(2))
-        one._handover.put_outgoing(Outgoing(stale, "run", ours))
+        one._handover.put(2, Outgoing(stale, "run", ours))
         one.poll(0)
         assert not one.connected(2)
         assert ours.fileno() == -1

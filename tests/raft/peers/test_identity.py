@@ -187,7 +187,7 @@ def test_a_connection_that_waits_for_the_worker_is_checked_again(net: Any, liste
         accept_raw(listener, 2, identity="b") as inward,
         dial_raw(one.address, 2, 1, identity="b") as outward,
     ):
-        eventually(lambda: one._handover._incoming and one._handover._outgoing)
+        eventually(lambda: one._handover._news.incoming and one._handover._news.outgoing)
         one.set_members(members(ports, n2="another"), "")
         one.poll(0)
         assert closed_by_peer(inward)

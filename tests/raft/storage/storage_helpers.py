@@ -38,7 +38,7 @@ def make_entries(first: int, last: int, term: int = 1, size: int | None = None) 
 def open_store(disk: FaultyDisk, **options: Any) -> LogStore:
     """The log on that disk, with small segments and without a thread unless options say otherwise."""
     options = {"segment_bytes": 4096, "prepare_ahead": False, **options}
-    return LogStore.open(DIRECTORY, disk=disk, **options)
+    return LogStore(DIRECTORY, disk=disk, **options)
 
 
 def read_log(store: LogStore) -> list[Entry]:

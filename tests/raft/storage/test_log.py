@@ -41,12 +41,12 @@ def test_an_empty_log() -> None:
 def test_what_was_appended_is_there_after_a_restart(tmp_path: Path, prepare_ahead: bool, fsync: bool) -> None:
     entries = make_entries(1, 50) + make_entries(51, 90, term=4)
     options = {"segment_bytes": 1024, "prepare_ahead": prepare_ahead, "fsync": fsync}
-    store = LogStore.open(tmp_path, **options)  # type: ignore[arg-type]
+    store = LogStore(tmp_path, **options)  # type: ignore[arg-type]
     for start in range(0, 90, 7):
         store.append(entries[start : start + 7])
     assert read_log(store) == entries
     store.close()
-    again = LogStore.open(tmp_path, **options)  # type: ignore[arg-type]
+    again = LogStore(tmp_path, **options)  # type: ignore[arg-type]
     assert read_log(again) == entries
     assert again.last_index == 90
     assert (again.term(50), again.term(51)) == (1, 4)
@@ -280,7 +280,7 @@ def test_a_closed_store_refuses_to_write_and_leaves_nothing_open() -> None:
 def test_descriptors_do_not_leak(tmp_path: Path) -> None:
     def rounds(count: int) -> int:
         for _ in range(count):
-            store = LogStore.open(tmp_path, segment_bytes=512)
+            store = LogStore(tmp_path, segment_bytes=512)
             store.append(make_entries(store.last_index + 1, store.last_index + 20))
             store.entries(1, 10, 1000)
             store.truncate_suffix(store.last_index - 5)

@@ -107,7 +107,7 @@ def founders(*ids: int, host: str = "127.0.0.1") -> tuple[Server, ...]:
 
 def test_a_new_directory_notes_its_founding_members_for_ever() -> None:
     disk = make_disk()
-    identity = check_identity(DIRECTORY, "test", 1, founding=founders(2, 1, 3), disk=disk, now="then")
+    identity = check_identity(DIRECTORY, "test", 1, founding=founders(2, 1, 3), disk=disk)
     assert identity.founding_servers() == founders(1, 2, 3)
     content = disk.file(IDENTITY)
     for listed in (founders(1), founders(1, 2, 3, 4), founders(1, 2, 3, host="other"), ()):
@@ -119,12 +119,12 @@ def test_a_new_directory_notes_its_founding_members_for_ever() -> None:
 def test_the_identity_file_is_readable() -> None:
     disk = make_disk()
     known = Server(1, "::1", 7101, 7201, 7301, identity="known already")
-    identity = check_identity(DIRECTORY, "test", 1, founding=[known], disk=disk, now="then")
+    identity = check_identity(DIRECTORY, "test", 1, founding=[known], disk=disk)
     assert json.loads(disk.file(IDENTITY)) == {
         "format_version": 2,
         "cluster": "test",
         "node_id": 1,
-        "created_at": "then",
+        "created_at": identity.created_at,
         "identity": identity.identity,
         "founding": [{"id": 1, "host": "::1", "raft_port": 7101, "client_port": 7201, "http_port": 7301}],
         "cluster_id": "",
@@ -134,7 +134,7 @@ def test_the_identity_file_is_readable() -> None:
 
 def test_each_directory_has_an_identity_of_its_own() -> None:
     """Otherwise a disk that was emptied could not be told from the one that made promises."""
-    seen = {check_identity(DIRECTORY, "test", 1, disk=make_disk(), now="then").identity for _ in range(50)}
+    seen = {check_identity(DIRECTORY, "test", 1, disk=make_disk()).identity for _ in range(50)}
     assert len(seen) == 50
     assert all(len(each) == 32 and int(each, 16) >= 0 for each in seen)
 
@@ -168,7 +168,7 @@ def test_who_joins_keeps_the_founders_that_its_cluster_told() -> None:
 
 def test_a_restored_directory_has_the_new_cluster_id() -> None:
     disk = make_disk()
-    assert check_identity(DIRECTORY, "test", 1, cluster_id="abc", disk=disk).cluster_id == "abc"
+    assert new_identity(DIRECTORY, "test", 1, founding=(), cluster_id="abc", disk=disk).cluster_id == "abc"
     assert check_identity(DIRECTORY, "test", 1, disk=disk).cluster_id == "abc"
 
 
@@ -207,7 +207,7 @@ def test_power_loss_while_a_directory_is_set_up() -> None:
         disk.power_fails_at = point
         done = False
         try:
-            check_identity(DIRECTORY, "test", 1, disk=disk, now="then")
+            check_identity(DIRECTORY, "test", 1, disk=disk)
             done = True
         except PowerLoss:
             pass

@@ -16,7 +16,7 @@ from raft.core.messages import Entry, EntryKind
 from raft.node import RaftNode
 from raft.peers.members import peer_addresses
 from raft.storage.errors import IdentityError
-from raft.storage.identity import check_identity
+from raft.storage.identity import new_identity
 from raft.storage.node_storage import NodeStorage
 from raft.worker.startup import difference, founding_configuration, servers_of
 from settings import Settings, settings_from
@@ -144,7 +144,7 @@ def test_a_directory_without_founding_members_is_refused(tmp_path: Path) -> None
 
 
 def test_the_founding_configuration_has_a_restores_cluster_id(tmp_path: Path) -> None:
-    identity = check_identity(tmp_path, "c", 1, founding=servers(2, 1), cluster_id="abc")
+    identity = new_identity(tmp_path, "c", 1, founding=servers(2, 1), cluster_id="abc")
     expected = Configuration((1, 2), servers=servers(1, 2), cluster_id="abc")
     assert founding_configuration(identity) == expected
 

@@ -9,8 +9,8 @@ class Mutant(NamedTuple):
     """Replace `old`, which stands once in the file, with `new`.
 
     bug: a number of BUGS; 0: our own. scope: where the exhaustive search must find it, too
-    (tests/proof/model/scopes.py). test: the test in tests/raft/core that is tried first; if it is gone or
-    passes, the others are tried.
+    (tests/proof/model/scopes.py). test: for a bug of the core that no transcript shows, the test in
+    tests/raft/core that does. It is tried first; if it is gone or passes, the others are.
     """
 
     bug: int

@@ -40,6 +40,7 @@ MUTANTS = (
         "        if index > state.durable_index and state.log.matches(index, term):\n",
         "        if index > state.durable_index:\n",
         "the fsync of an entry that was truncated meanwhile counts for its successor",
+        test="test_followers.py::test_disk_news_of_an_entry_truncated_meanwhile_makes_nothing_durable",
     ),
     Mutant(
         5,
@@ -47,6 +48,7 @@ MUTANTS = (
         "        and state.voted_for in (None, sender)\n        and keeps_its_promises(state, request)\n",
         "        and keeps_its_promises(state, request)\n",
         "two votes in a term: two leaders",
+        test="test_election.py::test_a_server_grants_at_most_one_vote_per_term",
         scope="elections",
     ),
     Mutant(
@@ -55,6 +57,7 @@ MUTANTS = (
         "    if state.role is not campaigning or (response.vote_granted and response.term != asked_term):\n",
         "    if state.role is not campaigning:\n",
         "a vote given in another term counts",
+        test="test_election.py::test_answers_to_an_earlier_campaign_do_not_count",
         scope="elections",
     ),
     Mutant(
@@ -77,6 +80,7 @@ MUTANTS = (
         "    return candidate != state.leader_id and state.leader_is_alive()\n",
         "    return state.leader_is_alive()\n",
         "a leader that lost its office and asks for pre-votes is refused in its own name",
+        test="test_disturbance.py::test_the_known_leader_itself_gets_the_vote_it_asks_for",
     ),
     Mutant(
         13,
@@ -91,6 +95,7 @@ MUTANTS = (
         "    if loyal and not request.transfer:\n",
         "    if False:\n",
         "a vote request disturbs a living leader",
+        test="test_disturbance.py::test_a_server_that_hears_its_leader_gives_no_vote",
     ),
     Mutant(
         15,
@@ -119,6 +124,7 @@ MUTANTS = (
         "        and state.voted_for in (None, sender)\n        and keeps_its_promises(state, request)\n",
         "        and state.voted_for in (None, sender)\n",
         "a server without its disk votes",
+        test="test_promises.py::test_who_has_lost_its_disk_gives_no_vote",
     ),
     Mutant(
         0,
@@ -126,6 +132,7 @@ MUTANTS = (
         "    return unknown and request.founding and state.node_id in state.configuration.voters\n",
         "    return unknown and state.node_id in state.configuration.voters\n",
         "a server without its disk votes once it has got the beginning of the log again",
+        test="test_configuration.py",
     ),
     Mutant(
         0,
@@ -140,6 +147,7 @@ MUTANTS = (
         "    if state.identity in (recorded, request.voter_identity):\n",
         "    if state.identity == recorded:\n",
         "a member that was away since the founding never votes, though its disk is recorded",
+        test="test_promises.py",
     ),
     Mutant(
         0,
@@ -147,6 +155,7 @@ MUTANTS = (
         "    return unknown and request.founding and state.node_id in state.configuration.voters\n",
         "    return unknown and request.founding\n",
         "who is to join a cluster helps to found another",
+        test="test_promises.py::test_who_joins_founds_no_cluster_and_waits_for_its_log",
     ),
     Mutant(
         0,
@@ -165,6 +174,7 @@ MUTANTS = (
         '{self.first_index} to {self.last_index}")\n',
         "            return 0\n",
         "a compacted term is read as 0",
+        test="test_log.py::test_a_compacted_or_missing_term_is_never_read_as_zero",
     ),
     Mutant(
         24,
@@ -209,6 +219,7 @@ MUTANTS = (
         "state.now < lease_until_ms(state):",
         "state.now < lease_until_ms(state) + state.options.heartbeat_interval_ms:",
         "the lease is looked at when a timer fires, not when a read comes",
+        test="test_reads.py::test_an_expired_lease_asks_the_quorum_again",
     ),
     Mutant(
         35,
@@ -261,6 +272,7 @@ MUTANTS = (
         "    if len(set(configuration.voters) ^ set(state.configuration.voters)) > 1:\n",
         "    if False:\n",
         "two voters at once",
+        test="test_configuration.py::test_two_voters_at_once_are_refused",
         scope="members",
     ),
     Mutant(
@@ -269,6 +281,7 @@ MUTANTS = (
         "    if state.identity and (refusal := refuse_disks(state.configuration, configuration)):\n",
         "    if False:\n",
         "a learner becomes a voter whose vote nobody can trust: two such and nobody is elected",
+        test="test_configuration.py::test_a_voter_needs_a_recorded_disk",
     ),
     Mutant(
         0,
@@ -314,6 +327,7 @@ MUTANTS = (
         "        if entry.index < log.first_index or log.matches(entry.index, entry.term):\n",
         "        if entry.index < log.first_index or entry.index <= state.commit_index:\n",
         "entries that match are truncated and written again",
+        test="test_followers.py::test_conflicting_entries_are_deleted_and_matching_ones_are_not",
         scope="crashes",
     ),
     Mutant(
@@ -334,6 +348,7 @@ MUTANTS = (
         "    if match_index > progress.match_index:\n",
         "    if match_index != progress.match_index:\n",
         "a late answer sets matchIndex back",
+        test="test_replication.py::test_match_never_regresses",
         scope="replication",
     ),
     Mutant(
@@ -342,6 +357,7 @@ MUTANTS = (
         "        if entry.index < log.first_index or log.matches(entry.index, entry.term):\n",
         "        if log.matches(entry.index, entry.term):\n",
         "entries that are compacted away count as missing",
+        test="test_snapshots.py::test_after_compaction_prev_index_0_is_checked_by_what_is_committed_bugs_23",
     ),
     Mutant(
         25,
@@ -363,6 +379,7 @@ MUTANTS = (
         "        if entry.index != index or not term <= entry.term <= request.term:\n",
         "        if not term <= entry.term <= request.term:\n",
         "entries of one message need not follow each other",
+        test="test_followers.py::test_entries_that_no_correct_leader_sends_change_nothing",
     ),
     Mutant(
         26,
@@ -401,6 +418,7 @@ MUTANTS = (
         " under steady load\n",
         "    if True:\n",
         "under steady load a follower whose probe was lost never hears of its leader again",
+        test="test_replication.py::test_a_lost_probe_is_repeated_in_time_under_steady_load",
     ),
     Mutant(
         0,
@@ -424,6 +442,7 @@ MUTANTS = (
         '        require(term <= state.term, f"a snapshot of term {term} in term {state.term}")\n',
         "        state.term = term\n",
         "loading a snapshot lowers the term",
+        test="test_snapshots.py::test_a_snapshot_of_a_future_term_is_an_error_of_this_node_bugs_4",
     ),
     Mutant(
         43,
@@ -468,6 +487,7 @@ MUTANTS = (
         "        if new_term:\n            self.term = term\n            self.voted_for = None\n",
         "        self.voted_for = None\n        if new_term:\n            self.term = term\n",
         "a step-down erases the vote within its term",
+        test="test_election.py::test_the_vote_survives_a_step_down_within_the_term",
         scope="elections",
     ),
     Mutant(
@@ -492,6 +512,7 @@ MUTANTS = (
         "        self.durable_index = min(self.durable_index, self.log.last_index)\n",
         "",
         "what was truncated counts as durable",
+        test="test_followers.py::test_a_truncated_entry_is_no_longer_durable",
     ),
     Mutant(
         37,
@@ -499,6 +520,7 @@ MUTANTS = (
         "            later = [each for each in self.configurations if each[0] > index]\n",
         "            later = self.configurations\n",
         "an installed snapshot leaves a stale configuration in force",
+        test="test_snapshots.py::test_step_6_entries_that_follow_the_snapshot_are_retained",
     ),
     Mutant(
         38,
@@ -521,6 +543,7 @@ MUTANTS = (
         "            self.durable_index = index\n"
         "            later = [each for each in self.configurations if each[0] > index]\n",
         "a configuration survives the reset of its log",
+        test="test_snapshots.py",
     ),
     Mutant(
         40,
@@ -543,6 +566,7 @@ MUTANTS = (
         "            and self.inflight_bytes < options.max_inflight_bytes\n",
         "            len(self.inflight) < options.max_inflight_messages\n",
         "a peer's window has no bound in bytes",
+        test="test_replication.py::test_the_window_is_bounded_in_bytes",
     ),
     Mutant(
         56,
@@ -550,6 +574,7 @@ MUTANTS = (
         "            self.inflight_bytes -= self.inflight.popleft()[1]\n",
         "            self.inflight.popleft()\n",
         "the window's bytes are never given back: soon nothing is sent",
+        test="test_replication.py::test_a_window_that_was_full_empties_and_goes_on",
     ),
     Mutant(
         0,
@@ -557,6 +582,7 @@ MUTANTS = (
         "        if self.log.matches(index, term):\n",
         "        if False:\n",
         "figure 13, step 6: the suffix after a snapshot is thrown away, acknowledged as it was",
+        test="test_snapshots.py::test_step_6_entries_that_follow_the_snapshot_are_retained",
     ),
     Mutant(
         0,
@@ -573,6 +599,7 @@ MUTANTS = (
         '        state.lease_from_ms = float("-inf")\n',
         "        state.transfer_sent = True\n",
         "the lease survives a transfer of leadership",
+        test="test_transfer.py::test_no_lease_outlives_the_request_to_take_over_bugs_32",
     ),
     Mutant(
         42,
@@ -580,5 +607,6 @@ MUTANTS = (
         "    if state.node_id not in state.configuration.voters:\n",
         "    if False:\n",
         "a learner that is told to campaigns",
+        test="test_configuration.py::test_a_learner_does_not_campaign_even_when_told_to_bugs_42",
     ),
 )

@@ -33,7 +33,7 @@ lock:  ## requirements.lock anew: the newest versions that requirements-dev.txt 
 run: setup  ## the demo: database, three nodes and a fleet of followers on this machine; Ctrl-C ends it
 	$(BIN)/python super_node.py demo
 
-test: setup  ## everything that a change can break, in 4 minutes
+test: setup  ## everything that a change can break, in under 4 minutes
 	$(BIN)/python -m pytest -n 3 --dist loadfile --ignore tests/proof
 
 test-python:  ## setup, the demo and what differs most between Pythons, with another one, in a minute: PYTHON=python3.14
@@ -97,7 +97,7 @@ mishaps: setup  ## mishaps in random order, after each of which the cluster has 
 
 RUNS ?= 1000000
 TARGET ?= all
-fuzz: setup  ## every decoder with RUNS=1000000 inputs, guided by coverage (TARGET=all SEED=1)
+fuzz: setup  ## every parser and the client port with RUNS=1000000 inputs, guided by coverage (TARGET=all SEED=1)
 	$(BIN)/python -m tests.proof.fuzz $(TARGET) --runs $(RUNS) --seed $(or $(SEED),1)
 
 mutants: setup  ## each catalogued bug put back: the suite must go red. In minutes: MUTANTS="--quick raft/core"

@@ -16,7 +16,8 @@ import time
 from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from machine.rules import FIRST, NEWEST
 from raft.core.state import CoreState, Role
@@ -24,7 +25,6 @@ from raft.peers.confirmations import Confirmations
 from raft.peers.dialer import Dialer, Handover
 from raft.peers.handshake import (
     NOTHING,
-    PROTOCOL_VERSION,
     Address,
     HandshakeError,
     Hello,
@@ -65,7 +65,7 @@ class Peers:
 
     def __init__(
         self,
-        own: Credentials,
+        own: Hello,
         members: Mapping[int, PeerAddress],
         handover: Handover,
         quiet_log: QuietLog,
@@ -78,13 +78,13 @@ class Peers:
         restored: bool = False,
         dialed_in: Container[int] = (),
     ) -> None:
-        """listed, confirmations, restored: see PeerNetwork. dialed_in: the peers whose connections the worker
-        reads."""
+        """own: what this node says of itself, to nobody yet. listed, confirmations, restored: see
+        PeerNetwork. dialed_in: the peers whose connections the worker reads."""
         self._restored = restored
         self._listed = listed or {}
         self._confirmations = confirmations or Confirmations(own.identity)
         self._dialed_in = dialed_in
-        self._own = own
+        self._own = replace(own, newest_rules=NEWEST)
         self._handover = handover
         self._quiet_log = quiet_log
         self._on_fatal = on_fatal
@@ -108,7 +108,7 @@ class Peers:
     def start(self, raft_port: int) -> None:
         """Begin to dial; before the first handshake. raft_port: where this node really listens."""
         with self._lock:
-            self._own = self._own._replace(raft_port=raft_port)
+            self._own = replace(self._own, raft_port=raft_port)
             self._running = True
             for peer_id in self._members:
                 self._dial(peer_id, self._addresses(peer_id))
@@ -118,7 +118,7 @@ class Peers:
         others = self._others(members)
         with self._lock:
             before, self._members = self._members, others
-            self._own = self._own._replace(cluster_id=cluster_id or self._own.cluster_id)
+            self._own = replace(self._own, cluster_id=cluster_id or self._own.cluster_id)
             for peer_id in others.keys() & self._guests.keys():
                 del self._guests[peer_id]  # the configuration knows better where it is
             if not self._running:
@@ -165,7 +165,7 @@ class Peers:
                 check_hello(hello, own)
             except HandshakeError as refusal:
                 if refusal.cause == "identity" and self._has_leader():
-                    raise _out_of_date(hello.from_id, own.node_id) from None
+                    raise _out_of_date(hello.from_id, own.from_id) from None
                 self.other_data_wanted |= refusal.cause == "identity"
                 raise
             check_rules(hello.from_id, hello.newest_rules, self.rules)
@@ -180,14 +180,15 @@ class Peers:
             text = "node %d: is no member here, let in as a guest; answered at %s:%d"
             _logger.info(text, hello.from_id, *answer_address(hello, source))
         confirmed = self._confirmations.of(hello.identity)
-        return Welcome(own.node_id, own.run_id, own.identity, own.cluster_id, NEWEST, confirmed)
+        return Welcome(own.from_id, own.run_id, own.identity, own.cluster_id, own.newest_rules, confirmed)
 
     def _greet(self, peer_id: int, sock: Stream, dialed: Address) -> Welcome:
         """Introduce this node. Raises HandshakeError if it is refused, or unless the node that answers is the
         one meant; OSError. Dialer threads."""
         with self._lock:
             expected = self._expected(peer_id)
-            hello = self._own.hello(peer_id, expected, self._confirmations.of(expected), dialed)
+        confirmed = self._confirmations.of(expected)
+        hello = replace(self._own, to_id=peer_id, to_identity=expected, confirmed=confirmed, dialed=dialed)
         try:
             welcome = introduce(sock, hello)
         except RefusedByPeerError as refusal:
@@ -213,8 +214,8 @@ class Peers:
         leaves it to its leader to call for `replace`: its own record may be from before one."""
         if recorded in ("", said):
             return
-        if self._has_leader() and self._leader_id != self._own.node_id:
-            raise _out_of_date(self._own.node_id, peer_id)
+        if self._has_leader() and self._leader_id != self._own.from_id:
+            raise _out_of_date(self._own.from_id, peer_id)
         raise HandshakeError("identity", _lost_directory(peer_id), peer_id)
 
     def _check_nameless(self, hello: Hello) -> None:
@@ -235,7 +236,7 @@ class Peers:
                 for dialer in self._dialers.values():
                     dialer.stop()
             self._handover.review()
-            node_id = self._own.node_id
+            node_id = self._own.from_id
             raise HandshakeError("identity", f"node {node_id} {SET_BACK}: {how_to_replace(node_id)}")
 
     def _note_addresses(self, hello: Hello) -> None:
@@ -276,7 +277,7 @@ class Peers:
         with self._lock:
             own, recorded = self._own, self._recorded(peer_id)
             known = peer_id in self._members or peer_id in self._guests
-        same = recorded in ("", identity) and own.may_be_of(cluster_id)
+        same = recorded in ("", identity) and _may_be_one(cluster_id, own.cluster_id)
         return known and same and not self._confirmations.set_back
 
     def dialer(self, peer_id: int) -> Dialer | None:
@@ -327,7 +328,7 @@ class Peers:
     # ---- under the lock ------------------------------------------------------------------------------------
 
     def _others(self, members: Mapping[int, PeerAddress]) -> dict[int, PeerAddress]:
-        return {peer_id: each for peer_id, each in members.items() if peer_id != self._own.node_id}
+        return {peer_id: each for peer_id, each in members.items() if peer_id != self._own.from_id}
 
     def _trusted(self, peer_id: int) -> bool:
         """Whether the peer's identity is not held against it: this node may be the one that is behind."""
@@ -399,69 +400,38 @@ _ANY_HOST = frozenset({"", "0.0.0.0", "::"})  # to listen everywhere: nobody els
 SET_BACK = "has less than it once confirmed, as after a return to an older image or copy of its disk"
 
 
-class Credentials(NamedTuple):
-    """What this node says of itself in the handshake (see Hello). Immutable: replaced when a part changes."""
-
-    node_id: int
-    cluster: str
-    run_id: str
-    identity: str
-    cluster_id: str
-    host: str
-    raft_port: int
-
-    def hello(
-        self, to_id: int, to_identity: str, confirmed: Mark = NOTHING, dialed: Address = ("", 0)
-    ) -> Hello:
-        """The introduction to the node to_id."""
-        return Hello(
-            self.cluster,
-            PROTOCOL_VERSION,
-            self.node_id,
-            to_id,
-            self.run_id,
-            self.identity,
-            self.cluster_id,
-            self.host,
-            self.raft_port,
-            to_identity,
-            NEWEST,
-            confirmed,
-            dialed,
-        )
-
-    def may_be_of(self, cluster_id: str) -> bool:
-        """False if both nodes know their cluster, and it is not the same."""
-        return not cluster_id or self.cluster_id in ("", cluster_id)
-
-
-def check_hello(hello: Hello, own: Credentials) -> None:
+def check_hello(hello: Hello, own: Hello) -> None:
     """Whether the dialer means this node. Raises HandshakeError: cluster, target, identity (of this node) or
     sender."""
     if hello.cluster != own.cluster:
         raise HandshakeError(
             "cluster",
-            f"node {hello.from_id} belongs to cluster {hello.cluster[:100]!r}, node {own.node_id} to "
+            f"node {hello.from_id} belongs to cluster {hello.cluster[:100]!r}, node {own.from_id} to "
             f"{own.cluster[:100]!r}: correct cluster.name or the addresses in config.yaml",
             hello.from_id,
         )
     check_cluster_id(hello.from_id, hello.cluster_id, own)
-    if hello.to_id != own.node_id:
-        text = f"the dialer looks for node {hello.to_id}, this is node {own.node_id}"
+    if hello.to_id != own.from_id:
+        text = f"the dialer looks for node {hello.to_id}, this is node {own.from_id}"
         raise HandshakeError("target", f"{text}: correct the addresses", hello.from_id)
-    if hello.from_id == own.node_id:
-        text = f"two nodes say that they are node {own.node_id}: each needs an id of its own"
+    if hello.from_id == own.from_id:
+        text = f"two nodes say that they are node {own.from_id}: each needs an id of its own"
         raise HandshakeError("sender", text, hello.from_id)
     if hello.to_identity and hello.to_identity != own.identity:
-        raise HandshakeError("identity", _lost_directory(own.node_id), hello.from_id)
+        raise HandshakeError("identity", _lost_directory(own.from_id), hello.from_id)
 
 
-def check_cluster_id(peer_id: int, cluster_id: str, own: Credentials) -> None:
+def _may_be_one(cluster_id: str, other: str) -> bool:
+    """False if both nodes know their cluster, and it is not the same."""
+    return not cluster_id or other in ("", cluster_id)
+
+
+def check_cluster_id(peer_id: int, cluster_id: str, own: Hello) -> None:
     """Raises HandshakeError (cluster) if the peer is of another cluster of this name."""
-    if not own.may_be_of(cluster_id):
+    if not _may_be_one(cluster_id, own.cluster_id):
         raise HandshakeError(
             "cluster",
-            f"node {peer_id} and node {own.node_id} are of different clusters: another cluster of the same "
+            f"node {peer_id} and node {own.from_id} are of different clusters: another cluster of the same "
             "name, perhaps one restored from a backup. Correct the addresses; a node changes clusters with "
             "an empty data directory and RAFT ADD",
             peer_id,
@@ -479,12 +449,12 @@ def check_rules(peer_id: int, newest: int, in_force: int) -> None:
         )
 
 
-def refuse_stranger(peer_id: int, own: Credentials, guests: int | None = None) -> HandshakeError:
+def refuse_stranger(peer_id: int, own: Hello, guests: int | None = None) -> HandshakeError:
     """The refusal of a node that is no member here. guests: how many there are, if that is the reason."""
     full = "" if guests is None else f" (which has {guests} guests already)"
     return HandshakeError(
         "sender" if guests is None else "guests",
-        f"node {peer_id} is not a member in the configuration of node {own.node_id}{full}: it tries again by "
+        f"node {peer_id} is not a member in the configuration of node {own.from_id}{full}: it tries again by "
         f"itself; if it was never added or has been removed, RAFT ADD {peer_id} ... is the way in",
         peer_id,
     )

@@ -29,9 +29,9 @@ from raft.peers.acceptor import Acceptor
 from raft.peers.confirmations import Confirmations
 from raft.peers.dialer import Handover, Incoming, Outgoing
 from raft.peers.frames import MAX_HELLO_BYTES, FrameError, MessageCodec, MessageError
-from raft.peers.handshake import Address, PeerAddress
+from raft.peers.handshake import PROTOCOL_VERSION, Address, Hello, PeerAddress
 from raft.peers.links import IncomingLink, LinkClosedError, OutgoingLink, PeerStatistics
-from raft.peers.members import Credentials, Peers
+from raft.peers.members import Peers
 from raft.peers.messages import PeerMessage
 from security.quiet_log import QuietLog
 from security.tls import Certificates
@@ -83,10 +83,9 @@ class PeerNetwork:
         self.node_id = node_id
         self.run_id = run_id if run_id is not None else uuid.uuid4().hex
         self.address: tuple[str, int] = (listen_on or host, port)  # the actual one after start()
-        own = Credentials(node_id, cluster_name, self.run_id, identity, cluster_id, host, port)
-        longest = own._replace(cluster_id=_ID, raft_port=65535).hello(
-            2**31, _ID, (2**62, 2**62), (_HOST, 65535)
-        )
+        own = Hello(cluster_name, PROTOCOL_VERSION, node_id, 0, self.run_id, identity, cluster_id, host, port)
+        longest = msgspec.structs.replace(own, cluster_id=_ID, raft_port=65535, to_id=2**31, to_identity=_ID)
+        longest = msgspec.structs.replace(longest, confirmed=(2**62, 2**62), dialed=(_HOST, 65535))
         if len(msgspec.msgpack.encode(longest)) > MAX_HELLO_BYTES:
             raise ValueError(f"the cluster name is too long for a hello of {MAX_HELLO_BYTES} bytes")
         self._on_fatal = on_fatal

@@ -21,7 +21,7 @@ import google_crc32c
 from raft.core.effects import HardState
 from raft.core.invariants import require
 from raft.storage.disk import Disk, read_file, replace_file, reserve_file
-from raft.storage.errors import CorruptFileError, DiskFullError, FormatVersionError, StorageError
+from raft.storage.errors import CorruptFileError, FormatVersionError, StorageError
 
 __all__ = ["HardState", "HardStateFile", "decode_hard_state", "encode_hard_state"]
 
@@ -88,8 +88,6 @@ class HardStateFile:
         reserved, self._reserved = self._reserved, False
         try:
             replace_file(self._disk, self.path, encode_hard_state(state), reserved=reserved)
-        except DiskFullError:
-            raise
         except StorageError as error:
             self._failure = error
             raise

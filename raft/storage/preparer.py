@@ -12,7 +12,7 @@ from pathlib import Path
 
 from raft.storage.disk import Disk, is_full
 from raft.storage.errors import StorageError
-from raft.storage.segments import NewFile, discard, new_file
+from raft.storage.segments import Segment, discard, new_file
 
 SPARE_BYTES = 1 << 20  # left to the rest of the node, above all to its hard state
 RETRY_S = 0.2
@@ -36,7 +36,7 @@ class SegmentPreparer:
         self._size = size
         self._changed = threading.Condition()
         self._wanted = True  # a file is to be made or being made; guarded by _changed, like the rest below
-        self._ready: NewFile | None = None
+        self._ready: Segment | None = None
         self._stopping = False
         self._count = 0
         self.failure: StorageError | None = None
@@ -45,7 +45,7 @@ class SegmentPreparer:
         self._thread = threading.Thread(target=self._run, name="segment-preparer", daemon=True)
         self._thread.start()
 
-    def take(self) -> NewFile | None:
+    def take(self) -> Segment | None:
         """A ready file, or None if the disk was full: then the caller tries itself. Starts on the next one.
 
         Waits for a file that is being made: that is sooner done than a second one beside it.
@@ -94,7 +94,7 @@ class SegmentPreparer:
                     break
             return not self._stopping
 
-    def _make(self) -> NewFile | None:
+    def _make(self) -> Segment | None:
         if self._is_full():
             self._say_full(f"{self._directory}: less than {self._size + SPARE_BYTES} bytes are free")
             self._retry_s = RETRY_S

@@ -40,15 +40,6 @@ def is_temporary(name: str) -> bool:
     return _TEMPORARY.fullmatch(name) is not None
 
 
-@dataclass(slots=True)
-class NewFile:
-    """A zero-filled, fsynced file without a name in the log yet. size in bytes."""
-
-    path: Path
-    fd: int
-    size: int
-
-
 @dataclass(slots=True, eq=False)
 class Segment:
     """A segment with its sparse index. offsets[i] is where record first_index + i begins; end is behind the
@@ -72,8 +63,9 @@ class Segment:
         return self.offsets[position] if position < len(self.offsets) else self.end
 
 
-def new_file(disk: Disk, path: Path, size: int) -> NewFile:
-    """Make a zero-filled, fsynced file. Raises OSError (ENOSPC when full), leaving no file behind.
+def new_file(disk: Disk, path: Path, size: int) -> Segment:
+    """Make a zero-filled, fsynced file: a segment without a place in the log. Raises OSError (ENOSPC when
+    full), leaving no file behind.
 
     Overwriting blocks that were written and fsynced before costs the later fdatasync about half of what it
     costs for a file that grows: there is no metadata left to write.
@@ -81,20 +73,21 @@ def new_file(disk: Disk, path: Path, size: int) -> NewFile:
     with contextlib.suppress(FileNotFoundError):
         disk.unlink(path)
     fd = disk.open(path, create=True)
+    file = Segment(path, 0, array("Q"), HEADER_SIZE, size, fd)
     try:
         for offset in range(0, size, len(_ZEROS)):  # in steps that leave the disk free for others
             disk.write(fd, _ZEROS[: size - offset], offset, sync=True)
         disk.fsync(fd)
     except BaseException:
-        discard(disk, NewFile(path, fd, size))
+        discard(disk, file)
         raise
-    return NewFile(path, fd, size)
+    return file
 
 
-def discard(disk: Disk, file: NewFile) -> None:
+def discard(disk: Disk, file: Segment) -> None:
     """Close and remove a temporary file as far as possible; what remains is removed at the next start."""
-    with contextlib.suppress(OSError):
-        disk.close(file.fd)
+    with contextlib.suppress(StorageError):
+        close(disk, file)
     with contextlib.suppress(OSError):
         disk.unlink(file.path)
 
@@ -105,7 +98,7 @@ def size_for(segment_bytes: int, first_record_bytes: int) -> int:
     return segment_bytes if needed <= segment_bytes else (needed + _BLOCK - 1) // _BLOCK * _BLOCK
 
 
-def put_in_place(disk: Disk, directory: Path, file: NewFile, first_index: int, synced: int) -> Segment:
+def put_in_place(disk: Disk, directory: Path, file: Segment, first_index: int, synced: int) -> Segment:
     """Turn a prepared file into the log's next segment, durably.
 
     Raises OSError with nothing changed in the log (the file is gone), or StorageError if it is unknown
@@ -113,7 +106,7 @@ def put_in_place(disk: Disk, directory: Path, file: NewFile, first_index: int, s
     """
     path = directory / segment_name(first_index)
     try:
-        disk.write(file.fd, encode_header(first_index, synced), 0, sync=True)
+        disk.write(descriptor(disk, file), encode_header(first_index, synced), 0, sync=True)
         disk.rename(file.path, path)
     except BaseException:
         discard(disk, file)
@@ -122,7 +115,8 @@ def put_in_place(disk: Disk, directory: Path, file: NewFile, first_index: int, s
         disk.fsync_dir(directory)
     except OSError as error:
         raise StorageError(f"{path}: cannot fsync its directory: {error}") from error
-    return Segment(path, first_index, array("Q"), HEADER_SIZE, file.size, file.fd)
+    file.path, file.first_index = path, first_index
+    return file
 
 
 def cut(disk: Disk, segment: Segment, from_index: int) -> None:

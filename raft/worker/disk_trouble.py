@@ -115,10 +115,9 @@ class FullDisk:
         self._router = router
         self._meter = meter
         self._patience_ms = core.state.options.election_timeout_max_ms
-        self._low = False
         self._blocked_since: float | None = None
         self._hand_over_at = 0.0
-        self._state.log.note_room(*stored.room())
+        self._note_room()
 
     @property
     def blocked(self) -> bool:
@@ -128,11 +127,7 @@ class FullDisk:
     def advance(self, now: float) -> None:
         """Now and then, before the clients' batches are routed."""
         state = self._state
-        room, low = self._stored.room()
-        state.log.note_room(room, low)
-        if low != self._low:
-            self._low = low
-            self._tell()
+        low = self._note_room()
         leads = state.role is Role.LEADER
         self._router.pass_reads_on = low and not leads
         if not leads or not (low or not state.quorum_has_room()):
@@ -149,9 +144,13 @@ class FullDisk:
             self._hand_over_at = now + 2 * self._patience_ms
             self._core.transfer(None, now)
 
-    def _tell(self) -> None:
-        if self._low:
+    def _note_room(self) -> bool:
+        """Tell the core what the disk has left, and people of a change. Returns whether it is full."""
+        room, low = self._stored.room()
+        if low and not self._state.log.low:
             what = "the disk is full: waiting for space, nothing is lost; free some on this disk"
             self._meter.tell(FULL_DISK, what, logging.ERROR, log)
-        else:
+        elif self._state.log.low and not low:
             log.warning("there is space on the disk again: going on")
+        self._state.log.note_room(room, low)
+        return low

@@ -29,8 +29,17 @@ from raft.peers.frames import (
     MessageError,
     encode_frame,
 )
-from raft.peers.handshake import HandshakeError, Hello, PeerAddress, Refused, Welcome, introduce, receive
-from raft.peers.members import Credentials, Peers
+from raft.peers.handshake import (
+    PROTOCOL_VERSION,
+    HandshakeError,
+    Hello,
+    PeerAddress,
+    Refused,
+    Welcome,
+    introduce,
+    receive,
+)
+from raft.peers.members import Peers
 from raft.peers.messages import Forward, PeerMessage
 from raft.storage.hard_state import encode_hard_state
 from raft.storage.record import encode_header, encode_records, scan_segment
@@ -130,7 +139,7 @@ class NoDialers(Peers):
         check(all(0 < port < 65536 for _, port in addresses), f"dials {addresses}")
 
 
-OWN = Credentials(1, "test", "run", "ab" * 16, "cd" * 16, "127.0.0.1", 7101)
+OWN = Hello("test", PROTOCOL_VERSION, 1, 2, "run", "ab" * 16, "cd" * 16, "127.0.0.1", 7101, "ab" * 16)
 
 
 def _fatal(name: str, error: BaseException) -> None:
@@ -144,7 +153,7 @@ def handshake(data: bytes) -> None:
     stream = seal_frames(feed.rest()) if mode & 1 else feed.rest()
     sock = FakeSocket(stream, mode >> 4)
     if mode & 2:
-        welcome = introduce(cast("Any", sock), OWN.hello(2, "ab" * 16))
+        welcome = introduce(cast("Any", sock), OWN)
         check(isinstance(welcome, Welcome) and welcome.node_id == 2, "welcomed by another")
         return
     members = {1: PeerAddress("h", 1), 2: PeerAddress("h", 2, "ab" * 16), 3: PeerAddress("h", 3)}
@@ -161,15 +170,15 @@ def handshake(data: bytes) -> None:
 
 
 def _handshake_seeds() -> Iterator[bytes]:
-    theirs = OWN._replace(node_id=2, identity="ab" * 16)
-    stranger = OWN._replace(node_id=9, host="0.0.0.0")
-    for own in (theirs, stranger, OWN._replace(cluster="other", node_id=3)):
+    theirs = msgspec.structs.replace(OWN, from_id=2, to_id=1)
+    stranger = msgspec.structs.replace(theirs, from_id=9, host="0.0.0.0")
+    for own in (theirs, stranger, msgspec.structs.replace(theirs, cluster="other", from_id=3)):
         for mode in (0, 1, 5, 0x35):
-            yield bytes([mode]) + encode_frame(FrameType.HELLO, _pack(own.hello(1, "ab" * 16)))
+            yield bytes([mode]) + encode_frame(FrameType.HELLO, _pack(own))
     for mode in (2, 3):
         yield bytes([mode]) + encode_frame(FrameType.WELCOME, _pack(Welcome(2, "run", "ab" * 16, "cd" * 16)))
         yield bytes([mode]) + encode_frame(FrameType.REFUSED, _pack(Refused("sender", "because")))
-    old = msgspec.structs.replace(theirs.hello(1, ""), protocol=1)
+    old = msgspec.structs.replace(theirs, protocol=1)
     yield b"\x01" + encode_frame(FrameType.HELLO, _pack(old))
     yield b"\x01" + encode_frame(
         FrameType.HELLO, msgspec.msgpack.encode(msgspec.to_builtins(Hello("", 2, 1, 1, "")))

@@ -130,8 +130,8 @@ MUTANTS = (
         "        disk.fsync_dir(directory)\n"
         "    except OSError as error:\n"
         '        raise StorageError(f"{path}: cannot fsync its directory: {error}") from error\n'
-        "    return Segment",
-        "    return Segment",
+        "    file.path, file",
+        "    file.path, file",
         "a new segment's name is not made durable",
     ),
     Mutant(

@@ -14,7 +14,7 @@ import pytest
 from machine.rules import NEWEST
 from raft.peers.frames import FrameDecoder, FrameType, encode_frame
 from raft.peers.handshake import PROTOCOL_VERSION, HandshakeError, Hello, RefusedByPeerError, introduce
-from raft.peers.members import Credentials, check_hello
+from raft.peers.members import check_hello
 from raft.peers.messages import Ping
 from tests.raft.peers.transport_helpers import (
     CLUSTER,
@@ -359,7 +359,7 @@ def test_what_was_counted_and_heard_of_a_removed_member_is_forgotten(net: Any) -
 
 
 def test_every_refusal_names_both_nodes_and_fits_its_frame() -> None:
-    own = Credentials(1, "x" * 300, "run", "a" * 32, "c" * 32, HOST, 1)
+    own = Hello("x" * 300, PROTOCOL_VERSION, 1, 0, "run", "a" * 32, "c" * 32, HOST, 1)
     good = Hello(own.cluster, PROTOCOL_VERSION, 2, 1, "run", "b" * 32, own.cluster_id, HOST, 2)
     check_hello(good, own)
     for changes in ({"cluster": "y" * 300}, {"cluster_id": "d"}, {"to_id": 3}, {"to_identity": "d"}):

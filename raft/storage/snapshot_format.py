@@ -99,25 +99,19 @@ class SnapshotEncoder:
 
     def __init__(self, header: SnapshotHeader) -> None:
         """Raises ValueError if a part of the header is larger than the format allows."""
-        self._header = header
-        self._crc = 0
+        cluster, configuration = header.cluster.encode(), header.configuration
+        if len(configuration) > MAX_CONFIGURATION or len(cluster) > MAX_CLUSTER:
+            raise ValueError("the configuration or the cluster's name is too long for a snapshot")
+        blob = _HEADER.pack(MAGIC, VERSION, 0, header.index, header.term, len(cluster), len(configuration))
+        blob += cluster + configuration
+        self._header: bytes = blob[:12] + _crc32c(blob[:12] + blob[16:]).to_bytes(4, "little") + blob[16:]
+        self._crc = _crc32c(self._header)
         self._chunks = 0
         self._bytes = 0
-        if len(header.configuration) > MAX_CONFIGURATION or len(header.cluster.encode()) > MAX_CLUSTER:
-            raise ValueError("the configuration or the cluster's name is too long for a snapshot")
 
     def header(self) -> bytes:
         """The file's first bytes."""
-        header = self._header
-        cluster = header.cluster.encode()
-        fields = (header.index, header.term, len(cluster), len(header.configuration))
-        rest = _HEADER.pack(MAGIC, VERSION, 0, *fields)[16:] + cluster + header.configuration
-        blob = (
-            _HEADER.pack(MAGIC, VERSION, _crc32c(MAGIC + VERSION.to_bytes(4, "little") + rest), *fields)
-            + rest[24:]
-        )
-        self._crc = _crc32c(blob)
-        return blob
+        return self._header
 
     def chunk(self, data: bytes) -> bytes:
         """data as a chunk. Raises ValueError unless it has 1 to MAX_CHUNK bytes."""

@@ -316,7 +316,7 @@ class SnapshotWriter:
         return self._store.put_in_place(self._file, self._header)
 
     def abort(self) -> None:
-        """Give it up; a second call, or one after commit(), does nothing."""
+        """Give it up; a second call, or one after commit(), does no harm."""
         self._file.discard()
 
 

@@ -31,6 +31,8 @@ REFUSED_PAUSE_MS = 1000.0  # doubled with each refusal: a leader whose file is d
 LONGEST_PAUSE_MS = 60_000.0
 JOIN_S = 5.0
 
+_Loaded = tuple[SnapshotHeader, Configuration, Machine]
+
 
 class _Source(NamedTuple):
     """Which file bytes are of. Two nodes' snapshots of one entry are equal in content, but not byte by byte:
@@ -48,7 +50,7 @@ class Incoming:
 
     source: _Source
     file: NewSnapshotFile
-    outcome: tuple[SnapshotHeader, Configuration, Machine] | BaseException | None = None
+    outcome: _Loaded | BaseException | None = None
 
 
 class SnapshotReceiver:
@@ -112,7 +114,7 @@ class SnapshotReceiver:
                 if isinstance(incoming.outcome, BaseException):
                     self.drop()
                     raise incoming.outcome
-                self._install(incoming.file, *incoming.outcome, now)
+                self._install(incoming.file, incoming.outcome, now)
 
     def drop(self) -> None:
         """Give up what is being received or loaded. The thread ends with its next piece."""
@@ -180,14 +182,8 @@ class SnapshotReceiver:
     def _machine_of(self, pieces: Iterator[bytes]) -> Machine:
         return Machine.load(self._store.cluster, pieces)
 
-    def _install(
-        self,
-        file: NewSnapshotFile,
-        header: SnapshotHeader,
-        configuration: Configuration,
-        machine: Machine,
-        now: float,
-    ) -> None:
+    def _install(self, file: NewSnapshotFile, loaded: _Loaded, now: float) -> None:
+        header, configuration, machine = loaded
         self.incoming = None
         self._store.put_in_place(file, header)
         self._store.prune()  # a node that is often behind receives many before it takes one itself

@@ -22,7 +22,7 @@ class Network:
     does not depend on what becomes of it.
 
     A snapshot's chunks and their answers stay in order everywhere: to a sender an earlier offset is a peer
-    that has lost something, so each answer that was overtaken would make it send a window's worth again."""
+    that has lost something, so each answer that was overtaken would make it send a chunk again."""
 
     def __init__(
         self,

@@ -31,8 +31,6 @@ from tests.proof.fuzz.mutation import WORDS
 from tests.proof.fuzz.target import Feed, FuzzFailure, Target, check
 from tests.released.kept import CLUSTER, state_of_74e8c6b
 
-_decode = msgspec.msgpack.decode
-
 
 def batch(data: bytes) -> None:
     """The data of a COMMANDS entry."""

@@ -19,6 +19,7 @@ from ledger.policy import Long, Policy, Time
 KEPT_CLOSED = 1000
 MOST_TURNS = 10_000  # in an interval, unless turn_every is too low for that
 PIECE = 500  # turns that one entry deals or judges; part of the rules
+PIECE_MS = 10  # from one piece to the next, as followers are told
 
 
 class OpenInterval(msgspec.Struct, array_like=True):

@@ -14,7 +14,7 @@ from commands import OK, WRITE, Error, RefusedError, Reply, Simple, Words, comma
 from ledger.arguments import integer
 from ledger.claims import Adjustment, Claim, Claims, Payout, PayoutClaim, PayoutRecord
 from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, Follower, Followers
-from ledger.intervals import ClosedInterval, Intervals, OpenInterval, Verdict
+from ledger.intervals import PIECE, PIECE_MS, ClosedInterval, Intervals, OpenInterval, Verdict
 from ledger.outbox import DAY_MS, DEFAULT_BYTES, DayRow, IntervalRecord, Outbox, ProjectionBatch, Row
 from ledger.policy import Policy
 
@@ -144,6 +144,9 @@ class Ledger:
         left_ms = 0 if interval is None else interval.ends_at(length_ms) - context.at_ms
         if context.rules >= 3:  # the log's time may have jumped, which ends no interval
             left_ms = min(max(left_ms, 0), length_ms)
+        if context.rules >= 5 and interval is not None:
+            # Only this close counts: the error of many would add up, and who comes late loses its turn.
+            left_ms += (len(interval.turns) + self.intervals.undealt) // PIECE * PIECE_MS
         return max(0, (number - self.intervals.last - 1) * length_ms + left_ms)
 
     def changed(self, follower: Follower, context: Context) -> None:
@@ -286,7 +289,7 @@ class Events:
 
     def __init__(self) -> None:
         self._pending: list[tuple[str, str]] = []
-        self.worked_on = 0  # followers, by pieces of intervals and payouts
+        self.worked_on = 0  # followers, one for each command, and those of a piece
         self.forget_counts()
 
     def forget_counts(self) -> None:

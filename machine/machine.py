@@ -127,6 +127,7 @@ class Machine:
 
     def _with_ledger(self, function: Callable[[Ledger, Context, Words], Reply], words: Words) -> Reply:
         context = Context(self.applied_index, self.applied_term, self.kv.at_ms, self.rules)
+        self.ledger.events.worked_on += 1
         return function(self.ledger, context, words)
 
     @property

@@ -10,6 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ledger.intervals import PIECE_MS
 from ledger.state import Ledger
 from machine.machine import Machine
 from tests.ledger.ledger_driver import Driver
@@ -208,3 +209,13 @@ def test_the_outbox_keeps_as_many_intervals_in_pieces_as_whole_ones(monkeypatch:
     run = fleet()
     play(run, [(1, {*FLEET, *MEMBERS}, [])] * 5)
     assert [row.interval for row in outcomes(run.book.ledger)] == [3] * 14 + [4] * 14 + [5] * 14
+
+
+def test_followers_are_told_to_come_when_the_close_is_through(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("ledger.state.PIECE", 3)
+    book = fleet().book
+    book.open()
+    assert book.do("FOLLOWER REPORT", "w0", 1, "x") == f"OK 2 {2000 + 4 * PIECE_MS}"
+    book.close()
+    waits = [str(book.do("FOLLOWER JOIN", "w0", "1.0")) for _ in pieces(book)]
+    assert waits == [f"OK 2 {left * PIECE_MS}" for left in (3, 2, 1, 0)]

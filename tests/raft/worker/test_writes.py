@@ -51,6 +51,15 @@ def test_a_node_that_is_behind_applies_one_piece_of_an_interval_in_a_turn() -> N
         bench.turn()
 
 
+def test_a_turn_applies_fewer_commands_of_followers_than_of_keys() -> None:
+    bench = following()
+    bench.replicate([b"~TERM", b"2", policy_json(), members_json()])
+    joins, first = [[b"FOLLOWER", b"JOIN", b"w", b"1.0"]] * 100, bench.machine.applied_index + 1
+    entries = [bench.entry(index, *joins, term=bench.state.term) for index in range(first, first + 10)]
+    bench.turn((2, bench.heartbeat(2, None, *entries)))
+    assert first <= bench.machine.applied_index < first + 5
+
+
 def test_an_entry_is_applied_with_the_term_it_was_proposed_in() -> None:
     """Snapshots say it. Here a newer term is heard of between the commit and the turn's end."""
     bench = leading()

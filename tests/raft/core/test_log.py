@@ -75,3 +75,11 @@ def test_the_term_of_a_snapshot_is_known_before_the_disk_has_seen_the_reset() ->
     log.reset(2, 4)
     log.append([Entry(3, 5, 1, b"")])
     assert (log.term(2), log.first_index_of_term_at(3), log.last_index_of_term(1)) == (4, 3, None)
+
+
+def test_what_was_truncated_is_not_read_from_memory() -> None:
+    log = RaftLog(Disk())
+    log.append(log_of(1, 1, 1))
+    log.truncate(2)
+    log.append([Entry(2, 4, 1, b"new")])
+    assert [entry.term for entry in log.entries(1, 3, 1000)] == [1, 4]

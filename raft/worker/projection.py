@@ -8,7 +8,7 @@ from collections.abc import Callable
 from ledger.outbox import ProjectionBatch
 from ledger.state import Ledger
 
-ROWS_PER_BATCH = 2000  # what the worker copies in one turn
+ROWS_PER_BATCH = 1200  # what the worker copies in one turn: a piece of an interval with its followers fits
 
 
 class ProjectorFeed:

@@ -60,7 +60,7 @@ check: setup  ## lint, format, types
 # The program as users install it: compiled, where a C compiler is there.
 INSTALLED := .venv-installed/bin/super-node
 installed: $(INSTALLED)  ## the program as pip installs it, in .venv-installed: a minute or two
-$(INSTALLED): requirements.lock pyproject.toml setup.py _syscalls.c config.yaml \
+$(INSTALLED): requirements.lock pyproject.toml setup.py _speedups.c config.yaml \
               $(wildcard *.py) $(shell find settings security raft clients machine ledger database web cli demo -name '*.py')
 	test -x .venv-installed/bin/pip || $(PYTHON) -m venv --clear .venv-installed
 	.venv-installed/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock .

@@ -115,6 +115,7 @@ class Command(NamedTuple):
     check: Callable[[Words], Error | None] | None
     nested: bool
     alone: bool
+    quick: bool
     at_once: bool
     subscribed: bool
     rules: int
@@ -171,6 +172,7 @@ def command(
     check: Callable[[Words], Error | None] | None = None,
     nested: bool = True,
     alone: bool = False,
+    quick: bool = False,
     at_once: bool = False,
     subscribed: bool = False,
     rules: int = 1,
@@ -185,11 +187,13 @@ def command(
     admin: only the categories @admin, @dangerous and @all give it to a user, or its own name.
     group: as in COMMAND DOCS.
     slow: whether this read goes through many keys or followers, or a function that says so of its words; the
-    worker answers one such read a turn.
+    worker answers one such read a turn. A slow command about the connection gets a thread of its own.
     check(words): why it cannot go into the log.
     nested: whether it may stand inside another command: in MULTI and, a read or a write, in ONCE. A read that
     may not never goes into the log.
     alone: everything before it must be answered first.
+    quick: the worker answers this command about the connection. The client-handler thread answers the others,
+    each of them alone.
     at_once: MULTI does not queue it.
     subscribed: a RESP2 client may say it while it is subscribed.
     rules: the version that brought this read or write (machine/rules.py). Before all nodes know it, it is
@@ -207,7 +211,7 @@ def command(
         _note(
             Command(
                 name, use, kind, function, on, fewest, most, keys, reach, admin, group, help, slow, check,
-                nested, alone, at_once, subscribed, rules,
+                nested, alone, quick, at_once, subscribed, rules,
             )
         )  # fmt: skip
         return function

@@ -23,7 +23,7 @@ from setuptools.command.build_ext import build_ext
 # All of them are compiled, or none. A module that defines a msgspec.Struct cannot be among them: mypyc drops
 # the options of such a class.
 COMPILED = (
-    "clients/connection.py", "clients/handler.py", "clients/request.py", "clients/resp.py",
+    "clients/connection.py", "clients/port.py", "clients/request.py", "clients/resp.py",
     "machine/keys.py", "machine/machine.py", "machine/strings.py", "meter.py",
     "raft/node.py",
     "raft/core/core.py", "raft/core/election.py", "raft/core/log.py", "raft/core/reads.py",
@@ -52,7 +52,7 @@ def extensions(directory: Path) -> list[Extension]:
         group_name="super_node",
         target_dir=str(directory / "c"),
     )
-    return [*compiled, Extension("_syscalls", ["_syscalls.c"], optional=True)]
+    return [*compiled, Extension("_speedups", ["_speedups.c"], optional=True)]
 
 
 def can_compile(directory: Path) -> bool:

@@ -1,29 +1,28 @@
-"""Short system calls that keep the interpreter's lock. Any thread.
+"""Sockets: waiting for them, listening, and short system calls that keep the interpreter's lock. Any thread.
 
-socket.send() gives the lock away before the call and must get it back behind it, which takes longer than the
-call itself as soon as a second thread has something to do: measured with one that does the same, a send and a
-recv of 5 bytes took 30 µs with the lock given away and 5.5 µs with it kept. So what cannot block and copies
-little keeps it; what may take long (fdatasync, a poll that waits, a large piece) gives it away as ever.
+socket.send() gives the lock away and must get it back. While another thread computes, as the projector does,
+that takes a whole switch interval for each call. So what cannot block and copies little keeps the lock; what
+may take long (fdatasync, a poll, a large piece) gives it away as ever.
 
-Where setup.py has compiled the program, these functions are those of _syscalls.c. Elsewhere they call the C
-library through ctypes, which takes 1 to 2 µs more a call. Other sockets than plain ones (TLS) are asked
-themselves.
+Where setup.py has compiled the program, these functions are those of _speedups.c. Elsewhere they call the C
+library through ctypes. Other sockets than plain ones (TLS) are asked themselves.
 """
 
 from __future__ import annotations
 
 import ctypes
 import errno
+import importlib
 import os
 import select
 import socket
 import sys
-from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Protocol
+import threading
+from typing import Any, Protocol, TypeVar
 
 SHORT_BYTES = 64 * 1024  # the kernel copies this in about 10 µs
-_ONE = (1).to_bytes(8, sys.byteorder)
-_AGAIN = (errno.EAGAIN, errno.EWOULDBLOCK)
+_PIECE_BYTES = 1 << 20
+_Function = TypeVar("_Function")
 
 
 def _library() -> ctypes.PyDLL | None:
@@ -36,8 +35,6 @@ def _library() -> ctypes.PyDLL | None:
             function.argtypes = (ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
             function.restype = ctypes.c_ssize_t
         library.send.argtypes = (ctypes.c_int, ctypes.c_char_p, ctypes.c_size_t, ctypes.c_int)
-        library.write.argtypes = (ctypes.c_int, ctypes.c_char_p, ctypes.c_size_t)
-        library.write.restype = ctypes.c_ssize_t
     except (OSError, AttributeError):
         return None
     return library
@@ -46,7 +43,7 @@ def _library() -> ctypes.PyDLL | None:
 _C = _library()
 _Plain = socket.socket if _C is not None else None  # the type of a socket that these functions call for
 if _C is not None:
-    _c_send, _c_recv, _c_write = _C.send, _C.recv, _C.write
+    _c_send, _c_recv = _C.send, _C.recv
     _SEND_FLAGS = socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL
     _RECV_FLAGS = int(socket.MSG_DONTWAIT)
 
@@ -77,20 +74,44 @@ class Buffer:
         self.address = ctypes.addressof(self._memory)
 
 
-def send(sock: Stream, data: bytes) -> int:
-    """As sock.send(data) of a non-blocking socket: how many bytes it took. Raises OSError, BlockingIOError
-    when it takes none."""
-    size = len(data)
-    if type(sock) is not _Plain or size > SHORT_BYTES:
-        return sock.send(data)
-    while True:
-        sent: int = _c_send(sock.fileno(), data, size, _SEND_FLAGS)
-        if sent >= 0:
-            return sent
-        _raise_unless_interrupted()
+def in_c(name: str, twin: _Function) -> _Function:
+    """The function of this name in _speedups.c if that was compiled; else its twin in Python."""
+    try:
+        found: _Function = getattr(importlib.import_module("_speedups"), name)
+    except ImportError:
+        return twin
+    return found
 
 
-def receive(sock: Stream, buffer: Buffer, most: int = 0) -> int:
+def _send(sock: Stream, data: bytes) -> int:
+    """Sends as much as a non-blocking socket takes, so that epoll will tell when it takes more. Returns how
+    many bytes that were, perhaps 0. Raises OSError."""
+    total = 0
+    try:
+        while total < len(data):
+            if type(sock) is not _Plain or total or len(data) > SHORT_BYTES:
+                total += sock.send(memoryview(data)[total:])
+            elif (sent := _c_send(sock.fileno(), data, len(data), _SEND_FLAGS)) >= 0:
+                total += sent
+            else:
+                _raise_unless_interrupted()
+    except BlockingIOError:
+        pass
+    return total
+
+
+def send_waiting(sock: Stream, waiting: bytearray) -> int:
+    """The same for bytes that the socket did not take before; what it takes now leaves `waiting`."""
+    before, full = len(waiting), False
+    while waiting and not full:
+        piece = bytes(waiting[:_PIECE_BYTES])
+        sent = send(sock, piece)
+        del waiting[:sent]
+        full = sent < len(piece)
+    return before - len(waiting)
+
+
+def _receive(sock: Stream, buffer: Buffer, most: int = 0) -> int:
     """As sock.recv_into(buffer, most) of a non-blocking socket: how many bytes came, 0 at the end of the
     stream. most: 0, or more than the buffer has, is all of it. Raises OSError, BlockingIOError when there is
     nothing."""
@@ -105,44 +126,9 @@ def receive(sock: Stream, buffer: Buffer, most: int = 0) -> int:
         _raise_unless_interrupted()
 
 
-class WakeUp:
-    """An eventfd to be polled with other descriptors. signal() may be called by any thread at any time: the
-    descriptor lives as long as anyone can name it, so that its number is nobody else's meanwhile."""
-
-    def __init__(self) -> None:
-        self.fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
-
-    def signal(self) -> None:
-        """Make it readable. Raises OSError."""
-        signal_eventfd(self.fd)
-
-    def clear(self) -> None:
-        """It is readable no more. The thread that polls; BlockingIOError if it was not."""
-        os.eventfd_read(self.fd)
-
-    def __del__(self) -> None:
-        os.close(self.fd)
-
-
-def receive_bytes(sock: Stream, buffer: Buffer) -> bytes:
+def _receive_bytes(sock: Stream, buffer: Buffer, most: int = 0) -> bytes:
     """What receive() gets into the buffer, b"" at the end of the stream. Raises as receive()."""
-    return bytes(buffer.view[: receive(sock, buffer)])
-
-
-def poll_now(epoll: select.epoll) -> list[tuple[int, int]]:
-    """As epoll.poll(0). Raises OSError."""
-    return epoll.poll(0)
-
-
-def signal_eventfd(fd: int) -> None:
-    """As os.eventfd_write(fd, 1). Raises OSError; a full counter counts as signalled."""
-    if _C is None:
-        os.eventfd_write(fd, 1)
-        return
-    while _c_write(fd, _ONE, 8) != 8:
-        if ctypes.get_errno() in _AGAIN:
-            return
-        _raise_unless_interrupted()
+    return bytes(buffer.view[: _receive(sock, buffer, most)])
 
 
 def _raise_unless_interrupted() -> None:
@@ -151,9 +137,45 @@ def _raise_unless_interrupted() -> None:
         raise OSError(code, os.strerror(code))
 
 
-if not TYPE_CHECKING:
-    with suppress(ImportError):  # not compiled
-        from _syscalls import poll_now, receive, receive_bytes, send, signal_eventfd  # noqa: F401
+send = in_c("send", _send)
+receive = in_c("receive", _receive)
+receive_bytes = in_c("receive_bytes", _receive_bytes)
+
+
+class Poller:
+    """An epoll for one thread to wait in, which any thread can wake, also after close()."""
+
+    def __init__(self) -> None:
+        self._fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
+        self.epoll = select.epoll()
+        self.epoll.register(self._fd, select.EPOLLIN | select.EPOLLET)  # each write is an edge: nobody reads
+        self._asleep = self._woken = False
+        self._lock = threading.Lock()  # against close(): the number must not come to name another file
+
+    def wait(self, timeout_s: float) -> list[tuple[int, int]]:
+        """As epoll.poll; -1 is for ever. One of the descriptors may be the poller's own."""
+        self._asleep = True
+        events = self.epoll.poll(0 if self._woken else timeout_s)
+        self._asleep = self._woken = False
+        return events
+
+    def wake(self) -> None:
+        """Makes the wait under way, or else the next one, return at once. It costs a system call only if the
+        thread sleeps. wait() sets _asleep, then reads _woken; here it is the other way round, so one of the
+        two sees the other."""
+        self._woken = True
+        if self._asleep:
+            self._asleep = False
+            with self._lock:
+                if not self.epoll.closed:
+                    os.eventfd_write(self._fd, 1)
+
+    def close(self) -> None:
+        """Twice is harmless."""
+        with self._lock:
+            if not self.epoll.closed:
+                self.epoll.close()
+                os.close(self._fd)
 
 
 def breathe() -> None:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import secrets
 from functools import partial
 
-from clients.connection import Connection, InThread
+from clients.connection import Connection
 from commands import ANY, CONNECTION, OK, Error, Reply, Words, command, integer, shown
-from security.users import Denied, User, Users, categories, permitted
+from security.users import Denied, User, categories, permitted
 
 _acl = partial(command, kind=CONNECTION, group="server")
 _admin = partial(_acl, admin=True)
@@ -82,16 +82,10 @@ def _log(connection: Connection, words: Words) -> Reply:
     return [*log.latest(max(0, integer(words[2])) if len(words) == 3 else _LOGGED)]
 
 
-@_admin("ACL LOAD", words=2, alone=True, help="Reads the users file again; who has changed is disconnected")
-def _load(connection: Connection, _words: Words) -> Reply | InThread:
-    users = connection.server.users
-    has_file = bool(users.digest)
-    return InThread(partial(_read_again, users)) if has_file else _read_again(users)
-
-
-def _read_again(users: Users) -> Reply:
+@_admin("ACL LOAD", words=2, slow=True, help="Reads the users file again; who has changed is disconnected")
+def _load(connection: Connection, _words: Words) -> Reply:
     try:
-        users.load()
+        connection.server.users.load()
     except ValueError as error:
         return Error(f"ERR {error}")
     return OK

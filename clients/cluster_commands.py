@@ -78,7 +78,7 @@ def _memory(_status: NodeStatus, server: ServerState) -> _Fields:
         "used_memory_peak": peak,
         "used_memory_peak_human": f"{peak / 2**20:.2f}M",
         "total_system_memory": os.sysconf("SC_PHYS_PAGES") * resource.getpagesize(),
-        "mem_clients_normal": sum(client.output_bytes + client.parser.buffered for client in clients),
+        "mem_clients_normal": sum(len(client.output) + client.parser.buffered for client in clients),
         "mem_fragmentation_ratio": "1.00",
         "maxmemory": 0,
         "maxmemory_policy": "noeviction",

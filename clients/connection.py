@@ -1,20 +1,10 @@
 """One client's connection: its socket, what it has said of itself, and what is still to be sent.
 
-Who may touch what:
+The worker owns a connection, but while a batch is with the client-handler thread: then that thread owns what
+the client has said of itself, and calls deliver(). Any thread may call send(), drop() and poke().
 
-| part | thread |
-| --- | --- |
-| everything not named below | the handler thread that owns the connection |
-| `send`, `deliver`, and with them the output buffer (under `_lock`) and `failure` | any |
-| `busy` | set by the handler before it submits a batch, cleared by whoever answers it |
-| `answered_bytes`, `watched` | whoever answers, before it clears `busy`; the handler while it is clear |
-| `request` | likewise |
-| `unfinished` | set by whoever answers, cleared by the handler, which then clears `busy` |
-| `resume` | likewise; set by the thread of an InThread |
-| `waiting` | written by the handler alone, read by whoever answers |
-
-At most one batch is under way. While it is, the handler reads nothing more from the socket: input stays in
-the kernel and TCP slows the client down. The same while output waits for a client that does not read.
+At most one batch is under way. While it is, nothing more is read from the socket: input stays in the
+kernel and TCP slows the client down. The same while output waits for a client that does not read.
 
 Behind Connection stand the queue of a transaction, the subscriptions, and ServerState, which all connections
 of the port share.
@@ -28,11 +18,11 @@ import socket
 import threading
 import time
 from bisect import bisect_left
-from collections.abc import Callable
-from typing import Protocol
+from collections import deque
+from typing import Final, Protocol
 
 from clients.request import Request
-from clients.resp import NULL_BYTES, OK_BYTES, RequestParser, encode_push
+from clients.resp import OK_BYTES, RequestParser, encode_push
 from commands import (
     LONGEST_PATTERN,
     PLAIN,
@@ -50,13 +40,12 @@ from security.quiet_log import QuietLog
 from security.tls import TlsSocket
 from security.users import User, Users
 from settings import Settings
-from sockets import Stream, send
+from sockets import Poller, Stream, send, send_waiting
 from status import NodeStatus
 
 REDIS_VERSION = "7.2.0"  # the Redis whose behaviour clients may rely on
-SINGLE_BYTES = 8192  # a longer command goes the long way, which costs it little more: clients/handler.py
 
-LARGE_ANSWERS = 4 * 1024 * 1024  # bytes that one batch's answers should about stay below
+LARGE_ANSWERS: Final = 4 * 1024 * 1024  # bytes that one batch's answers should about stay below
 MAX_ANSWER_BYTES = 64 * 1024 * 1024  # output waiting for a client that asks faster than it reads
 MAX_PUSH_BYTES = 8 * 1024 * 1024  # the same for a subscriber, to whom more keeps coming
 
@@ -67,69 +56,41 @@ STRANGER_S = 10.0  # until it has logged in
 MOST_WRONG_SECRETS = 3  # of one connection
 
 
-class Owner(Protocol):
-    """What a connection knows of the handler thread it belongs to."""
-
-    subscriptions: Subscriptions
-    server: ServerState
-
-    def poke(self, connection: Connection) -> None:
-        """Lets the handler thread look at this connection soon. Any thread."""
-
-
 class Connection:
     """See the module's docstring for who may touch what."""
 
-    __slots__ = (
-        "_lock", "_out", "address", "answered_bytes", "backlog", "batch_limit", "batch_size", "busy",
-        "channels", "closed", "closing", "created_s", "failure", "hangup", "last_command",
-        "last_s", "library", "library_version", "local_address", "name", "number", "owner", "parser",
-        "patterns", "protocol", "queue", "registered", "request", "resume", "server", "sock", "tls",
-        "unfinished", "user", "waiting", "watched", "wrong_secrets",
-    )  # fmt: skip
-
-    def __init__(
-        self,
-        sock: Stream,
-        address: str,
-        number: int,
-        owner: Owner,
-        parser: RequestParser,
-    ) -> None:
-        """Takes over a connected socket. address: the client's, for people; number: unique here."""
+    def __init__(self, sock: Stream, address: str, server: ServerState) -> None:
+        """Takes over a connected socket. address: the client's, for people."""
         sock.setblocking(False)
         self.sock = sock
         self.tls = sock if isinstance(sock, TlsSocket) else None
         self.address = address
         self.local_address = shown_address(sock.getsockname())
-        self.number = number
-        self.owner = owner
-        self.server = owner.server
-        self.parser = parser
+        self.number = next(server.numbers)
+        self.server = server
+        self.parser = RequestParser(server.settings.limits.max_request_bytes)
         self.created_s = self.last_s = time.monotonic()
         self.last_command = b""  # its name in the command table, in any case; empty: none, or an unknown one
-        self.registered = False  # with the owner's epoll
         self.wrong_secrets = 0
         self.forget_session()
 
-        self.backlog: list[list[bytes]] = []  # parsed commands that wait for the batch before them
-        self.batch_limit = 32  # most commands in the next batch: see the handler
+        self.backlog: list[Words] = []  # parsed commands that wait for the batch before them
+        self.batch_limit = 32  # most commands in the next batch
         self.batch_size = 0  # commands in the last one
         self.answered_bytes = 0  # size of the last batch's answers
         self.busy = False  # a batch is under way
-        self.request: Request | None = None  # the batch under way, as it was submitted at last_s
-        # Answers of a batch whose EXEC the handler has to complete.
-        self.unfinished: tuple[LocalCommands, list[bytes]] | None = None
-        self.resume: Callable[[], None] | None = None  # what the handler does once an InThread is done
-        self.waiting = False  # there may be input: in the kernel, in the parser or in the backlog
+        self.request: Request | None = None  # its reads and writes, taken at last_s
+        self.registered = False  # with the worker's poller
+        self.poked = False  # it is among the server's ready ones
+        self.waiting = False  # the kernel may have input
         self.hangup = False  # the client has closed its side: read on until that shows
+        self.refused = False  # it was told that its bytes are no commands
         self.closing = False  # close as soon as all output is gone
         self.closed = False
-        self.failure: str | None = None  # why the handler must close it at once
+        self.failure: str | None = None  # why the worker must close it at once
 
-        # Held for one non-blocking send: answers and pushes must not interleave.
-        self._lock = threading.Lock()
-        self._out = bytearray()
+        self.output = bytearray()  # what the kernel has not taken yet
+        self._lock = threading.Lock()  # for one send: answers and published messages must not interleave
 
     def forget_session(self) -> None:
         """Back to how a connection begins (RESET); subscriptions must have been ended before."""
@@ -145,112 +106,77 @@ class Connection:
         self.watched: dict[bytes, int] = {}  # keys with the index after which they must not change
 
     @property
-    def idle(self) -> bool:
-        """Whether the next bytes begin a command that may be carried out at once, and plainly: no answers
-        wait, no transaction was begun, no subscription changes what may be said. What its user may say
-        is another question: `user.plain`. Handler thread."""
-        return not (
-            self.busy
-            or self.backlog
-            or self._out
-            or not self.parser.empty
-            or self.queue is not None
-            or self.failure is not None
-            or self.closing
-            or self.channels
-            or self.patterns
-            # The long way has to find out how much it may take at a time.
-            or self.batch_limit < 2
-            or self.answered_bytes > LARGE_ANSWERS
-        )
-
-    @property
     def subscribed(self) -> bool:
         """Whether messages may be pushed to this client."""
         return bool(self.channels or self.patterns)
 
-    @property
-    def output_bytes(self) -> int:
-        """Bytes that the kernel has not taken yet."""
-        return len(self._out)
+    def poke(self) -> None:
+        """Has the worker serve this connection soon."""
+        if not self.poked:
+            self.poked = True
+            self.server.ready.append(self)
+            self.server.poller.wake()
+
+    def drop(self, why: str) -> None:
+        """Has the worker close this connection; nothing more is sent."""
+        self.failure = self.failure or why
+        self.poke()
 
     def send(self, data: bytes) -> None:
-        """Sends, or keeps what the socket does not take. Never blocks, never raises for the client's doings.
-
-        Any thread. A client that is gone or leaves too much unread gets a `failure`, and its handler a poke.
-        """
-        with self._lock:
+        """Sends, or keeps what the socket does not take. Never blocks. A client that is gone, or leaves too
+        much unread, is dropped."""
+        self._lock.acquire()  # compiled, `with` takes three times as long
+        try:
             if self.closed or self.failure is not None:
                 return
-            if not self._out:
-                sent = self._send_now(data)
-                if sent == len(data):
-                    return  # nearly always
-                data = data[sent:]
-            self._out += data
-            self._judge_output()
-        if self._has_failed():
-            self.owner.poke(self)
-
-    def _has_failed(self) -> bool:
-        """A call, because mypy would assume that `failure` is still None, and compiled code insist on it."""
-        return self.failure is not None
-
-    def flush(self) -> None:
-        """Sends what waits, as far as the socket takes it. Handler thread, when it became writable."""
-        with self._lock:
-            while self._out and self.failure is None:
-                sent = self._send_now(bytes(self._out[: 1 << 20]))
-                del self._out[:sent]
-                if sent == 0:
-                    break
-
-    def _send_now(self, data: bytes) -> int:
-        """How many bytes went; goes on until the socket is full, so that epoll will tell when it is not."""
-        total = 0
-        try:
-            total = send(self.sock, data)
-            while total < len(data):
-                total += send(self.sock, data[total:])
-        except (BlockingIOError, InterruptedError):
-            pass
+            sent = 0 if self.output else send(self.sock, data)
+            if sent < len(data):
+                self._keep(data[sent:])
         except OSError as error:
-            self.failure = f"sending failed: {error.strerror or error}"
-        return total
+            self.drop(f"sending failed: {error.strerror or error}")
+        finally:
+            self._lock.release()
 
-    def _judge_output(self) -> None:
+    def _keep(self, data: bytes) -> None:
+        self.output += data
         limit = MAX_PUSH_BYTES if self.subscribed else MAX_ANSWER_BYTES
         if not self.user.logged_in:
             limit = STRANGER_ANSWER_BYTES
-        if len(self._out) > limit and self.failure is None:
-            self.failure = f"it left {len(self._out)} bytes unread (limit {limit})"
+        if len(self.output) > limit:
+            self.drop(f"it left {len(self.output)} bytes unread (limit {limit})")
+
+    def flush(self) -> None:
+        """Sends what waits, as far as the socket takes it."""
+        with self._lock:
+            try:
+                send_waiting(self.sock, self.output)
+            except OSError as error:
+                self.drop(f"sending failed: {error.strerror or error}")
 
     def deliver(self, answers: list[bytes]) -> None:
-        """Sends a batch's answers and makes the connection free for the next batch. Whoever answered it.
+        """Sends a batch's answers and makes the connection free for the next batch.
 
-        No wake-up is lost: the handler writes `waiting` and then reads `busy`; here `busy` is written and
-        then `waiting` read. However the two interleave, at least one sees the other's write (Dekker): the
-        handler goes on itself, or it is poked. Both is harmless. The order of the last two statements must
-        not change.
+        No wake-up is lost where the handler calls this: the worker writes `waiting` and then reads `busy`;
+        here `busy` is written and then `waiting` read. So at least one sees the other's write (Dekker).
         """
         data = answers[0] if len(answers) == 1 else b"".join(answers)
         self.answered_bytes = len(data)
         self.send(data)
-        request = self.request
-        if request is not None:
-            self.request = None
-            self.server.note_answers(self, request, answers)
+        self.server.note_answers(self, answers)
+        self.request = None
         self.busy = False
-        if self.waiting:
-            self.owner.poke(self)
+        more = self.waiting or bool(self.backlog) or self.parser.ready
+        ends = self.closing or self.server.stopping or self.parser.error is not None
+        if more or ends or not self.user.logged_in:
+            self.poke()
 
     def close(self) -> None:
-        """Closes the socket; answers that come later are dropped. Handler thread; twice is harmless."""
+        """Closes the socket; answers that come later are dropped. Twice is harmless."""
         with self._lock:  # no other thread may be inside send() when the descriptor's number becomes free
             if self.closed:
                 return
             self.closed = True
-            self._out.clear()
+            self.output.clear()
             close_gently(self.sock)
 
     def __repr__(self) -> str:
@@ -402,6 +328,8 @@ def _push(listeners: set[Connection], message: list[Reply]) -> int:
     encoded: dict[int, bytes] = {}
     size = 0
     for connection in listeners:
+        if connection.closing or connection.refused:  # the handler has yet to end its subscriptions
+            continue
         data = encoded.get(connection.protocol)
         if data is None:
             data = encoded[connection.protocol] = encode_push(message, connection.protocol)
@@ -414,10 +342,7 @@ def _push(listeners: set[Connection], message: list[Reply]) -> int:
 
 
 class Backend(Protocol):
-    """The node, as the handler thread sees it."""
-
-    def submit(self, request: Request) -> bool:
-        """Hands a request to the worker, which answers it. False, taking nothing: too many are pending."""
+    """The node, as commands about it see it."""
 
     def status(self) -> NodeStatus:
         """The newest published snapshot."""
@@ -432,30 +357,24 @@ class Raw:
         self.encoded = encoded
 
 
-class InThread:
-    """A function's answer that means: `work` takes long, so a thread of its own calls it for the reply. Only
-    this connection waits. The command must be described as `alone`."""
-
-    __slots__ = ("work",)
-
-    def __init__(self, work: Callable[[], Reply]) -> None:
-        self.work = work
-
-
 class ServerState:
-    """One a ClientServer. connections: the acceptor thread adds them, the handler takes them out."""
+    """One a ClientServer. connections: the acceptor thread adds them, the worker takes them out. ready: those
+    that the worker is to serve. stopping: it takes no more commands, and closes who has none under way."""
 
     def __init__(
-        self, backend: Backend, settings: Settings, users: Users | None = None, meter: Meter | None = None
+        self, backend: Backend, settings: Settings, poller: Poller, users: Users, meter: Meter
     ) -> None:
         self.backend = backend
-        self.meter = meter or Meter()
         self.settings = settings
-        self.users = users or Users()
+        self.poller = poller
+        self.meter = meter
+        self.users = users
         self.users.on_change.append(self._end_revoked)
         self.connections: dict[int, Connection] = {}  # by Connection.number
+        self.ready: deque[Connection] = deque()
+        self.subscriptions = Subscriptions()
         self.numbers = itertools.count(1)
-        self.single_bytes = min(SINGLE_BYTES, settings.limits.max_request_bytes)
+        self.stopping = False
         self.host = ""
         self.port = 0  # 0: not listening
         self._quiet_log = QuietLog(logging.getLogger(__name__))
@@ -465,47 +384,45 @@ class ServerState:
         self._quiet_log.warning(cause, f"client {address.rpartition(':')[0]}", text)
 
     def _end_revoked(self) -> None:
-        """Has the handler close the connections of users that the file has changed. Any thread."""
+        """Has the worker close the connections of users that the file has changed. Any thread."""
         for connection in list(self.connections.values()):
             if connection.user.revoked:
-                connection.owner.poke(connection)
+                connection.poke()
 
     def note_commands(self, commands: list[Words]) -> None:
-        """Counts commands that the handler has taken."""
-        calls, names = self.meter.calls, [words[0] for words in commands]
-        if names.count(names[0]) == len(names) and names[0] in PLAIN:  # most pipelines repeat one command
-            calls[names[0]] = calls.get(names[0], 0) + len(names)
-            return
-        for words in commands:
-            name = words[0]
+        """Counts commands that were taken. Most pipelines repeat one command: a run is counted at once."""
+        calls, first = self.meter.calls, 0
+        for at in range(1, len(commands) + 1):
+            name = commands[first][0]
             if name not in PLAIN:
-                name = name_of(words)
-            calls[name] = calls.get(name, 0) + 1
+                name = name_of(commands[first])
+            elif at < len(commands) and commands[at][0] == name:
+                continue
+            calls[name] = calls.get(name, 0) + at - first
+            first = at
 
-    def note_answers(self, connection: Connection, request: Request, answers: list[bytes]) -> None:
-        """Counts a request that was answered. It does little: whoever answers calls it each time.
-
-        The time of a pipeline counts for its last command."""
-        meter, took_s, count = self.meter, time.monotonic() - connection.last_s, request.count
+    def note_answers(self, connection: Connection, answers: list[bytes]) -> None:
+        """Counts a batch that was answered. The time of a pipeline counts for its last command."""
+        meter, request = self.meter, connection.request
+        meter.bytes_out += connection.answered_bytes
+        for answer in answers:
+            if answer is not OK_BYTES:
+                self._note_kinds(answers, reads=request is not None and not request.writes)
+                break
+        if request is None:
+            return
+        took_s, count = time.monotonic() - connection.last_s, request.count
         times = meter.writes if request.writes else meter.reads
         times.counts[bisect_left(times.bounds, took_s)] += count
         times.sum_s += took_s * count
         name, seconds = connection.last_command, meter.seconds
         seconds[name] = seconds.get(name, 0.0) + took_s * count
-        meter.bytes_out += connection.answered_bytes
-        if answers.count(OK_BYTES) < len(answers):
-            self.note_kinds(answers, reads=not request.writes)
         if took_s >= SLOW_S:
-            self._note_slow(connection, request.operations[0][1], took_s)
+            self._note_slow(connection, request.commands[0], took_s)
 
-    def note_kinds(self, answers: list[bytes], reads: bool) -> None:
+    def _note_kinds(self, answers: list[bytes], reads: bool) -> None:
         """Counts errors, and of reads how many found something."""
         meter = self.meter
-        if reads and max(answers) < b"%":  # a pipeline of GETs: texts and nulls alone, which begin with $
-            misses = answers.count(NULL_BYTES[2])
-            meter.misses += misses
-            meter.hits += len(answers) - misses
-            return
         for answer in answers:
             if not answer:
                 continue
@@ -530,7 +447,9 @@ class ServerState:
         self.meter.slow_command(shown, words, took_s, connection.address, connection.name)
 
 
-_MINUS, _DOLLAR, _UNDERSCORE = b"-$_"
+_MINUS: Final = ord("-")
+_DOLLAR: Final = ord("$")
+_UNDERSCORE: Final = ord("_")
 
 
 def name_of(words: Words) -> bytes:

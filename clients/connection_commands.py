@@ -72,7 +72,7 @@ def describe(connection: Connection) -> str:
         "qbuf": connection.parser.buffered,
         "obl": 0,
         "oll": 0,
-        "omem": connection.output_bytes,
+        "omem": len(connection.output),
         "cmd": connection.last_command.decode("ascii").replace(" ", "|").lower() or "NULL",
         "user": connection.user.name,
         "resp": connection.protocol,
@@ -150,7 +150,7 @@ def _checked_name(what: str, name: bytes) -> bytes:
 # --- The connection itself ---
 
 
-@_connection("PING", words=(1, ANY), subscribed=True, help="Answers PONG, or the message given")
+@_connection("PING", words=(1, ANY), subscribed=True, quick=True, help="Answers PONG, or the message given")
 def _ping(connection: Connection, words: Words) -> Reply | Raw:
     if len(words) > 2:
         return Error("ERR wrong number of arguments for 'ping' command")
@@ -159,7 +159,7 @@ def _ping(connection: Connection, words: Words) -> Reply | Raw:
     return words[1] if len(words) == 2 else Simple("PONG")
 
 
-@_connection("ECHO", words=2, help="Answers the message given")
+@_connection("ECHO", words=2, quick=True, help="Answers the message given")
 def _echo(_connection: Connection, words: Words) -> Reply:
     return words[1]
 
@@ -193,7 +193,7 @@ def _quit(connection: Connection, _words: Words) -> Reply:
     help="Puts the connection back to how it began",
 )
 def _reset(connection: Connection, _words: Words) -> Reply:
-    connection.owner.subscriptions.remove(connection)
+    connection.server.subscriptions.remove(connection)
     connection.forget_session()
     return Simple("RESET")
 
@@ -201,7 +201,7 @@ def _reset(connection: Connection, _words: Words) -> Reply:
 def _become(connection: Connection, user: User) -> None:
     """What one user may hear is not for the next."""
     if user is not connection.user:
-        connection.owner.subscriptions.remove(connection)
+        connection.server.subscriptions.remove(connection)
     connection.user = user
 
 
@@ -422,11 +422,11 @@ def _accepted(_connection: Connection, _words: Words) -> Reply:
 @_pubsub("PSUBSCRIBE", words=(2, ANY), reach=Reach.PATTERNS, help="Listens to channels that match patterns")
 def _subscribe(connection: Connection, words: Words) -> Raw:
     pattern = words[0][:1] in b"Pp"
-    return Raw(connection.owner.subscriptions.subscribe(connection, words[1:], pattern))
+    return Raw(connection.server.subscriptions.subscribe(connection, words[1:], pattern))
 
 
 @_pubsub("UNSUBSCRIBE", words=(1, ANY), help="Stops listening to channels")
 @_pubsub("PUNSUBSCRIBE", words=(1, ANY), help="Stops listening to patterns")
 def _unsubscribe(connection: Connection, words: Words) -> Raw:
     pattern = words[0][:1] in b"Pp"
-    return Raw(connection.owner.subscriptions.unsubscribe(connection, words[1:], pattern))
+    return Raw(connection.server.subscriptions.unsubscribe(connection, words[1:], pattern))

@@ -8,14 +8,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, Final
 
 from commands import OK, Error, Reply, Simple
-from sockets import breathe
+from sockets import breathe, in_c
 
-OK_BYTES = b"+OK\r\n"
-NULL_BYTES = (b"", b"", b"$-1\r\n", b"_\r\n")  # by protocol
-_BULK_HEADERS = tuple(b"$%d\r\n" % length for length in range(2048))
+OK_BYTES: Final = b"+OK\r\n"
+NULL_ARRAY: Final = b"*-1\r\n"
+NULL_BYTES: Final[tuple[bytes, ...]] = (b"", b"", b"$-1\r\n", b"_\r\n")  # by protocol
+_BULK_HEADERS: Final = [b"$%d\r\n" % length for length in range(2048)]
 _SMALL_INTEGERS = tuple(b":%d\r\n" % number for number in range(1024))
 _BREAKS = str.maketrans("\r\n", "  ")
 
@@ -26,6 +27,8 @@ def encode_reply(reply: Reply, protocol: int) -> bytes:
     A map becomes a flat field, value array in RESP2; CR and LF in a status or an error become spaces, so that
     no text can break the framing. Raises TypeError for what is not a Reply: a bug in who made it.
     """
+    if type(reply) is bytes:
+        return _bulk(reply)
     if reply is OK:
         return OK_BYTES
     if reply is None:
@@ -141,9 +144,8 @@ def _append(parts: list[bytes], reply: Reply, protocol: int) -> None:
 #
 # * `parse_request` reads one command. It refuses a size that is too large before those bytes come, and says
 #   how many bytes are missing. It judges everything unusual.
-# * `FastReader` cuts a whole pipeline at its line breaks, takes the pieces for words, and encodes the
-#   commands again. If that gives the bytes that came, they were well-formed. If not (a word may have a line
-#   break in it), it leaves them to `parse_request`.
+# * `read_commands` takes the whole, well-formed commands at the beginning of what came, and leaves the rest
+#   to `parse_request`. Where setup.py has compiled the program, it is the function of _speedups.c.
 #
 # `RequestParser` joins them for one connection. It holds at most max_request_bytes plus one read.
 
@@ -153,10 +155,10 @@ _MAX_HEADER_BYTES = 32  # "*1048576\r\n" needs 10
 _SMALLEST_ARGUMENT = 6  # "$0\r\n\r\n"
 _SHORT_BYTES = 1024
 _ARRAY, _BULK = ord("*"), ord("$")
-_WORDS = {b"*%d" % words: words for words in range(1, 129)}  # of a command, for FastReader
+_WORDS = {b"*%d" % words: words for words in range(1, 129)}  # of a command
 _TWO = b"*2\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n"
 _THREE = b"*3\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n"
-_USUAL_PIECES = 7  # of a command with three words; of longer ones FastReader reads fewer than it might
+_USUAL_PIECES = 7  # of a command with three words; of longer ones read_commands takes fewer than it might
 
 
 class ProtocolError(Exception):
@@ -164,123 +166,91 @@ class ProtocolError(Exception):
 
 
 class RequestParser:
-    """Turns one connection's bytes into commands, for its handler thread alone.
+    """Turns one connection's bytes into commands.
 
-    Once `error` is set, nothing more is parsed; the commands before it have been handed out.
+    buffered: how many bytes wait to be parsed or completed. ready: take() has something new without more
+    input. Once `error` is set, nothing more is parsed; the commands before it have been handed out.
     """
 
-    __slots__ = ("_fast", "_max_bytes", "_missing", "_parts", "_size", "error")
-
-    def __init__(self, max_request_bytes: int, fast: FastReader) -> None:
-        """max_request_bytes bounds one command with its framing; a thread's parsers may share `fast`."""
+    def __init__(self, max_request_bytes: int) -> None:
+        """max_request_bytes bounds one command with its framing."""
         self._max_bytes = max_request_bytes
-        self._fast = fast
         self._parts: list[bytes] = []
-        self._size = 0  # bytes in _parts
         self._missing = 0  # bytes that must be there before another try makes sense; 0: no command has begun
+        self.buffered = 0
+        self.ready = False
         self.error: ProtocolError | None = None
-
-    @property
-    def buffered(self) -> int:
-        """Bytes that wait to be parsed or completed."""
-        return self._size
-
-    @property
-    def empty(self) -> bool:
-        """Whether what is fed next begins a new command."""
-        return not self._size and self.error is None
-
-    @property
-    def ready(self) -> bool:
-        """Whether take() or error may have something new without more input."""
-        return self.error is not None or (self._size > 0 and self._size >= self._missing)
-
-    def feed(self, data: bytes) -> None:
-        """Adds what was read from the socket."""
-        if self.error is None:
-            self._parts.append(data)
-            self._size += len(data)
 
     def fail(self, problem: str) -> None:
         """What came breaks a rule that the parser does not know."""
         self.error = ProtocolError(f"Protocol error: {problem}")
-        self._parts, self._size = [], 0
+        self._parts, self.buffered, self.ready = [], 0, False
 
-    def take(self, limit: int, max_bytes: int = 0) -> list[list[bytes]]:
-        """Up to `limit` complete commands, each a non-empty list of words; fewer: more input is needed.
-        max_bytes: a lower bound than usual for each of them."""
-        max_bytes = min(max_bytes, self._max_bytes) if max_bytes else self._max_bytes
-        if not self._size or self._size < self._missing:
+    def take(self, data: bytes, limit: int, max_bytes: int = 0) -> list[list[bytes]]:
+        """Adds what was read from the socket, and returns up to `limit` complete commands, each a non-empty
+        list of words. max_bytes: a lower bound than usual for each of them."""
+        if self.error is not None:
             return []
-        data = self._parts[0] if len(self._parts) == 1 else b"".join(self._parts)
+        if self.buffered:
+            self._parts.append(data)
+            self.buffered += len(data)
+            if self.buffered < self._missing:
+                return []
+            data, self._parts = b"".join(self._parts), []
+        max_bytes = min(max_bytes, self._max_bytes) if max_bytes else self._max_bytes
         commands: list[list[bytes]] = []
         position = 0
-        if not self._missing:  # at the start of a command
-            commands, position = self._fast.read(data, limit, max_bytes)
-            if position == self._size:
-                self._parts, self._size = [], 0
-                return commands
-        try:
-            position = self._take_exactly(data, position, commands, limit, max_bytes)
-        except ProtocolError as error:
-            self.error = error
-            position = len(data)
-        self._keep(data, position)
-        return commands
-
-    def _take_exactly(
-        self, data: bytes, position: int, commands: list[list[bytes]], limit: int, max_bytes: int
-    ) -> int:
-        """Goes on from `position` in plain Python; a finished partial command hands over to `fast` again."""
-        size = len(data)
-        while position < size and len(commands) < limit:
-            args, end = parse_request(data, position, max_bytes)
-            if args is None:
-                self._missing = end
-                return position
-            was_partial, self._missing = self._missing, 0
+        if not self._missing:  # else a long command would be cut up each time that more of it comes
+            commands, position = read_commands(data, limit, max_bytes)
+        while position < len(data) and len(commands) < limit:
+            try:
+                words, end = parse_request(data, position, max_bytes)
+            except ProtocolError as error:
+                self.error, position = error, len(data)
+                break
+            completed, self._missing = self._missing, end if words is None else 0
+            if words is None:
+                break
             position = end
-            if args:
-                commands.append(args)
-            if was_partial and position < size and len(commands) < limit:
-                more, used = self._fast.read(data[position:], limit - len(commands), max_bytes)
+            if words:
+                commands.append(words)
+            if completed and len(commands) < limit:
+                more, used = read_commands(data[position:], limit - len(commands), max_bytes)
                 commands += more
                 position += used
-        return position
-
-    def _keep(self, data: bytes, position: int) -> None:
-        if position == len(data):
-            self._parts = []
-            self._size = 0
-        else:
-            self._parts = [data[position:]] if position else [data]
-            self._size = len(data) - position
+        self.buffered = len(data) - position
+        self.ready = self.buffered > 0 and not self._missing
+        if self.buffered:
+            self._parts.append(data[position:])
+        return commands
 
 
-class FastReader:
-    """The common case: see above. Keeps nothing between calls."""
+def split_commands(data: bytes, limit: int, max_bytes: int) -> tuple[list[list[bytes]], int]:
+    """read_commands in Python: up to `limit` commands from the start of `data`, and how many bytes they took.
 
-    def read(self, data: bytes, limit: int, max_bytes: int) -> tuple[list[list[bytes]], int]:
-        """Up to `limit` commands from the start of `data`, and how many bytes they took.
+    It cuts at the line breaks, takes the pieces for words, and encodes the commands again. If that gives the
+    bytes that came, they were well-formed. If not, as when a word has a line break in it, it takes none.
+    """
+    commands: list[list[bytes]] = []
+    if len(data) > max_bytes or data[:1] != b"*":
+        return commands, 0
+    pieces = data.split(b"\r\n", limit * _USUAL_PIECES)  # no more: the next call would cut them again
+    end = len(pieces) - 1  # the last one is what follows the last line break
+    begin = 0
+    while begin < end and len(commands) < limit:
+        words = _WORDS.get(pieces[begin], 0)
+        after = begin + 1 + 2 * words  # a length and a word each
+        if not words or after > end:
+            break
+        commands.append(pieces[begin + 2 : after : 2])
+        begin = after
+    written = b"".join(map(encoded, commands))
+    return (commands, len(written)) if data.startswith(written) else ([], 0)
 
-        ([], 0) when the bytes need a closer look. The rest may need it, too, or is an unfinished command, or
-        beyond the limit.
-        """
-        commands: list[list[bytes]] = []
-        if len(data) > max_bytes or data[:1] != b"*":
-            return commands, 0
-        pieces = data.split(b"\r\n", limit * _USUAL_PIECES)  # no more: the next call would cut them again
-        end = len(pieces) - 1  # the last one is what follows the last line break
-        begin = 0
-        while begin < end and len(commands) < limit:
-            words = _WORDS.get(pieces[begin], 0)
-            after = begin + 1 + 2 * words  # a length and a word each
-            if not words or after > end:
-                break
-            commands.append(pieces[begin + 2 : after : 2])
-            begin = after
-        written = b"".join([encoded(args) for args in commands])
-        return (commands, len(written)) if data.startswith(written) else ([], 0)
+
+read_commands: Final[Callable[[bytes, int, int], tuple[list[list[bytes]], int]]] = in_c(
+    "read_commands", split_commands
+)
 
 
 def encoded(args: list[bytes]) -> bytes:

@@ -1,11 +1,9 @@
-"""ClientServer: the client port. One acceptor thread, and one handler thread that serves all connections.
+"""ClientServer: the client port and its two threads.
 
-acceptor ──new socket──▶ handler ──Request──▶ Backend (the worker), which answers it
-                            ▲
-publish(channel, payload) ──┘
-
-Two handlers made 7 % less SETs a second and 9 % less GETs (50 clients, compiled): the worker waited for the
-interpreter's lock behind both.
+acceptor thread ──new socket──▶ ClientPort, on the worker ──Request──▶ the worker's turn, which answers it
+                                     │ HELLO, INFO, SUBSCRIBE …
+                                     ▼
+publish(channel, payload) ────▶ Handler, the client-handler thread
 """
 
 from __future__ import annotations
@@ -20,34 +18,37 @@ from collections.abc import Callable
 import clients.acl_commands  # its commands
 import clients.cluster_commands  # likewise
 import clients.slow_log  # noqa: F401  # likewise
-from clients.connection import Backend, ServerState, close_gently, shown_address
-from clients.handler import Handler, OnFatal
+from clients.connection import Backend, Connection, ServerState, close_gently, shown_address
+from clients.handler import Handler
 from clients.handshakes import Handshakes
+from clients.port import ClientPort
 from meter import Meter
 from security import ports
 from security.quiet_log import QuietLog
 from security.tls import Certificates
 from security.users import Users
 from settings import Settings
-from sockets import Stream, listen
+from sockets import Poller, Stream, listen
 
 OnClient = Callable[[Stream, object], None]
+OnFatal = Callable[[str, BaseException], None]
 
 log = logging.getLogger(__name__)
 
 _BACKLOG = 1024
 _ACCEPTED_A_TURN = 32  # then the handshakes under way go on: so a crowd does not push itself out
-_JOIN_GRACE_S = 2.0
+_JOIN_S = 2.0
 _FULL = b"-ERR max number of clients reached\r\n"
 
 
 class ClientServer:
-    """Speaks RESP with clients on behalf of a Backend. Every public method may be called by any thread."""
+    """Speaks RESP with clients. Any thread may call its methods; `sockets` is the worker's part."""
 
     def __init__(
         self,
         backend: Backend,
         settings: Settings,
+        poller: Poller,
         host: str,
         port: int,
         on_fatal: OnFatal,
@@ -56,10 +57,10 @@ class ClientServer:
         certificates: Certificates | None = None,
         meter: Meter | None = None,
     ) -> None:
-        """port 0: any free port, see `port`. on_fatal(thread name, exception): a thread here died.
+        """poller: the worker's. port 0: any free one. on_fatal(thread name, exception): a thread here died.
         on_client(socket, address): gets each client that has connected, and gives it to serve(); None: serve
         does. users: who may say what; None: everything. certificates: for TLS, None is without."""
-        self._state = ServerState(backend, settings, users, meter)
+        self._state = ServerState(backend, settings, poller, users or Users(), meter or Meter())
         self._max_clients = settings.limits.max_clients
         self._quiet_log = QuietLog(log)
         self._host = host
@@ -67,12 +68,16 @@ class ClientServer:
         self._on_fatal = on_fatal
         self._on_client = on_client or self.serve
         self._certificates = certificates
-        self._handler = Handler("clients-1", self._state, on_fatal)
+        self.handler = Handler(self._state)
+        self.sockets = ClientPort(self._state, self.handler)
         self._listener: socket.socket | None = None
         self._running = False
         self._lock = threading.Lock()  # start, stop, and taking one more client
-        self._wake_read, self._wake_write = socket.socketpair()
-        self._acceptor = threading.Thread(target=self._run_acceptor, name="clients-acceptor", daemon=True)
+        self._accepting = Poller()
+        self._threads = [
+            threading.Thread(target=self._run, args=(name, body), name=name, daemon=True)
+            for name, body in (("clients-acceptor", self._accept_all), ("client-handler", self.handler.run))
+        ]
 
     @property
     def port(self) -> int:
@@ -94,28 +99,36 @@ class ClientServer:
         self._listener = listen(self._host, self._wanted_port, "clients", _BACKLOG)
         self._listener.setblocking(False)
         self._state.host, self._state.port = self._host, self._listener.getsockname()[1]
-        self._handler.start()
         self._running = True
-        self._acceptor.start()
+        for thread in self._threads:
+            thread.start()
 
-    def stop(self, timeout_s: float = 5.0) -> None:
-        """Accepts no more, answers what is under way, closes every connection, within about `timeout_s`.
-
-        The backend must still be answering. Requests not read yet are not executed. Twice is harmless.
-        """
+    def finish(self, timeout_s: float) -> None:
+        """Takes no more clients and no more commands, and waits at most so long until the worker has answered
+        what is under way and closed every connection. Commands that it has not read are not executed."""
         with self._lock:
-            was_running, self._running = self._running, False
-        if not was_running:
-            return
+            self._running = False
+        self._accepting.wake()
+        self._state.stopping = True
+        for connection in list(self._state.connections.values()):
+            connection.poke()
         deadline = time.monotonic() + timeout_s
-        self._wake_write.send(b"x")
-        self._acceptor.join(timeout_s + _JOIN_GRACE_S)
-        self._handler.stop(deadline)
-        ended = self._handler.join(timeout_s + _JOIN_GRACE_S)
-        self._wake_read.close()
-        self._wake_write.close()
-        if not ended or self._acceptor.is_alive():
-            log.error("a thread of the client server does not end")
+        while self.connected and time.monotonic() < deadline:
+            time.sleep(0.005)
+
+    def close(self) -> None:
+        """Ends the threads and closes every connection. The worker must have ended. Twice is harmless."""
+        self.finish(0.0)
+        if self.connected:
+            log.warning("%d clients cut off in mid-request", self.connected)
+        self.sockets.close()
+        self.handler.end()
+        for thread in self._threads:
+            if thread.is_alive():
+                thread.join(_JOIN_S)
+            if thread.is_alive():
+                log.error("thread %s does not end", thread.name)
+        self._accepting.close()
 
     def serve(self, sock: Stream, address: object) -> None:
         """Takes over a connected socket as one more client; refuses one too many. Returns at once."""
@@ -124,7 +137,9 @@ class ClientServer:
             full = self._room() <= 0
             if self._running and not full:
                 self._state.meter.clients_accepted += 1
-                self._handler.adopt(sock, shown, next(self._state.numbers))
+                connection = Connection(sock, shown, self._state)
+                self._state.connections[connection.number] = connection
+                connection.poke()
                 return
         if full:
             self._state.meter.clients_rejected += 1
@@ -137,12 +152,6 @@ class ClientServer:
                 log.debug("client %s: %s", shown, error.strerror)
         close_gently(sock)
 
-    def publish(self, channel: str, payload: str) -> None:
-        """Sends a message to every subscriber of the channel on this node. Returns at once."""
-        name = channel.encode()
-        if self._handler.subscriptions.wants(name):  # hardly ever: a close publishes 10,000 outcomes
-            self._handler.publish(name, payload.encode())
-
     def _room(self) -> int:
         return ports.most_clients(self._max_clients) - self.connected
 
@@ -154,22 +163,23 @@ class ClientServer:
             f"{ports.needed(self._max_clients)}: raise `ulimit -n`, or LimitNOFILE under systemd"
         )
 
-    def _run_acceptor(self) -> None:
-        assert self._listener is not None  # start() made it
+    def _run(self, name: str, body: Callable[[], None]) -> None:
         try:
-            with self._listener as listener, select.epoll() as epoll:
-                epoll.register(listener, select.EPOLLIN)
-                epoll.register(self._wake_read, select.EPOLLIN)
-                handshakes = Handshakes(
-                    epoll, self._certificates, self._on_client, self._room, self._state.warn
-                )
-                while self._running:
-                    handshakes.advance(epoll.poll(handshakes.expire()))
-                    self._accept(listener, handshakes)
-                handshakes.close()
+            body()
         except BaseException as error:
-            log.exception("thread clients-acceptor failed")
-            self._on_fatal("clients-acceptor", error)
+            log.exception("thread %s failed", name)
+            self._on_fatal(name, error)
+
+    def _accept_all(self) -> None:
+        assert self._listener is not None  # start() made it
+        epoll = self._accepting.epoll
+        with self._listener as listener:
+            epoll.register(listener, select.EPOLLIN)
+            handshakes = Handshakes(epoll, self._certificates, self._on_client, self._room, self._state.warn)
+            while self._running:
+                handshakes.advance(self._accepting.wait(handshakes.expire()))
+                self._accept(listener, handshakes)
+            handshakes.close()
 
     def _accept(self, listener: socket.socket, handshakes: Handshakes) -> None:
         for _ in range(_ACCEPTED_A_TURN):

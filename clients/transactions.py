@@ -1,7 +1,7 @@
-"""MULTI, EXEC, DISCARD, WATCH and UNWATCH, and what the handler does with commands meanwhile.
+"""MULTI, EXEC, DISCARD, WATCH and UNWATCH, and what becomes of commands meanwhile.
 
 EXEC hands what was queued to the worker as one command, ~EXEC, which every node carries out in one piece.
-Commands that the handler answers by itself (PING, INFO) do not go into the log: it answers them when ~EXEC is
+Commands about the connection (PING, INFO) do not go into the log: the handler answers them when ~EXEC is
 done, and puts each answer in its place. WATCH asks the worker for ~VERSION, the index that the keys must not
 change after; ~EXEC compares. EXEC ends a transaction whatever it answers.
 """
@@ -13,8 +13,7 @@ from functools import partial
 
 from clients.connection import Connection, LocalCommands, Queue
 from clients.connection_commands import describe
-from clients.request import OnDone
-from clients.resp import NULL_BYTES, OK_BYTES, encoded_length
+from clients.resp import NULL_ARRAY, NULL_BYTES, OK_BYTES, encoded_length
 from commands import (
     ALL,
     ANY,
@@ -33,11 +32,10 @@ from commands import (
 from machine.sessions import MAX_NAME_BYTES, ONCE_WITH_USER, ONCE_WITHOUT_USER, encode_transaction
 from security.users import Denied, User
 
-_transactions = partial(command, kind=CONNECTION, group="transactions")
+_transactions = partial(command, kind=CONNECTION, group="transactions", quick=True)
 
 MAX_COMMANDS = 16_384  # the worker carries them out in one piece: about 20 ms
 MAX_BYTES = 4 * 1024 * 1024  # of a transaction, watched keys included; it must fit into a frame between nodes
-_NULL_ARRAY = b"*-1\r\n"
 
 _QUEUED = Simple("QUEUED")
 _ABORTED = Error("EXECABORT Transaction discarded because of previous errors.")
@@ -87,7 +85,7 @@ def _exec(connection: Connection, _words: Words) -> Reply | AskWorker:
 
 def _null_as_array(answer: bytes) -> bytes:
     """In RESP2 EXEC's null is one of an array; RESP3 has only one null."""
-    return _NULL_ARRAY if answer == NULL_BYTES[2] else answer
+    return NULL_ARRAY if answer == NULL_BYTES[2] else answer
 
 
 @_transactions("DISCARD", words=1, at_once=True, help="Drops the transaction")
@@ -115,7 +113,6 @@ def _watch(connection: Connection, words: Words) -> Reply | AskWorker:
 
 
 def _watched(connection: Connection, keys: Iterable[bytes], answer: bytes) -> bytes:
-    """On the thread of whoever answered: the handler does not look at the connection before deliver()."""
     if not answer.startswith(b":"):
         return answer
     index = int(answer[1:])
@@ -175,21 +172,3 @@ def refused(connection: Connection, error: Error, words: Words) -> Error:
         _end(connection)
         return Error(f"EXECABORT Transaction discarded because of: {error.removeprefix('ERR ')}")
     return error if connection.queue is None else connection.queue.abort(error)
-
-
-def when_answered(connection: Connection, asked: list[tuple[int, AskWorker]]) -> OnDone:
-    """What takes the answers of a batch. asked: what functions above asked the worker, each with its slot; an
-    AskWorker with `local` is the batch's last."""
-    return partial(_receive, connection, asked) if asked else connection.deliver
-
-
-def _receive(connection: Connection, asked: list[tuple[int, AskWorker]], answers: list[bytes]) -> None:
-    """On the thread of whoever answered."""
-    for slot, ask in asked:
-        answers[slot] = ask.finish(answers[slot])
-    local = asked[-1][1].local
-    if local and answers[-1].startswith(b"*") and answers[-1] != _NULL_ARRAY:  # it was carried out
-        connection.unfinished = (local, answers)
-        connection.owner.poke(connection)  # the handler does the rest: Handler._finish_exec
-    else:
-        connection.deliver(answers)

@@ -1,14 +1,14 @@
 """RaftNode: one super node, its threads, its parts, and the turn of the thread that owns them.
 
     thread              body                  owns
-    raft-worker         raft_node_worker      core, log, term and vote, machine, peers' sockets, requests
+    raft-worker         raft_node_worker      core, log, term and vote, machine, requests, connected sockets
     election            watch_elections       nothing: calls start_election when no leader is heard
     heartbeat           watch_heartbeats      nothing: calls send_heartbeat in time while this node leads
     ping                ping_nodes            nothing: has the worker ping the members
     meter               measure               the node's figures and their history; confirmed.json
     disk-watch          watch_disk            nothing, until the worker hangs in its disk: then the requests
     clients-acceptor    ClientServer          the listening socket; gives each client to handle_client
-    clients-1           Handler               the clients' sockets and parsers
+    client-handler      Handler               subscriptions; a connection during HELLO, INFO and the like
     clients-job         ACL LOAD              the users that it reads, until they are in force
     raft-accept         Acceptor              the listening socket, and handshakes under way
     raft-dial-N         Dialer                the connection to node N, until its handshake is done
@@ -32,10 +32,12 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
+from functools import partial
 from threading import get_ident
 
 from msgspec.structs import replace
 
+from clients.port import ClientPort
 from clients.request import NEVER, Request
 from clients.server import ClientServer
 from database.report import Records
@@ -43,9 +45,16 @@ from machine.rules import OtherReleaseError
 from meter import BAN, CERTIFICATE, CLOCK, LOOK_S, NO_QUORUM, Meter
 from raft.core.configuration import Configuration, Server, encode_configuration
 from raft.core.core import RaftCore
-from raft.core.effects import Effects, Envelope
+from raft.core.effects import Effects
 from raft.core.invariants import ProtocolViolation
-from raft.core.messages import AppendEntries, Entry, InstallSnapshot, InstallSnapshotResponse, RequestVote
+from raft.core.messages import (
+    AppendEntries,
+    AppendEntriesResponse,
+    Entry,
+    InstallSnapshot,
+    InstallSnapshotResponse,
+    RequestVote,
+)
 from raft.core.state import Role
 from raft.peers.confirmations import Confirmations
 from raft.peers.members import peer_addresses
@@ -64,6 +73,7 @@ from raft.worker.intervals import IntervalKeeper
 from raft.worker.outside import Network, Storage
 from raft.worker.pings import PingBoard
 from raft.worker.projection import ProjectorFeed
+from raft.worker.requests import STOPPING
 from raft.worker.router import RequestRouter
 from raft.worker.snapshot_receiver import SnapshotReceiver
 from raft.worker.snapshot_sender import SnapshotSender
@@ -135,6 +145,7 @@ class RaftNode:
         self._fatal_lock = threading.Lock()
         self._opened = ExitStack()  # closes what start() has opened, the last first
         self._running = False
+        self.client_port: ClientPort | None = None  # from open() on
         self._abandoned = False  # the disk hangs: nothing may wait for it
         self._watched_disk = Disk()
         self.meter = Meter()
@@ -148,7 +159,8 @@ class RaftNode:
         self._clock_is_wrong = False
         self._clock_wrong_since_ms = NEVER
         self._hands_on_at_ms = 0.0  # the earliest
-        self._settled = False  # housekeeping has come since the last turn that did anything
+        self._idle = False  # the last turn has kept house
+        self._unfinished = False  # it has left work for the next one
         # Read by the election and the heartbeat thread.
         self._election_due_ms = self._heartbeat_due_ms = NEVER
         self._election_is_near = threading.Event()
@@ -161,7 +173,7 @@ class RaftNode:
         is taken). Call once, from any thread."""
         self.open()
         try:
-            self.network.start()
+            self._peer_network.start()
             self._clients.start()
             self._web.start()
         except BaseException:
@@ -223,24 +235,25 @@ class RaftNode:
             )
             opened.callback(network.close)
             self._clients = ClientServer(
-                *(self, settings, host, me.client_port),
+                *(self, settings, network.poller, host, me.client_port),
                 on_fatal=self.on_fatal,
                 on_client=self.handle_client,
                 users=self.users,
                 certificates=for_clients,
                 meter=self.meter,
             )
+            self.client_port = self._clients.sockets
             self.build(storage, network, founding_configuration(storage.identity), self._publish)
             opened.callback(self.snapshots.close)
             if self._confirmed.cluster_id == self.core.state.configuration.cluster_id:  # so it is committed
-                network.set_members(peer_addresses(self.core.state), self._confirmed.cluster_id)
+                network.peers.set_members(peer_addresses(self.core.state), self._confirmed.cluster_id)
             self._projector = new_projector(settings, self.node_id, self.feed, self.on_fatal, self.meter)
             opened.callback(self._projector.stop, PROJECTOR_S)
             opened.callback(self.feed.close)
             metrics = Metrics(
                 *(self.status, self.meter, self.users, lambda: self.machine.ledger),
                 lambda: {
-                    peer: (each.bytes_in, each.bytes_out) for peer, each in network.statistics().items()
+                    peer: (each.bytes_in, each.bytes_out) for peer, each in network.peers.statistics().items()
                 },
             )
             records = Records(
@@ -258,7 +271,7 @@ class RaftNode:
                 certificates=for_clients,
                 records=records,
             )
-            opened.callback(self._clients.stop)
+            opened.callback(self._clients.close)
             opened.callback(self._web.stop)
             self._opened = opened.pop_all()
 
@@ -291,8 +304,8 @@ class RaftNode:
         self.confirmations.own = core.state.term, core.state.log.last_index
         self._server = replace(servers_of([self.member])[0], identity=core.state.identity)
         warn_of_differences(settings.cluster.nodes, core.state.configuration, node_id)
-        network.set_members(peer_addresses(core.state), core.state.committed_configuration.cluster_id)
-        network.require_rules(machine.rules)
+        network.peers.set_members(peer_addresses(core.state), core.state.committed_configuration.cluster_id)
+        network.keep_house(None, False, machine.rules)
         self.core, self.storage, self.network, self.machine = core, storage, network, machine
         self.publish = publish
         self.router = RequestRouter(
@@ -300,16 +313,16 @@ class RaftNode:
             machine,
             storage.snapshots,
             network,
+            self.clock,
             max_pending=settings.limits.max_pending_requests,
             first_request_id=rng.getrandbits(48) << 14,  # never one of an earlier run
             origin=f"{node_id}.{self.run_id[:20]}",
-            lease_ended=self.lease_ended if settings.raft.lease_reads else None,
             new_cluster_id=f"{rng.getrandbits(128):032x}",
         )
         self.disk = DiskWriter(storage, self.clock, self._answer_while_full, self.meter)
         self.full_disk = FullDisk(core, storage.log, self.router, self.meter)
         self.pings = PingBoard(self.meter)
-        self.feed = ProjectorFeed(network.wake)
+        self.feed = ProjectorFeed(network.poller.wake)
         self.digests = DigestComparison(core, machine, network, interval_s=settings.raft.digest_interval_s)
         self.applier = Applier(
             core,
@@ -352,7 +365,7 @@ class RaftNode:
         )
         self._log_clock = LogClock(self.clock, self.meter)
         self.now = core.state.now  # of this turn, monotonic ms
-        self.at_ms = 0  # what this turn's entries are stamped with
+        self.at_ms, self._stamped_ms = 0, -NEVER  # see _stamp
         self._seen: tuple[Role, int, int | None] = (Role.FOLLOWER, core.state.term, None)
         self._belonged = self._is_recorded()
         self.reset_election_timeout()
@@ -395,12 +408,12 @@ class RaftNode:
             # Let go of clients and peers, who would otherwise wait as long as the disk does; the end of the
             # process does the rest. A snapshot's child dies with its parent.
             self._web.stop()
-            self._clients.stop(HURRY_S)
             self.end_worker()
-            self.network.close()
+            self._clients.finish(HURRY_S)
+            self._peer_network.close()
         elif running:
             # Clients first, while the worker can still answer what they have sent.
-            self._clients.stop(CLIENTS_S if self.exit_code == 0 else 0.5)
+            self._clients.finish(CLIENTS_S if self.exit_code == 0 else 0.5)
             self.end_worker()
             for thread in self._threads:
                 thread.join(JOIN_S)
@@ -537,13 +550,13 @@ class RaftNode:
                 raise HungDiskError(hangs)
 
     def handle_client(self, client_socket: Stream, addr: object) -> None:
-        """Serve a connected client: a handler thread takes the socket over, for as long as it lives. Any
-        thread; returns at once (one thread serves many sockets)."""
+        """Serve a connected client for as long as it lives: the worker takes its reads and writes, the
+        client-handler thread the rest. Any thread; returns at once."""
         self._clients.serve(client_socket, addr)
 
     def submit(self, request: Request) -> bool:
-        """Take a client's request. Any thread. False: too many are pending, answer BUSY."""
-        return self.router.submit(request)
+        """Take a request that came over no socket of the client port. Any thread. False: answer BUSY."""
+        return self.router.requests.submit(request)
 
     def post(self, event: Event) -> None:
         """Have event(now) run on the worker in its next turn. Any thread.
@@ -552,12 +565,12 @@ class RaftNode:
         dropped. All of them are repeated or, as messages, may be lost."""
         if len(self._posted) < MAX_POSTED:
             self._posted.append(event)
-        self.network.wake()
+        self.network.poller.wake()
 
     def end_worker(self) -> None:
         """End raft_node_worker after its current turn. Any thread."""
         self.disk.stopping = True
-        self.network.wake()
+        self.network.poller.wake()
 
     def _publish(self, channel: str, payload: str) -> None:
         """Tell this node's subscribers, and of a ban whoever runs the node."""
@@ -565,62 +578,91 @@ class RaftNode:
             _, name, _, until_ms, cause = payload.split()
             until = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(int(until_ms) // 1000))
             self.meter.tell_seldom(BAN, f"{name} is banned until {until} for {cause}")
-        self._clients.publish(channel, payload)
+        self._clients.handler.publish(channel, payload)
 
     # --- the worker's turn ----------------------------------------------------------------------------
 
-    def turn(self, received: Sequence[tuple[int, PeerMessage]]) -> None:
-        """Take everything that arrived meanwhile, let the core decide, carry out its effects in their order
-        (raft/core/effects.py). What arrived while the last fsync ran shares the next one: group commit."""
-        self._begin_turn()
-        for sender, message in received:
+    def turn(self, messages: Sequence[tuple[int, PeerMessage]], requests: Sequence[Request] = ()) -> None:
+        """Take everything that arrived meanwhile, let the core decide, carry out its effects, apply, answer.
+        What arrived while the last fsync ran shares the next one: group commit."""
+        state, router = self.core.state, self.router
+        now = self.clock.monotonic_ms()
+        if now - self.now > state.options.election_timeout_min_ms:
+            self.intervals.excuse()  # this process stood still
+        self.now = router.requests.now = now
+
+        # Peers first, then time: a heartbeat that has come prevents an election.
+        for sender, message in messages:
             self._receive(sender, message)
-        self._take_events()
-        if self.core.state.role is Role.LEADER:
-            self.send_heartbeat()  # if it is time
-        else:
-            self.start_election()  # if it is time
+        if self.network.broken or self.network.refused or self._posted:
+            self._take_events()
         self._notice_role()
-        housekeeping = self.now >= self.housekeeping_ms
+        housekeeping = now >= self.housekeeping_ms
         if housekeeping:
             self._keep_house_before_effects()
-        self.router.take_batches()
-        self.router.flush()
+
+        # Clients: writes become one entry, or one message to the leader; reads ask for one read index.
+        if router.requests.submitted:
+            requests = [*router.requests.take_submitted(), *requests]
+        for request in requests:
+            if router.requests.take(request):
+                router.route(request)
+        if router.forwarding.queue or router.forwarding.alone or router.forwarding.busy:
+            router.forwarding.flush(now)
+        if router.proposals.gathered:
+            router.proposals.flush(now, self._stamp())
+        if router.reads.gathered:
+            router.reads.flush(now)
+        if state.role is Role.LEADER and now >= state.left_out_due_ms:
+            self.send_heartbeat()
+
+        # Send, write and sync; then apply what is committed, and answer.
         self._carry_out_effects()
-        self.applier.advance()
+        self._unfinished = self.applier.advance()
         self._notice_role()  # a leader that has removed itself has no lease any more
-        self.router.reads.serve(self.at_ms)
+        if router.reads.confirmed and router.reads.serve(self._stamp()):
+            self._unfinished = True
+        self._idle = housekeeping
         if housekeeping:
             self._keep_house_after_effects()
-        self.network.flush()
 
     def wait_s(self) -> float:
-        """How long the worker may wait for messages before its next turn."""
-        if self.applier.behind or self.router.reads.unfinished:
+        """How long the worker may wait for its sockets before its next turn."""
+        state, router = self.core.state, self.router
+        if self._unfinished or router.reads.gathered:
             return 0.0
-        now, due = self.clock.monotonic_ms(), 0.0
-        if self._settled:
-            due = min(self.router.next_deadline(), self.snapshots.next_deadline())
-        until = min(now + LONGEST_WAIT_MS, max(due, self.housekeeping_ms))
-        if self.router.proposals.gathering:
-            until = min(until, now + 1)
-        if self.core.state.role is Role.LEADER and self.intervals.established and not self.full_disk.blocked:
-            until = min(until, max(self.intervals.next_due_ms(self.now, self.at_ms), now + 1))
+        now, until = self.clock.monotonic_ms(), self.housekeeping_ms
+        if self._idle:
+            until = max(until, min(now + LONGEST_WAIT_MS, self._next_deadline_ms()))
+        if state.role is Role.LEADER:
+            until = min(until, state.left_out_due_ms, now + 1 if router.proposals.gathered else NEVER)
         return max(until - now, 0.0) / 1000
 
-    def _begin_turn(self) -> None:
-        now = self.clock.monotonic_ms()
-        if now - self.now > self.core.state.options.election_timeout_min_ms:
-            self.intervals.excuse()  # this process stood still
-        leads = self.core.state.role is Role.LEADER
-        self.now, self.at_ms = now, self._log_clock.stamp(now, self.machine.at_ms, leads=leads)
-        self._settled = False
-        self.router.begin_turn(now, self.at_ms)
+    def _next_deadline_ms(self) -> float:
+        """When housekeeping has something to do if nothing arrives."""
+        router = self.router
+        due = min(
+            router.requests.next_deadline(), router.forwarding.next_deadline(), self.snapshots.next_deadline()
+        )
+        if self.core.state.role is Role.LEADER and self.intervals.established and not self.full_disk.blocked:
+            return min(due, self.intervals.next_due_ms(self.now, self._stamp()))
+        return due
+
+    def _stamp(self) -> int:
+        """What this turn's entries are stamped with: the log's time as this node's clock has it."""
+        if self._stamped_ms != self.now:
+            self._stamped_ms = self.now
+            self.at_ms = self._log_clock.stamp(
+                self.now, self.machine.at_ms, leads=self._seen[0] is Role.LEADER
+            )
+        return self.at_ms
 
     def _receive(self, sender: int, message: PeerMessage) -> None:
         try:
             if isinstance(message, AppendEntries):
                 self.handle_append_entries(sender, message.entries, message.leader_commit, message)
+            elif isinstance(message, AppendEntriesResponse):
+                self.core.receive(sender, message, self.now)
             elif isinstance(message, RequestVote):
                 self.handle_request_vote(message.term, sender, message)
             elif isinstance(message, Forward):
@@ -649,7 +691,7 @@ class RaftNode:
         state = self.core.state
         confirmed = self.storage.hard_state.term, min(state.commit_index, state.durable_index)
         told = self.meter.figures, self.clock.wall_ms(), state.identity, confirmed, self._moved_to()
-        self.network.queue(sender, Pong(ping.nonce, ping.sent_ms, *told))
+        self.network.send(sender, Pong(ping.nonce, ping.sent_ms, *told))
         self.digests.tell(sender)
 
     def _take_pong(self, sender: int, pong: Pong) -> None:
@@ -664,15 +706,17 @@ class RaftNode:
         configuration = self.core.state.configuration
         if configuration.server(self.node_id) == self._server:
             return None
-        return self._server if self.network.reached or not configuration.peers(self.node_id) else None
+        return self._server if self.network.peers.reached or not configuration.peers(self.node_id) else None
 
     def _take_events(self) -> None:
         """Broken connections, and what other threads have posted."""
-        for peer in self.network.take_disconnects():
+        network, self.housekeeping_ms = self.network, self.now
+        broken, refused, network.broken, network.refused = network.broken, network.refused, [], []
+        for peer in broken:
             self.core.disconnected(peer, self.now)
             if peer == self.core.state.leader_id:
-                self.router.leader_lost(peer)
-        for peer in self.network.take_refused():
+                self.router.forwarding.leader_lost(peer)
+        for peer in refused:
             self.pings.refused(peer)
             self.core.suspect(peer, self.now)
         while self._posted:
@@ -684,19 +728,20 @@ class RaftNode:
     def _notice_role(self) -> None:
         """React to a change of role, term or leader before any client's batch is routed by it."""
         state = self.core.state
-        seen = (state.role, state.term, state.leader_id)
-        if seen == self._seen:
+        old_role, old_term, old_leader = self._seen
+        if state.role is old_role and state.term == old_term and state.leader_id == old_leader:
             return
-        (old_role, old_term, old_leader), self._seen = self._seen, seen
+        at_ms = self._stamp()
+        self._seen = (state.role, state.term, state.leader_id)
         self.housekeeping_ms = self.now
-        if old_role is Role.LEADER and seen[:2] != (old_role, old_term):
+        if old_role is Role.LEADER and (state.role, state.term) != (old_role, old_term):
             self.router.leadership_lost()
             self.feed.reset()
         if old_leader is not None and old_leader != state.leader_id:
-            self.router.leader_lost(old_leader)
+            self.router.forwarding.leader_lost(old_leader)
         if state.role is Role.LEADER:
-            self.network.set_members(peer_addresses(state), state.committed_configuration.cluster_id)
-            self.intervals.begin_leadership(self.now, self.at_ms)
+            self.network.peers.set_members(peer_addresses(state), state.committed_configuration.cluster_id)
+            self.intervals.begin_leadership(self.now, at_ms)
             self.become_leader()
         elif old_role is not Role.FOLLOWER or old_leader != state.leader_id:
             self.reset_election()
@@ -705,7 +750,13 @@ class RaftNode:
         """What this node does without being asked, every HOUSEKEEPING_MS: its effects are carried out in this
         turn."""
         now, state = self.now, self.core.state
-        if self.network.cluster_heard:
+        self._stamp()  # every node, to notice when its clock jumps
+        if state.role is Role.LEADER:
+            self.send_heartbeat()  # if it is time
+        else:
+            self.start_election()  # if it is time
+        self._notice_role()
+        if self.network.peers.cluster_heard:
             state.founded = True
         self.digests.poll(now)
         self.snapshot_sender.advance(now)
@@ -716,6 +767,8 @@ class RaftNode:
         self.router.membership.advance(now)
         if state.role is Role.LEADER and state.transfer_target is None:
             self._propose_own_commands()
+        for request in self.router.requests.take_held():
+            self.router.route(request)
 
     def _propose_own_commands(self) -> None:
         """What a leader puts into the log without being asked: intervals, expired keys, digests, and how far
@@ -742,70 +795,61 @@ class RaftNode:
         """What can wait for HOUSEKEEPING_MS. At the end of a turn, since a fork must not find effects half
         carried out."""
         now, state = self.now, self.core.state
-        self.housekeeping_ms, self._settled = now + HOUSEKEEPING_MS, not self.summary.advance()
+        self.housekeeping_ms, self._idle = now + HOUSEKEEPING_MS, not self.summary.advance()
+        self.reset_election_timeout()
         self.storage.log.check_alive()
         self.confirmations.note_replication(state)
         self.router.expire()
         if self.snapshots.busy and not self.snapshot_receiver.loading:
             self.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
-        self.network.follow(state.leader_id, open_to_strangers=leaderless)
-        self.network.require_rules(self.machine.rules)
+        self.network.keep_house(state.leader_id, leaderless, self.machine.rules)
         self.publish_status()
         self.snapshots.deliver()  # who hears that a snapshot is taken may look for it in the status
 
     # --- the core's effects ---------------------------------------------------------------------------
 
     def _carry_out_effects(self) -> None:
-        while not self.core.at_rest():
-            effects = self.core.take_effects()
-            self._carry_out(effects)
-            if not effects.log:
-                break
-            stored = self.storage.log
-            self.core.disk_done(stored.last_index, stored.term(stored.last_index), self.now)
-        self.reset_election_timeout()
-
-    def _carry_out(self, effects: Effects) -> None:
         """In the order that makes them safe: raft/core/effects.py."""
-        self.confirmations.own = self.core.state.term, self.core.state.log.last_index
-        if effects.hard_state is not None:
-            self.disk.save_hard_state(effects.hard_state)
+        core, state, written = self.core, self.core.state, True
+        while written:
+            effects = core.take_effects()
+            written, last_index, last_term = bool(effects.log), state.log.last_index, state.log.last_term
+            if written or effects.hard_state is not None:
+                self.confirmations.own = state.term, last_index
+            if effects.hard_state is not None:
+                self.disk.save_hard_state(effects.hard_state)
+            for peer, message in effects.early_messages:
+                if not self.network.send(peer, message):
+                    core.not_sent(peer, self.now)
+            if written:
+                if effects.early_messages and state.role is Role.LEADER:
+                    self.applier.advance()  # who is answered sends the next command while the disks work
+                self.disk.write_log(effects.log)
+                core.disk_done(last_index, last_term, self.now)
+            for peer, message in effects.messages:
+                if isinstance(message, RequestVote):
+                    self.send_request_vote_request(peer, message)
+                else:
+                    self.network.send(peer, message)
+            if effects.news or effects.configuration_changed or effects.hard_state is not None:
+                self._tell(effects)
+            if effects.reads_ready or effects.reads_failed:
+                self.router.reads.take_indexes(effects.reads_ready, effects.reads_failed)
+
+    def _tell(self, effects: Effects) -> None:
+        """Term, vote, role or members have changed."""
         for news in effects.news:
             log.info("%s", news)
-        if effects.early_messages:
-            for peer, message in effects.early_messages:
-                if not self.network.queue(peer, message):
-                    self.core.not_sent(peer, self.now)
-            self.network.flush()
-        if effects.log:
-            if effects.early_messages and self.core.state.role is Role.LEADER:
-                # What was committed before this entry: its clients are answered, and send the next commands,
-                # while the disks work. 8 to 13 % more SETs a second in pipelines of 16.
-                self.applier.advance()
-            self.disk.write_log(effects.log)
-        if effects.messages:
-            self._send(effects.messages)
         if effects.configuration_changed:
             self._follow_configuration()
-        if effects.hard_state is not None or effects.configuration_changed:
-            self.publish_status()
-        self.router.reads.take_indexes(effects.reads_ready, effects.reads_failed)
-
-    def _send(self, messages: Sequence[Envelope]) -> None:
-        for peer, message in messages:
-            if isinstance(message, RequestVote):
-                self.send_request_vote_request(peer, message)
-            else:
-                self.network.queue(peer, message)
-        self.network.flush()
+        self.publish_status()
 
     def _follow_configuration(self) -> None:
         """Talk to those who belong now; a leader's ledger follows once nothing can take the change back."""
         state = self.core.state
         self.router.membership.answer_committed()  # perhaps to the node that was removed
-        self.network.flush()
-        self.network.set_members(peer_addresses(state), state.committed_configuration.cluster_id)
+        self.network.peers.set_members(peer_addresses(state), state.committed_configuration.cluster_id)
         if state.role is Role.LEADER and state.configuration is state.committed_configuration:
             self.intervals.members_changed(state.configuration.servers)
         if self._belonged and not state.committed_configuration.has(state.node_id):
@@ -823,8 +867,12 @@ class RaftNode:
 
     def _answer_while_full(self, now: float, waited_ms: float) -> None:
         """The worker waits for space on its disk, for so long now: clients shall not."""
-        self.router.wait_out(now, waited_ms)
-        self.network.flush()
+        self.router.requests.now = now
+        self.router.wait_out(self._read_clients(), waited_ms)
+
+    def _read_clients(self) -> list[Request]:
+        """What clients ask while no turn can come. The peers' sockets keep what they have."""
+        return self.client_port.receive(self.network.poller.wait(0.0)) if self.client_port else []
 
     # --- Raft's events: the worker calls these, and any other thread may ------------------------------
 
@@ -848,7 +896,10 @@ class RaftNode:
         """AppendEntries RPC, receiver (paper figure 2). The answer goes to leader_id over the network.
 
         request: the message as it came, with entries, leader_commit and all else that it says."""
-        self._on_worker(lambda now: self.core.receive(leader_id, request, now))
+        if get_ident() == self._owner:
+            self.core.receive(leader_id, request, self.now)
+        else:
+            self.post(partial(self.core.receive, leader_id, request))
 
     def handle_request_vote(
         self,
@@ -859,13 +910,13 @@ class RaftNode:
         """RequestVote RPC, receiver (paper figure 2). The answer goes to candidate_id over the network.
 
         request: the message as it came, with its term and all else that it says."""
-        self._on_worker(lambda now: self.core.receive(candidate_id, request, now))
+        self._on_worker(partial(self.core.receive, candidate_id, request))
 
     def send_ping_request(self, raft_member: int) -> None:
         """Ping a member over the peer connection; its worker answers, so an answer means that it works."""
 
         def ping(now: float) -> None:
-            self.network.queue(raft_member, Ping(self.pings.sent(raft_member, now), int(now)))
+            self.network.send(raft_member, Ping(self.pings.sent(raft_member, now), int(now)))
 
         self._on_worker(ping)
 
@@ -933,16 +984,12 @@ class RaftNode:
 
     def send_request_vote_request(self, raft_member: int, request: RequestVote) -> None:
         """Ask a member for its vote, or its pre-vote. Its term and vote are on this node's disk."""
-        self.network.queue(raft_member, request)
+        self.network.send(raft_member, request)
 
     def ping_all(self) -> None:
         """Ping every peer now."""
         for peer in self.core.state.configuration.peers(self.node_id):
             self.send_ping_request(peer)
-
-    def lease_ended(self) -> bool:
-        """With lease reads: whether a read that this leader has just made may be stale."""
-        return self.core.lease_ended(self.clock.monotonic_ms())
 
     # --- the published snapshot (any thread reads it) -------------------------------------------------
 
@@ -970,31 +1017,39 @@ class RaftNode:
     # --- the worker's end -----------------------------------------------------------------------------
 
     def answer_all(self) -> None:
-        """Answer every request that waits, because the node ends at once: INDETERMINATE for what is in the
-        log. The worker calls this; the disk-watch thread does if the worker hangs."""
+        """Answer every request that waits, and close the clients' connections, because the node ends:
+        INDETERMINATE for what is in the log. The worker calls this; the disk-watch thread does if the worker
+        hangs."""
         try:
             self.router.requests.close()
-            self.network.flush()
+            until = time.monotonic() + HURRY_S
+            while time.monotonic() < until and (unread := self._read_clients()):
+                for request in unread:
+                    request.fail(STOPPING)
+            if self.client_port is not None:
+                self.client_port.close()
         except Exception:
             log.exception("not every client could be answered")
 
 
 def raft_node_worker(raft_node: RaftNode) -> None:
-    """The raft worker thread: one turn after the other, until the node stops. Any exception means that it
-    must stop; its clients hear so."""
+    """The raft worker thread: waits for the sockets of peers and clients, reads them, and takes a turn, until
+    the node stops. Any exception means that it must stop; its clients hear so."""
     raft_node._owner = get_ident()
+    peers, clients = raft_node.network, raft_node.client_port
     try:
         while not raft_node.disk.stopping:
-            raft_node.turn(raft_node.network.poll(raft_node.wait_s()))
+            events = peers.poller.wait(raft_node.wait_s())
+            raft_node.turn(peers.receive(events), clients.receive(events) if clients else [])
     except HungDiskError:
-        raise  # the requests are the disk-watch thread's now
+        raise  # requests and sockets are the disk-watch thread's now
     except BaseException:
         raft_node.answer_all()
         raise
     finally:
         raft_node.digests.close()
-    raft_node.router.close()
+    raft_node.answer_all()
+    raft_node.router.backups.close()
     raft_node.snapshots.close()
     raft_node.snapshot_sender.close()
     raft_node.snapshot_receiver.close()
-    raft_node.network.flush()

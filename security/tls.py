@@ -214,6 +214,9 @@ class TlsSocket:
         while self._encrypted:
             if self._timeout == 0:
                 sent = send(self._sock, self._encrypted)
+                if sent < len(self._encrypted):
+                    self._encrypted = self._encrypted[sent:]
+                    raise BlockingIOError(errno.EAGAIN, "the socket takes no more")
             else:
                 self._limit()
                 sent = self._sock.send(self._encrypted)

@@ -54,7 +54,7 @@ class Overview:
                 self._told_s = time.monotonic()
             return self._page(since)
 
-        return Later([[b"~LEDGER"]], told, lambda: self._page(since), PATIENCE_S, writes=1)
+        return Later([[b"~LEDGER"]], told, lambda: self._page(since), PATIENCE_S, writes=True)
 
     def _page(self, since: int) -> Page:
         status, now_s, ledger, history = self._status(), time.monotonic(), self._ledger, self._meter.history

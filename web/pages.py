@@ -49,7 +49,7 @@ class Later(NamedTuple):
     page: Callable[[list[Any]], Page | Later]
     late: Callable[[], Page]
     patience_s: float = 5.0
-    writes: int = 0  # 1: a command for the worker itself
+    writes: bool = False  # True for a command for the worker itself
     read: Callable[[], Any] | None = None
 
 

@@ -34,7 +34,7 @@ from security import ports
 from security.quiet_log import QuietLog
 from security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
 from security.users import Users
-from sockets import Buffer, Stream, WakeUp, listen, receive
+from sockets import Buffer, Poller, Stream, listen, receive_bytes
 from status import NodeStatus
 from web.pages import TEXT, Later, Page
 from web.site import Header, Site
@@ -232,8 +232,7 @@ class HttpServer:
         self._replies: deque[tuple[_Client, Later, list[Any]]] = deque()  # what they wait for
         self._readers = threading.Semaphore(_READERS)
         self._listener: socket.socket | None = None
-        self._epoll: select.epoll | None = None
-        self._wake_up = WakeUp()
+        self._poller = Poller()
         self._stopping = False
         self._thread = threading.Thread(target=self._guarded, name="http", daemon=True)
 
@@ -253,13 +252,14 @@ class HttpServer:
         if self._stopping:
             return
         self._stopping = True
-        self._wake_up.signal()
+        self._poller.wake()
         if self._listener is not None:
             self._thread.join(timeout_s)
             if self._thread.is_alive():
                 log.error("thread http does not end")
                 return
             self._listener.close()
+        self._poller.close()
 
     # --- the thread -------------------------------------------------------------------------------------
 
@@ -272,27 +272,23 @@ class HttpServer:
     def _run(self) -> None:
         listener = self._listener
         assert listener is not None  # start() made it
-        with select.epoll() as self._epoll:
-            self._epoll.register(listener, select.EPOLLIN)
-            self._epoll.register(self._wake_up.fd, select.EPOLLIN)
-            try:
-                while not self._stopping:
-                    for fd, events in self._epoll.poll(self._wait_s()):
-                        if fd == listener.fileno():
-                            self._accept(listener)
-                        elif fd == self._wake_up.fd:
-                            self._wake_up.clear()
-                        elif fd in self._clients:
-                            self._serve(self._clients[fd], events)
-                    self._take_replies()
-                    self._expire()
-            finally:
-                for client in list(self._clients.values()):
-                    self._close(client)
+        self._poller.epoll.register(listener, select.EPOLLIN)
+        try:
+            while not self._stopping:
+                for fd, events in self._poller.wait(self._wait_s()):
+                    if fd == listener.fileno():
+                        self._accept(listener)
+                    elif fd in self._clients:
+                        self._serve(self._clients[fd], events)
+                self._take_replies()
+                self._expire()
+        finally:
+            for client in list(self._clients.values()):
+                self._close(client)
 
-    def _wait_s(self) -> float | None:
+    def _wait_s(self) -> float:
         if not self._clients:
-            return None
+            return -1.0
         due = [
             next(iter(self._clients.values())).deadline_s,
             *(each.patience_ends_s for each in self._waiting),
@@ -311,7 +307,7 @@ class HttpServer:
         exchange = Exchange(partial(self._respond, sock.fileno()))
         deadline_s = time.monotonic() + self._deadline_s
         self._clients[sock.fileno()] = _Client(sock, host, exchange, deadline_s)
-        self._poll().register(sock, select.EPOLLIN)
+        self._poller.epoll.register(sock, select.EPOLLIN)
 
     def _respond(self, fd: int, method: str, target: str, header: Header) -> Page | Later:
         client = self._clients[fd]
@@ -328,8 +324,7 @@ class HttpServer:
             if events & ~select.EPOLLOUT and not exchange.closing and exchange.later is None:
                 if client.is_new and self._certificates is not None:
                     self._begin_tls(client, self._certificates)
-                size = receive(client.sock, self._buffer, _READ_BYTES)
-                exchange.receive(bytes(self._buffer.view[:size]))
+                exchange.receive(receive_bytes(client.sock, self._buffer, _READ_BYTES))
         except BlockingIOError:
             pass
         except OSError:
@@ -375,7 +370,7 @@ class HttpServer:
             client.deadline_s = time.monotonic() + self._deadline_s
             self._clients[fd] = self._clients.pop(fd)  # now the last in line
         reading = 0 if exchange.later is not None else select.EPOLLIN
-        self._poll().modify(fd, select.EPOLLOUT if exchange.unsent else reading)
+        self._poller.epoll.modify(fd, select.EPOLLOUT if exchange.unsent else reading)
 
     def _expire(self) -> None:
         now = time.monotonic()
@@ -395,10 +390,6 @@ class HttpServer:
             client.sock.shutdown(socket.SHUT_WR)
         client.sock.close()
 
-    def _poll(self) -> select.epoll:
-        assert self._epoll is not None  # the thread's
-        return self._epoll
-
     # --- answers that need the worker -------------------------------------------------------------------
 
     def _ask(self, client: _Client, later: Later) -> None:
@@ -413,7 +404,7 @@ class HttpServer:
             else:
                 self._replied(client, later, [BUSY])
             return
-        request = Request.of_commands(later.commands, later.writes, 3, partial(self._replied, client, later))
+        request = Request(later.commands, later.writes, 3, partial(self._replied, client, later))
         if not self._submit(request):
             request.fail(BUSY)
 
@@ -431,7 +422,7 @@ class HttpServer:
     def _replied(self, client: _Client, later: Later, replies: list[Any]) -> None:
         """Hands the replies over to the HTTP thread. Any thread."""
         self._replies.append((client, later, replies))
-        self._wake_up.signal()
+        self._poller.wake()
 
     def _take_replies(self) -> None:
         while self._replies:

@@ -86,7 +86,7 @@ class RaftCore:
         state = self._at(now)
         if state.role is Role.LEADER:
             election.check_quorum(state)
-            if state.role is Role.LEADER and now >= state.heartbeat_due_ms:
+            if state.role is Role.LEADER and now >= min(state.heartbeat_due_ms, state.left_out_due_ms):
                 replication.broadcast_append_entries(state, heartbeat=True)
             return
         reads.give_up_old_reads(state)
@@ -183,41 +183,19 @@ class RaftCore:
         if state.role is Role.LEADER:
             if state.broadcast_index < state.log.last_index:
                 replication.broadcast_append_entries(state, heartbeat=bool(state.reads))
-            reads.advance_reads(state)
+            if state.reads or state.early_reads or state.options.lease_reads:
+                reads.advance_reads(state)
             if state.transfer_target is not None:
                 transfer.advance_transfer(state)
-            reconfiguration.advance_configuration(state)
+            if state.departing or state.configuration.promote:
+                reconfiguration.advance_configuration(state)
         effects, state.effects = state.effects, Effects()
         effects.log = state.log.take_operations()
         return effects
 
-    def at_rest(self) -> bool:
-        """Whether take_effects() would find nothing, but what time brings."""
-        state, effects = self.state, self.state.effects
-        if state.role is Role.LEADER and (
-            state.reads
-            or state.early_reads
-            or state.transfer_target is not None
-            or state.departing
-            or state.configuration.promote
-            or state.broadcast_index < state.log.last_index
-            or (state.options.lease_reads and state.quorum_round < state.round)
-        ):
-            return False
-        return not (
-            state.log.operations
-            or effects.early_messages
-            or effects.messages
-            or effects.hard_state is not None
-            or effects.committed is not None
-            or effects.configuration_changed
-            or effects.reads_failed
-            or effects.reads_ready
-            or effects.news
-        )
-
     def next_deadline_ms(self) -> float:
-        """When tick() has something to do at the latest."""
+        """When tick() has something to do at the latest, but for a leader's left_out_due_ms: that is so near
+        that no other thread is woken for it."""
         state = self.state
         if state.role is Role.LEADER:
             due = state.heartbeat_due_ms

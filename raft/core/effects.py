@@ -5,9 +5,9 @@
 3. log             truncations and appends, in this order, each durable before the next
 4. disk_done()     told to the core, which may commit; its further effects come with the next take
 5. messages        votes and acknowledgements: promises that rest on 1 and 3
-6. committed       entries up to here may be applied; a leader that writes may do so before 3, since what it
-                   commits was synced in an earlier turn
-7. reads, answers  last
+6. reads           last
+
+Entries up to the core's commit_index may be applied at any time: what is committed is on a majority's disks.
 """
 
 from __future__ import annotations
@@ -58,7 +58,6 @@ class Effects:
     early_messages: list[Envelope]
     log: list[LogOperation]
     messages: list[Envelope]
-    committed: int | None
     reads_ready: list[tuple[int, int]]  # (request id, read index)
     reads_failed: list[int]
     configuration_changed: bool  # one was appended, taken back, committed or installed
@@ -66,7 +65,7 @@ class Effects:
 
     def __init__(self) -> None:
         # Written out: one or two are made each turn, and default factories take five times as long.
-        self.hard_state = self.committed = None
+        self.hard_state = None
         self.early_messages, self.log, self.messages = [], [], []
         self.reads_ready, self.reads_failed = [], []
         self.configuration_changed = False

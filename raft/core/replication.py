@@ -5,84 +5,92 @@ from __future__ import annotations
 from raft.core.configuration import ConfigurationFormatError, decode_configuration
 from raft.core.invariants import ProtocolViolation
 from raft.core.messages import AppendEntries, AppendEntriesResponse, Entry, EntryKind
-from raft.core.state import CoreState, Progress, Role
+from raft.core.state import NEVER, CoreState, Progress, Role
 
 _KINDS = frozenset(map(int, EntryKind))
 
 # --- leader ---------------------------------------------------------------------------------------------
 
 
-def begin_round(state: CoreState) -> None:
-    """Number a broadcast: answers that echo the number prove leadership after this moment (thesis 6.4)."""
-    state.round += 1
-    state.rounds_sent.append((state.round, state.now))
-
-
 def broadcast_append_entries(state: CoreState, *, heartbeat: bool) -> None:
-    """Send every peer what it lacks; with heartbeat, an empty AppendEntries where there is nothing."""
-    begin_round(state)
-    if heartbeat:  # only then: a peer that gets no entries now must not go without word under steady load
-        state.heartbeat_due_ms = state.now + state.options.heartbeat_interval_ms
-    state.broadcast_index = state.log.last_index
-    shared: dict[int, tuple[Entry, ...]] = {}
-    for peer in state.progress:
-        send_append_entries(state, peer, heartbeat=heartbeat, shared=shared)
+    """Send the peers what they lack; with heartbeat, an empty AppendEntries where there is nothing. Each
+    broadcast begins a round: answers that echo its number prove leadership after this moment (thesis 6.4).
 
-
-def send_append_entries(
-    state: CoreState,
-    peer: int,
-    *,
-    heartbeat: bool = False,
-    shared: dict[int, tuple[Entry, ...]] | None = None,
-) -> None:
-    """Send a peer the entries from its next_index on, as far as its window reaches (paper 5.3).
-
-    shared: entries already read for another peer, by first index: equal tuples are encoded once.
+    A commit and a read wait for a majority only. So for leave_out_ms after a broadcast to all, further ones
+    go to the quickest majority; the others then get several entries with one message and one sync. To Raft
+    that is no more than a slow network.
     """
-    progress = state.progress[peer]
-    shared = {} if shared is None else shared
-    if progress.next_index < state.log.first_index:
+    now, options = state.now, state.options
+    state.round += 1
+    state.broadcast_index = state.log.last_index
+    if options.lease_reads:
+        state.rounds_sent.append((state.round, now))
+    if now < state.leave_out_until_ms and now < state.heartbeat_due_ms:
+        needed = _quickest_majority(state)
+        state.left_out_due_ms = min(state.left_out_due_ms, now + options.leave_out_ms)
+    else:
+        needed = list(state.progress)
+        heartbeat = heartbeat or state.left_out_due_ms != NEVER  # they may have missed a round, or a commit
+        state.leave_out_until_ms, state.left_out_due_ms = now + options.leave_out_ms, NEVER
+        if heartbeat:  # only then: a peer that gets no entries now must not go without word under steady load
+            state.heartbeat_due_ms = now + options.heartbeat_interval_ms
+    for peer, progress in state.progress.items():
+        progress.left_out = peer not in needed
+        if not progress.left_out:
+            send_append_entries(state, peer, heartbeat=heartbeat)
+
+
+def _quickest_majority(state: CoreState) -> list[int]:
+    """The voters that are furthest, as many as make a majority with this leader; and the peers that wait for
+    a read index, which they can use only once they have the log up to it."""
+    voters = state.configuration.voters
+    ranked = [
+        (-progress.match_index, -progress.acked_round, peer)
+        for peer, progress in state.progress.items()
+        if peer in voters
+    ]
+    ranked.sort()
+    needed = [each[2] for each in ranked[: len(voters) // 2 + (state.node_id not in voters)]]
+    return needed + [read.origin for read in state.reads if read.origin is not None]
+
+
+def send_append_entries(state: CoreState, peer: int, *, heartbeat: bool = False) -> None:
+    """Send a peer the entries from its next_index on, as far as its window reaches (paper 5.3)."""
+    progress, log, options = state.progress[peer], state.log, state.options
+    if progress.next_index < log.first_index:
         # What comes next is compacted away: the node streams a snapshot. Word of this leader goes on.
         if heartbeat:
-            _send(state, peer, state.log.first_index - 1, ())
-        return
-    if progress.probing:
+            _send(state, peer, log.first_index - 1, 0)
+    elif progress.probing:
         if not progress.probe_sent or heartbeat:
             # Entries go with the first probe only: a repetition to a dead peer must stay cheap.
-            size = state.options.max_probe_bytes
-            entries = () if progress.probe_sent else _read(state, progress.next_index, size, {})
+            _send(state, peer, progress.next_index - 1, 0 if progress.probe_sent else options.max_probe_bytes)
             progress.probe_sent = True
-            _send(state, peer, progress.next_index - 1, entries)
-        return
-    sent = False
-    while progress.next_index <= state.log.last_index and progress.has_room(state.options):
-        entries = _read(state, progress.next_index, state.options.max_append_bytes, shared)
-        _send(state, peer, progress.next_index - 1, entries)
-        size = sum([len(entry.data) for entry in entries])
-        progress.next_index = entries[-1].index + 1
-        progress.inflight.append((entries[-1].index, size))
-        progress.inflight_bytes += size
-        sent = True
-    if heartbeat and not sent:
-        _send(state, peer, progress.next_index - 1, ())
+    else:
+        while (
+            progress.next_index <= log.last_index
+            and len(progress.inflight) < options.max_inflight_messages
+            and progress.inflight_bytes < options.max_inflight_bytes
+        ):
+            size, heartbeat = 0, False
+            for entry in _send(state, peer, progress.next_index - 1, options.max_append_bytes):
+                size += len(entry.data)
+                progress.next_index += 1
+            progress.inflight.append((progress.next_index - 1, size))
+            progress.inflight_bytes += size
+        if heartbeat:
+            _send(state, peer, progress.next_index - 1, 0)
 
 
-def _read(
-    state: CoreState, first: int, max_bytes: int, shared: dict[int, tuple[Entry, ...]]
-) -> tuple[Entry, ...]:
-    entries = shared.get(first)
-    if entries is None:
-        end = min(state.log.last_index + 1, first + state.options.max_append_entries)
-        entries = shared[first] = state.log.entries(first, end, max_bytes)
-    return entries
-
-
-def _send(state: CoreState, peer: int, prev: int, entries: tuple[Entry, ...]) -> None:
+def _send(state: CoreState, peer: int, prev: int, max_bytes: int) -> tuple[Entry, ...]:
+    """One AppendEntries with the entries behind prev, none if max_bytes is 0. Returns them."""
+    end = min(state.log.last_index, prev + state.options.max_append_entries) + 1
+    entries = state.log.entries(prev + 1, end, max_bytes) if max_bytes else ()
     message = AppendEntries(
         state.term, state.node_id, prev, state.log.term(prev), entries, state.commit_index, state.round
     )
     state.effects.early_messages.append((peer, message))
+    return entries
 
 
 def handle_append_entries_response(state: CoreState, sender: int, response: AppendEntriesResponse) -> None:
@@ -113,14 +121,15 @@ def _on_match(state: CoreState, peer: int, progress: Progress, match_index: int)
         progress.become_probing(progress.match_index + 1)
         progress.probe_sent = True
         return
-    progress.free_inflight(match_index)
+    while progress.inflight and progress.inflight[0][0] <= match_index:
+        progress.inflight_bytes -= progress.inflight.popleft()[1]
     if progress.probing and match_index >= progress.next_index - 1:
         progress.probing = False
         progress.next_index = progress.match_index + 1
     progress.next_index = max(progress.next_index, progress.match_index + 1)
     if match_index >= progress.catch_up_to and peer in state.configuration.learners:
         _end_catch_up_round(state, progress)
-    if progress.next_index <= state.log.last_index:
+    if progress.next_index <= state.log.last_index and not progress.left_out:
         send_append_entries(state, peer)
 
 
@@ -213,7 +222,8 @@ def handle_append_entries(state: CoreState, sender: int, request: AppendEntries)
         state.effects.messages.append((sender, refusal))
         return
     check_contiguous(request)
-    check_committed(state, request)
+    if request.prev_log_index < state.commit_index:
+        check_committed(state, request)
     hear_leader(state, sender, request.term)
     state.effects.messages.append((sender, append_to_log(state, request)))
 
@@ -255,8 +265,6 @@ def check_contiguous(request: AppendEntries) -> None:
 def check_committed(state: CoreState, request: AppendEntries) -> None:
     """Raise ProtocolViolation if the leader contradicts what is committed here: every leader of this or a
     later term has that in its log (paper 5.4.3), so this is none."""
-    if request.prev_log_index >= state.commit_index:
-        return
     log = state.log
     prev = (request.prev_log_index, request.prev_log_term)
     for index, term in (prev, *((entry.index, entry.term) for entry in request.entries)):

@@ -22,12 +22,15 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import Enum
+from typing import Final
 
 from raft.core.configuration import Configuration, decode_configuration
 from raft.core.effects import Effects, HardState
-from raft.core.invariants import require
+from raft.core.invariants import InvariantViolation, require
 from raft.core.log import LogReader, RaftLog
 from raft.core.messages import Entry, EntryKind, ReadIndexResponse
+
+NEVER: Final[float] = float("inf")
 
 
 class Role(Enum):
@@ -53,6 +56,7 @@ class CoreOptions:
     max_append_entries: int = 4096  # per AppendEntries: empty entries cost memory too
     max_inflight_bytes: int = 16 << 20  # per peer, sent and not acknowledged
     max_inflight_messages: int = 128
+    leave_out_ms: float = 0  # for so long a peer may be left out that no majority needs: replication.py
     cache_bytes: int = 0  # of the newest durable entries, which stay in memory
 
 
@@ -66,7 +70,7 @@ class Progress:
 
     next_index: int
     match_index: int = 0
-    match_round: int = 0  # the round when match_index became what it is: later refusals of it are no old ones
+    match_round: int = 0  # when match_index last grew: a refusal from a later round means lost entries
     probing: bool = True
     probe_sent: bool = False
     inflight: deque[tuple[int, int]] = field(default_factory=deque)  # (last index, bytes) per message
@@ -74,6 +78,7 @@ class Progress:
     acked_round: int = 0
     last_contact_ms: float = 0.0
     disconnected_ms: float = float("-inf")
+    left_out: bool = False  # of the latest broadcast
     full: bool = False  # its disk is: it gets heartbeats only
     # Learners: a round is over when what the log had at its beginning has arrived (thesis 4.2.1).
     catch_up_to: int = 0
@@ -87,18 +92,6 @@ class Progress:
         self.inflight.clear()
         self.inflight_bytes = 0
         self.next_index = next_index
-
-    def has_room(self, options: CoreOptions) -> bool:
-        """Whether the in-flight window takes another message (bounded in messages and in bytes)."""
-        return (
-            len(self.inflight) < options.max_inflight_messages
-            and self.inflight_bytes < options.max_inflight_bytes
-        )
-
-    def free_inflight(self, match_index: int) -> None:
-        """Messages up to match_index have been acknowledged."""
-        while self.inflight and self.inflight[0][0] <= match_index:
-            self.inflight_bytes -= self.inflight.popleft()[1]
 
 
 @dataclass(slots=True)
@@ -158,9 +151,11 @@ class CoreState:
         # Leaders, anew in each term.
         self.progress: dict[int, Progress] = {}
         self.heartbeat_due_ms = 0.0
+        self.leave_out_until_ms = 0.0  # the next broadcast from then on goes to every peer
+        self.left_out_due_ms = NEVER  # when those who were left out have to hear, if no broadcast comes
         self.quorum_near_until_ms = float("-inf")  # see quorum_is_near()
         self.round = self.quorum_round = 0
-        self.rounds_sent: deque[tuple[int, float]] = deque()
+        self.rounds_sent: deque[tuple[int, float]] = deque()  # and when, for a lease
         self.lease_from_ms = float("-inf")
         self.term_first_index = 0
         self.broadcast_index = 0
@@ -226,9 +221,9 @@ class CoreState:
 
     def commit(self, index: int) -> None:
         """Entries up to index are committed. The configurations before the last of them are history."""
-        require(index > self.commit_index, f"commit index {index} after {self.commit_index}")
+        if index <= self.commit_index:
+            raise InvariantViolation(f"commit index {index} after {self.commit_index}")
         self.commit_index = index
-        self.effects.committed = index
         while len(self.configurations) > 1 and self.configurations[1][0] <= index:
             del self.configurations[0]
             self.effects.configuration_changed = True
@@ -367,6 +362,7 @@ class CoreState:
         self._follow_progress()
         self.round = self.quorum_round = 0
         self.rounds_sent.clear()
+        self.left_out_due_ms = NEVER
         self.lease_from_ms = float("-inf")
         self.transfer_target = None
         self.lease_void = False

@@ -23,23 +23,25 @@ from __future__ import annotations
 
 import struct
 from enum import IntEnum
-from typing import Any
+from typing import Any, Final
 
 import google_crc32c
 import msgspec
 
-from raft.core.messages import AppendEntries
 from raft.peers.messages import PeerMessage
 
-MAGIC = b"SNRF"
-WIRE_VERSION = 1
-MAX_PAYLOAD_BYTES = 16 * 1024 * 1024
+MAGIC: Final = b"SNRF"
+WIRE_VERSION: Final = 1
+MAX_PAYLOAD_BYTES: Final = 16 * 1024 * 1024
 MAX_HELLO_BYTES = 1024
 
-_HEADER = struct.Struct(">4sBBHIII")
-_CHECKED = struct.Struct(">4sBBHI")  # the part of the header that the CRCs cover
-_CRCS = struct.Struct(">II")
-HEADER_BYTES = _HEADER.size
+_HEADER: Final = struct.Struct(">4sBBHIII")
+_CHECKED: Final = struct.Struct(">4sBBHI")  # the part of the header that the CRCs cover
+_CRCS: Final = struct.Struct(">II")
+HEADER_BYTES: Final = _HEADER.size
+_CHECKED_BYTES: Final = _CHECKED.size
+_crc: Final = google_crc32c.value
+_extend_crc: Final = google_crc32c.extend
 
 
 class FrameType(IntEnum):
@@ -51,7 +53,7 @@ class FrameType(IntEnum):
     MESSAGE = 4
 
 
-_FRAME_TYPES = {int(each): each for each in FrameType}
+_FRAME_TYPES: Final = {int(each): each for each in FrameType}
 
 
 class FrameError(Exception):
@@ -89,22 +91,21 @@ def encode_frame(frame_type: FrameType, payload: bytes, max_payload: int = MAX_P
     if len(payload) > max_payload:
         raise FrameTooLongError(len(payload), max_payload)
     checked = _CHECKED.pack(MAGIC, WIRE_VERSION, frame_type, 0, len(payload))
-    head_crc: int = google_crc32c.value(checked)
-    return b"".join((checked, _CRCS.pack(head_crc, google_crc32c.extend(head_crc, payload)), payload))
+    head_crc: int = _crc(checked)
+    return b"".join((checked, _CRCS.pack(head_crc, _extend_crc(head_crc, payload)), payload))
 
 
 class FrameDecoder:
     """Cuts a stream of bytes into frames, however the network has split it. One thread at a time.
 
-    max_payload (bytes) caps a frame. What is held back between two feeds is less than one frame; every byte
-    is copied at most twice. After a FrameError the decoder stays broken and raises the same error again.
+    max_payload (bytes) caps a frame. What is held back between two feeds is less than one frame. After a
+    FrameError the stream is of no use, and the decoder must not be fed again.
     """
 
     def __init__(self, max_payload: int = MAX_PAYLOAD_BYTES) -> None:
         self._max_payload = max_payload
         self._pending = bytearray()  # the beginning of a frame whose end has not come yet
         self._need = HEADER_BYTES  # length that _pending must reach before it can be looked at again
-        self._error: FrameError | None = None
 
     @property
     def missing_bytes(self) -> int:
@@ -112,95 +113,56 @@ class FrameDecoder:
         reads nothing of the frame behind it."""
         return self._need - len(self._pending)
 
-    def feed(self, data: bytes | bytearray | memoryview) -> list[tuple[FrameType, bytes]]:
+    def feed(self, data: bytes) -> list[tuple[FrameType, bytes]]:
         """Take the next bytes of the stream; returns the (type, payload) of every frame they complete.
 
-        What is needed of data is copied: the caller may use its buffer again. Raises a FrameError at the
-        first bad frame; frames in front of it in the same data are dropped with it.
+        Raises a FrameError at the first bad frame; frames in front of it in the same data are dropped with
+        it.
         """
-        if self._error is not None:
-            raise self._error
-        try:
-            with memoryview(data) as view:
-                return self._feed(view)
-        except FrameError as error:
-            self._error = error
-            self._pending = bytearray()
-            raise
-
-    def _feed(self, view: memoryview) -> list[tuple[FrameType, bytes]]:
+        if self._pending:
+            self._pending += data
+            if self._need > HEADER_BYTES and len(self._pending) < self._need:  # the header is sound
+                return []
+            data, self._pending = bytes(self._pending), bytearray()
         frames: list[tuple[FrameType, bytes]] = []
-        offset = self._complete_pending(view, frames) if self._pending else 0
-        end = len(view)
-        while end - offset >= HEADER_BYTES:
-            frame_type, length, head_crc, crc = self._check_header(view, offset)
-            start = offset + HEADER_BYTES
-            if end - start < length:
-                self._need = HEADER_BYTES + length
+        offset, self._need = 0, HEADER_BYTES
+        while len(data) - offset >= HEADER_BYTES:
+            magic, version, kind, flags, length, head_crc, crc = _HEADER.unpack_from(data, offset)
+            # Magic and version come first: another version may mean anything by the bytes behind them.
+            if magic != MAGIC:
+                _check_magic(magic)
+            if version != WIRE_VERSION:
+                raise BadVersionError(
+                    f"the peer speaks wire version {version}, this node speaks {WIRE_VERSION}"
+                )
+            if _crc(data[offset : offset + _CHECKED_BYTES]) != head_crc:
+                raise BadChecksumError("CRC mismatch in the header of a frame")
+            frame_type = _FRAME_TYPES.get(kind)
+            if frame_type is None:
+                raise BadHeaderError(f"unknown frame type {kind}")
+            if flags:
+                raise BadHeaderError(f"unknown frame flags {flags:#06x}")
+            if length > self._max_payload:
+                raise FrameTooLongError(length, self._max_payload)
+            end: int = offset + HEADER_BYTES + length
+            if end > len(data):
+                self._need = end - offset
                 break
-            payload = bytes(view[start : start + length])
-            _check_crc(head_crc, payload, crc)
+            payload = data[offset + HEADER_BYTES : end]
+            if _extend_crc(head_crc, payload) != crc:
+                raise BadChecksumError(f"CRC mismatch in a frame of {len(payload)} bytes")
             frames.append((frame_type, payload))
-            offset = start + length
-        if offset < end:
-            _check_magic(bytes(view[offset : offset + len(MAGIC)]))
-            self._pending += view[offset:]
+            offset = end
+        if offset < len(data):
+            _check_magic(data[offset : offset + len(MAGIC)])
+            self._pending += data[offset:]
         return frames
-
-    def _complete_pending(self, view: memoryview, frames: list[tuple[FrameType, bytes]]) -> int:
-        """Go on with the frame that an earlier feed began; returns how many bytes of view that took."""
-        pending = self._pending
-        offset = 0
-        while True:
-            taken = min(self._need - len(pending), len(view) - offset)
-            pending += view[offset : offset + taken]
-            offset += taken
-            if len(pending) < self._need:
-                _check_magic(bytes(pending[: len(MAGIC)]))
-                return offset
-            frame_type, length, head_crc, crc = self._check_header(pending, 0)
-            if len(pending) == HEADER_BYTES + length:
-                break
-            self._need = HEADER_BYTES + length
-        with memoryview(pending) as whole:
-            payload = bytes(whole[HEADER_BYTES:])
-        _check_crc(head_crc, payload, crc)
-        frames.append((frame_type, payload))
-        self._pending = bytearray()
-        self._need = HEADER_BYTES
-        return offset
-
-    def _check_header(self, data: memoryview | bytearray, offset: int) -> tuple[FrameType, int, int, int]:
-        """Type, payload length, head CRC and CRC of the header at offset; raises what is wrong with it.
-
-        Magic and version come first: another version may mean anything by the bytes behind them.
-        """
-        magic, version, frame_type, flags, length, head_crc, crc = _HEADER.unpack_from(data, offset)
-        if magic != MAGIC:
-            raise BadMagicError(f"a frame begins with {MAGIC!r}, not with {magic!r}")
-        if version != WIRE_VERSION:
-            raise BadVersionError(f"the peer speaks wire version {version}, this node speaks {WIRE_VERSION}")
-        if google_crc32c.value(bytes(data[offset : offset + _CHECKED.size])) != head_crc:
-            raise BadChecksumError("CRC mismatch in the header of a frame")
-        known = _FRAME_TYPES.get(frame_type)
-        if known is None:
-            raise BadHeaderError(f"unknown frame type {frame_type}")
-        if flags:
-            raise BadHeaderError(f"unknown frame flags {flags:#06x}")
-        if length > self._max_payload:
-            raise FrameTooLongError(length, self._max_payload)
-        return known, length, head_crc, crc
 
 
 def _check_magic(start: bytes) -> None:
     """Refuse foreign bytes as soon as the first of them shows, without waiting for a whole header."""
     if not MAGIC.startswith(start):
         raise BadMagicError(f"a frame begins with {MAGIC!r}, not with {start!r}")
-
-
-def _check_crc(head_crc: int, payload: bytes, crc: int) -> None:
-    if google_crc32c.extend(head_crc, payload) != crc:
-        raise BadChecksumError(f"CRC mismatch in a frame of {len(payload)} bytes")
 
 
 # What msgspec raises on bytes that are not the expected type; bad UTF-8 comes as a UnicodeDecodeError.
@@ -218,38 +180,24 @@ class MessageCodec:
     """
 
     def __init__(self) -> None:
-        self._encoder = msgspec.msgpack.Encoder()
+        self._encode = msgspec.msgpack.Encoder().encode
         # Any: mypy takes no union alias for a type[...] here
-        self._decoder: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(PeerMessage)
+        decoder: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(PeerMessage)
+        self._decode = decoder.decode
         self._last: PeerMessage | None = None
         self._last_frame = b""
 
     def encode(self, message: PeerMessage) -> bytes:
-        """The frame of message. The same message, or an equal AppendEntries with the identical entries, right
-        after one another is encoded only once.
-
-        Raises FrameTooLongError if it is longer than a frame may be: the sender has to cut it.
-        """
-        last = self._last
-        if message is last or _same_append(message, last):
-            return self._last_frame
-        frame = encode_frame(FrameType.MESSAGE, self._encoder.encode(message))
-        self._last, self._last_frame = message, frame
-        return frame
+        """The frame of message. Raises FrameTooLongError if it is longer than a frame may be: the sender has
+        to cut it."""
+        if message != self._last:
+            self._last, self._last_frame = message, encode_frame(FrameType.MESSAGE, self._encode(message))
+        return self._last_frame
 
     def decode(self, payload: bytes) -> PeerMessage:
         """The message in payload. Raises MessageError if there is none."""
         try:
-            message: PeerMessage = self._decoder.decode(payload)
+            message: PeerMessage = self._decode(payload)
         except DECODE_ERRORS as error:
             raise MessageError(f"{type(error).__name__}: {error}") from error
         return message
-
-
-def _same_append(message: PeerMessage, last: PeerMessage | None) -> bool:
-    return (
-        type(message) is AppendEntries
-        and type(last) is AppendEntries
-        and message.entries is last.entries
-        and message == last
-    )

@@ -2,22 +2,17 @@
 
 from __future__ import annotations
 
-from collections import deque
 from dataclasses import dataclass
+from typing import Final
 
 from raft.peers.dialer import Incoming, Outgoing
 from raft.peers.frames import FrameDecoder, FrameType, MessageCodec, MessageError
 from raft.peers.messages import PeerMessage
-from sockets import Buffer, receive, send
+from sockets import Buffer, receive_bytes, send, send_waiting
 
-MESSAGES_A_READ = 32  # of one peer in one turn, about: a flood of small ones shall not hold up the others
+MESSAGES_A_READ: Final = 32  # of one peer in one turn, about: a flood of small ones shall not hold up others
 _FIRST_READ_BYTES = 4 * 1024
 _LEAST_READ_BYTES = 1024
-_COALESCE_BYTES = 128 * 1024  # small frames leave together in one send of about this size
-
-
-class LinkClosedError(Exception):
-    """The peer closed the connection or it broke."""
 
 
 @dataclass(slots=True)
@@ -50,26 +45,25 @@ class IncomingLink:
         A peer whose messages are many and small gets shorter reads, so that it has about MESSAGES_A_READ a
         turn; what it sends beyond that waits in its own socket.
 
-        Raises LinkClosedError at the end of the stream, FrameError or MessageError for bytes that are no
+        Raises OSError, also at the end of the stream, and FrameError or MessageError for bytes that are no
         messages: the caller drops the link on each of them.
         """
         try:
-            size = receive(self.sock, buffer, self._read_bytes)
+            data = receive_bytes(self.sock, buffer, self._read_bytes)
         except BlockingIOError:
             return []
-        except OSError as error:
-            raise LinkClosedError(str(error)) from error
+        size = len(data)
         if size == 0:
-            raise LinkClosedError("closed by the peer")
+            raise ConnectionError("closed by the peer")
         messages = []
-        for frame_type, payload in self._decoder.feed(buffer.view[:size]):
+        for frame_type, payload in self._decoder.feed(data):
             if frame_type is not FrameType.MESSAGE:
                 raise MessageError(f"a {frame_type.name} frame after the handshake")
             messages.append(codec.decode(payload))
         if len(messages) > MESSAGES_A_READ:
             self._read_bytes = max(_LEAST_READ_BYTES, size * MESSAGES_A_READ // len(messages))
-        else:  # TLS makes less of what was taken: a full read may have come, though size is smaller
-            self._read_bytes = max(self._read_bytes, min(2 * size, buffer.size))
+        elif 2 * size > self._read_bytes:  # TLS makes less of a full read than was taken
+            self._read_bytes = min(2 * size, buffer.size)
         self._statistics.bytes_in += size
         return messages
 
@@ -77,7 +71,7 @@ class IncomingLink:
 class OutgoingLink:
     """A connection this node dialed: it only sends on it. Worker only.
 
-    Frames wait in an outbox of at most outbox_bytes until the socket takes them. opened_s is the caller's
+    What the socket does not take at once waits in `outbox`, at most outbox_bytes. opened_s is the caller's
     clock.
     """
 
@@ -92,68 +86,32 @@ class OutgoingLink:
         self.sock = connection.sock
         self.opened_s = opened_s
         self.waits_for_room = False  # registered for EPOLLOUT
+        self.outbox = bytearray()
         self._outbox_bytes = outbox_bytes
-        self._queue: deque[bytes] = deque()
-        self._head = b""  # what is being sent
-        self._head_sent = 0  # how much of it
-        self.waiting_bytes = 0  # in the outbox: _queue and _head
         self._statistics = statistics
 
-    def put(self, frame: bytes) -> bool:
-        """Queue a frame; False if the outbox would pass its bound (an empty outbox takes any frame)."""
-        if self.waiting_bytes and self.waiting_bytes + len(frame) > self._outbox_bytes:
+    def send(self, frame: bytes) -> bool:
+        """Send a frame, or keep it. False: the outbox would pass its bound (an empty one takes any frame).
+        Raises OSError."""
+        if self.outbox and len(self.outbox) + len(frame) > self._outbox_bytes:
             return False
-        self._queue.append(frame)
-        self.waiting_bytes += len(frame)
+        sent = 0 if self.outbox else send(self.sock, frame)
+        self._statistics.bytes_out += sent
+        if sent < len(frame):
+            self.outbox += frame[sent:]
         return True
 
-    def flush(self) -> bool:
-        """Send what the socket takes; True when the outbox is empty. Raises LinkClosedError."""
-        try:
-            while self.waiting_bytes:
-                if not self._head:
-                    self._head = self._next_chunk()
-                    self._head_sent = 0
-                sent = self._send_head()
-                self.waiting_bytes -= sent
-                self._statistics.bytes_out += sent
-        except BlockingIOError:
-            return False
-        except OSError as error:
-            raise LinkClosedError(str(error)) from error
-        return True
-
-    def _send_head(self) -> int:
-        """One send of what is left of the head."""
-        begin, whole = self._head_sent, self._head
-        sent = send(self.sock, whole) if not begin else self.sock.send(memoryview(whole)[begin:])
-        self._head_sent = begin + sent
-        if self._head_sent == len(whole):
-            self._head = b""
-        return sent
+    def flush(self) -> None:
+        """Send what the socket takes of the outbox. Raises OSError."""
+        self._statistics.bytes_out += send_waiting(self.sock, self.outbox)
 
     def check(self) -> None:
-        """The socket is readable although the peer never sends here: raises LinkClosedError if it is the end,
+        """The socket is readable although the peer never sends here: raises OSError if it is the end,
         MessageError if it is bytes."""
         try:
             data = self.sock.recv(1)
         except BlockingIOError:
             return
-        except OSError as error:
-            raise LinkClosedError(str(error)) from error
         if data:
             raise MessageError("bytes on a connection that only this node may use to send")
-        raise LinkClosedError("closed by the peer")
-
-    def _next_chunk(self) -> bytes:
-        """The next frame, or several small ones in one piece."""
-        queue = self._queue
-        first = queue.popleft()
-        if not queue or len(first) >= _COALESCE_BYTES:
-            return first
-        chunk = [first]
-        size = len(first)
-        while queue and size + len(queue[0]) <= _COALESCE_BYTES:
-            size += len(queue[0])
-            chunk.append(queue.popleft())
-        return b"".join(chunk) if len(chunk) > 1 else first
+        raise ConnectionError("closed by the peer")

@@ -114,7 +114,15 @@ class Peers:
                 self._dial(peer_id, self._addresses(peer_id))
 
     def set_members(self, members: Mapping[int, PeerAddress], cluster_id: str) -> None:
-        """See PeerNetwork.set_members."""
+        """From now on these are the members (this node's own entry is ignored): start dialing new ones, drop
+        the connections of those that have gone or whose recorded identity is another one, redial those that
+        have moved. What was sent to one that goes still arrives. Returns before the worker has closed what
+        has to be closed.
+
+        cluster_id: the cluster's name for itself; "" leaves it as it is. Take it from a committed
+        configuration alone: nodes with different ones never talk again, so a name that is rolled back later
+        would cut this node off for good.
+        """
         others = self._others(members)
         with self._lock:
             before, self._members = self._members, others
@@ -134,7 +142,9 @@ class Peers:
         self._handover.review()
 
     def follow(self, leader_id: int | None, open_to_strangers: bool) -> None:
-        """See PeerNetwork.follow."""
+        """Whom this node follows, and whether nodes that are no members may become guests. Then, and of the
+        leader, no recorded identity is held against a peer, for this node may be the one that is behind. When
+        that ends, all connections are looked at again. Worker."""
         if (leader_id, open_to_strangers) != (self._leader_id, self._open_to_strangers):
             self._leader_id, self._open_to_strangers = leader_id, open_to_strangers
             self._handover.review()
@@ -316,7 +326,8 @@ class Peers:
     # ---- anybody's questions -------------------------------------------------------------------------------
 
     def heard_identities(self) -> dict[int, str]:
-        """See PeerNetwork.heard_identities."""
+        """The name of its data directory by member or guest, as its last handshake said; who has said none is
+        left out."""
         with self._lock:
             return dict(self._heard)
 

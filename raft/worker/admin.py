@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 from collections import deque
-from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
@@ -17,7 +16,6 @@ from commands import (
     LEADER,
     NODE,
     OK,
-    PLAIN,
     Command,
     Error,
     Reach,
@@ -33,17 +31,18 @@ from raft.core.core import RaftCore
 from raft.core.reconfiguration import caught_up, refuse_removal
 from raft.core.state import CoreState, Role
 from raft.storage.snapshots import RawReader, SnapshotStore
-from raft.worker.requests import NO_SPACE, NOT_LEADER
+from raft.worker.outside import Members
+from raft.worker.requests import NO_SPACE, NOT_LEADER, Requests
 from settings import Member
 
 log = logging.getLogger(__name__)
 
 
 def worker_command(request: Request) -> Command | None:
-    """The command in this request if the worker itself carries it out, not the machine: handlers never mix
-    such commands with others."""
-    words = request.operations[0][1]
-    if words[0] in PLAIN or len(request.operations) != 1:  # nearly always
+    """The command in this request if the worker itself carries it out, not the machine: a connection never
+    mixes such commands with others."""
+    words = request.commands[0]
+    if len(request.commands) != 1:
         return None
     found = INTERNAL.get(words[0]) or lookup(words)
     return found if isinstance(found, Command) and found.kind in (LEADER, NODE) else None
@@ -61,13 +60,13 @@ class Transfers:
 
     def take(self, request: Request, now: float) -> None:
         """Begin one, or answer why not; call while this node leads."""
-        slot, words = request.operations[0]
+        words = request.commands[0]
         try:
             refusal = transfer(self._core, words, now)
         except RefusedError as refused:
             refusal = refused.error
         if refusal is not None:
-            request.answer(slot, Error(refusal))
+            request.answer([Error(refusal)])
         else:
             request.may_have_run, self._under_way = True, request
 
@@ -78,7 +77,7 @@ class Transfers:
             return
         self._under_way = None
         # Another election may have come first, which is as good.
-        request.answer(request.operations[0][0], _NOT_TAKEN_OVER if state.role is Role.LEADER else OK)
+        request.answer([_NOT_TAKEN_OVER if state.role is Role.LEADER else OK])
 
 
 @command(
@@ -129,12 +128,12 @@ class Backups:
 
     def take(self, request: Request, now: float) -> None:
         """Carry the command out. Raises StorageError: the disk failed, the node must stop."""
-        slot, words = request.operations[0]
+        words = request.commands[0]
         try:
             reply = backup(self, words, now)
         except RefusedError as refused:
             reply = refused.error
-        request.answer(slot, reply)
+        request.answer([reply])
 
     def expire(self, now: float) -> None:
         """Forget what nobody has read for a minute. Cheap when nothing is open."""
@@ -224,31 +223,22 @@ class Membership:
     server that comes later under this id with another directory is then known to have lost its promises.
     And it records the new addresses of a member that has moved.
 
-    heard(): the identity that each peer's last handshake told, by id.
-
-    new_cluster_id: what a founding cluster calls itself if this node leads it first. hold(request): nothing
-    of it was begun, it waits for the next leader.
+    new_cluster_id: what a founding cluster calls itself if this node leads it first.
     """
 
-    def __init__(
-        self,
-        core: RaftCore,
-        heard: Callable[[], dict[int, str]],
-        new_cluster_id: str,
-        hold: Callable[[Request], None],
-    ) -> None:
+    def __init__(self, core: RaftCore, peers: Members, requests: Requests, new_cluster_id: str) -> None:
         self._core = core
         self._state = core.state
-        self._heard = heard
+        self._peers = peers
         self._new_cluster_id = new_cluster_id
-        self._hold = hold
+        self._requests = requests
         self._wanted: deque[Request] = deque()
         self._moved: dict[int, Server] = {}  # not recorded yet
         self._under_way: tuple[int, Request] | None = None  # the entry's index, and who asked for it
 
     def take(self, request: Request, now: float) -> None:
         """A change is wanted; call while this node leads. It is answered once it is committed."""
-        self._wanted = deque([each for each in self._wanted if each.remaining])
+        self._wanted = deque([each for each in self._wanted if not each.done])
         if len(self._wanted) >= MAX_WAITING:
             request.fail(Error("BUSY too many changes of the members are waiting"))
         else:
@@ -265,7 +255,7 @@ class Membership:
         """Answer a change that is committed by now."""
         if self._under_way is not None and self._state.commit_index >= self._under_way[0]:
             request, self._under_way = self._under_way[1], None
-            request.answer(request.operations[0][0], OK)
+            request.answer([OK])
 
     def advance(self, now: float) -> None:
         """Go on with what is wanted. Call once a turn; cheap when nothing is."""
@@ -281,7 +271,7 @@ class Membership:
         while self._wanted and self._under_way is None:
             request = self._wanted[0]
             try:
-                if request.remaining:  # else it was given up
+                if not request.done:  # else it was given up
                     self._begin(request, now)
             except _NotYetError as refused:
                 # A change has two election timeouts. It waits during the first, so that the reason for a
@@ -306,7 +296,7 @@ class Membership:
         self._moved.clear()
         wanted, self._wanted = self._wanted, deque()
         for request in wanted:
-            self._hold(request)
+            self._requests.hold(request)
 
     # --- inside ---------------------------------------------------------------------------------------
 
@@ -314,7 +304,7 @@ class Membership:
         configuration = self._state.configuration
         if configuration.cluster_id and all(server.identity for server in configuration.servers):
             return False
-        heard = {**self._heard(), self._state.node_id: self._state.identity}
+        heard = {**self._peers.heard_identities(), self._state.node_id: self._state.identity}
         changed = configuration.with_identities(heard, self._new_cluster_id)
         return changed != configuration and isinstance(self._core.change_configuration(changed, now), int)
 
@@ -339,13 +329,13 @@ class Membership:
 
     def _begin(self, request: Request, now: float) -> None:
         """Append the change, unless it is in force already. Raises RefusedError."""
-        words = request.operations[0][1]
+        words = request.commands[0]
         wanted = COMMANDS[b" ".join(words[:2]).upper()].function(self._state, words)
         if wanted is not None and not self._has_room(wanted):
             raise RefusedError(NO_SPACE)
         outcome = None if wanted is None else self._core.change_configuration(wanted, now)
         if outcome is None:
-            request.answer(request.operations[0][0], OK)  # it is so already
+            request.answer([OK])  # it is so already
         elif isinstance(outcome, str):
             raise RefusedError(f"ERR {outcome}")
         else:

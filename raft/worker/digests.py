@@ -106,7 +106,7 @@ class DigestComparison:
     def tell(self, peer: int) -> None:
         """Send the peer this node's latest digest, if there is one."""
         if self._own.index:
-            self._network.queue(peer, self._own)
+            self._network.send(peer, self._own)
 
     def on_report(self, sender: int, report: DigestReport) -> None:
         """A peer tells its latest digest, to be judged in poll(). Its first word on an index stands."""

@@ -17,9 +17,9 @@ from __future__ import annotations
 import itertools
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 
 from clients.request import BUSY, NEVER, Request
-from clients.resp import encode_reply
 from commands import LEADER, OK, PLAIN, READ, WRITE, Command, Error, Reach, Reply, Words, lookup
 from machine.machine import Machine
 from machine.rules import NEWEST
@@ -31,14 +31,14 @@ from machine.sessions import (
     is_node_session,
 )
 from raft.core.state import CoreState
-from raft.peers.messages import Forward, ForwardReply, PeerMessage
+from raft.peers.messages import Forward, ForwardReply
 from raft.worker.admin import transfer, worker_command
-from raft.worker.requests import NO_SPACE, NOT_TAKEN, UNKNOWN_COMMAND, Requests
+from raft.worker.outside import Network
+from raft.worker.requests import NO_SPACE, NOT_TAKEN, RETRY_MS, UNKNOWN_COMMAND, Requests
 from raft.worker.writes import WORD_BYTES, Proposals
 
 SESSIONS = 8
 MAX_JOINED_BYTES = 256 * 1024  # of a Forward; the request that passes it is its last
-RETRY_MS = 20.0  # before anything is offered to the same leader again
 MAX_COMMANDS = 4096  # in one Forward; a client's request has fewer
 MAX_FORWARD_BYTES = 14 << 20  # as it stands in an entry, which must fit into a frame with others before it
 MAX_REPLY_BYTES = 8 << 20  # of one Forward; a frame carries twice as much
@@ -70,74 +70,69 @@ class _Session:
         """Take these requests under the next number."""
         self.number += 1
         self.requests = requests
-        self.commands = [args for request in requests for _, args in request.operations]
+        self.commands = [args for request in requests for args in request.commands]
         self.asked, self.tried = False, None
 
 
 class Forwarding:
     """Owned by the worker, of the node that the clients talk to.
 
-    proposals: take what waits here once this node leads. send(peer, message) -> False if it certainly did not
-    leave; hold(request): wait for a leader. origin names this process among all that ever were, at most 100
-    characters.
+    proposals: take what waits here once this node leads. origin names this process among all that ever were,
+    at most 100 characters. queue: clients' requests for the next flush(). busy: the sessions under way, in
+    the order of their first copies.
     """
 
     def __init__(
         self,
         state: CoreState,
         machine: Machine,
+        requests: Requests,
         proposals: Proposals,
-        *,
-        send: Callable[[int, PeerMessage], bool],
-        hold: Callable[[Request], None],
+        network: Network,
         first_request_id: int,
         origin: str,
     ) -> None:
         self._state = state
         self._machine = machine
+        self._requests = requests
         self._proposals = proposals
-        self._send = send
-        self._hold = hold
+        self._network = network
         self._ids = itertools.count(first_request_id)
         self._controls: dict[int, tuple[int, Request]] = {}  # by request id, with the leader that has it
         self._origin = origin
         self._names = 0
-        self._queue: deque[Request] = deque()
-        self._alone: deque[Request] = deque()  # one of them may be why a Forward was refused: they share none
+        self.queue: deque[Request] = deque()
+        self.alone: deque[Request] = deque()  # one of them may be why a Forward was refused: they share none
         self._free = [_Session(self._new_name()) for _ in range(SESSIONS)]
-        self._busy: dict[_Session, None] = {}  # in the order of their first copies
+        self.busy: dict[_Session, None] = {}
         self._copies: dict[int, _Session] = {}  # every open copy
         if len(self._free[0].name) > MAX_NAME_BYTES - 10:
             raise ValueError(f"a session cannot be named after {origin!r}")
 
-    def add(self, request: Request) -> None:
-        """Take a client's request for the next flush()."""
-        self._queue.append(request)
-
     def send_control(self, leader: int, request: Request) -> None:
         """Send a command for the leader itself."""
         request_id = next(self._ids)
-        message = Forward(request_id, request.protocol, [args for _, args in request.operations])
-        if self._send(leader, message):
+        message = Forward(request_id, request.protocol, request.commands)
+        if self._network.send(leader, message):
             request.may_have_run = True
             self._controls[request_id] = (leader, request)
         else:
-            self._hold(request)
+            self._requests.hold(request)
 
-    def flush(self, now: float, at_ms: int) -> None:
+    def flush(self, now: float) -> None:
         """Send what waits, as far as there are free sessions, and again what lost its leader. Once a turn."""
-        if not (self._queue or self._alone or self._busy) or not self._led():
+        if not self._led():
             return
         under = (self._state.term, self._state.leader_id)
-        for session in list(self._busy):
+        for session in list(self.busy):
             if not session.asked and (session.tried != under or now >= session.retry_at):
-                self._offer(session, now, at_ms)
-        while self._free and (self._queue or self._alone):
+                self._offer(session, now)
+        while self._free and (self.queue or self.alone):
             # The session used last: the others may expire, and the replicated table stays small.
             session = self._free.pop()
             session.begin(self._next_requests())
-            self._busy[session] = None
-            self._offer(session, now, at_ms)
+            self.busy[session] = None
+            self._offer(session, now)
 
     def _led(self) -> bool:
         """Whether there is a leader that takes commands, as far as this node knows."""
@@ -148,20 +143,20 @@ class Forwarding:
 
     def _next_requests(self) -> list[Request]:
         """Those that go together in the next Forward."""
-        if self._alone:
-            return [self._alone.popleft()]
-        queue = self._queue
+        if self.alone:
+            return [self.alone.popleft()]
+        queue = self.queue
         first = queue.popleft()
         taken, count, size = [first], first.count, 0
         while queue and queue[0].protocol == first.protocol:
-            size += sum([len(word) for _, args in taken[-1].operations for word in args])
+            size += sum([len(word) for args in taken[-1].commands for word in args])
             count += queue[0].count
             if size >= MAX_JOINED_BYTES or count > MAX_COMMANDS:
                 break
             taken.append(queue.popleft())
         return taken
 
-    def _offer(self, session: _Session, now: float, at_ms: int) -> None:
+    def _offer(self, session: _Session, now: float) -> None:
         """Give the leader a copy; if none was ever given, and this one cannot be, the clients wait."""
         leader = self._state.leader_id
         assert leader is not None  # flush() has looked
@@ -170,7 +165,7 @@ class Forwarding:
         message = Forward(request_id, protocol, session.commands, session.name, session.number)
         session.tried, session.retry_at = (self._state.term, leader), now + RETRY_MS
         here = leader == self._state.node_id
-        if not here and not self._send(leader, message):
+        if not here and not self._network.send(leader, message):
             if not session.copies:
                 self._hold_all(self._release(session))
             return
@@ -178,12 +173,11 @@ class Forwarding:
         session.copies[request_id] = leader
         self._copies[request_id] = session
         for each in session.requests:
-            each.may_have_run = each.writes > 0
+            each.may_have_run = each.writes
         if not here:
             return
         if acceptable(message, self._machine.rules):
-            request = ForwardedRequest(message, lambda reply: self.on_reply(leader, reply))
-            self._proposals.add(request, now, at_ms)
+            self._proposals.gathered.append(ForwardedRequest(message, partial(self.on_reply, leader)))
         else:  # this node passed it on before it led
             self.on_reply(leader, ForwardReply(request_id, [], str(UNKNOWN_COMMAND)))
 
@@ -201,10 +195,10 @@ class Forwarding:
         elif len(reply.replies) != len(session.commands):
             self._give_up(session)
         else:
-            replies = iter(reply.replies)
+            at = 0
             for request in self._release(session):
-                for slot, _ in request.operations:
-                    request.answer_encoded(slot, next(replies))
+                request.end(reply.replies[at : at + request.count])
+                at += request.count
 
     def _on_control_reply(self, sender: int, reply: ForwardReply) -> None:
         leader, request = self._controls.get(reply.request_id, (None, None))
@@ -212,12 +206,12 @@ class Forwarding:
             return
         del self._controls[reply.request_id]
         if reply.error is None and len(reply.replies) == 1:
-            request.answer_encoded(request.operations[0][0], reply.replies[0])
+            request.end(reply.replies)
         elif reply.error is None:
             request.give_up(NOT_TAKEN)
         elif reply.error.startswith("CLUSTERDOWN"):
             request.may_have_run = False
-            self._hold(request)  # a new leader may still come in time
+            self._requests.hold(request)  # a new leader may still come in time
         else:
             request.fail(Error(reply.error))
 
@@ -227,7 +221,7 @@ class Forwarding:
         for request_id, (to, request) in list(self._controls.items()):
             if self._state.leader_id not in (None, to) and _is_transfer(request):
                 del self._controls[request_id]
-                request.answer(request.operations[0][0], OK)
+                request.answer([OK])
 
     def _refused(self, session: _Session, request_id: int, error: str) -> None:
         if request_id == session.newest:
@@ -241,55 +235,56 @@ class Forwarding:
                 self._give_up(session)
                 session.name, session.number = self._new_name(), 0
             return
-        requests = [request for request in self._release(session) if request.remaining]
+        requests = [request for request in self._release(session) if not request.done]
         for request in requests:
             request.may_have_run = False
         if expired:
             session.name, session.number = self._new_name(), 0
-            self._queue.extendleft(reversed(requests))
+            self.queue.extendleft(reversed(requests))
         elif error.startswith("CLUSTERDOWN") and error != NO_SPACE:
             self._hold_all(requests)  # a new leader may still come in time
         elif len(requests) > 1 and not error.startswith("BUSY"):
-            self._alone.extend(requests)
+            self.alone.extend(requests)
         else:
             for request in requests:
                 request.fail(Error(error))
 
     # --- trouble --------------------------------------------------------------------------------------
 
-    def leader_lost(self, leader: int, *, for_good: bool = False) -> None:
-        """leader leads or is connected no more: what it has goes to the next one, too. for_good: this node
-        was removed, no next one will answer it, and its clients had better ask elsewhere at once."""
+    def leader_lost(self, leader: int) -> None:
+        """leader leads or is connected no more: what it has goes to the next one, too. If this node was
+        removed, no next one will answer it, and its clients had better ask elsewhere at once."""
+        for_good = not self._requests.belongs()
         for request_id, (to, request) in list(self._controls.items()):
             if to == leader and (for_good or not _is_transfer(request)):
                 del self._controls[request_id]
                 request.give_up(NOT_TAKEN)
-        for session in list(self._busy):
+        for session in list(self.busy):
             if session.copies.get(session.newest) == leader:
                 session.asked = False
             if for_good and not session.asked:
                 self._give_up(session)
-        waiting = [*self._alone, *self._queue]
-        self._alone.clear()
-        self._queue.clear()
+        waiting = [*self.alone, *self.queue]
+        self.alone.clear()
+        self.queue.clear()
         self._hold_all(waiting)
 
     def forget_given_up(self) -> None:
         """Drop the requests that have been given up, and free the sessions in which nobody waits any more."""
-        self._controls = {number: each for number, each in self._controls.items() if each[1].remaining}
-        self._queue = deque([request for request in self._queue if request.remaining])
-        self._alone = deque([request for request in self._alone if request.remaining])
-        for session in list(self._busy):
-            if not any(request.remaining for request in session.requests):
+        self._controls = {number: each for number, each in self._controls.items() if not each[1].done}
+        self.queue = deque([request for request in self.queue if not request.done])
+        self.alone = deque([request for request in self.alone if not request.done])
+        for session in list(self.busy):
+            if all(request.done for request in session.requests):
                 self._release(session)
 
     def next_deadline(self) -> float:
         """Monotonic ms: when flush() has something to do; infinity if only a message can bring that."""
-        if not (self._queue or self._alone or self._busy) or not self._led():
+        if not (self.queue or self.alone or self.busy) or not self._led():
             return NEVER
-        if self._free and (self._queue or self._alone):
+        if self._free and (self.queue or self.alone):
             return 0.0
-        return min([session.retry_at for session in self._busy if not session.asked], default=NEVER)
+        return min([session.retry_at for session in self.busy if not session.asked], default=NEVER)
 
     def _give_up(self, session: _Session) -> None:
         for request in self._release(session):
@@ -297,7 +292,7 @@ class Forwarding:
 
     def _release(self, session: _Session) -> list[Request]:
         """Free the session; answers to its copies find nobody from now on. Returns whose commands it had."""
-        del self._busy[session]
+        del self.busy[session]
         for request_id in session.copies:
             del self._copies[request_id]
         session.copies.clear()
@@ -307,7 +302,7 @@ class Forwarding:
 
     def _hold_all(self, requests: list[Request]) -> None:
         for request in requests:
-            self._hold(request)
+            self._requests.hold(request)
 
     def _new_name(self) -> bytes:
         self._names += 1
@@ -323,68 +318,60 @@ def _is_transfer(request: Request) -> bool:
 
 
 class ForwardedRequest(Request):
-    """All commands of a Forward, as one ~ONCE. answered() gets the reply, once."""
+    """The commands of a Forward. Under a session they stand in the log as one ~ONCE, unless they only read
+    past it. reply() gets what became of them, once."""
 
-    __slots__ = ("_answered", "_request_id")
-
-    def __init__(self, message: Forward, answered: Callable[[ForwardReply], None]) -> None:
-        words = [b"~ONCE", message.session, b"%d" % message.number, encode_commands(message.commands)]
-        super().__init__(message.protocol, [(0, words)], 1, [None], lambda _answers: None)
+    def __init__(
+        self, message: Forward, reply: Callable[[ForwardReply], object], writes: bool = True
+    ) -> None:
+        self._once = writes and bool(message.session)
+        commands = message.commands
+        if self._once:
+            commands = [[b"~ONCE", message.session, b"%d" % message.number, encode_commands(commands)]]
+        super().__init__(commands, writes, message.protocol, self._send)
         self.count = len(message.commands)
         self._request_id = message.request_id
-        self._answered = answered
+        self._reply = reply
 
-    def answer(self, slot: int, reply: Reply) -> None:
-        """The machine's replies to all commands, or why there are none."""
-        if not self.remaining:
-            return  # it was given up
-        self.answer_encoded(slot, b"")
-        if isinstance(reply, list):
-            encoded = [encode_reply(each, self.protocol) for each in reply]
-            self._answered(ForwardReply(self._request_id, within_a_frame(encoded)))
-        elif isinstance(reply, Error) and reply.startswith(("CLUSTERDOWN", "INDETERMINATE")):
-            self._answered(ForwardReply(self._request_id, [], str(reply)))
+    def answer(self, replies: list[Reply]) -> None:
+        """~ONCE answers with the replies to all its commands, or with why the session is of no use."""
+        first = replies[0]
+        if not self._once:
+            super().answer(replies)
+        elif isinstance(first, list):
+            super().answer(first)
         else:
-            self._answered(ForwardReply(self._request_id, [], f"SESSION {reply!s}"))
+            self.refuse(Error(f"SESSION {first!s}"))
 
     def fail(self, error: Error) -> None:
-        """Answer with `error`."""
-        self.answer(0, error)
+        if self._once or error is BUSY:
+            self.refuse(error)
+        else:
+            super().fail(error)
+
+    def refuse(self, error: Error) -> None:
+        """Answers the Forward as a whole with an error."""
+        if not self.done:
+            self.done = True
+            self._reply(ForwardReply(self._request_id, [], str(error)))
+
+    def _send(self, answers: list[bytes]) -> None:
+        self._reply(ForwardReply(self._request_id, within_a_frame(answers)))
 
 
 def accept(
-    requests: Requests,
-    sender: int,
-    message: Forward,
-    refusal: Error | None,
-    send: Callable[[int, PeerMessage], bool],
-    rules: int,
+    network: Network, sender: int, message: Forward, refusal: Error | None, rules: int
 ) -> Request | None:
-    """The request that another node forwards; it hears the outcome. refusal: why this node takes none now.
-    rules: see may_be_logged. Returns None after a refusal."""
-
-    def answer(reply: ForwardReply) -> None:
-        send(sender, reply)  # if it does not leave, the other node asks again
-
+    """The request that another node forwards; it hears the outcome, or asks again. refusal: why this node
+    takes none now. rules: see may_be_logged. Returns None after a refusal."""
     past_the_log = refusal is NO_SPACE and all(_is_read(words) for words in message.commands)
     if past_the_log:  # reads need no space
         refusal = None
     if refusal is None and not acceptable(message, rules):
         refusal = UNKNOWN_COMMAND
     if refusal is None:
-        if message.session and not past_the_log:
-            request: Request = ForwardedRequest(message, answer)
-        else:
-            request = Request.of_commands(
-                message.commands,
-                0 if past_the_log else len(message.commands),
-                message.protocol,
-                lambda replies: answer(ForwardReply(message.request_id, within_a_frame(replies))),
-            )
-        if requests.take(request):
-            return request
-        refusal = BUSY
-    answer(ForwardReply(message.request_id, [], str(refusal)))
+        return ForwardedRequest(message, partial(network.send, sender), not past_the_log)
+    network.send(sender, ForwardReply(message.request_id, [], str(refusal)))
     return None
 
 

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import itertools
 from collections import deque
-from collections.abc import Callable
 from functools import partial
 
 from clients.request import ExpiryBy, Request
@@ -23,16 +22,17 @@ from machine.machine import Machine
 from machine.sessions import encode_transaction
 from raft.core.core import RaftCore
 from raft.core.state import Role
-from raft.worker.requests import NO_SPACE
+from raft.worker.clock import Clock
+from raft.worker.requests import NO_SPACE, Requests
 
 _EMPTY_TRANSACTION = [b"~EXEC", encode_transaction([], [])]  # leaders of every release take it from a peer
 _NO_SPACE = encode_reply(NO_SPACE, 2)
 
 
 def is_slow(request: Request) -> bool:
-    """Whether the request is a read that takes long; handlers send those alone."""
-    words = request.operations[0][1]
-    if words[0] in PLAIN or len(request.operations) != 1:
+    """Whether the request is a read that takes long; a connection sends those alone."""
+    words = request.commands[0]
+    if words[0] in PLAIN or len(request.commands) != 1:
         return False
     found = lookup(words)
     return isinstance(found, Command) and found.is_slow(words)
@@ -41,57 +41,33 @@ def is_slow(request: Request) -> bool:
 def may_pass_on(request: Request) -> bool:
     """Whether the leader may answer these reads in this node's place, which it does out of the log: not what
     goes through everything, and no ~VERSION. That stands in no log: the machines would end for good."""
-    return not is_slow(request) and all(words[0] not in INTERNAL for _, words in request.operations)
+    return not is_slow(request) and all(words[0] not in INTERNAL for words in request.commands)
 
 
 class Reads:
-    """Owned by the worker. hold(request): ask again, of the next leader if this one is gone. lease_ended():
-    whether what was just read may be stale; None without lease reads. submit: Requests.submit."""
+    """Owned by the worker. gathered: requests of reads only, for the next read index. confirmed: those that
+    have one, with it."""
 
     def __init__(
-        self,
-        core: RaftCore,
-        machine: Machine,
-        first_request_id: int,
-        hold: Callable[[Request], None],
-        lease_ended: Callable[[], bool] | None,
-        submit: Callable[[Request], bool],
+        self, core: RaftCore, machine: Machine, requests: Requests, clock: Clock, first_request_id: int
     ) -> None:
+        self.gathered: deque[Request] = deque()
+        self.confirmed: deque[tuple[int, deque[Request]]] = deque()
         self._core = core
         self._machine = machine
+        self._requests = requests
+        self._clock = clock
         self._ids = itertools.count(first_request_id)
-        self._hold = hold
-        self._submit = submit
-        self._lease_ended = lease_ended
         self._void = False  # a transfer has ended this leadership's lease
-        self._paused = False  # confirmed reads were left for the next turn
         self._met_expired: list[Request] = []
-        self._gathered: deque[Request] = deque()
         self._asked: dict[int, deque[Request]] = {}  # by the id under which the core was asked
-        self._confirmed: deque[tuple[int, deque[Request]]] = deque()  # with their read index
-        self._late_index = 0  # the latest read index that the machine did not reach in time
-
-    @property
-    def behind(self) -> bool:
-        """Whether the machine still has to reach an index that it did not reach in time."""
-        return self._machine.applied_index < self._late_index
-
-    @property
-    def unfinished(self) -> bool:
-        """Whether there is work for the next turn."""
-        return self._paused or bool(self._gathered)
-
-    def add(self, request: Request) -> None:
-        """Take a request of reads only."""
-        self._gathered.append(request)
 
     def flush(self, now: float) -> None:
-        """One read index for all that gathered in this turn."""
-        if self._gathered:
-            request_id = next(self._ids)
-            self._asked[request_id] = self._gathered
-            self._gathered = deque()
-            self._core.read(request_id, now)
+        """One read index for all that has gathered."""
+        self._notice_transfer()
+        request_id = next(self._ids)
+        self._asked[request_id], self.gathered = self.gathered, deque()
+        self._core.read(request_id, now)
 
     def take_indexes(self, ready: list[tuple[int, int]], failed: list[int]) -> None:
         """What the core has found for flush(). ready: request ids with their read indexes. failed: the leader
@@ -99,98 +75,97 @@ class Reads:
         for request_id, read_index in ready:
             requests = self._asked.pop(request_id, None)
             if requests is not None:
-                self._confirmed.append((read_index, requests))
+                self.confirmed.append((read_index, requests))
         for request_id in failed:
             for request in self._asked.pop(request_id, ()):
-                self._hold(request)
+                self._requests.hold(request)
 
     def leadership_lost(self) -> None:
         """With lease reads, what this leader confirmed must be asked again: the lease that is looked at after
         the read would be another one, or none, and the confirmation may date from before a pause."""
         self._void = False
-        if self._lease_ended is not None:
+        if self._core.state.options.lease_reads:
             self._ask_again()
 
     def _ask_again(self) -> None:
-        confirmed = [request for _, requests in self._confirmed for request in requests]
-        self._confirmed.clear()
+        confirmed = [request for _, requests in self.confirmed for request in requests]
+        self.confirmed.clear()
         for request in confirmed:
-            self._hold(request)
+            self._requests.hold(request)
 
-    def serve(self, wall_ms: int) -> None:
-        """Answer what the machine has reached. wall_ms: the log's time as this node's clock has it."""
-        self._answer_confirmed(wall_ms)
+    def serve(self, wall_ms: int) -> bool:
+        """Answer what the machine has reached. wall_ms: the log's time as this node's clock has it. Returns
+        whether some of that was left for the next turn."""
+        left = self._answer_confirmed(wall_ms)
         if self._met_expired:
             go_on, self._met_expired = partial(self._read_again, self._met_expired), []
-            if not self._submit(Request.of_commands([_EMPTY_TRANSACTION], 1, 2, go_on)):
+            if not self._requests.submit(Request([_EMPTY_TRANSACTION], True, 2, go_on)):
                 go_on([])
+        return left
 
     def _read_again(self, requests: list[Request], answers: list[bytes]) -> None:
         """The empty transaction is answered. If it failed, the log's time is early, but never wrong."""
         for request in requests:
-            if request.remaining:
+            if not request.done:
                 request.expiry_by = ExpiryBy.CLOCK if answers == [_NO_SPACE] else ExpiryBy.LOG
-                self.add(request)
+                self.gathered.append(request)
 
-    def _answer_confirmed(self, wall_ms: int) -> None:
-        self._paused = False
-        if self._lease_ended is not None and self._core.state.lease_void != self._void:
+    def _notice_transfer(self) -> None:
+        if self._core.state.options.lease_reads and self._core.state.lease_void != self._void:
             self._void = self._core.state.lease_void
             if self._void:
                 # A transfer has begun: who is told to campaign waits for no lease. What was confirmed until
                 # now may rest on one; what is confirmed from now on, in this leadership, a quorum has.
                 self._ask_again()
-        for _ in range(len(self._confirmed)):
-            read_index, requests = self._confirmed.popleft()
+
+    def _answer_confirmed(self, wall_ms: int) -> bool:
+        self._notice_transfer()
+        for _ in range(len(self.confirmed)):
+            read_index, requests = self.confirmed.popleft()
             if read_index > self._machine.applied_index:
-                self._confirmed.append((read_index, requests))
+                self.confirmed.append((read_index, requests))
                 continue
             while requests:
                 request = requests.popleft()
                 self._answer(request, wall_ms)
-                if (requests or self._confirmed) and is_slow(request):
+                if (requests or self.confirmed) and is_slow(request):
                     # Heartbeats and everybody else come before the next slow one.
                     if requests:
-                        self._confirmed.appendleft((read_index, requests))
-                    self._paused = True
-                    return
+                        self.confirmed.appendleft((read_index, requests))
+                    return True
+        return False
 
     def _answer(self, request: Request, wall_ms: int) -> None:
         machine = self._machine
         if request.expiry_by is None:
-            if machine.kv.expiries and any(machine.meets_expired(a, wall_ms) for _, a in request.operations):
+            if machine.kv.expiries and any(machine.meets_expired(a, wall_ms) for a in request.commands):
                 self._met_expired.append(request)
                 return
         elif request.expiry_by is ExpiryBy.LOG:
             wall_ms = machine.at_ms
-        read = machine.read
-        if self._lease_ended is None and len(request.operations) == 1:  # nearly always
-            slot, args = request.operations[0]
-            request.answer(slot, read(args, wall_ms))
-            return
-        replies: list[Reply] = [read(args, wall_ms) for _, args in request.operations]
-        if self._lease_ended is not None and self._lease_ended():
+        replies: list[Reply] = [machine.read(words, wall_ms) for words in request.commands]
+        if self._core.state.options.lease_reads and self._core.lease_ended(self._clock.monotonic_ms()):
             # The process may have been paused between the check of the lease and the read (thesis 6.4.1).
-            self._hold(request)
-            return
-        request.answer_run(0, len(replies), replies, 0)
+            self._requests.hold(request)
+        else:
+            request.answer(replies)
 
-    def advance(self, now: float) -> None:
+    def advance(self) -> None:
         """Forget what was given up; let the leader answer what this follower's machine cannot answer soon."""
-        half_ms = self._core.state.options.election_timeout_max_ms / 2
-        for _ in range(len(self._confirmed)):
-            read_index, requests = self._confirmed.popleft()
-            waiting = deque([request for request in requests if request.remaining])
+        half_ms = self._requests.hold_ms / 2
+        for _ in range(len(self.confirmed)):
+            read_index, requests = self.confirmed.popleft()
+            waiting = deque([request for request in requests if not request.done])
             if (
                 waiting
                 and read_index > self._machine.applied_index
-                and waiting[0].held_until - half_ms <= now
+                and waiting[0].held_until - half_ms <= self._requests.now
             ):
-                self._late_index = max(self._late_index, read_index)
+                self._requests.late_index = max(self._requests.late_index, read_index)
                 if self._core.state.role is not Role.LEADER:
                     for request in waiting:
                         if may_pass_on(request):
-                            self._hold(request)
+                            self._requests.hold(request)
                     waiting = deque([request for request in waiting if not may_pass_on(request)])
             if waiting:
-                self._confirmed.append((read_index, waiting))
+                self.confirmed.append((read_index, waiting))

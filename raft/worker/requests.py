@@ -1,16 +1,19 @@
 """Every request that this node has taken and not answered yet: their number is limited, none is forgotten.
 
-A request has an election timeout from its arrival; whoever may need longer says so with wait(). What nobody
-has answered by then, or when the node stops, is given up here; its holder then drops it (remaining is 0).
+A request has an election timeout from its arrival; whoever may need longer moves its deadline. Without a
+leader it is held meanwhile, so that an election is a pause and not an error. What nobody has answered by its
+deadline, or when the node stops, is given up here; its holder then drops it.
 """
 
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
 
-from clients.request import NEVER, Request
+from clients.request import BUSY, NEVER, Request
 from commands import Error
+from machine.machine import Machine
+from raft.core.state import CoreState
+from raft.worker.outside import Poller
 
 NO_LEADER = Error("CLUSTERDOWN no leader is known and none was elected in time; the command was not executed")
 NOT_TAKEN = Error("CLUSTERDOWN the leader did not take the command in time; it was not executed")
@@ -27,97 +30,137 @@ UNKNOWN_COMMAND = Error(
     "ERR the cluster does not know a command yet that this node knows: update the nodes that run an older "
     "release. Nothing was executed"
 )
-LOOK_MS = 10.0  # the worker calls give_up_late() about so often
+RETRY_MS = 20.0  # before anything is offered to the same leader again
 
 
 class Requests:
-    """Owned by the worker, but for submit() and pending. limit: of commands that are not answered yet."""
+    """Owned by the worker, but for submit(). limit: of commands that are not answered yet.
 
-    def __init__(self, limit: int, wake: Callable[[], None]) -> None:
+    now: of this turn, monotonic ms. submitted: by other threads, and not taken yet. late_index: the latest
+    read index that the machine did not reach in time.
+    """
+
+    def __init__(self, state: CoreState, machine: Machine, limit: int, poller: Poller) -> None:
+        self.now = state.now
+        self.hold_ms = state.options.election_timeout_max_ms
+        self.submitted: list[Request] = []
+        self.late_index = 0
+        self._state = state
+        self._machine = machine
         self._limit = limit
-        self._wake = wake
-        self._lock = threading.Lock()  # for _taken, _closed and _inbox
-        self._taken = 0
-        self._answered = 0
+        self._poller = poller
+        self._lock = threading.Lock()  # for `submitted` and `_closed`
         self._closed = False
-        self._inbox: list[Request] = []
-        self._open: dict[Request, None] = {}  # in the order of their arrival
-        self._next_deadline = NEVER  # no request's is earlier; that of one which is answered may stand here
-
-    @property
-    def pending(self) -> int:
-        """How many commands are taken and not answered. Any thread."""
-        return self._taken - self._answered
+        self._taken: list[Request] = []  # answered ones stay until the next count
+        self._commands = 0  # of those
+        self._counted_ms = -NEVER
+        self._held: list[Request] = []
+        self._held_under: tuple[int, int | None] = (0, None)  # the term and leader that did not take them
+        self._retry_at = 0.0
 
     def submit(self, request: Request) -> bool:
-        """Take a client's request. Any thread. False: too much is pending, or the node stops."""
+        """Has the worker take a request in its next turn. Any thread. False: too many wait, or the node
+        stops."""
         with self._lock:
-            if self._closed or not self._take_places(request.count):
+            if self._closed or len(self.submitted) >= self._limit:
                 return False
-            self._inbox.append(request)
-        self._wake()
+            self.submitted.append(request)
+        self._poller.wake()
         return True
 
-    def take(self, request: Request) -> bool:
-        """Take a request that another node has sent; its clients wait there. False: too much is pending."""
+    def take_submitted(self) -> list[Request]:
+        """What other threads have submitted since the last call."""
         with self._lock:
-            if not self._take_places(request.count):
+            submitted, self.submitted = self.submitted, []
+        return submitted
+
+    def take(self, request: Request, *, forwarded: bool = False) -> bool:
+        """False: too much is pending, and it was answered BUSY. One request may be larger than the limit, but
+        alone. forwarded: another node has sent it; its clients wait there, so it is not held here."""
+        if self._commands + request.count > self._limit:
+            if self._counted_ms != self.now:  # once a turn, or a crowd would cost its square
+                self._counted_ms = self.now
+                self.pending()
+            if self._commands and self._commands + request.count > self._limit:
+                request.fail(BUSY)
                 return False
-        request.end = self._end
-        self._open[request] = None
+        self._commands += request.count
+        self._taken.append(request)
+        if not forwarded:
+            request.held_until = request.deadline = self.now + self.hold_ms
         return True
 
-    def _take_places(self, count: int) -> bool:
-        """Take as many places, if there are. One request may be larger than the limit, but alone."""
-        pending = self._taken - self._answered
-        if pending and pending + count > self._limit:
-            return False
-        self._taken += count
-        return True
+    def pending(self) -> int:
+        """Counts the commands that are taken and not answered."""
+        self._taken = [request for request in self._taken if not request.done]
+        self._commands = 0
+        for request in self._taken:
+            self._commands += request.count
+        return self._commands
 
-    def take_arrived(self, held_until: float) -> list[Request]:
-        """What clients have sent since the last call. held_until: how long they may wait for a leader."""
-        if not self._inbox:
+    # --- waiting for a leader ---
+
+    def hold(self, request: Request) -> None:
+        """Lets the request wait for a leader that takes it, if it has time left."""
+        if request.done:
+            return
+        if request.held_until <= self.now or not self.belongs():
+            request.give_up(self._refusal(request))
+            return
+        request.deadline = request.held_until
+        if not self._held:  # else whoever comes would put off those who wait already
+            self._retry_at = self.now + RETRY_MS
+        self._held.append(request)
+        self._held_under = (self._state.term, self._state.leader_id)
+
+    def take_held(self) -> list[Request]:
+        """What is to be tried again: at once with a new leader, after a moment with one that did not take
+        it."""
+        under = (self._state.term, self._state.leader_id)
+        if under[1] is None or (self.now < self._retry_at and under == self._held_under):
             return []
-        with self._lock:
-            arrived, self._inbox = self._inbox, []
-        self._open.update(dict.fromkeys(arrived))
-        end = self._end
-        for request in arrived:
-            request.held_until = request.deadline = held_until
-            request.end = end
-        self._next_deadline = min(self._next_deadline, held_until)
-        return arrived
+        held, self._held = self._held, []
+        return held
 
-    def _end(self, request: Request) -> None:
-        self._answered += request.count
-        del self._open[request]
-        request.on_done(request.answers)  # type: ignore[arg-type]  # no slot is None any more
+    def retry_at_once(self) -> None:
+        """What is held was not offered to the leader that is known now."""
+        self._retry_at = 0.0
 
-    def wait(self, request: Request, deadline: float) -> None:
-        """Give the request up at this time (monotonic ms), unless it is answered before."""
-        request.deadline = deadline
-        if deadline < self._next_deadline:
-            self._next_deadline = deadline
+    def belongs(self) -> bool:
+        """Whether some leader will take what waits here: none does of a node that was removed."""
+        return self._state.committed_configuration.has(self._state.node_id)
 
-    def give_up_late(self, now: float, refusal: Callable[[Request], Error]) -> bool:
-        """Give up what was not answered in time. refusal(request): why it was not executed. True: any was."""
-        if now + LOOK_MS < self._next_deadline:  # else find the real one, before the worker wakes up for it
-            return False
-        late = [request for request in self._open if request.deadline <= now]
+    @property
+    def behind(self) -> bool:
+        """Whether the machine still has to reach a read index that it did not reach in time."""
+        return self._machine.applied_index < self.late_index
+
+    def _refusal(self, request: Request) -> Error:
+        """Why the request was not carried out in time."""
+        if not self.belongs():
+            return NOT_A_MEMBER
+        if self._state.leader_id is None:
+            return NO_LEADER
+        return NOT_APPLIED if self.behind and not request.writes else NOT_TAKEN
+
+    # --- giving up ---
+
+    def give_up_late(self) -> bool:
+        """Gives up what was not answered in time. Returns whether there was any."""
+        late = [request for request in self._taken if not request.done and request.deadline <= self.now]
         for request in late:
-            request.give_up(refusal(request))
-        self._next_deadline = min([request.deadline for request in self._open], default=NEVER)
+            request.give_up(self._refusal(request))
+        self._held = [request for request in self._held if not request.done]
         return bool(late)
 
     def next_deadline(self) -> float:
-        """Monotonic ms: none is given up earlier. Infinity if nothing is pending."""
-        return self._next_deadline if self._open else NEVER
+        """Monotonic ms: when one is given up or tried again. Infinity if nothing is pending."""
+        retry = self._retry_at if self._held and self._state.leader_id is not None else NEVER
+        return min([retry, *[request.deadline for request in self._taken if not request.done]])
 
     def close(self) -> None:
-        """The node stops: every client hears so, and nothing more is taken."""
+        """The node stops: every client hears so, and nothing more is submitted."""
         with self._lock:
             self._closed = True
-        self.take_arrived(0.0)
-        for request in list(self._open):
+        for request in (*self._taken, *self.take_submitted()):
             request.give_up(STOPPING)

@@ -97,7 +97,7 @@ class SnapshotReceiver:
         source, wanted = _Source(leader, chunk.last_index, chunk.last_term, chunk.total), 0
         with self._pausing_after_trouble(source, now):
             wanted = self._take(source, chunk.offset, chunk.data, now)
-        self._network.queue(leader, InstallSnapshotResponse(chunk.term, chunk.last_index, wanted))
+        self._network.send(leader, InstallSnapshotResponse(chunk.term, chunk.last_index, wanted))
 
     def advance(self, now: float) -> None:
         """Install what is loaded (paper figure 13, steps 5 to 8). Call before the core's effects are taken.
@@ -177,7 +177,7 @@ class SnapshotReceiver:
         except BaseException as error:  # noqa: BLE001 - advance() raises it on the worker
             incoming.outcome = error
         if self.incoming is incoming:
-            self._network.wake()
+            self._network.poller.wake()
 
     def _machine_of(self, pieces: Iterator[bytes]) -> Machine:
         return Machine.load(self._store.cluster, pieces)

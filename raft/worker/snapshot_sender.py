@@ -121,4 +121,4 @@ class SnapshotSender:
             raise CorruptSnapshotError(info.path, offset + len(data), f"it has had {info.bytes} bytes")
         stream.offset, stream.sent_ms, stream.round = offset, now, state.round
         chunk = InstallSnapshot(state.term, state.node_id, info.index, info.term, offset, info.bytes, data)
-        self._network.queue(peer, chunk)
+        self._network.send(peer, chunk)

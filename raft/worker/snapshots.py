@@ -115,7 +115,7 @@ class Snapshots:
         if self._answers:
             answers, self._answers = self._answers, []
             for request, reply in answers:
-                request.answer(request.operations[0][0], reply)
+                request.answer([reply])
 
     def next_deadline(self) -> float:
         """Monotonic ms: when advance() has something to do; infinity if only entries can bring that."""

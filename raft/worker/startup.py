@@ -27,6 +27,8 @@ log = logging.getLogger(__name__)
 
 TELL_EVERY_S = 2.0  # of the progress of a long load
 
+LEAVE_OUT_MS = 4.0
+
 
 def core_options(raft: RaftSettings) -> CoreOptions:
     """The `raft` section as the core wants it."""
@@ -35,6 +37,7 @@ def core_options(raft: RaftSettings) -> CoreOptions:
         election_timeout_min_ms=low,
         election_timeout_max_ms=high,
         heartbeat_interval_ms=raft.heartbeat_interval_ms,
+        leave_out_ms=LEAVE_OUT_MS,
         lease_reads=raft.lease_reads,
         cache_bytes=64 << 20,
     )

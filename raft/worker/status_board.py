@@ -80,7 +80,7 @@ class StatusBoard:
         lag = machine.ledger.outbox.lag()
         silent = tuple(peer for peer in configuration.peers(state.node_id) if not self._has_responded(peer))
         quorum = state.role is not Role.LEADER or state.leader_is_alive()
-        pending, snapshot_index, first = self._requests.pending, self._snapshots.index, log.first_index
+        pending, snapshot_index, first = self._requests.pending(), self._snapshots.index, log.first_index
         match = tuple((peer, progress.match_index) for peer, progress in state.progress.items())
         snapshotting = self._snapshots.running
         refusal = self._refusal()
@@ -137,7 +137,7 @@ class StatusBoard:
         state = self._state
         if self._confirmations.set_back:
             return f"refused by the others, it {SET_BACK}: {how_to_replace(state.node_id)}"
-        if not self._network.other_data_wanted:
+        if not self._network.peers.other_data_wanted:
             return ""
         if state.configuration.identity_of(state.node_id) == state.identity:
             return ""

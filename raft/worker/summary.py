@@ -54,7 +54,7 @@ class LedgerSummary:
         asked, self._asked = self._asked, []
         self._next, self._richest, self._missing = 0, [], []
         for request in asked:
-            request.answer(request.operations[0][0], reply)
+            request.answer([reply])
         return False
 
 

@@ -105,6 +105,6 @@ class SnapshotNode:
 
     def _backup(self, words: tuple[str, ...]) -> Encoded:
         answers: list[bytes] = []
-        request = Request.of_commands([[word.encode() for word in words]], 1, 2, answers.extend)
+        request = Request([[word.encode() for word in words]], True, 2, answers.extend)
         self.backups.take(request, 0.0)
         return Encoded(answers[0])

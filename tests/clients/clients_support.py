@@ -10,14 +10,14 @@ from typing import Any
 
 import redis
 
-from clients.request import Request
+from clients.request import BUSY, Request
 from clients.server import ClientServer
 from commands import LEADER, NODE, Command, Error, Words, lookup
 from machine.machine import Machine
 from security.tls import Certificates
 from security.users import Users
 from settings import LimitSettings, Member, Settings
-from sockets import Stream
+from sockets import Poller, Stream
 from status import NodeStatus
 from tests.support.policy import START_MS
 
@@ -51,9 +51,9 @@ def make_status(**changes: object) -> NodeStatus:
 
 
 class Backend:
-    """A worker thread that applies at once what the log would get, one entry a request.
+    """A thread that applies at once what the log would get, one entry a request.
 
-    full: it takes no request. gate: cleared, the worker stands still. fail: answers the next request instead
+    full: it takes no request. gate: cleared, it answers none. fail: answers the next request instead
     of carrying it out. batches: the sizes of the requests taken. logged: the commands applied.
     """
 
@@ -79,7 +79,7 @@ class Backend:
     def submit(self, request: Request) -> bool:
         if self.full:
             return False
-        self.batches.append(len(request.operations))
+        self.batches.append(len(request.commands))
         self._queue.put(request)
         return True
 
@@ -99,8 +99,8 @@ class Backend:
             self.answer(request)
 
     def answer(self, request: Request) -> None:
-        """On the worker thread."""
-        commands = [words for _, words in request.operations]
+        """On its own thread."""
+        commands = request.commands
         first = lookup(commands[0])
         failure, self.fail = self.fail, None
         if isinstance(first, Command) and first.kind in (LEADER, NODE):
@@ -108,10 +108,9 @@ class Backend:
         if failure is not None:
             request.fail(failure)
         elif request.writes:
-            request.answer_run(0, len(commands), self.apply(commands), 0)
+            request.answer(self.apply(commands))
         else:
-            for slot, words in request.operations:
-                request.answer(slot, self.machine.read(words, self.now_ms))
+            request.answer([self.machine.read(words, self.now_ms) for words in commands])
 
     def apply(self, commands: list[Words]) -> list[Any]:
         """One entry of the log. For tests: only while no request is under way."""
@@ -180,14 +179,33 @@ class Harness:
     ) -> None:
         self.backend = Backend()
         self.fatal: list[tuple[str, BaseException]] = []
+        self._poller = Poller()
+        self._serves = True
         self.server = ClientServer(
-            *(self.backend, Settings(limits=LimitSettings(**limits)), "127.0.0.1", 0),
+            *(self.backend, Settings(limits=LimitSettings(**limits)), self._poller, "127.0.0.1", 0),
             on_fatal=lambda name, error: self.fatal.append((name, error)),
             users=users,
             certificates=certificates,
         )
         self.server.start()
         self._clients: list[socket.socket | redis.Redis] = []
+        self._worker = threading.Thread(target=self._serve, daemon=True)
+        self._worker.start()
+
+    def _serve(self) -> None:
+        """What a node's worker does for the client port."""
+        while self._serves:
+            for request in self.server.sockets.receive(self._poller.wait(0.02)):
+                if not self.backend.submit(request):
+                    request.fail(BUSY)
+
+    def stop(self, timeout_s: float = 5.0) -> None:
+        """As a node stops its client port."""
+        self.server.finish(timeout_s)
+        self._serves = False
+        self._poller.wake()
+        self._worker.join(DEADLINE_S)
+        self.server.close()
 
     def connect(self) -> Wire:
         sock = socket.create_connection(("127.0.0.1", self.server.port), timeout=DEADLINE_S)
@@ -208,7 +226,8 @@ class Harness:
         return client
 
     def close(self) -> None:
-        self.server.stop()
+        self.stop()
+        self._poller.close()
         self.backend.stop()
         for client in self._clients:
             client.close()

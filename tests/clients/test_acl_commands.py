@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import redis
 
-import clients.handler as handler_module
+import clients.port as port_module
 import raft.node  # noqa: F401  # all commands are known
 from clients.connection import STRANGER_WORD_BYTES, STRANGER_WORDS
 from commands import COMMANDS, Command, Reach
@@ -218,7 +218,7 @@ def test_a_stranger_who_does_not_read_costs_one_answer(harness: Harness) -> None
         while True:
             wire.sock.send(resp(b"GET", b"a") * 100)
     connection = next(iter(harness.server._state.connections.values()))
-    assert connection.output_bytes < 1000
+    assert len(connection.output) < 1000
     wire.sock.settimeout(DEADLINE_S)
     wire.expect(NO_AUTH * 100)
 
@@ -226,7 +226,7 @@ def test_a_stranger_who_does_not_read_costs_one_answer(harness: Harness) -> None
 def test_a_stranger_is_closed_in_time_and_who_logs_in_is_not(
     monkeypatch: pytest.MonkeyPatch, harness: Harness
 ) -> None:
-    monkeypatch.setattr(handler_module, "STRANGER_S", 0.5)
+    monkeypatch.setattr(port_module, "STRANGER_S", 0.5)
     silent, known = harness.connect(), logged_in(harness, b"app")
     reset = logged_in(harness, b"app")
     reset.send(resp(b"RESET"))
@@ -358,8 +358,8 @@ def test_nothing_is_heard_by_the_rights_of_an_earlier_user(harness: Harness, fil
     wire.expect(b"+OK\r\n")
     file.write_text(FILE.replace("user app on", "user app off"))
     harness.server._state.users.load()
-    harness.server.publish("news", "secret")
-    harness.server.stop()
+    harness.server.handler.publish("news", "secret")
+    harness.stop()
     assert wire.until_closed() == b""
 
 
@@ -378,12 +378,12 @@ def test_a_changed_user_who_does_not_read_is_closed_in_time(
     monkeypatch: pytest.MonkeyPatch, harness: Harness, file: Path
 ) -> None:
     app = logged_in(harness, b"app")
-    monkeypatch.setattr(handler_module, "STRANGER_S", 0.5)
+    monkeypatch.setattr(port_module, "STRANGER_S", 0.5)
     app.send(resp(b"SET", b"app:1", b"x" * 1_000_000))
     app.expect(b"+OK\r\n")
     app.send(resp(b"GET", b"app:1") * 20)
     (connection,) = harness.server._state.connections.values()
-    eventually(lambda: connection.output_bytes and not connection.busy)
+    eventually(lambda: len(connection.output) and not connection.busy)
     file.write_text("user default off")
     harness.server._state.users.load()
     eventually(lambda: harness.server.connected == 0, "its end", 5)

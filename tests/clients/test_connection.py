@@ -9,33 +9,23 @@ from collections.abc import Iterator
 import pytest
 
 from clients import connection as connection_module
-from clients.connection import Connection, ServerState, Subscriptions, close_gently
-from clients.resp import FastReader, RequestParser
+from clients.connection import Connection, ServerState, close_gently
+from meter import Meter
+from security.users import Users
 from settings import Settings
+from sockets import Poller
 from tests.clients.clients_support import DEADLINE_S, Wire
 
 
-class Pokes:
-    """An owner that only notes who was poked."""
-
-    def __init__(self) -> None:
-        self.subscriptions = Subscriptions()
-        self.server = ServerState(None, Settings())  # type: ignore[arg-type]
-        self.poked: list[Connection] = []
-
-    def poke(self, connection: Connection) -> None:
-        self.poked.append(connection)
+@pytest.fixture
+def server() -> ServerState:
+    return ServerState(None, Settings(), Poller(), Users(), Meter())  # type: ignore[arg-type]
 
 
 @pytest.fixture
-def owner() -> Pokes:
-    return Pokes()
-
-
-@pytest.fixture
-def pair(owner: Pokes) -> Iterator[tuple[Connection, Wire]]:
+def pair(server: ServerState) -> Iterator[tuple[Connection, Wire]]:
     ours, theirs = socket.socketpair()
-    connection = Connection(theirs, "test", 1, owner, RequestParser(1024, FastReader()))
+    connection = Connection(theirs, "test", server)
     yield connection, Wire(ours)
     connection.close()
     ours.close()
@@ -45,31 +35,31 @@ def test_what_comes_later_waits_behind_what_is_left_over(pair: tuple[Connection,
     connection, wire = pair
     first = b"a" * 1_000_000
     connection.send(first)
-    left = connection.output_bytes
+    left = len(connection.output)
     assert 0 < left < len(first)
     wire.expect(first[: len(first) - left])  # now the socket has room again
     connection.send(b"b" * 10)
-    assert connection.output_bytes == left + 10
+    assert len(connection.output) == left + 10
     reader = threading.Thread(target=wire.expect, args=(b"a" * left + b"b" * 10,))
     reader.start()
-    while connection.output_bytes:
+    while len(connection.output):
         connection.flush()
     reader.join()
 
 
 def test_a_send_to_a_client_that_is_gone_is_a_failure_and_a_poke(
-    owner: Pokes, pair: tuple[Connection, Wire]
+    server: ServerState, pair: tuple[Connection, Wire]
 ) -> None:
     connection, wire = pair
     wire.sock.close()
     connection.send(b"x")
     assert connection.failure == "sending failed: Broken pipe"
-    assert owner.poked == [connection]
+    assert list(server.ready) == [connection]
     connection.send(b"y")  # nothing more happens
-    assert owner.poked == [connection]
+    assert list(server.ready) == [connection]
 
 
-def test_answers_after_close_are_dropped(owner: Pokes, pair: tuple[Connection, Wire]) -> None:
+def test_answers_after_close_are_dropped(server: ServerState, pair: tuple[Connection, Wire]) -> None:
     connection, wire = pair
     connection.busy = connection.waiting = True
     connection.close()
@@ -77,7 +67,7 @@ def test_answers_after_close_are_dropped(owner: Pokes, pair: tuple[Connection, W
     connection.deliver([b"+OK\r\n"])
     assert not connection.busy
     assert connection.failure is None
-    assert owner.poked == [connection]  # harmless: the handler sees that it is closed
+    assert list(server.ready) == [connection]  # harmless: the worker sees that it is closed
     assert wire.until_closed() == b""
 
 
@@ -89,9 +79,9 @@ def test_output_is_bounded(pair: tuple[Connection, Wire], subscribed: bool, limi
     assert limit == (connection_module.MAX_PUSH_BYTES if subscribed else connection_module.MAX_ANSWER_BYTES)
     block = b"x" * (1 << 20)
     while connection.failure is None:
-        assert connection.output_bytes <= limit
+        assert len(connection.output) <= limit
         connection.send(block)
-    assert connection.output_bytes <= limit + len(block)
+    assert len(connection.output) <= limit + len(block)
     assert "bytes unread" in connection.failure
 
 

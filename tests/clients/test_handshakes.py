@@ -141,7 +141,7 @@ def test_messages_are_pushed_while_commands_are_answered(harness: Harness, autho
 
     def publish() -> None:
         while not stop.is_set():
-            harness.server.publish("c", "m")
+            harness.server.handler.publish("c", "m")
             time.sleep(0.0005)
 
     publisher = threading.Thread(target=publish)
@@ -330,7 +330,7 @@ def test_stop_breaks_off_handshakes_and_ends_streams_properly(
     wire, half = connect(harness, trusting(authority)), harness.connect()
     half.send(b"\x16\x03\x01")
     wire.ping()
-    harness.server.stop()
+    harness.stop()
     assert wire.until_closed() == b""
     with contextlib.suppress(ConnectionError):
         assert half.until_closed() == b""

@@ -32,9 +32,9 @@ def test_resp2_subscriber(harness: Harness, wire: Wire) -> None:
         b"*3\r\n$9\r\nsubscribe\r\n$5\r\nturns\r\n:1\r\n*3\r\n$9\r\nsubscribe\r\n$7\r\ncluster\r\n:2\r\n"
     )
     wire.expect(b"*3\r\n$10\r\npsubscribe\r\n$9\r\nrewards:*\r\n:3\r\n")
-    harness.server.publish("turns", "1 1000")
+    harness.server.handler.publish("turns", "1 1000")
     wire.expect(b"*3\r\n$7\r\nmessage\r\n$5\r\nturns\r\n$6\r\n1 1000\r\n")
-    harness.server.publish("rewards:a", "1 hit 10 10")
+    harness.server.handler.publish("rewards:a", "1 hit 10 10")
     wire.expect(b"*4\r\n$8\r\npmessage\r\n$9\r\nrewards:*\r\n$9\r\nrewards:a\r\n$11\r\n1 hit 10 10\r\n")
     wire.send(
         resp(b"PING") + resp(b"PING", b"x") + resp(b"get", b"a") + resp(b"RAFT", b"INFO") + b"nonsense\r\n"
@@ -54,7 +54,7 @@ def test_resp3_subscriber_goes_on_with_other_commands(harness: Harness) -> None:
     wire = resp3(harness)
     wire.send(resp(b"SET", b"a", b"1") + resp(b"SUBSCRIBE", b"turns") + resp(b"GET", b"a") + resp(b"PING"))
     wire.expect(b"+OK\r\n>3\r\n$9\r\nsubscribe\r\n$5\r\nturns\r\n:1\r\n$1\r\n1\r\n+PONG\r\n")
-    harness.server.publish("turns", "x")
+    harness.server.handler.publish("turns", "x")
     wire.expect(b">3\r\n$7\r\nmessage\r\n$5\r\nturns\r\n$1\r\nx\r\n")
     wire.send(resp(b"UNSUBSCRIBE", b"other", b"turns") + resp(b"PUNSUBSCRIBE"))
     wire.expect(
@@ -69,10 +69,10 @@ def test_a_message_never_comes_before_its_confirmation(harness: Harness) -> None
     wire = resp3(harness)
     wire.send(resp(b"INCR", b"a") + resp(b"SUBSCRIBE", b"c") + resp(b"INCR", b"a"))
     eventually(lambda: harness.backend.batches == [1])
-    harness.server.publish("c", "too early")
+    harness.server.handler.publish("c", "too early")
     harness.backend.gate.set()
     wire.expect(b":1\r\n>3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n:2\r\n")
-    harness.server.publish("c", "x")
+    harness.server.handler.publish("c", "x")
     wire.expect(b">3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nx\r\n")
 
 
@@ -84,9 +84,9 @@ def test_reset_ends_subscriptions_and_resp3(harness: Harness) -> None:
     )
     wire.send(resp(b"RESET") + resp(b"CLIENT", b"GETNAME"))
     wire.expect(b"+RESET\r\n$-1\r\n")
-    harness.server.publish("c", "x")
+    harness.server.handler.publish("c", "x")
     wire.ping()
-    assert not harness.server._handler.subscriptions.subscribers()
+    assert not harness.server._state.subscriptions.subscribers()
 
 
 def test_commands_come_between_many_messages(harness: Harness) -> None:
@@ -97,10 +97,10 @@ def test_commands_come_between_many_messages(harness: Harness) -> None:
     for number, pattern in enumerate(patterns, 1):
         wire.expect(b"*3\r\n$10\r\npsubscribe\r\n$%d\r\n%b\r\n:%d\r\n" % (len(pattern), pattern, number))
     for _ in range(1000):
-        harness.server.publish("a" * 50, "x")
+        harness.server.handler.publish("a" * 50, "x")
     for _ in range(5):
         other.ping()
-    assert harness.server._handler._news, "all messages were matched before the commands"
+    assert harness.server.handler._news, "all messages were matched before the commands"
 
 
 def test_pushes_do_not_break_into_answers(harness: Harness) -> None:
@@ -112,7 +112,7 @@ def test_pushes_do_not_break_into_answers(harness: Harness) -> None:
 
     def publish() -> None:
         for number in range(2000):
-            harness.server.publish("c", f"{number:01000}")
+            harness.server.handler.publish("c", f"{number:01000}")
 
     publisher = threading.Thread(target=publish)
     publisher.start()
@@ -138,7 +138,7 @@ def test_a_subscriber_that_does_not_read_is_dropped(
         wire.talk(("SUBSCRIBE c", LISTENS))
     message = b"*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$10000\r\n" + b"x" * 10_000 + b"\r\n"
     for _ in range(200):
-        harness.server.publish("c", "x" * 10_000)
+        harness.server.handler.publish("c", "x" * 10_000)
         good.expect(message)
     eventually(lambda: harness.server.connected == 1)
     assert "bytes unread (limit 100000)" in caplog.text
@@ -147,12 +147,12 @@ def test_a_subscriber_that_does_not_read_is_dropped(
 def test_when_messages_are_lost_their_subscribers_are_cut_off(
     harness: Harness, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(handler_module, "_MAX_NEWS", 10)
+    monkeypatch.setattr(handler_module, "MAX_NEWS", 10)
     subscriber, other = harness.connect(), harness.connect()
     subscriber.talk(("SUBSCRIBE c", LISTENS))
     burst = [(b"c", b"x")] * 11  # it comes faster than the thread runs
-    harness.server._handler._news.extend(burst)
-    harness.server.publish("c", "one more")
+    harness.server.handler._news.extend(burst)
+    harness.server.handler.publish("c", "one more")
     assert subscriber.until_closed() == b""
     assert "more than 10 messages wait" in caplog.text
     other.ping()
@@ -164,13 +164,13 @@ def test_what_nobody_hears_wakes_no_handler(
     """A close publishes an outcome for every follower: who hears the turns must not pay for all of them."""
     wire.send(resp(b"SUBSCRIBE", b"turns"))
     wire.expect(b"*3\r\n$9\r\nsubscribe\r\n$5\r\nturns\r\n:1\r\n")
-    handler = harness.server._handler
+    handler = harness.server.handler
     woken: list[int] = []
-    monkeypatch.setattr(handler, "_wake", lambda: woken.append(1))
-    harness.server.publish("rewards:f1", "1 hit 10 10")
+    monkeypatch.setattr(handler._work, "set", lambda: woken.append(1))
+    harness.server.handler.publish("rewards:f1", "1 hit 10 10")
     assert not woken
     assert not handler._news
-    harness.server.publish("turns", "1 2")
+    harness.server.handler.publish("turns", "1 2")
     assert woken
 
 
@@ -190,5 +190,5 @@ def test_subscriptions_are_bounded(
 def test_a_subscriber_that_leaves_is_forgotten(harness: Harness, wire: Wire) -> None:
     wire.send(resp(b"SUBSCRIBE", b"c") + resp(b"PSUBSCRIBE", b"c*") + resp(b"QUIT"))
     assert wire.until_closed().endswith(b"+OK\r\n")
-    eventually(lambda: not harness.server._handler.subscriptions.subscribers())
-    harness.server.publish("c", "x")
+    eventually(lambda: not harness.server._state.subscriptions.subscribers())
+    harness.server.handler.publish("c", "x")

@@ -13,12 +13,13 @@ from hypothesis import strategies as st
 from clients import resp as resp_module
 from clients.resp import (
     MAX_INLINE_BYTES,
-    FastReader,
     RequestParser,
     array_items,
     encode_push,
     encode_reply,
     parse_request,
+    read_commands,
+    split_commands,
     split_inline,
 )
 from commands import OK, Error, Reply, Simple
@@ -101,15 +102,14 @@ MAX = 4096
 
 
 def parser(max_bytes: int = MAX) -> RequestParser:
-    return RequestParser(max_bytes, FastReader())
+    return RequestParser(max_bytes)
 
 
 def parse_all(data: bytes, max_bytes: int = MAX) -> tuple[list[list[bytes]], str | None]:
     """Everything in one piece: the commands, and the error's text."""
     made = parser(max_bytes)
-    made.feed(data)
-    commands: list[list[bytes]] = []
-    while more := made.take(1024):
+    commands = made.take(data, 1024)
+    while more := made.take(b"", 1024):
         commands += more
     return commands, str(made.error) if made.error is not None else None
 
@@ -140,8 +140,7 @@ def test_cut_in_two_at_every_byte() -> None:
         made = parser()
         got = []
         for piece in (STREAM[:cut], STREAM[cut:]):
-            made.feed(piece)
-            got += made.take(1024)
+            got += made.take(piece, 1024)
         assert got == COMMANDS, f"cut at {cut}"
         assert made.error is None
         assert made.buffered == 0
@@ -151,9 +150,8 @@ def test_cut_in_two_at_every_byte() -> None:
 @pytest.mark.parametrize("limit", [1, 2, 3, 7])
 def test_a_limit_leaves_the_rest_for_the_next_take(limit: int) -> None:
     made = parser()
-    made.feed(STREAM)
     got: list[list[bytes]] = []
-    while more := made.take(limit):
+    while more := made.take(b"" if got else STREAM, limit):
         assert len(more) <= limit
         got += more
         assert made.ready == (len(got) < len(COMMANDS))
@@ -201,18 +199,15 @@ def test_a_bad_request_is_refused_at_once_and_alone(data: bytes, text: str) -> N
 def test_a_bad_request_is_refused_byte_by_byte_too(data: bytes, text: str) -> None:
     made = parser()
     for number in range(len(data)):
-        made.feed(data[number : number + 1])
-        assert made.take(10) == []
+        assert made.take(data[number : number + 1], 10) == []
     assert made.error is not None
     assert str(made.error).startswith(f"Protocol error: {text}")
 
 
 def test_after_an_error_nothing_is_kept() -> None:
     made = parser()
-    made.feed(b"*x\r\n")
-    assert made.take(1) == []
-    made.feed(b"PING\r\n" * 1000)
-    assert made.take(1) == []
+    assert made.take(b"*x\r\n", 1) == []
+    assert made.take(b"PING\r\n" * 1000, 1) == []
     assert made.buffered == 0
 
 
@@ -253,11 +248,12 @@ def test_a_large_value_that_trickles_in_is_joined_once() -> None:
     value = b"v" * 900_000
     request = resp(b"SET", b"k", value)
     made = parser(1 << 20)
+    got = []
     for start in range(0, len(request), 1000):
-        assert made.take(1) == []
-        made.feed(request[start : start + 1000])
+        assert not got
+        got = made.take(request[start : start + 1000], 1)
         assert made.buffered <= 1 << 20
-    assert made.take(1) == [[b"SET", b"k", value]]
+    assert got == [[b"SET", b"k", value]]
 
 
 @pytest.mark.parametrize(
@@ -286,27 +282,25 @@ def test_missing_bytes_are_known_exactly_for_bulk_strings() -> None:
 
 def test_the_fast_reader_declines_what_only_looks_like_words() -> None:
     """A word with a line break shifts the pieces; a wrong length shows when it is written again."""
-    fast = FastReader()
     good = resp(b"SET", b"k", b"v")
     for odd in (resp(b"SET", b"k", b"a\r\nb"), good.replace(b"$1", b"$2"), good.replace(b"$3", b"$03")):
-        assert fast.read(odd, 9, MAX) == ([], 0)
-        assert fast.read(good + odd, 9, MAX) == ([], 0)
+        assert split_commands(odd, 9, MAX) == ([], 0)
+        assert split_commands(good + odd, 9, MAX) == ([], 0)
     no_array = (b"*0\r\n", b"*-1\r\n", b"PING\r\n", b"\r\n", good.replace(b"*3", b"*03"))
     for odd in (*no_array, good[:-1], good[:-2]):
-        assert fast.read(odd, 9, MAX) == ([], 0)
-        assert fast.read(good + odd, 9, MAX) == ([[b"SET", b"k", b"v"]], len(good))
+        assert split_commands(odd, 9, MAX) == ([], 0)
+        assert split_commands(good + odd, 9, MAX) == ([[b"SET", b"k", b"v"]], len(good))
     long = resp(*([b"w"] * 128))
-    assert fast.read(long, 99, MAX) == ([[b"w"] * 128], len(long))
-    assert fast.read(long, 9, MAX) == ([], 0), "it looks no farther than nine usual commands reach"
+    assert split_commands(long, 99, MAX) == ([[b"w"] * 128], len(long))
+    assert split_commands(long, 9, MAX) == ([], 0), "it looks no farther than nine usual commands reach"
 
 
 def test_the_fast_reader_does_take_ordinary_pipelines() -> None:
     data = resp(b"SET", b"k", b"v") * 100
-    fast = FastReader()
     for _ in range(2):
-        assert fast.read(data, 1024, MAX) == ([[b"SET", b"k", b"v"]] * 100, len(data))
-    assert fast.read(data + b"*3\r\n$3\r\nSE", 1024, MAX) == ([[b"SET", b"k", b"v"]] * 100, len(data))
-    assert fast.read(data, 7, MAX) == ([[b"SET", b"k", b"v"]] * 7, len(data) * 7 // 100)
+        assert read_commands(data, 1024, MAX) == ([[b"SET", b"k", b"v"]] * 100, len(data))
+    assert read_commands(data + b"*3\r\n$3\r\nSE", 1024, MAX) == ([[b"SET", b"k", b"v"]] * 100, len(data))
+    assert read_commands(data, 7, MAX) == ([[b"SET", b"k", b"v"]] * 7, len(data) * 7 // 100)
 
 
 def test_a_long_command_lets_other_threads_in(monkeypatch: pytest.MonkeyPatch) -> None:

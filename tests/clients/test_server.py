@@ -11,13 +11,13 @@ import pytest
 import redis
 
 from clients import connection as connection_module
-from clients import handler
-from clients.handler import MAX_BATCH_COMMANDS, Handler
-from clients.request import BUSY, Request
+from clients import port
+from clients.handler import Handler
+from clients.port import MAX_BATCH_COMMANDS
+from clients.request import BUSY
 from clients.server import ClientServer
-from commands import OK
 from settings import Settings
-from sockets import ListenError
+from sockets import ListenError, Poller
 from tests.clients.clients_support import DEADLINE_S, Backend, Harness, Wire, resp
 from tests.support.waiting import eventually
 
@@ -114,7 +114,7 @@ def test_a_client_that_sends_far_too_much_reads_why(make_harness: Callable[..., 
 def test_a_refused_client_that_does_not_close_is_closed(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(handler, "_DISCARD_S", 0.05)
+    monkeypatch.setattr(port, "DISCARD_S", 0.05)
     silent, talking = harness.connect(), harness.connect()
     silent.send(b"*x\r\n")
     assert silent.until_closed() == b"-ERR Protocol error: invalid multibulk length\r\n"
@@ -171,7 +171,7 @@ def test_a_client_that_does_not_read_is_not_read_from(harness: Harness) -> None:
     wire = harness.pair()
     wire.send(resp(b"GET", b"big") * 200)  # 100 MB of answers: more than a client may leave unread
     (connection,) = harness.server._state.connections.values()
-    eventually(lambda: connection.output_bytes)
+    eventually(lambda: len(connection.output))
     taken = sum(harness.backend.batches)
     assert taken < 200
     wire.send(resp(b"PING"))
@@ -180,7 +180,7 @@ def test_a_client_that_does_not_read_is_not_read_from(harness: Harness) -> None:
         other.send(resp(b"INCR", b"n"))
         other.line()
     assert sum(harness.backend.batches) == taken + 100
-    assert connection.output_bytes <= connection_module.MAX_ANSWER_BYTES
+    assert len(connection.output) <= connection_module.MAX_ANSWER_BYTES
     for _ in range(200):  # it reads at last: every answer is there
         wire.expect(b"$500000\r\n" + b"x" * 500_000 + b"\r\n")
     wire.expect(b"+PONG\r\n")
@@ -259,21 +259,20 @@ def test_an_exception_in_the_loop_itself_is_fatal(
 
     monkeypatch.setattr(Handler, "_deliver_news", fail)
     wire.talk(("SUBSCRIBE c", b"*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n"))
-    harness.server.publish("c", "x")
-    assert wire.until_closed() == b""
+    harness.server.handler.publish("c", "x")
     eventually(lambda: harness.fatal)
     ((thread, error),) = harness.fatal
-    assert thread == "clients-1" and isinstance(error, ZeroDivisionError)
+    assert thread == "client-handler" and isinstance(error, ZeroDivisionError)
     harness.fatal.clear()  # it was expected
 
 
 def test_a_taken_port_is_a_clear_error(harness: Harness) -> None:
-    server = ClientServer(harness.backend, Settings(), "127.0.0.1", harness.server.port, print)
+    server = ClientServer(harness.backend, Settings(), Poller(), "127.0.0.1", harness.server.port, print)
     with pytest.raises(
         ListenError, match=rf"cannot listen for clients on 127.0.0.1:{server._wanted_port}: .*in use"
     ):
         server.start()
-    server.stop()
+    server.close()
 
 
 def test_stop_finishes_what_is_under_way(harness: Harness) -> None:
@@ -284,7 +283,7 @@ def test_stop_finishes_what_is_under_way(harness: Harness) -> None:
     idle = harness.connect()
     eventually(lambda: len(harness.backend.batches) == 10)
     eventually(lambda: harness.server.connected == 11)  # what the kernel alone has accepted is reset
-    stopper = threading.Thread(target=harness.server.stop)
+    stopper = threading.Thread(target=harness.stop)
     stopper.start()
     assert idle.until_closed() == b""
     harness.backend.gate.set()
@@ -302,16 +301,16 @@ def test_stop_does_not_wait_for_ever(harness: Harness, caplog: pytest.LogCapture
     wire.send(resp(b"INCR", b"n"))
     eventually(lambda: harness.backend.batches == [1])
     started = time.monotonic()
-    harness.server.stop(timeout_s=0.2)
+    harness.stop(timeout_s=0.2)
     assert time.monotonic() - started < DEADLINE_S
     assert wire.until_closed() == b""
     assert "1 clients cut off" in caplog.text
-    harness.server.stop()  # twice is harmless
+    harness.stop()  # twice is harmless
 
 
 def test_stop_before_start_and_serve_after_stop(harness: Harness) -> None:
-    ClientServer(harness.backend, Settings(), "127.0.0.1", 0, print).stop()
-    harness.server.stop()
+    ClientServer(harness.backend, Settings(), Poller(), "127.0.0.1", 0, print).close()
+    harness.stop()
     assert harness.pair().until_closed() == b""
 
 
@@ -336,24 +335,28 @@ def test_no_wakeup_is_lost_between_worker_and_handler(harness: Harness) -> None:
     assert harness.backend.values == {b"n": b"2400"}
 
 
-def test_a_batch_that_is_answered_before_submit_returns() -> None:
-    """The answer may overtake the handler: it must neither be lost nor hold up the next command."""
+def test_a_batch_that_is_answered_at_once_holds_up_no_other(harness: Harness, wire: Wire) -> None:
+    harness.backend.full = True
+    wire.send(resp(b"SET", b"a", b"b") * 1000)
+    wire.expect(b"-%b\r\n" % BUSY.encode() * 1000)
 
-    class Immediate:
-        def submit(self, request: Request) -> bool:
-            for slot, _ in request.operations:
-                request.answer(slot, OK)
-            return True
 
-        def status(self) -> object:
-            raise NotImplementedError
+def test_a_command_that_holds_the_handler_up_holds_up_no_read_or_write(
+    harness: Harness, wire: Wire, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The worker has Raft to look after: what a client can make long is the other thread's."""
+    entered, may_end, status = threading.Event(), threading.Event(), harness.backend.status
 
-    server = ClientServer(Immediate(), Settings(), "127.0.0.1", 0, print)  # type: ignore[arg-type]
-    server.start()
-    try:
-        with socket.create_connection(("127.0.0.1", server.port), timeout=DEADLINE_S) as sock:
-            wire = Wire(sock)
-            wire.send(resp(b"SET", b"a", b"b") * 5000)
-            wire.expect(b"+OK\r\n" * 5000)
-    finally:
-        server.stop()
+    def slow_status() -> object:
+        entered.set()
+        may_end.wait(DEADLINE_S)
+        return status()
+
+    monkeypatch.setattr(harness.backend, "status", slow_status)
+    slow = harness.connect()
+    slow.send(resp(b"RAFT", b"LEADER"))
+    assert entered.wait(DEADLINE_S)
+    wire.talk(("SET a 1", b"+OK\r\n"), ("PING", b"+PONG\r\n"), ("MULTI", b"+OK\r\n"))
+    wire.talk(("INCR a", b"+QUEUED\r\n"), ("EXEC", b"*1\r\n:2\r\n"))
+    may_end.set()
+    assert slow.line() == b"*3\r\n"

@@ -55,7 +55,10 @@ def test_redis_py_pubsub(harness: Harness, protocol: int) -> None:
     assert pubsub.get_message() is None  # the confirmations
     assert pubsub.get_message() is None
     publisher = threading.Thread(
-        target=lambda: (harness.server.publish("turns", "1 5"), harness.server.publish("rewards:x", "é"))
+        target=lambda: (
+            harness.server.handler.publish("turns", "1 5"),
+            harness.server.handler.publish("rewards:x", "é"),
+        )
     )
     publisher.start()
     first, second = pubsub.get_message(timeout=DEADLINE_S), pubsub.get_message(timeout=DEADLINE_S)

@@ -140,8 +140,8 @@ class Worker:
     def answer(self, *replies: Reply) -> None:
         """The oldest request that waits gets these replies."""
         request = self.requests.get(timeout=10)
-        for (slot, _), reply in zip(list(request.operations), replies, strict=True):
-            request.answer(slot, reply)
+        assert len(replies) == len(request.commands)
+        request.answer(list(replies))
 
 
 @pytest.fixture
@@ -192,7 +192,7 @@ def test_nothing_more_is_read_from_who_waits(asking: HttpServer, worker: Worker)
         with pytest.raises(TimeoutError):
             while True:
                 greedy.sendall(LIVE * 10_000)
-        request.answer(0, b"{}")
+        request.answer([b"{}"])
         assert greedy.recv(100).startswith(b"HTTP/1.1 200")
 
 
@@ -203,7 +203,7 @@ def test_who_has_gone_gets_no_answer_and_does_no_harm(asking: HttpServer, worker
             request = worker.requests.get(timeout=10)
             if reset:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
-        request.answer(0, b"{}")
+        request.answer([b"{}"])
         assert get(asking) == (200, b"live\n")
 
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from unittest import mock
 
 import hiredis
 
+from clients import resp as resp_module
 from clients.resp import (
-    FastReader,
     ProtocolError,
     RequestParser,
     encoded_length,
@@ -20,27 +21,23 @@ from tests.proof.fuzz.target import Feed, Target, check
 LIMIT = 1024
 
 
-class NeverFast(FastReader):
-    """Leaves everything to the reference parser."""
-
-    def read(self, data: bytes, limit: int, max_bytes: int) -> tuple[list[list[bytes]], int]:
-        return [], 0
-
-
-def parse(data: bytes, cuts: list[int], fast: FastReader, limit: int) -> tuple[list[list[bytes]], str | None]:
-    """All commands in a stream that arrives cut at these places, and the error behind them."""
-    parser, commands, start = RequestParser(LIMIT, fast), [], 0
-    for end in [*sorted(cut % (len(data) + 1) for cut in cuts), len(data)]:
-        parser.feed(data[start:end])
-        start = end
-        while parser.ready and parser.error is None:
-            before = parser.buffered
-            taken = parser.take(limit)
-            commands += taken
-            if not taken and parser.buffered == before:
-                break
-            check(parser.buffered < before or parser.error is not None, "commands out of nothing")
+def parse(data: bytes, cuts: list[int], fast: bool, limit: int) -> tuple[list[list[bytes]], str | None]:
+    """All commands in a stream that arrives cut at these places, and the error behind them. Not fast: all
+    is left to parse_request."""
+    parser, commands, start = RequestParser(LIMIT), [], 0
+    with mock.patch.object(resp_module, "read_commands", resp_module.read_commands if fast else _no_commands):
+        for end in [*sorted(cut % (len(data) + 1) for cut in cuts), len(data)]:
+            commands += parser.take(data[start:end], limit)
+            start = end
+            while parser.ready:
+                before = parser.buffered
+                commands += parser.take(b"", limit)
+                check(parser.buffered < before or not parser.ready, "ready, and nothing comes of it")
     return commands, str(parser.error) if parser.error is not None else None
+
+
+def _no_commands(_data: bytes, _limit: int, _max_bytes: int) -> tuple[list[list[bytes]], int]:
+    return [], 0
 
 
 def resp(data: bytes) -> None:
@@ -49,23 +46,21 @@ def resp(data: bytes) -> None:
     flags = feed.byte()
     cuts = [feed.byte() << 8 | feed.byte() for _ in range(flags >> 6)]
     stream = feed.rest()
-    expected = parse(stream, [], NeverFast(), 1 << 30)
-    whole = parse(stream, [], FastReader(), 1 << 30)
+    expected = parse(stream, [], False, 1 << 30)
+    whole = parse(stream, [], True, 1 << 30)
     check(whole == expected, f"{whole} instead of {expected}")
     if flags & 1:  # one of three more ways: all of them would be half of the time
-        cut = parse(stream, cuts, FastReader(), 1 + (flags & 7))
+        cut = parse(stream, cuts, True, 1 + (flags & 7))
     elif flags & 2:
-        cut = parse(stream, list(range(0, len(stream), _STEPS[flags >> 3 & 7])), FastReader(), 32)
+        cut = parse(stream, list(range(0, len(stream), _STEPS[flags >> 3 & 7])), True, 32)
     else:
-        cut = parse(stream, cuts, NeverFast(), 3)
+        cut = parse(stream, cuts, False, 3)
     check(cut == expected, f"{cut} instead of {expected}")
     for words in expected[0]:
         check(words and sum(map(len, words)) <= LIMIT, "an empty or oversize command")
         encoded = request(words)
         check(encoded_length(words) == len(encoded), f"encoded_length of {words}")
-        check(
-            parse(encoded, [], FastReader(), 10) in (([words], None), ([], _too_big(encoded))), "round trip"
-        )
+        check(parse(encoded, [], True, 10) in (([words], None), ([], _too_big(encoded))), "round trip")
     _like_hiredis(stream, expected)
 
 
@@ -74,7 +69,7 @@ _STEPS = (1, 2, 3, 5, 8, 13, 21, 34)
 
 def _too_big(encoded: bytes) -> str | None:
     """The error for a command that became longer than the limit by being encoded."""
-    return parse(encoded, [], NeverFast(), 1)[1] if len(encoded) > LIMIT else None
+    return parse(encoded, [], False, 1)[1] if len(encoded) > LIMIT else None
 
 
 def _like_hiredis(stream: bytes, expected: tuple[list[list[bytes]], str | None]) -> None:

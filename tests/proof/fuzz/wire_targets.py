@@ -408,11 +408,11 @@ def forwarded(data: bytes) -> None:
     machine.apply_commands(2, 1, samples.START_MS, [samples.COMMAND_LINES[36], [b"SET", b"a", b"1"]])
     answers = []
     passed = ForwardedRequest(decoded, answers.append)
-    words = [args for _, args in passed.operations]
+    words = passed.commands
     for index in (3, 4):
         (reply,) = machine.apply_commands(index, 1, samples.START_MS, words)
     check(isinstance(reply, list | Error), f"answers {reply!r}")
-    passed.answer(0, reply)
+    passed.answer([reply])
     (answer,) = answers
     check(answer.error is not None or len(answer.replies) == len(decoded.commands), "wrong number of replies")
     _payload(answer)

@@ -8,15 +8,15 @@ MUTANTS = (
     Mutant(
         55,
         "clients/connection.py",
-        "        if len(self._out) > limit and self.failure is None:\n",
+        "        if len(self.output) > limit:\n",
         "        if False:\n",
         "what a client does not read is kept without bound",
     ),
     Mutant(
         3,
         "raft/node.py",
-        "        if get_ident() == self._owner:\n",
-        "        if True:\n",
+        "        if get_ident() == self._owner:\n            event(",
+        "        if True:\n            event(",
         "term and log are changed by whichever thread calls",
     ),
     Mutant(
@@ -36,18 +36,15 @@ MUTANTS = (
     Mutant(
         0,
         "raft/node.py",
-        "        if effects.log:\n            if effects.early_messages and",
-        "        if effects.messages:\n            self._send(effects.messages)\n"
-        "        if effects.log:\n            if effects.early_messages and",
+        "in effects.early_messages:\n",
+        "in effects.early_messages + effects.messages:\n",
         "votes and acknowledgements leave before the log is written",
     ),
     Mutant(
         0,
         "raft/node.py",
-        "        if effects.hard_state is not None:\n"
-        "            self.disk.save_hard_state(effects.hard_state)\n"
-        "        for news",
-        "        for news",
+        "                self.disk.save_hard_state(effects.hard_state)\n",
+        "                pass\n",
         "term and vote are not stored",
     ),
     Mutant(
@@ -87,7 +84,7 @@ MUTANTS = (
     Mutant(
         55,
         "raft/peers/links.py",
-        "        if self.waiting_bytes and self.waiting_bytes + len(frame) > self._outbox_bytes:\n",
+        "        if self.outbox and len(self.outbox) + len(frame) > self._outbox_bytes:\n",
         "        if False:\n",
         "what a peer does not read is kept without bound",
     ),
@@ -129,37 +126,36 @@ MUTANTS = (
     Mutant(
         34,
         "raft/worker/reads.py",
-        "        if self._lease_ended is not None and self._lease_ended():\n",
-        "        if False:\n",
+        " and self._core.lease_ended(self._clock.monotonic_ms()):\n",
+        " and False:\n",
         "the lease is not looked at again after the read",
     ),
     Mutant(
         34,
         "raft/worker/reads.py",
-        "        confirmed = [request for _, requests in self._confirmed for request in requests]\n"
-        "        self._confirmed.clear()\n",
-        "        confirmed: list[Request] = []\n",
+        "in self.confirmed for request in requests]\n        self.confirmed.clear()\n",
+        "in () for request in requests]\n",
         "a read that a lease confirmed is served after the leadership",
     ),
     Mutant(
         56,
         "raft/worker/requests.py",
-        "        self._answered += request.count\n",
-        "        self._answered += request.count - 1\n",
+        "        self._taken = [request for request in self._taken if not request.done]\n",
+        "",
         "answered commands are counted as pending: in the end all are refused",
     ),
     Mutant(
         0,
         "raft/worker/requests.py",
-        "        if pending and pending + count > self._limit:\n",
-        "        if False:\n",
+        "            if self._commands and self._commands + request.count > self._limit:\n",
+        "            if False:\n",
         "no BUSY: pending commands have no bound",
     ),
     Mutant(
         0,
         "raft/worker/writes.py",
-        "                waiter[0].may_have_run = True\n",
-        "                waiter[0].may_have_run = False\n",
+        "                request.may_have_run = True\n",
+        "                request.may_have_run = False\n",
         "what is in the log is answered with 'not executed'",
     ),
 )

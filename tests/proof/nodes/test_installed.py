@@ -68,12 +68,11 @@ def test_the_simulation_finds_nothing_in_compiled_modules(modules: Path) -> None
     assert "40 of 40 schedules, 0 failed" in told
 
 
-def test_the_system_calls_in_c_are_those_of_python(modules: Path) -> None:
-    """The tests of sockets.py, with the functions of _syscalls.c."""
+def test_the_functions_in_c_do_what_their_twins_do(modules: Path) -> None:
     program = """
-import sys, pytest, _syscalls, sockets
-assert sockets.send is _syscalls.send
-sys.exit(pytest.main(["-q", "tests/test_syscalls.py"]))
+import sys, pytest, _speedups, sockets, clients.resp
+assert sockets.send is _speedups.send and clients.resp.read_commands is _speedups.read_commands
+sys.exit(pytest.main(["-q", "tests/test_speedups.py"]))
 """
     python(modules, "-c", program)
 
@@ -81,20 +80,16 @@ sys.exit(pytest.main(["-q", "tests/test_syscalls.py"]))
 BROKEN_CLIENT = """
 import socket
 from clients.connection import Connection, ServerState
-from clients.resp import FastReader, RequestParser
+from meter import Meter
+from security.users import Users
 from settings import Settings
+from sockets import Poller
 
-class Owner:
-    subscriptions, server = None, ServerState(None, Settings())
-    poked = 0
-    def poke(self, connection):
-        self.poked += 1
-
-owner, (ours, theirs) = Owner(), socket.socketpair()
-connection = Connection(ours, "there", 1, owner, RequestParser(1024, FastReader()))
+server, (ours, theirs) = ServerState(None, Settings(), Poller(), Users(), Meter()), socket.socketpair()
+connection = Connection(ours, "there", server)
 theirs.close()
 connection.send(b"news")
-print(connection.failure, owner.poked)
+print(connection.failure, len(server.ready))
 """
 
 

@@ -11,6 +11,7 @@ from ledger.policy import Policy
 from machine.sessions import Limits
 from raft.core.configuration import Configuration, Server
 from raft.core.state import CoreOptions
+from raft.worker.startup import LEAVE_OUT_MS
 from tests.proof.simulation.stored import DEFAULT_STORAGE, StorageOptions
 
 
@@ -332,6 +333,7 @@ def draw_options(rng: random.Random, lease_reads: bool) -> CoreOptions:
         max_probe_bytes=rng.choice((1, 200, 1 << 16)),
         max_inflight_bytes=rng.choice((1, 300, 1 << 20)),
         max_inflight_messages=rng.choice((1, 2, 8, 128)),
+        leave_out_ms=rng.choice((0, LEAVE_OUT_MS, 30)),
     )
 
 

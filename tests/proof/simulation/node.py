@@ -218,7 +218,10 @@ class Node:
             effects = self.running.take_effects()
             self._changed()
             self.news.extend(effects.news)
-            work = _has_work(effects) or bool(self.receiver.arrived)
+            state = self.running.state
+            # A snapshot that is installed is applied as a whole.
+            self._committed = state.commit_index if len(self.applied) >= state.log.first_index - 1 else 0
+            work = _has_work(effects) or len(self.applied) < self._committed or bool(self.receiver.arrived)
             if work:
                 yield from self._write_and_send(effects)
                 yield from self._apply_and_answer(effects)
@@ -234,7 +237,7 @@ class Node:
             yield "early message"
             self._send(peer, message)
         if effects.log and effects.early_messages and self.running.state.role is Role.LEADER:
-            yield from self._apply(effects)  # while the followers write
+            yield from self._apply()  # while the followers write
         if effects.log:
             for operation in effects.log:
                 yield step_of(operation)
@@ -250,14 +253,14 @@ class Node:
             yield "message"
             self._send(peer, message)
 
-    def _apply(self, effects: Effects) -> Iterator[str]:
-        if effects.committed is not None and len(self.applied) < effects.committed:
+    def _apply(self) -> Iterator[str]:
+        if len(self.applied) < self._committed:
             yield "apply"
-            while len(self.applied) < effects.committed:
+            while len(self.applied) < self._committed:
                 self.note_applied()
 
     def _apply_and_answer(self, effects: Effects) -> Iterator[str]:
-        yield from self._apply(effects)
+        yield from self._apply()
         if effects.reads_ready or effects.reads_failed:
             yield "answer reads"
             self.reads_waiting.extend(effects.reads_ready)
@@ -313,7 +316,6 @@ def _has_work(effects: Effects) -> bool:
         or effects.early_messages
         or effects.log
         or effects.messages
-        or effects.committed is not None
         or effects.reads_ready
         or effects.reads_failed
     )

@@ -263,6 +263,8 @@ class SimulatedNode:
         process = self.process
         assert process is not None
         self.turns += 1
+        if process.clock.monotonic_ms() >= process.core.next_deadline_ms():
+            process._posted.append(process.core.tick)  # as the election and the heartbeat thread do
         self.connections.woken = False
         if self.node_id in self.scenario.service.pass_reads_on and self.turns % 2:
             # As if its disk were full. This turn must not keep house: it would see that there is space.
@@ -461,11 +463,22 @@ class Connections:
 
     def __init__(self, node: SimulatedNode) -> None:
         self.node = node
-        self.broken: list[int] = []
+        self.peers = self.poller = self
+        self.lost: list[int] = []
         self.refused: list[int] = []
         self.woken = False
 
-    def queue(self, peer: int, message: PeerMessage) -> bool:
+    @property
+    def broken(self) -> list[int]:
+        """All that has arrived is taken in when the turn looks here."""
+        self.node.pause("received")
+        return self.lost
+
+    @broken.setter
+    def broken(self, peers: list[int]) -> None:
+        self.lost = peers
+
+    def send(self, peer: int, message: PeerMessage) -> bool:
         """Send it at once: a process may die between any two messages."""
         node = self.node
         node.pause("message")
@@ -476,23 +489,10 @@ class Connections:
             node.observer.sending(node, peer, message)
         return node.outside.send(node.node_id, peer, message)
 
-    def flush(self) -> None:
-        """All has left already."""
-
     def wake(self) -> None:
         """See PeerNetwork."""
         self.woken = True
         self.node.outside.wake()
-
-    def take_disconnects(self) -> list[int]:
-        """All that has arrived is taken in by now."""
-        self.node.pause("received")
-        taken, self.broken = self.broken, []
-        return taken
-
-    def take_refused(self) -> list[int]:
-        taken, self.refused = self.refused, []
-        return taken
 
     def heard_identities(self) -> dict[int, str]:
         """An operator does it (tests/proof/simulation/members.py)."""
@@ -501,14 +501,11 @@ class Connections:
     def set_members(self, members: Mapping[int, object], cluster_id: str) -> None:
         """Everybody is connected with everybody."""
 
-    def follow(self, leader_id: int | None, *, open_to_strangers: bool) -> None:
-        """See Simulation._are_acquainted."""
+    def keep_house(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
+        """See Simulation._are_acquainted. Nobody is refused for its rules: it has to stop at the entry."""
 
     def newest_rules(self, peer: int) -> int:
         return self.node.outside.newest_rules(peer)
-
-    def require_rules(self, rules: int) -> None:
-        """Nobody is refused: who does not know the rules has to stop at the entry."""
 
 
 class StoppingStorage:

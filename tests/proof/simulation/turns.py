@@ -124,7 +124,7 @@ class Turns:
         self.network.broken.discard(link)
         host = self.hosts[link[0]]
         if host.up:
-            host.node.connections.broken.append(link[1])
+            host.node.connections.lost.append(link[1])
             self.wake(host)
 
     def wake(self, host: Host) -> None:
@@ -199,7 +199,7 @@ class Turns:
         self.checker.settled(host.node)
         if self.scenario.snapshots is not None:
             self._maintain_snapshots(host)
-        if host.inbox or host.node.connections.broken:
+        if host.inbox or host.node.connections.lost:
             sleep_ms = 0.0
         self._wake_at(host, self.now + sleep_ms / host.rate + 1e-6)
 

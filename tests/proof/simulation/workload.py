@@ -104,8 +104,8 @@ class Workload:
             *(number, node, node.incarnation, commands, writes, self.floor, self.cluster.now),
             *(node.turns, answered, lost),
         )
-        sent: ClientRequest = ClientRequest.of_commands(
-            commands, len(commands) if writes else 0, 2, lambda data: self._take_answers(request, sent, data)
+        sent: ClientRequest = ClientRequest(
+            commands, writes, 2, lambda data: self._take_answers(request, sent, data)
         )
         self.requests.setdefault(node.node_id, {})[number] = request
         if not node.process.submit(sent):

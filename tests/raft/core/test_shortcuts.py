@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import dataclasses
 import random
-from typing import Any
 
 import pytest
 
-from raft.core.effects import Effects, HardState
+from raft.core.effects import Effects
 from raft.core.log import RaftLog
-from raft.core.messages import AppendEntriesResponse
 from raft.core.state import Role
 from tests.raft.core.lab import HEARTBEAT, TIMEOUT_MIN, Lab, acknowledge_all, leader_alone, server
 
@@ -21,47 +19,6 @@ def test_effects_begin_empty_each_with_lists_of_its_own() -> None:
         value = getattr(first, field.name)  # AttributeError: __init__ has forgotten it
         assert not value
         assert not isinstance(value, list) or value is not getattr(second, field.name)
-
-
-# Here the log has operations, which take_effects() hands over with the rest.
-NOT_A_LEADERS = {"log"}
-
-
-@pytest.mark.parametrize("field", [each.name for each in dataclasses.fields(Effects)])
-def test_no_effect_is_left_lying_because_a_leader_seems_at_rest(field: str) -> None:
-    lab = leader_alone()
-    core = lab.nodes[1].running
-    core.take_effects()
-    assert core.at_rest()
-    empty = getattr(Effects(), field)
-    some: Any = True if empty is False else [1] if empty == [] else 1
-    setattr(core.state.effects, field, HardState() if field == "hard_state" else some)
-    assert core.at_rest() == (field in NOT_A_LEADERS)
-
-
-@pytest.mark.parametrize("what", ["a proposal", "a read", "a change", "a transfer", "a follower"])
-def test_what_makes_effects_is_no_rest(what: str) -> None:
-    lab = leader_alone()
-    core = lab.nodes[1].running
-    core.take_effects()
-    if what == "a proposal":
-        core.propose([b"x"], lab.now)
-    elif what == "a read":
-        core.read(1, lab.now)
-    elif what == "a change":
-        assert isinstance(core.change_configuration(lab.configuration.with_learner(server(4)), lab.now), int)
-    elif what == "a transfer":
-        core.transfer(2, lab.now)
-    else:
-        core.receive(2, AppendEntriesResponse(core.state.term + 1, False, 0), lab.now)
-    assert not core.at_rest()
-    while not core.at_rest() and core.state.role is Role.LEADER:
-        before = core.state.log.last_index
-        effects = core.take_effects()
-        if not effects.early_messages and not effects.messages:
-            break
-        core.disk_done(before, core.state.log.term(before), lab.now)
-    assert not core.take_effects().committed
 
 
 def some_time_with(lab: Lab, rng: random.Random) -> None:

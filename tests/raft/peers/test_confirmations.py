@@ -9,7 +9,7 @@ import pytest
 
 from raft.peers.confirmations import KEPT, Confirmations
 from raft.peers.handshake import Mark, RefusedByPeerError
-from tests.raft.peers.transport_helpers import accept_raw, closed_by_peer, dial_raw, drive
+from tests.raft.peers.transport_helpers import accept_raw, closed_by_peer, dial_raw, drive, poll
 from tests.support.ports import free_port
 
 
@@ -26,7 +26,7 @@ def test_who_is_told_of_more_than_it_has_talks_to_nobody(net: SimpleNamespace, c
         drive([one], lambda: one.newest_rules(3))
         with pytest.raises(RefusedByPeerError, match="replace --id 1"):
             dial_raw(one.address, 2, 1, to_identity="mine", confirmed=confirmed)
-        one.poll(0)
+        poll(one, 0)
         assert closed_by_peer(unaware)
     with pytest.raises(RefusedByPeerError, match="has less"):
         dial_raw(one.address, 3, 1)

@@ -26,6 +26,8 @@ from tests.raft.peers.transport_helpers import (
     dial_raw,
     drive,
     members,
+    poll,
+    taken,
 )
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
@@ -47,10 +49,10 @@ def test_fifty_reconnects_leak_nothing(net: Any, listener: socket.socket, monkey
     def one_round(number: int) -> None:
         with accept_raw(listener, 2), dial_raw(one.address, 2, 1):
             drive([one], lambda: one.connected(2))
-            drive([one], lambda: one.statistics()[2].connects_in == number)
+            drive([one], lambda: one.peers.statistics()[2].connects_in == number)
             before = open_files()
             for _ in range(20):
-                assert one.queue(2, Ping(1, 1))
+                assert one.send(2, Ping(1, 1))
             assert open_files() == before
         drive([one], lambda: not one.connected(2) and not one._incoming)
 
@@ -80,8 +82,8 @@ def test_close_ends_all_threads_and_files_and_may_be_repeated(net: Any) -> None:
     assert time.monotonic() - began < 1.5
     stranger.close()
     one.close()
-    one.wake()  # harmless
-    assert not one.queue(2, Ping(1, 1))
+    one.poller.wake()  # harmless
+    assert not one.send(2, Ping(1, 1))
     assert raft_threads() == threads
     eventually(lambda: open_files() == files)
 
@@ -114,7 +116,7 @@ def test_rubbish_from_a_peer_drops_only_its_connection(net: Any, caplog: Any, da
     one, three = net.make(1, ports), net.make(3, ports)
     drive([one, three], lambda: one.connected(3) and three.connected(1))
     with dial_raw(one.address, 2, 1) as sock:
-        drive([one], lambda: one.statistics()[2].connects_in == 1)
+        drive([one], lambda: one.peers.statistics()[2].connects_in == 1)
         caplog.clear()
         sock.sendall(data)
         drive([one, three], lambda: 2 not in one._incoming)
@@ -122,11 +124,11 @@ def test_rubbish_from_a_peer_drops_only_its_connection(net: Any, caplog: Any, da
     about = [r.getMessage() for r in caplog.records if "dropped" in r.getMessage()]
     assert len(about) == 1
     assert about[0].startswith("node 2: ")
-    assert one.take_disconnects() == []  # this node ended it; the peer lives
-    assert three.queue(1, Ping(1, 1))
+    assert taken(one.broken) == []  # this node ended it; the peer lives
+    assert three.send(1, Ping(1, 1))
     drive([one, three], 1)
     with dial_raw(one.address, 2, 1):
-        drive([one], lambda: one.statistics()[2].connects_in == 2)
+        drive([one], lambda: one.peers.statistics()[2].connects_in == 2)
 
 
 def test_bytes_on_the_connection_that_is_ours_to_send_on_end_it(net: Any, listener: socket.socket) -> None:
@@ -135,7 +137,7 @@ def test_bytes_on_the_connection_that_is_ours_to_send_on_end_it(net: Any, listen
         drive([one], lambda: one.connected(2))
         sock.sendall(b"x")
         drive([one], lambda: not one.connected(2))
-        assert one.take_disconnects() == []
+        assert taken(one.broken) == []
 
 
 def test_a_reset_is_a_disconnect_in_either_direction(net: Any, listener: socket.socket) -> None:
@@ -146,13 +148,13 @@ def test_a_reset_is_a_disconnect_in_either_direction(net: Any, listener: socket.
     sock.setsockopt(*linger)
     sock.close()
     drive([one], lambda: 2 not in one._incoming)
-    assert one.take_disconnects() == [2]
+    assert taken(one.broken) == [2]
     sock = accept_raw(listener, 2)
     drive([one], lambda: one.connected(2))
     sock.setsockopt(*linger)
     sock.close()
     drive([one], lambda: not one.connected(2))
-    assert one.take_disconnects() == [2]
+    assert taken(one.broken) == [2]
 
 
 def test_an_exception_in_a_dialer_is_fatal(net: Any) -> None:
@@ -201,7 +203,7 @@ def test_an_impossible_address_is_logged_not_fatal(net: Any, caplog: Any, addres
     """A wrong member entry must not stop the node: on_fatal would raise at the end of the test."""
     caplog.set_level(logging.WARNING)
     one = net.make(1, {1: 0})
-    one.set_members({1: PeerAddress(HOST, 0), 2: PeerAddress(*address)}, "")
+    one.peers.set_members({1: PeerAddress(HOST, 0), 2: PeerAddress(*address)}, "")
     eventually(lambda: "node 2 at" in caplog.text)
     assert "raft-dial-2" in raft_threads()
 
@@ -228,10 +230,10 @@ def test_a_connection_of_a_replaced_dialer_is_not_adopted(net: Any, listener: so
     ours, theirs = socket.socketpair()
     with accept_raw(listener, 2), theirs:
         drive([one], lambda: one.connected(2))
-        stale = one._peers._dialers[2]
-        one.set_members(members({2: free_port()}), "")
+        stale = one.peers._dialers[2]
+        one.peers.set_members(members({2: free_port()}), "")
         drive([one], lambda: not one.connected(2))
         one._handover.put(2, Outgoing(stale, "run", ours))
-        one.poll(0)
+        poll(one, 0)
         assert not one.connected(2)
         assert ours.fileno() == -1

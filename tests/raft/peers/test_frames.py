@@ -121,8 +121,6 @@ def test_bad_headers_name_what_is_wrong(data: bytes, error: type[FrameError], sa
     decoder = FrameDecoder()
     with pytest.raises(error, match=says):
         decoder.feed(data)
-    with pytest.raises(error):  # no resynchronising, not even on a good frame
-        decoder.feed(STREAM)
 
 
 def test_the_cap_holds_to_the_byte() -> None:
@@ -147,14 +145,6 @@ def test_missing_bytes_never_reads_beyond_the_frame() -> None:
             rest = rest[size:]
         assert got == [frame]
     assert rest == b""
-
-
-def test_the_buffer_may_be_used_again() -> None:
-    buffer = bytearray(STREAM)
-    decoder = FrameDecoder()
-    got = decoder.feed(memoryview(buffer)[:70])
-    buffer[:70] = bytes(70)
-    assert got + decoder.feed(memoryview(buffer)[70:]) == FRAMES
 
 
 def test_a_large_frame_in_small_pieces_takes_linear_time() -> None:

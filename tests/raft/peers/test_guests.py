@@ -20,6 +20,7 @@ from tests.raft.peers.transport_helpers import (
     dial_raw,
     drive,
     members,
+    poll,
 )
 from tests.support.ports import free_port
 
@@ -32,20 +33,20 @@ def dial_as_guest(one: Any, peer_id: int, listener: socket.socket, **says: Any) 
 def lone(net: Any, *, is_open: bool = True) -> Any:
     """Node 1, which knows nobody else."""
     one = net.make(1, {1: 0})
-    one.follow(None, open_to_strangers=is_open)
+    one.peers.follow(None, open_to_strangers=is_open)
     return one
 
 
 def test_a_leader_that_this_node_does_not_know_is_let_in_and_answered(net: Any) -> None:
     ports = {1: free_port(), 3: free_port()}
     away, leader = net.make(1, {1: ports[1]}), net.make(3, ports, identity="c")
-    away.follow(None, open_to_strangers=True)
+    away.peers.follow(None, open_to_strangers=True)
     drive([away, leader], lambda: away.connected(3) and leader.connected(1))
-    assert leader.queue(1, Ping(1, 1))
+    assert leader.send(1, Ping(1, 1))
     assert drive([away, leader], 1) == [(1, 3, Ping(1, 1))]
-    assert away.queue(3, Pong(1, 1))
+    assert away.send(3, Pong(1, 1))
     assert drive([away, leader], 1) == [(3, 1, Pong(1, 1))]
-    assert away.heard_identities() == {3: "c"}
+    assert away.peers.heard_identities() == {3: "c"}
 
 
 def test_a_stranger_is_refused_while_the_door_is_closed_and_told_the_way_in(net: Any, caplog: Any) -> None:
@@ -59,8 +60,8 @@ def test_a_stranger_is_refused_while_the_door_is_closed_and_told_the_way_in(net:
     drive([one, three], lambda: len(told()) == 2)
     assert any("the peer refuses this node" in text for text in told())
     assert max(record.levelno for record in caplog.records) == logging.WARNING
-    assert one.statistics() == {}
-    assert not one._peers._dialers
+    assert one.peers.statistics() == {}
+    assert not one.peers._dialers
 
 
 def test_a_guest_stays_and_may_come_again_when_the_door_closes(net: Any, listener: socket.socket) -> None:
@@ -68,13 +69,13 @@ def test_a_guest_stays_and_may_come_again_when_the_door_closes(net: Any, listene
     one = lone(net)
     with dial_as_guest(one, 3, listener), accept_raw(listener, 3):
         drive([one], lambda: one.connected(3) and 3 in one._incoming)
-        one.follow(None, open_to_strangers=False)
-        one.set_members({}, "x")
-        one.poll(0)
+        one.peers.follow(None, open_to_strangers=False)
+        one.peers.set_members({}, "x")
+        poll(one, 0)
         assert one.connected(3)
         assert 3 in one._incoming
     with dial_as_guest(one, 3, listener):
-        drive([one], lambda: one.statistics()[3].connects_in == 2)
+        drive([one], lambda: one.peers.statistics()[3].connects_in == 2)
     with pytest.raises(RefusedByPeerError, match="RAFT ADD 4"):
         dial_as_guest(one, 4, listener)
 
@@ -87,7 +88,7 @@ def test_the_seventeenth_guest_is_refused(net: Any, listener: socket.socket) -> 
     ) as got:
         dial_as_guest(one, 200, listener)
     assert got.value.cause == "guests"
-    assert len(one._peers._dialers) == len(one.statistics()) == 16
+    assert len(one.peers._dialers) == len(one.peers.statistics()) == 16
     dial_as_guest(one, 100, listener).close()  # one that is a guest already may come again
     for sock in socks:
         sock.close()
@@ -98,40 +99,40 @@ def test_a_guest_that_is_gone_makes_room_after_a_while(
 ) -> None:
     one = lone(net)
     now = [0.0]
-    monkeypatch.setattr(one._peers, "_clock", lambda: now[0])
+    monkeypatch.setattr(one.peers, "_clock", lambda: now[0])
     sock = dial_as_guest(one, 3, listener, identity="c")
     drive([one], lambda: 3 in one._incoming)
     listener.close()  # it cannot be dialed back any more
     now[0] = 100.0
-    one.poll(0)
-    assert 3 in one.statistics()  # here as long as one connection is
+    poll(one, 0)
+    assert 3 in one.peers.statistics()  # here as long as one connection is
     sock.close()
     drive([one], lambda: 3 not in one._incoming and not one.connected(3))
     now[0] += GUEST_LINGER_S - 0.1
-    one.poll(0)
-    assert 3 in one.statistics()
+    poll(one, 0)
+    assert 3 in one.peers.statistics()
     now[0] += 1.1
-    one.poll(0)
-    assert one.statistics() == one.heard_identities() == one._peers._dialers == {}
-    assert all(dialer.join(5) for dialer in one._peers._retired)
+    poll(one, 0)
+    assert one.peers.statistics() == one.peers.heard_identities() == one.peers._dialers == {}
+    assert all(dialer.join(5) for dialer in one.peers._retired)
     assert "raft-dial-3" not in [thread.name for thread in threading.enumerate()]
 
 
 def test_a_guest_that_becomes_a_member_keeps_its_connections(net: Any) -> None:
     ports = {1: free_port(), 3: free_port()}
     one, three = net.make(1, {1: ports[1]}), net.make(3, ports, identity="c")
-    one.follow(None, open_to_strangers=True)
+    one.peers.follow(None, open_to_strangers=True)
     drive([one, three], lambda: one.connected(3) and three.connected(1))
-    one.follow(None, open_to_strangers=False)
-    one.set_members(members(ports, n3="c"), "x")
-    one.poll(0)
-    assert one.queue(3, Ping(1, 1))
-    assert three.queue(1, Ping(2, 2))
+    one.peers.follow(None, open_to_strangers=False)
+    one.peers.set_members(members(ports, n3="c"), "x")
+    poll(one, 0)
+    assert one.send(3, Ping(1, 1))
+    assert three.send(1, Ping(2, 2))
     drive([one, three], 2)
-    assert (one.statistics()[3].connects_in, one.statistics()[3].connects_out) == (1, 1)
-    assert not one._peers._guests
-    one.set_members(members({1: ports[1]}), "x")  # now it can be removed like any member
-    one.poll(0)
+    assert (one.peers.statistics()[3].connects_in, one.peers.statistics()[3].connects_out) == (1, 1)
+    assert not one.peers._guests
+    one.peers.set_members(members({1: ports[1]}), "x")  # now it can be removed like any member
+    poll(one, 0)
     assert not one._by_fd
 
 
@@ -142,14 +143,14 @@ def test_a_guest_with_another_identity_than_is_recorded_for_it_is_no_member(
     with dial_as_guest(one, 3, listener, identity="new") as sock, accept_raw(listener, 3, identity="new"):
         drive([one], lambda: one.connected(3) and 3 in one._incoming)
         # While there is no leader, and of the leader itself, this node may be the one that is behind.
-        one.set_members(members({3: listener.getsockname()[1]}, n3="old"), "")
-        one.poll(0)
+        one.peers.set_members(members({3: listener.getsockname()[1]}, n3="old"), "")
+        poll(one, 0)
         assert one.connected(3)
-        one.follow(3, open_to_strangers=False)
-        one.poll(0)
+        one.peers.follow(3, open_to_strangers=False)
+        poll(one, 0)
         assert one.connected(3)
-        one.follow(2, open_to_strangers=False)
-        one.poll(0)
+        one.peers.follow(2, open_to_strangers=False)
+        poll(one, 0)
         assert not one._by_fd
         assert closed_by_peer(sock)
 
@@ -162,12 +163,12 @@ def test_the_configurations_address_of_a_former_guest_wins(net: Any, listener: s
         accept_raw(elsewhere, 3) as first,
     ):
         drive([one], lambda: one.connected(3) and 3 in one._incoming)
-        one.set_members(members({3: listener.getsockname()[1]}), "")
+        one.peers.set_members(members({3: listener.getsockname()[1]}), "")
         with accept_raw(listener, 3):
-            drive([one], lambda: one.statistics()[3].connects_out == 2)
+            drive([one], lambda: one.peers.statistics()[3].connects_out == 2)
             assert one.connected(3)
             assert closed_by_peer(first)
-            assert one.statistics()[3].connects_in == 1  # it has not lost the connection it made
+            assert one.peers.statistics()[3].connects_in == 1  # it has not lost the connection it made
             assert 3 in one._incoming
 
 
@@ -198,7 +199,7 @@ def test_a_stranger_that_cannot_be_answered_is_refused(net: Any, peer_id: int, p
     with pytest.raises(RefusedByPeerError) as caught:
         dial_raw(one.address, peer_id, 1, host=HOST, raft_port=port)
     assert caught.value.cause == "sender"
-    assert not one._peers._dialers
+    assert not one.peers._dialers
 
 
 def test_a_stranger_at_the_moment_of_the_close_leaves_no_thread(net: Any, listener: socket.socket) -> None:
@@ -207,7 +208,7 @@ def test_a_stranger_at_the_moment_of_the_close_leaves_no_thread(net: Any, listen
     one.close()
     hello = Hello(CLUSTER, PROTOCOL_VERSION, 4, 1, "run", host=HOST, raft_port=7)
     with pytest.raises(HandshakeError, match="stopping"):
-        one._peers.admit(hello, HOST)
+        one.peers.admit(hello, HOST)
     assert closed_by_peer(sock)
     sock.close()
     names = [thread.name for thread in threading.enumerate()]
@@ -216,7 +217,7 @@ def test_a_stranger_at_the_moment_of_the_close_leaves_no_thread(net: Any, listen
 
 def test_a_hello_tells_an_empty_node_that_a_cluster_is_there(net: Any, listener: socket.socket) -> None:
     one = lone(net)
-    assert not one.cluster_heard
+    assert not one.peers.cluster_heard
     with dial_as_guest(one, 3, listener, cluster_id="c"), accept_raw(listener, 3):
         drive([one], lambda: one.connected(3))
-    assert one.cluster_heard
+    assert one.peers.cluster_heard

@@ -31,7 +31,15 @@ from raft.peers.handshake import (
 from raft.peers.messages import Ping
 from raft.peers.network import PeerNetwork
 from security.quiet_log import QuietLog
-from tests.raft.peers.transport_helpers import CLUSTER, HOST, closed_by_peer, dial_raw, drive, read_refusal
+from tests.raft.peers.transport_helpers import (
+    CLUSTER,
+    HOST,
+    closed_by_peer,
+    dial_raw,
+    drive,
+    poll,
+    read_refusal,
+)
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
@@ -79,8 +87,8 @@ def test_refusals_name_the_cause(one: Any, caplog: Any, cause: str, data: bytes,
         assert closed_by_peer(sock)
     assert re.search(says, refused.reason)
     eventually(lambda: HOST in caplog.text)
-    one.poll(0)
-    assert one.statistics()[2].connects_in == 0
+    poll(one, 0)
+    assert one.peers.statistics()[2].connects_in == 0
 
 
 @pytest.mark.parametrize(
@@ -101,7 +109,7 @@ def test_garbage_is_closed_without_an_answer_and_leaves_the_node_sound(one: Any,
         sock.sendall(data)
         assert closed_by_peer(sock)
     with dial_raw(one.address, 2, 1):
-        drive([one], lambda: one.statistics()[2].connects_in == 1)
+        drive([one], lambda: one.peers.statistics()[2].connects_in == 1)
 
 
 def test_an_oversized_hello_is_refused_at_its_header() -> None:
@@ -201,7 +209,7 @@ def test_silent_strangers_do_not_hold_up_a_peer(one: Any) -> None:
     try:
         began = time.monotonic()
         with dial_raw(one.address, 2, 1):
-            drive([one], lambda: one.statistics()[2].connects_in == 1)
+            drive([one], lambda: one.peers.statistics()[2].connects_in == 1)
         assert time.monotonic() - began < handshake.DEADLINE_S / 2
     finally:
         for sock in strangers:

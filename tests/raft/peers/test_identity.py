@@ -24,7 +24,9 @@ from tests.raft.peers.transport_helpers import (
     dial_raw,
     drive,
     members,
+    poll,
     read_refusal,
+    taken,
 )
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
@@ -69,10 +71,10 @@ def test_a_wiped_node_is_refused_by_both_sides_and_both_logs_say_what_to_do(net:
     drive([one, two], told)
     assert not one._by_fd
     assert not two._by_fd
-    assert one.statistics()[2].connects_in == one.statistics()[2].connects_out == 0
-    assert two.statistics()[1].connects_in == two.statistics()[1].connects_out == 0
+    assert one.peers.statistics()[2].connects_in == one.peers.statistics()[2].connects_out == 0
+    assert two.peers.statistics()[1].connects_in == two.peers.statistics()[1].connects_out == 0
     assert len(lines(caplog, logging.ERROR, NEXT_STEP)) == 4  # however often they have dialed
-    assert one.heard_identities() == {}
+    assert one.peers.heard_identities() == {}
 
 
 def test_the_dialer_itself_refuses_the_welcome_of_another_directory(
@@ -84,7 +86,7 @@ def test_the_dialer_itself_refuses_the_welcome_of_another_directory(
         with accept_raw(listener, 2, **says) as sock:
             assert closed_by_peer(sock)
     eventually(lambda: lines(caplog, logging.ERROR, NEXT_STEP, f"node 2 at {HOST}"))
-    one.poll(0)
+    poll(one, 0)
     assert not one.connected(2)
     with accept_raw(listener, 2, identity="old"):
         drive([one], lambda: one.connected(2))
@@ -97,7 +99,7 @@ def test_the_dialer_itself_refuses_the_welcome_of_another_cluster(
     with accept_raw(listener, 2, cluster_id="y") as sock:
         assert closed_by_peer(sock)
     eventually(lambda: lines(caplog, logging.WARNING, "another cluster of the same name", "node 2 at"))
-    one.poll(0)
+    poll(one, 0)
     assert not one.connected(2)
 
 
@@ -109,7 +111,7 @@ def test_another_or_no_identity_is_refused_where_one_is_recorded(net: Any, ident
         dial_raw(one.address, 2, 1, identity=identity)
     assert caught.value.cause == "identity"
     with dial_raw(one.address, 2, 1, identity="old"):
-        drive([one], lambda: one.heard_identities() == {2: "old"})
+        drive([one], lambda: one.peers.heard_identities() == {2: "old"})
 
 
 def test_a_node_with_another_directory_than_the_dialer_looks_for_says_so(net: Any) -> None:
@@ -127,27 +129,30 @@ def test_a_restored_node_without_a_leader_trusts_only_who_knows_its_cluster(
 ) -> None:
     ports = {1: 0, 2: free_port()}
     one = net.make(1, ports, members=members(ports, n2="recorded"), cluster_id="x", restored=True)
-    one.follow(None, open_to_strangers=True)
+    one.peers.follow(None, open_to_strangers=True)
     says = {"identity": "another", "host": HOST, "raft_port": ports[2]}
     with pytest.raises(RefusedByPeerError) as caught:
         dial_raw(one.address, peer, 1, **says)
     assert caught.value.cause == cause
     with dial_raw(one.address, peer, 1, cluster_id="x", **says):
-        drive([one], lambda: one.heard_identities() == {peer: "another"})
+        drive([one], lambda: one.peers.heard_identities() == {peer: "another"})
 
 
 def test_both_hear_the_others_identity(net: Any) -> None:
     one, two = pair(net, {"identity": "a"}, {"identity": "b"})
     connect(one, two)
-    drive([one, two], lambda: one.heard_identities() == {2: "b"} and two.heard_identities() == {1: "a"})
+    drive(
+        [one, two],
+        lambda: one.peers.heard_identities() == {2: "b"} and two.peers.heard_identities() == {1: "a"},
+    )
 
 
 def test_of_a_peer_that_says_none_nothing_is_heard(net: Any) -> None:
     one = net.make(1, {1: 0, 2: free_port()})
     with dial_raw(one.address, 2, 1, identity="b"):
-        drive([one], lambda: one.heard_identities() == {2: "b"})
+        drive([one], lambda: one.peers.heard_identities() == {2: "b"})
         with dial_raw(one.address, 2, 1):
-            drive([one], lambda: one.heard_identities() == {})
+            drive([one], lambda: one.peers.heard_identities() == {})
 
 
 def test_recording_the_identity_of_a_connected_peer_leaves_it_connected(net: Any) -> None:
@@ -155,14 +160,14 @@ def test_recording_the_identity_of_a_connected_peer_leaves_it_connected(net: Any
     one, two = pair(net, {"identity": "a"}, {"identity": "b"}, ports)
     connect(one, two)
     for each in (one, two):
-        each.set_members(members(ports, n1="a", n2="b"), "c" * 32)
-    one.poll(0)
-    two.poll(0)
-    assert one.queue(2, Ping(1, 1))
+        each.peers.set_members(members(ports, n1="a", n2="b"), "c" * 32)
+    poll(one, 0)
+    poll(two, 0)
+    assert one.send(2, Ping(1, 1))
     drive([one, two], 1)
-    for statistics in (one.statistics()[2], two.statistics()[1]):
+    for statistics in (one.peers.statistics()[2], two.peers.statistics()[1]):
         assert (statistics.connects_in, statistics.connects_out) == (1, 1)
-    assert one.take_disconnects() == two.take_disconnects() == []
+    assert taken(one.broken) == taken(two.broken) == []
 
 
 @pytest.mark.parametrize("said", ["b", ""])
@@ -170,13 +175,13 @@ def test_recording_another_identity_drops_the_connected_peer(net: Any, caplog: A
     ports = {1: free_port(), 2: free_port()}
     one, two = pair(net, {"identity": "a"}, {"identity": said}, ports)
     connect(one, two)
-    one.set_members(members(ports, n2="another"), "")
-    one.poll(0)
+    one.peers.set_members(members(ports, n2="another"), "")
+    poll(one, 0)
     assert not one.connected(2)
     assert not one._by_fd
-    assert one.take_disconnects() == []  # this node ended it
+    assert taken(one.broken) == []  # this node ended it
     drive([one, two], lambda: len(lines(caplog, logging.ERROR, NEXT_STEP)) == 4)  # both dial again
-    assert one.statistics()[2].connects_in == 1
+    assert one.peers.statistics()[2].connects_in == 1
 
 
 def test_a_connection_that_waits_for_the_worker_is_checked_again(net: Any, listener: socket.socket) -> None:
@@ -188,8 +193,8 @@ def test_a_connection_that_waits_for_the_worker_is_checked_again(net: Any, liste
         dial_raw(one.address, 2, 1, identity="b") as outward,
     ):
         eventually(lambda: one._handover._news.incoming and one._handover._news.outgoing)
-        one.set_members(members(ports, n2="another"), "")
-        one.poll(0)
+        one.peers.set_members(members(ports, n2="another"), "")
+        poll(one, 0)
         assert closed_by_peer(inward)
         assert closed_by_peer(outward)
         assert not one._by_fd
@@ -202,11 +207,11 @@ def test_a_member_removed_and_added_again_is_asked_anew_who_it_is(net: Any, list
     ports = {1: 0, 2: listener.getsockname()[1]}
     one = net.make(1, ports, members=members(ports, n2="old"))
     with accept_raw(listener, 2, identity="old") as first:
-        drive([one], lambda: one.heard_identities() == {2: "old"})
-        one.set_members(members(ports), "")
-        assert one.heard_identities() == {}
+        drive([one], lambda: one.peers.heard_identities() == {2: "old"})
+        one.peers.set_members(members(ports), "")
+        assert one.peers.heard_identities() == {}
         with accept_raw(listener, 2, identity="new"):
-            drive([one], lambda: one.heard_identities() == {2: "new"})
+            drive([one], lambda: one.peers.heard_identities() == {2: "new"})
             assert closed_by_peer(first)
 
 
@@ -223,14 +228,14 @@ def test_a_cluster_id_learned_later_travels_in_both_directions(net: Any, listene
     one = net.make(1, ports)
     dial_raw(one.address, 2, 1, cluster_id="y").close()
     accept_raw(listener, 2).close()
-    one.set_members(members(ports), "x")
+    one.peers.set_members(members(ports), "x")
     with pytest.raises(RefusedByPeerError) as caught:
         dial_raw(one.address, 2, 1, cluster_id="y")
     assert caught.value.cause == "cluster"
     dial_raw(one.address, 2, 1).close()  # a new node knows none
     with socket.create_connection(one.address) as sock:
         assert introduce(sock, Hello(CLUSTER, PROTOCOL_VERSION, 2, 1, "run")).cluster_id == "x"
-    drive([one], lambda: one.statistics()[2].connects_out == 1 and not one.connected(2))
+    drive([one], lambda: one.peers.statistics()[2].connects_out == 1 and not one.connected(2))
     for _ in range(3):  # a dial or two may have begun before
         with heard_hello(listener) as (_, hello):
             if hello.cluster_id:
@@ -242,8 +247,8 @@ def test_a_connected_peer_of_another_cluster_is_dropped_once_that_shows(net: Any
     one = net.make(1, {1: 0, 2: free_port()})
     with dial_raw(one.address, 2, 1, cluster_id="y") as sock:
         drive([one], lambda: 2 in one._incoming)
-        one.set_members(members({2: free_port()}), "x")
-        one.poll(0)
+        one.peers.set_members(members({2: free_port()}), "x")
+        poll(one, 0)
         assert closed_by_peer(sock)
 
 
@@ -283,7 +288,7 @@ def test_who_cannot_apply_the_rules_in_force_is_refused_and_told_the_cure(
 ) -> None:
     one = net.make(1, {1: 0, 2: listener.getsockname()[1]})
     dial_raw(one.address, 2, 1).close()  # as the first release says hello
-    one.require_rules(2)
+    one.peers.rules = 2
     with pytest.raises(
         RefusedByPeerError, match="install the release of the other nodes on node 2"
     ) as caught:
@@ -317,12 +322,11 @@ def test_what_was_flushed_to_a_removed_member_arrives(net: Any, listener: socket
         drive([one], lambda: one.connected(2) and 2 in one._incoming)
         outward.sendall(b"SNRF")  # half a frame: it is left unread
         for number in range(200):
-            assert one.queue(2, Ping(number, 0))
-        one.flush()
-        assert one.queue(2, Ping(200, 0))  # not even flushed
-        one.set_members(members({1: 0}), "")
+            assert one.send(2, Ping(number, 0))
+        assert one.send(2, Ping(200, 0))  # not even flushed
+        one.peers.set_members(members({1: 0}), "")
         outward.sendall(b"more of it")
-        one.poll(0)
+        poll(one, 0)
         assert not one._by_fd
         assert nonces(inward) == list(range(201))
 
@@ -335,9 +339,9 @@ def test_what_waits_in_the_outbox_of_a_removed_member_leaves_if_there_is_room(
     with accept_raw(listener, 2) as inward:
         drive([one], lambda: one.connected(2))
         link = one._outgoing[2]
-        link.put(one._codec.encode(Ping(0, 0)))  # as after a flush that found the socket full
-        one.set_members({}, "")
-        one.poll(0)
+        link.outbox += one._codec.encode(Ping(0, 0))  # as after a send that found the socket full
+        one.peers.set_members({}, "")
+        poll(one, 0)
         assert nonces(inward) == [0]
 
 
@@ -352,10 +356,10 @@ def nonces(sock: socket.socket) -> list[int]:
 def test_what_was_counted_and_heard_of_a_removed_member_is_forgotten(net: Any) -> None:
     one = net.make(1, {1: 0, 2: free_port()})
     with dial_raw(one.address, 2, 1, identity="b"):
-        drive([one], lambda: one.heard_identities() == {2: "b"})
-        one.set_members({}, "")
-        assert one.heard_identities() == one.statistics() == {}
-        assert not one.queue(2, Ping(1, 1))
+        drive([one], lambda: one.peers.heard_identities() == {2: "b"})
+        one.peers.set_members({}, "")
+        assert one.peers.heard_identities() == one.peers.statistics() == {}
+        assert not one.send(2, Ping(1, 1))
 
 
 def test_every_refusal_names_both_nodes_and_fits_its_frame() -> None:
@@ -389,7 +393,7 @@ def test_a_record_that_may_be_out_of_date_calls_for_no_replace(
 ) -> None:
     ports = {n: free_port() for n in (1, 2, 3)}
     one = net.make(1, ports, members=members(ports, n2="old"), identity="mine")
-    one.follow(leader, open_to_strangers=False)
+    one.peers.follow(leader, open_to_strangers=False)
     with pytest.raises(RefusedByPeerError) as refused:
         dial_raw(one.address, 2, 1, **says)
     assert ("replace --id" in str(refused.value)) == replace

@@ -18,14 +18,14 @@ def test_nodes_that_have_swapped_their_places_find_each_other(net: SimpleNamespa
     known = {"members": members({1: a, 2: b}), "listed": {1: (HOST, b), 2: (HOST, a)}}
     one, two = net.make(1, {1: b}, **known), net.make(2, {2: a}, **known)
     drive([one, two], lambda: one.connected(2) and two.connected(1))
-    assert one.reached and two.reached
+    assert one.peers.reached and two.peers.reached
 
 
 def test_another_data_directory_at_the_listed_address_is_not_taken(net: SimpleNamespace) -> None:
     a, old, new = free_ports(3)
     other = net.make(2, {2: new}, identity="other")
     one = net.make(1, {1: a}, members=members({2: old}, n2="right"), listed={2: (HOST, new)})
-    drive([one, other], lambda: other.other_data_wanted)
+    drive([one, other], lambda: other.peers.other_data_wanted)
     assert not one.connected(2)
 
 
@@ -38,9 +38,9 @@ def test_an_address_that_works_is_not_left_on_the_word_of_one_config(
     with accept_raw(listener, 2):
         drive([one], lambda: one.connected(2))
         with dial_raw(one.address, 2, 1, host=HOST, raft_port=private, dialed=("public", a)):
-            drive([one], lambda: one.statistics()[2].connects_in)
-            assert one.connected(2) and one.statistics()[2].connects_out == 1
-            assert not one.reached
+            drive([one], lambda: one.peers.statistics()[2].connects_in)
+            assert one.connected(2) and one.peers.statistics()[2].connects_out == 1
+            assert not one.peers.reached
 
 
 def test_a_name_is_asked_for_until_it_leads_to_the_node(
@@ -64,8 +64,8 @@ def test_a_copy_of_a_node_is_refused_while_the_node_is_connected(net: SimpleName
     a, b, elsewhere = free_ports(3)
     one = net.make(1, {1: a, 2: b})
     with dial_raw(one.address, 2, 1, identity="two", host=HOST, raft_port=b):
-        drive([one], one.heard_identities)
+        drive([one], one.peers.heard_identities)
         with pytest.raises(RefusedByPeerError, match="stop the copy"):
             dial_raw(one.address, 2, 1, identity="two", host=HOST, raft_port=elsewhere)
-    drive([one], one.take_disconnects)
+    drive([one], lambda: one.broken)
     dial_raw(one.address, 2, 1, identity="two", host=HOST, raft_port=elsewhere).close()

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import random
 import socket
-import threading
 import time
 from typing import Any
 
@@ -14,7 +12,15 @@ from raft.peers import dialer as dialer_module
 from raft.peers.dialer import Backoff
 from raft.peers.frames import FrameDecoder, MessageCodec
 from raft.peers.messages import ForwardReply, Ping, Pong
-from tests.raft.peers.transport_helpers import accept_raw, closed_by_peer, dial_raw, drive, members
+from tests.raft.peers.transport_helpers import (
+    accept_raw,
+    closed_by_peer,
+    dial_raw,
+    drive,
+    members,
+    poll,
+    taken,
+)
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
@@ -22,28 +28,12 @@ from tests.support.waiting import eventually
 def test_messages_go_both_ways_in_order(net: Any) -> None:
     one, two = net.pair()
     for number in range(200):
-        assert one.queue(2, Ping(number, 1))
-        assert two.queue(1, Pong(number, 2))
+        assert one.send(2, Ping(number, 1))
+        assert two.send(1, Pong(number, 2))
     got = drive([one, two], 400)
     assert [m for to, sender, m in got if (to, sender) == (2, 1)] == [Ping(n, 1) for n in range(200)]
     assert [m for to, sender, m in got if (to, sender) == (1, 2)] == [Pong(n, 2) for n in range(200)]
-    assert two.statistics()[1].bytes_in == one.statistics()[2].bytes_out > 200 * 20
-
-
-def test_queued_messages_leave_at_the_flush_in_order(net: Any) -> None:
-    one, two = net.pair()
-    before = one.statistics()[2].bytes_out
-    for number in range(50):
-        assert one.queue(2, Ping(number, 0))
-    assert one.statistics()[2].bytes_out == before
-    one.flush()
-    assert one.statistics()[2].bytes_out > before
-    assert one.queue(2, Ping(50, 0))
-    assert one.queue(2, Ping(51, 0))
-    one.flush()
-    assert one.queue(2, Ping(52, 0))  # leaves with the next poll
-    messages = drive([one, two], 53)
-    assert [message.nonce for _, _, message in messages] == list(range(53))
+    assert two.peers.statistics()[1].bytes_in == one.peers.statistics()[2].bytes_out > 200 * 20
 
 
 def test_large_messages_arrive_whole_among_small_ones(net: Any) -> None:
@@ -53,7 +43,7 @@ def test_large_messages_arrive_whole_among_small_ones(net: Any) -> None:
     for number in range(3):
         sent += [AppendEntries(1, 1, number, 1, (Entry(1, 1, 1, data),), 0), Ping(number, 0)]
     for message in sent:
-        assert one.queue(2, message)
+        assert one.send(2, message)
     messages = drive([one, two], 6)
     assert [message for _, _, message in messages] == sent
 
@@ -64,7 +54,7 @@ def test_three_nodes_know_who_spoke(net: Any) -> None:
     drive(nodes, lambda: all(a.connected(b) for a in nodes for b in ports if a.node_id != b))
     for node in nodes:
         for other in ports:
-            assert node.queue(other, Ping(node.node_id, other)) == (other != node.node_id)
+            assert node.send(other, Ping(node.node_id, other)) == (other != node.node_id)
     messages = drive(nodes, 6)
     assert sorted((to, sender) for to, sender, _ in messages) == [
         (a, b) for a in ports for b in ports if a != b
@@ -76,21 +66,21 @@ def test_reconnects_after_the_peer_restarts_and_tells_of_its_death(net: Any) -> 
     ports = {1: free_port(), 2: free_port()}
     one, two = net.make(1, ports), net.make(2, ports)
     drive([one, two], lambda: one.connected(2) and two.connected(1))
-    one.take_refused()
+    taken(one.refused)
     two.close()
     drive([one], lambda: not one.connected(2))
-    drive([one], lambda: 2 in one._refused)
-    assert one.take_disconnects() == [2]
-    assert one.take_disconnects() == []
-    assert one.take_refused() == [2]
-    assert not one.queue(2, Ping(1, 1))
+    drive([one], lambda: 2 in one.refused)
+    assert taken(one.broken) == [2]
+    assert taken(one.broken) == []
+    assert taken(one.refused) == [2]
+    assert not one.send(2, Ping(1, 1))
     began = time.monotonic()
     again = net.make(2, ports)
     drive([one, again], lambda: one.connected(2) and again.connected(1))
     assert time.monotonic() - began < 3
-    assert one.queue(2, Ping(7, 7))
+    assert one.send(2, Ping(7, 7))
     assert drive([one, again], 1) == [(2, 1, Ping(7, 7))]
-    assert one.statistics()[2].connects_out == 2
+    assert one.peers.statistics()[2].connects_out == 2
 
 
 def test_a_peer_that_dials_in_ends_the_pause_of_the_dialer(net: Any, monkeypatch: Any) -> None:
@@ -99,7 +89,7 @@ def test_a_peer_that_dials_in_ends_the_pause_of_the_dialer(net: Any, monkeypatch
     )  # nothing else would dial again during this test
     ports = {1: free_port(), 2: free_port()}
     one = net.make(1, ports)
-    drive([one], lambda: one.take_refused() == [2])
+    drive([one], lambda: taken(one.refused) == [2])
     two = net.make(2, ports)
     drive([one, two], lambda: one.connected(2) and two.connected(1))
 
@@ -122,7 +112,7 @@ def test_a_peer_that_welcomes_and_drops_is_not_dialed_hotly(net: Any, listener: 
     while time.monotonic() < end:
         accept_raw(listener, 2).close()
         dials += 1
-        drive([one], lambda: one.statistics()[2].connects_out == dials)  # noqa: B023
+        drive([one], lambda: one.peers.statistics()[2].connects_out == dials)  # noqa: B023
         drive([one], lambda: not one.connected(2))
     assert 2 <= dials <= 8  # pauses of 10-20, 20-40, 40-80 ... ms
 
@@ -132,8 +122,8 @@ def test_a_dead_port_is_not_dialed_hotly(net: Any) -> None:
     events = 0
     end = time.monotonic() + 0.6
     while time.monotonic() < end:
-        one.poll(0.05)
-        events += len(one.take_refused())
+        poll(one, 0.05)
+        events += len(taken(one.refused))
     assert 2 <= events <= 8
 
 
@@ -144,15 +134,15 @@ def test_the_newer_connection_of_a_peer_replaces_the_older(net: Any) -> None:
         first.sendall(codec.encode(Ping(1, 1)))
         assert drive([one], 1) == [(1, 2, Ping(1, 1))]
         with dial_raw(one.address, 2, 1, "first") as second:
-            drive([one], lambda: one.statistics()[2].connects_in == 2)
+            drive([one], lambda: one.peers.statistics()[2].connects_in == 2)
             assert closed_by_peer(first)
-            assert one.take_disconnects() == []  # the same process has only dialed again
+            assert taken(one.broken) == []  # the same process has only dialed again
             second.sendall(codec.encode(Ping(2, 2)))
             assert drive([one], 1) == [(1, 2, Ping(2, 2))]
             with dial_raw(one.address, 2, 1, "restarted"):
-                drive([one], lambda: one.statistics()[2].connects_in == 3)
+                drive([one], lambda: one.peers.statistics()[2].connects_in == 3)
                 assert closed_by_peer(second)
-                assert one.take_disconnects() == [2]
+                assert taken(one.broken) == [2]
 
 
 def test_a_restarted_peer_takes_the_place_of_its_dead_process_outward_too(
@@ -177,16 +167,15 @@ def test_a_slow_receiver_meets_the_bound_and_loses_nothing_it_was_promised(
     with accept_raw(listener, 2) as slow:
         drive([one], lambda: one.connected(2))
         data = bytes(100_000)
-        taken = 0
-        while one.queue(2, AppendEntries(1, 1, taken, 1, (Entry(1, 1, 1, data),), 0)):
-            one.flush()
-            taken += 1
-            assert taken < 1000, "nothing stops the sender"
+        sent = 0
+        while one.send(2, AppendEntries(1, 1, sent, 1, (Entry(1, 1, 1, data),), 0)):
+            sent += 1
+            assert sent < 1000, "nothing stops the sender"
         link = one._outgoing[2]
-        assert bound - 2 * len(data) < link.waiting_bytes <= bound
+        assert bound - 2 * len(data) < len(link.outbox) <= bound
         for _ in range(1000):
-            assert not one.queue(2, AppendEntries(1, 1, 0, 1, (Entry(1, 1, 1, data),), 0))
-        assert link.waiting_bytes <= bound
+            assert not one.send(2, AppendEntries(1, 1, 0, 1, (Entry(1, 1, 1, data),), 0))
+        assert len(link.outbox) <= bound
 
         got: list[int] = []
         codec, decoder = MessageCodec(), FrameDecoder()
@@ -198,85 +187,26 @@ def test_a_slow_receiver_meets_the_bound_and_loses_nothing_it_was_promised(
             except TimeoutError:
                 return False
             got.extend(codec.decode(payload).prev_log_index for _, payload in frames)  # type: ignore[union-attr]
-            return len(got) == taken
+            return len(got) == sent
 
         drive([one], read_some)
-        assert got == list(range(taken))
-        assert link.waiting_bytes == 0
-        assert one.queue(2, Ping(1, 1))
+        assert got == list(range(sent))
+        assert len(link.outbox) == 0
+        assert one.send(2, Ping(1, 1))
 
 
 def test_a_full_outbox_is_freed_when_the_connection_breaks(net: Any, listener: socket.socket) -> None:
     one = net.make(1, {1: 0, 2: listener.getsockname()[1]}, outbox_bytes=1 << 20)
     with accept_raw(listener, 2):
         drive([one], lambda: one.connected(2))
-        while one.queue(2, ForwardReply(1, [bytes(50_000)])):
-            one.flush()
+        while one.send(2, ForwardReply(1, [bytes(50_000)])):
+            pass
     drive([one], lambda: not one.connected(2))
-    assert one.take_disconnects() == [2]
+    assert taken(one.broken) == [2]
     with accept_raw(listener, 2):
         drive([one], lambda: one.connected(2))
-        assert one._outgoing[2].waiting_bytes == 0
-        assert one.queue(2, Ping(1, 1))
-
-
-def test_wake_from_another_thread_ends_a_poll(net: Any) -> None:
-    one = net.make(1, {1: 0})
-    thread = threading.Thread(target=lambda: (eventually(lambda: one._asleep), one.wake()))
-    thread.start()
-    began = time.monotonic()
-    assert one.poll(10) == []
-    assert time.monotonic() - began < 5
-    thread.join()
-
-
-def test_a_negative_timeout_does_not_wait_for_ever(net: Any) -> None:
-    assert net.make(1, {1: 0}).poll(-0.5) == []
-
-
-def test_a_wake_before_the_poll_is_not_lost_and_is_used_up(net: Any) -> None:
-    one = net.make(1, {1: 0})
-    for _ in range(3):
-        one.wake()
-    began = time.monotonic()
-    one.poll(10)
-    assert time.monotonic() - began < 5
-    began = time.monotonic()
-    one.poll(0.05)
-    assert time.monotonic() - began >= 0.05
-
-
-def test_several_wakes_of_a_sleeping_worker_are_one_event(net: Any) -> None:
-    one = net.make(1, {1: 0})
-    one._asleep = True  # as poll leaves it while it waits
-    for _ in range(5):
-        one.wake()
-    assert os.eventfd_read(one._eventfd) == 1
-
-
-def test_no_wake_is_ever_lost(net: Any) -> None:
-    """Two threads hand over items and wake; the worker must see each of them without a time-out's help."""
-    one = net.make(1, {1: 0})
-    items: list[int] = []
-    count = 3000
-
-    def work(start: int) -> None:
-        for number in range(start, start + count):
-            items.append(number)
-            one.wake()
-
-    threads = [threading.Thread(target=work, args=(start,)) for start in (0, count)]
-    for thread in threads:
-        thread.start()
-    seen = 0
-    while seen < 2 * count:
-        if len(items) == seen:
-            began = time.monotonic()
-            one.poll(5)
-            assert time.monotonic() - began < 4, "an item lay there and nobody woke the worker"
-        seen = len(items)
-    for thread in threads:
-        thread.join()
+        assert not one._outgoing[2].outbox
+        assert one.send(2, Ping(1, 1))
 
 
 def test_members_come_go_and_move(net: Any) -> None:
@@ -284,20 +214,20 @@ def test_members_come_go_and_move(net: Any) -> None:
     one, two = net.make(1, {1: ports[1], 2: ports[2]}), net.make(2, ports)
     drive([one, two], lambda: one.connected(2) and two.connected(1))
     three = net.make(3, ports)
-    drive([three], lambda: three.statistics()[1].connects_out == 0 and 2 in three._outgoing)
-    one.set_members(members(ports), "")  # 3 comes
+    drive([three], lambda: three.peers.statistics()[1].connects_out == 0 and 2 in three._outgoing)
+    one.peers.set_members(members(ports), "")  # 3 comes
     drive([one, two, three], lambda: one.connected(3) and three.connected(1) and one.connected(2))
-    assert one.statistics()[2].connects_out == 1  # whoever stays keeps its connection
-    one.set_members(members({1: ports[1], 3: ports[3]}), "")  # 2 goes
+    assert one.peers.statistics()[2].connects_out == 1  # whoever stays keeps its connection
+    one.peers.set_members(members({1: ports[1], 3: ports[3]}), "")  # 2 goes
     drive([one, two, three], lambda: not one.connected(2) and 2 not in one._incoming)
-    assert one.take_disconnects() == []
-    assert not one.queue(2, Ping(1, 1))
+    assert taken(one.broken) == []
+    assert not one.send(2, Ping(1, 1))
     moved = free_port()
     three.close()
     new = net.make(3, {**ports, 3: moved})
-    one.set_members(members({1: ports[1], 3: moved}), "")  # 3 moves
+    one.peers.set_members(members({1: ports[1], 3: moved}), "")  # 3 moves
     drive([one, new], lambda: one.connected(3) and new.connected(1))
-    assert one.queue(3, Ping(1, 1))
+    assert one.send(3, Ping(1, 1))
     drive([one, new], 1)
 
 
@@ -305,8 +235,8 @@ def test_a_connection_of_a_member_removed_meanwhile_is_not_adopted(net: Any) -> 
     one = net.make(1, {1: 0, 2: free_port()})
     with dial_raw(one.address, 2, 1) as sock:
         eventually(lambda: one._handover._news.incoming)
-        one.set_members({}, "")
-        one.poll(0)
+        one.peers.set_members({}, "")
+        poll(one, 0)
         assert closed_by_peer(sock)
         assert one._by_fd == {}
 

@@ -26,7 +26,7 @@ from raft.peers.handshake import (
 )
 from raft.peers.messages import Ping
 from security.tls import Certificates, Files, TlsSocket, load, node_name
-from tests.raft.peers.transport_helpers import CLUSTER, dial_raw, drive
+from tests.raft.peers.transport_helpers import CLUSTER, dial_raw, drive, poll, taken
 from tests.support.certificates import Authority
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
@@ -67,14 +67,14 @@ def test_messages_of_every_size_go_both_ways(net: Any, authority: Authority) -> 
     large = AppendEntries(1, 1, 0, 1, (Entry(1, 1, 1, bytes(range(256)) * 20_000),), 0)
     sent = [Ping(1, 1), large, *(Ping(n, 0) for n in range(2000)), large, Ping(2, 2)]
     for message in sent:
-        assert one.queue(2, message)
-        assert two.queue(1, message)
+        assert one.send(2, message)
+        assert two.send(1, message)
     got = drive([one, two], 2 * len(sent))
     for node in (1, 2):
         assert [message for to, _, message in got if to == node] == sent
     two.close()
     drive([one], lambda: not one.connected(2))
-    assert one.take_disconnects() == [2]
+    assert taken(one.broken) == [2]
 
 
 def test_the_key_of_node_3_speaks_for_node_3_alone(one: Any, authority: Authority) -> None:
@@ -82,8 +82,8 @@ def test_the_key_of_node_3_speaks_for_node_3_alone(one: Any, authority: Authorit
     assert failure.cause == "certificate"
     assert node_name(CLUSTER, 3) in str(failure)
     assert node_name(CLUSTER, 2) in str(failure)
-    one.poll(0)
-    assert one.statistics()[2].connects_in == 0
+    poll(one, 0)
+    assert one.peers.statistics()[2].connects_in == 0
 
 
 def test_a_clients_certificate_speaks_for_no_node(one: Any, authority: Authority) -> None:
@@ -184,7 +184,7 @@ def test_while_migrating_nodes_with_and_without_tls_talk(
         for n in ports
     )
     drive([one, two], lambda: one.connected(2) and two.connected(1))
-    assert one.queue(2, Ping(1, 2))
+    assert one.send(2, Ping(1, 2))
     assert drive([one, two], 1) == [(2, 1, Ping(1, 2))]
     assert ("without TLS, which security.tls.migrating allows" in caplog.text) == (len(with_tls) == 1)
 
@@ -274,16 +274,16 @@ def test_spoiled_records_end_the_connection_and_nothing_else(
             while sock.recv(1000):  # perhaps why
                 pass
     with contextlib.closing(dial(one.address, authority.node(2))):
-        drive([one], lambda: one.statistics()[2].connects_in == 1)
+        drive([one], lambda: one.peers.statistics()[2].connects_in == 1)
 
 
 def test_spoiled_records_after_the_handshake_cost_the_connection(one: Any, authority: Authority) -> None:
     raw = socket.create_connection(one.address, 5)
     sock = TlsSocket(raw, authority.node(2).current.dial, server=False)
     introduce(sock, Hello(CLUSTER, PROTOCOL_VERSION, 2, 1, "raw"), 5)
-    drive([one], lambda: one.statistics()[2].connects_in == 1)
+    drive([one], lambda: one.peers.statistics()[2].connects_in == 1)
     raw.sendall(b"\x17\x03\x03\x00\x20" + bytes(32))
-    drive([one], lambda: one.take_disconnects() == [2])
+    drive([one], lambda: taken(one.broken) == [2])
     raw.close()
 
 

@@ -11,10 +11,25 @@ import msgspec
 
 from raft.peers.frames import FrameDecoder, FrameType
 from raft.peers.handshake import PROTOCOL_VERSION, Hello, PeerAddress, Refused, Welcome, introduce, receive
+from raft.peers.messages import PeerMessage
 from raft.peers.network import PeerNetwork
 
 HOST = "127.0.0.1"
 CLUSTER = "test"
+
+
+def poll(network: PeerNetwork, timeout_s: float) -> list[tuple[int, PeerMessage]]:
+    """Wait as a worker does; the messages that have come."""
+    messages = network.receive(network.poller.wait(timeout_s))
+    network.peers.expire_guests(network._incoming, network._outgoing)
+    return messages
+
+
+def taken(peers: list[int]) -> list[int]:
+    """Empties PeerNetwork.broken or refused, as a worker does; who was in it."""
+    found = sorted(set(peers))
+    peers.clear()
+    return found
 
 
 def drive(networks: list[PeerNetwork], until: Callable[[], Any] | int) -> list[Any]:
@@ -25,7 +40,7 @@ def drive(networks: list[PeerNetwork], until: Callable[[], Any] | int) -> list[A
     while len(received) < until if isinstance(until, int) else not until():
         assert time.monotonic() < end, "the awaited condition did not come about in time"
         for network in networks:
-            for sender, message in network.poll(0.002):
+            for sender, message in poll(network, 0.002):
                 received.append((network.node_id, sender, message))
     return received
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, TypeVar
@@ -145,7 +146,8 @@ class FakeNetwork:
     def __init__(self, events: list[str]) -> None:
         self.sent: list[tuple[int, PeerMessage]] = []
         self.away: set[int] = set()  # peers there is no connection to
-        self.disconnects: list[int] = []
+        self.peers = self.poller = self
+        self.broken: list[int] = []
         self.refused: list[int] = []
         self.heard: dict[int, str] = {}  # identities
         self.releases: dict[int, int] = {}  # the newest rules that the peers know
@@ -159,7 +161,7 @@ class FakeNetwork:
     def set_members(self, members: dict[int, PeerAddress], cluster_id: str) -> None:
         self.members, self.cluster_id = members, cluster_id
 
-    def queue(self, peer: int, message: PeerMessage) -> bool:
+    def send(self, peer: int, message: PeerMessage) -> bool:
         if peer in self.away:
             return False
         self._codec.encode(message)
@@ -167,31 +169,20 @@ class FakeNetwork:
         self.events.append(f"{type(message).__name__} to {peer}")
         return True
 
-    def flush(self) -> None:
-        pass
-
     def heard_identities(self) -> dict[int, str]:
         return self.heard
 
-    def follow(self, leader_id: int | None, *, open_to_strangers: bool) -> None:
-        self.leader_id, self.open_to_strangers = leader_id, open_to_strangers
-
-    def require_rules(self, rules: int) -> None:
-        self.rules = rules
+    def keep_house(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
+        self.leader_id, self.open_to_strangers, self.rules = leader_id, leaderless, rules
 
     def newest_rules(self, peer: int) -> int:
         return self.releases.get(peer, 0)
 
+    def receive(self, events: list[tuple[int, int]]) -> list[tuple[int, PeerMessage]]:
+        return []
+
     def wake(self) -> None:
         self.wakes += 1
-
-    def take_disconnects(self) -> list[int]:
-        taken, self.disconnects = self.disconnects, []
-        return taken
-
-    def take_refused(self) -> list[int]:
-        taken, self.refused = self.refused, []
-        return taken
 
     def take(self, kind: type[Kind], peer: int | None = None) -> list[Kind]:
         """Remove and return the messages of a kind (to a peer) that were sent so far."""
@@ -248,6 +239,7 @@ class Bench:
         digest_interval_s: float = 0,
         backups: Any = None,
         newest_rules: int = FIRST,
+        leave_out_ms: float = 0,
     ) -> None:
         """founding: other members than so many voters. identity: node 1's. directory: a real data directory
         instead of none, with its log, term and snapshots. newest_rules: that node 1 can apply."""
@@ -278,6 +270,7 @@ class Bench:
         self.node = RaftNode(1, settings=settings, clock=self.clock, rng=random.Random(1))
         self.founding = founding or Configuration(tuple(range(1, voters + 1)), servers=servers_of(members))
         self.node.build(self.storage, self.network, self.founding, lambda *news: self.published.append(news))
+        self.node.core.state.options = replace(self.node.core.state.options, leave_out_ms=leave_out_ms)
         self.node.snapshots.fork = fork
         self.node.machine.newest_rules = newest_rules
         self.core, self.machine, self.router = self.node.core, self.node.machine, self.node.router
@@ -293,8 +286,9 @@ class Bench:
     def close(self) -> None:
         """The node ends. Each request has been answered, once, and counts no longer."""
         benches.remove(self)
-        self.router.close()
-        assert self.router.requests.pending == 0
+        self.router.requests.close()
+        self.router.backups.close()
+        assert self.router.requests.pending() == 0
         assert all(waiter.times <= 1 for waiter in self.waiters)
         self.snapshots.close()
         if isinstance(self.storage, NodeStorage):
@@ -316,17 +310,21 @@ class Bench:
         self.node.housekeeping_ms = 0.0
         self.node.turn(received)
 
+    def next_deadline(self) -> float:
+        """When a request is given up or sent again."""
+        return min(self.router.requests.next_deadline(), self.router.forwarding.next_deadline())
+
     def client(self, *commands: list[bytes], protocol: int = 2) -> Waiter:
-        """A request built as a handler thread builds it; not submitted."""
-        writes = sum(command[0] in WRITES for command in commands)
-        waiter = Waiter(lambda done: Request.of_commands(list(commands), writes, protocol, done))
+        """A request built as the client port builds it; not submitted."""
+        writes = any(command[0] in WRITES for command in commands)
+        waiter = Waiter(lambda done: Request(list(commands), writes, protocol, done))
         self.waiters.append(waiter)
         return waiter
 
     def submit(self, *commands: list[bytes]) -> Waiter:
         """A client sends these commands; they wait for the next turn."""
         waiter = self.client(*commands)
-        assert self.router.submit(waiter.request)
+        assert self.router.requests.submit(waiter.request)
         return waiter
 
     def ask(self, *commands: list[bytes]) -> Waiter:
@@ -365,10 +363,7 @@ class Bench:
         """Node 2 acknowledges until nothing is left to commit, apply or propose."""
         for _ in range(20):
             self.ack()
-            if (
-                self.machine.applied_index == self.state.log.last_index
-                and not self.router.proposals.gathering
-            ):
+            if self.machine.applied_index == self.state.log.last_index and not self.router.proposals.gathered:
                 return
         raise AssertionError("it does not come to rest")
 

@@ -12,6 +12,7 @@ import pytest
 
 from clients.request import Request
 from raft.core.state import Role
+from raft.node import raft_node_worker
 from raft.peers.messages import Forward, ForwardReply
 from raft.storage.errors import StorageError
 from raft.storage.snapshots import SnapshotInfo, SnapshotStore
@@ -54,7 +55,7 @@ def ask(backups: Backups) -> Ask:
     """ask(words…, now=ms): the decoded answer of Backups."""
 
     def ask(*words: str | int, now: float = 0.0) -> Any:
-        waiter = Waiter(lambda done: Request.of_commands([words_of(words)], 1, 2, done))
+        waiter = Waiter(lambda done: Request([words_of(words)], True, 2, done))
         backups.take(waiter.request, now)
         return decoded(waiter.answer)
 
@@ -189,8 +190,8 @@ def test_a_disk_that_fails_stops_the_node(store: SnapshotStore, ask: Ask) -> Non
 
 def local(bench: Bench, *words: str | int) -> Any:
     """Sent as a handler sends it: alone, counted as a write; answered within one turn."""
-    waiter = Waiter(lambda done: Request.of_commands([words_of(words)], 1, 2, done))
-    assert bench.router.submit(waiter.request)
+    waiter = Waiter(lambda done: Request([words_of(words)], True, 2, done))
+    assert bench.router.requests.submit(waiter.request)
     bench.turn()
     return decoded(waiter.answer)
 
@@ -230,5 +231,6 @@ def test_the_desk_forgets_silent_clients_and_lets_go_at_the_end(store: SnapshotS
     bench.turn(after_ms=FORGET_MS + 10)
     assert open_files(tmp_path) == 0
     local(bench, "OPEN")
-    bench.router.close()
+    bench.node.end_worker()
+    raft_node_worker(bench.node)
     assert open_files(tmp_path) == 0

@@ -205,7 +205,7 @@ def test_a_removal_that_would_leave_no_quorum_is_refused() -> None:
 
 def test_a_member_whose_connection_has_just_broken_does_not_count() -> None:
     bench = leader()
-    bench.network.disconnects.append(3)
+    bench.network.broken.append(3)
     refused = answer_to(bench, "RAFT REMOVE 2", 2)
     assert refused == b"-ERR without node 2 there would be no quorum: node 3 does not answer\r\n"
 
@@ -226,7 +226,7 @@ def test_a_change_waits_for_a_member_that_answers_late(change: str, late: int, r
     bench = elected(learners=1)
     acknowledge(bench, 2)
     if restarts:
-        bench.network.disconnects.append(late)
+        bench.network.broken.append(late)
     asked = ask(bench, change)
     bench.turn(after_ms=100)
     assert (asked.answer, bench.state.configuration) == (None, bench.founding)

@@ -16,7 +16,7 @@ TRANSFER = [b"RAFT", b"TRANSFER"]
 def connection_broke() -> tuple[Bench, Waiter]:
     bench = following(2)
     asked = bench.ask(TRANSFER)
-    bench.network.disconnects.append(2)
+    bench.network.broken.append(2)
     bench.turn()
     return bench, asked
 

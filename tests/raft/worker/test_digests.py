@@ -79,7 +79,7 @@ class One:
         self.now = 0.0
         core: Any = SimpleNamespace(state=self.state)
         machine: Any = self.machine
-        network: Any = SimpleNamespace(queue=self._send)
+        network: Any = SimpleNamespace(send=self._send)
         self.digests = DigestComparison(core, machine, network, interval_s=interval_s, digesting=self.stub)
 
     def _send(self, peer: int, message: Any) -> bool:
@@ -444,8 +444,8 @@ def test_not_during_a_transfer() -> None:
 def test_leader_and_follower_take_it_at_the_end_of_the_entry() -> None:
     """The leader applies the commands it has at hand, a follower the stored entry: the same digest."""
     leader = leading()
-    waiters = [leader.submit([b"SET", b"before", b"1"])]
-    leader.router.take_batches()
+    waiters = [leader.client([b"SET", b"before", b"1"])]
+    leader.router.route(waiters[0].request)
     leader.router.proposals.add_system([b"~DIGEST"])
     waiters.append(leader.submit([b"SET", b"after", b"1"]))
     leader.turn()

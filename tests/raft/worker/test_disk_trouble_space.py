@@ -44,7 +44,7 @@ def test_a_leader_refuses_writes_while_a_majority_has_no_space() -> None:
     bench.ack(2)
     bench.settle()
     assert bench.ask(SET).answer is None and not bench.node.full_disk.blocked
-    assert bench.router.requests.pending == 1
+    assert bench.router.requests.pending() == 1
 
 
 def test_the_space_of_a_node_that_is_away_does_not_count() -> None:

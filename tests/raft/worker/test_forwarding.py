@@ -63,7 +63,7 @@ def test_what_the_machine_does_not_know_never_gets_into_the_log(
     (reply,) = bench.network.take(ForwardReply, 2)
     assert reply.error is not None and reply.error.startswith("ERR ")
     assert len(bench.storage.log.stored) == before
-    assert bench.router.requests.pending == 0
+    assert bench.router.requests.pending() == 0
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
@@ -83,7 +83,7 @@ def test_the_leader_answers_in_the_clients_protocol(protocol: int) -> None:
 def test_a_busy_leader_says_so() -> None:
     bench = Bench(max_pending=2)
     bench.lead()
-    bench.submit(SET, SET)
+    bench.ask(SET, SET)
     bench.turn((2, passed_on(5, SET)))
     (reply,) = bench.network.take(ForwardReply, 2)
     assert reply.error is not None and reply.error.startswith("BUSY")
@@ -95,7 +95,7 @@ def test_busy_and_other_refusals_reach_the_client() -> None:
     (forward,) = bench.network.take(Forward, 2)
     bench.turn((2, ForwardReply(forward.request_id, [], "BUSY for\r\nnow")))
     assert waiter.answers == [b"-BUSY for  now\r\n"] * 2
-    assert bench.router.requests.pending == 0
+    assert bench.router.requests.pending() == 0
 
 
 @pytest.mark.parametrize("replies", [[], [b"+OK\r\n"], [b"+OK\r\n"] * 3])
@@ -117,20 +117,20 @@ def test_replies_of_another_node_and_late_ones_find_nobody() -> None:
     give_up(bench, waiter)
     bench.turn((2, ForwardReply(forward.request_id, [b"+OK\r\n"])))
     assert waiter.times == 1
-    assert bench.router.requests.pending == 0
+    assert bench.router.requests.pending() == 0
 
 
 def test_a_silent_leader_leaves_the_outcome_unknown_after_two_timeouts() -> None:
     bench = following()
     waiter = bench.ask(SET)
     due = bench.clock.now + 2 * TIMEOUT_MAX
-    assert bench.router.next_deadline() <= due
+    assert bench.next_deadline() <= due
     while bench.clock.now + 20 < due:
         bench.turn((2, bench.heartbeat()), after_ms=10)
         assert waiter.answer is None
     bench.turn((2, bench.heartbeat()), after_ms=25)
     assert is_error(waiter.answer, "INDETERMINATE")
-    assert bench.router.next_deadline() == float("inf")
+    assert bench.next_deadline() == float("inf")
 
 
 def test_a_forwarded_command_fails_with_the_leadership_that_took_it() -> None:
@@ -140,7 +140,7 @@ def test_a_forwarded_command_fails_with_the_leadership_that_took_it() -> None:
     bench.follow(3, term=2)
     (reply,) = bench.network.take(ForwardReply, 2)
     assert reply.error is not None and reply.error.startswith("INDETERMINATE")
-    assert bench.router.requests.pending == 0
+    assert bench.router.requests.pending() == 0
 
 
 @pytest.mark.parametrize("count", [1, 1024, MAX_COMMANDS])

@@ -46,13 +46,13 @@ def test_what_arrives_in_a_turn_goes_in_one_message_and_each_client_gets_its_own
     assert [waiter.answers for waiter in waiters] == [
         [b":1\r\n"], [b":2\r\n", b":3\r\n", b":4\r\n"], [b":5\r\n", b":6\r\n"],
     ]  # fmt: skip
-    assert bench.router.next_deadline() == float("inf")
+    assert bench.next_deadline() == float("inf")
 
 
 def test_clients_of_two_protocols_share_no_message() -> None:
     bench = following()
     for protocol in (2, 2, 3, 2):
-        assert bench.router.submit(bench.client(INCR, protocol=protocol).request)
+        assert bench.router.requests.submit(bench.client(INCR, protocol=protocol).request)
     bench.turn()
     forwards = bench.network.take(Forward, 2)
     assert [(forward.protocol, len(forward.commands)) for forward in forwards] == [(2, 2), (3, 1), (2, 1)]
@@ -107,7 +107,7 @@ def test_sessions_that_were_given_up_go_on_with_the_next_number() -> None:
     while first[-1].answer is None:
         bench.turn((2, bench.heartbeat()), after_ms=10)
     assert late.answer is None
-    assert bench.router.next_deadline() <= bench.clock.now
+    assert bench.next_deadline() <= bench.clock.now
     bench.turn()
     following_up = sent(bench)
     (same,) = [forward for forward in forwards if forward.session == following_up.session]
@@ -148,10 +148,10 @@ def test_a_broken_connection_is_no_loss_if_the_leader_is_back_in_time() -> None:
     bench = following()
     waiter = bench.ask(INCR)
     first = sent(bench)
-    bench.network.disconnects, bench.network.away = [3], {3}
+    bench.network.broken, bench.network.away = [3], {3}
     bench.turn()
     assert bench.network.take(Forward) == []  # not its leader
-    bench.network.disconnects, bench.network.away = [2], {2}
+    bench.network.broken, bench.network.away = [2], {2}
     for _ in range(5):
         bench.turn(after_ms=RETRY_MS)
     assert bench.network.take(Forward) == []
@@ -343,7 +343,7 @@ class Peers:
             refuse(self.bench, forward, f"SESSION {replies!s}", peer)
 
     def check(self) -> None:
-        self.bench.router.close()
+        self.bench.router.requests.close()
         answered = 0
         for key in self.keys:
             value, answer = self.machine.kv.values.get(key), self.waiters[key].answer
@@ -356,7 +356,7 @@ class Peers:
             else:
                 assert is_error(answer, "INDETERMINATE"), answer
         assert answered > len(self.keys) / 2
-        assert self.bench.router.requests.pending == 0
+        assert self.bench.router.requests.pending() == 0
         assert len(self.machine.sessions) <= 2 * SESSIONS < KEPT
 
 

@@ -9,6 +9,7 @@ import pytest
 from ledger.intervals import PIECE
 from raft.core.configuration import Configuration, Server, encode_configuration
 from raft.core.messages import Entry, EntryKind
+from raft.node import HOUSEKEEPING_MS
 from raft.peers.messages import Pong
 from raft.worker.writes import GATHER_MS, MAX_ENTRY_BYTES
 from tests.raft.worker.runtime_support import INTERVAL_MS, TIMEOUT_MIN, Bench, leading, passed_on
@@ -223,7 +224,7 @@ def test_members_that_changed_are_told_to_the_ledger() -> None:
     opened = system(bench)[-1]
     bench.node.intervals.members_changed(MORE[:2])
     bench.node.intervals.members_changed(MORE)
-    assert bench.node.wait_s() <= 0.001
+    assert bench.node.wait_s() * 1000 <= HOUSEKEEPING_MS
     bench.turn()
     assert not bench.node.intervals.established, "it is in flight"
     bench.settle()

@@ -103,7 +103,7 @@ def test_a_follower_whose_machine_has_far_to_go_refuses_in_time_what_only_it_may
     assert waiter.answer is None
     bench.turn((2, bench.heartbeat()), after_ms=TIMEOUT_MAX / 2)
     assert is_error(waiter.answer, "CLUSTERDOWN this node still has to apply")
-    assert bench.router.next_deadline() == float("inf")
+    assert bench.next_deadline() == float("inf")
 
 
 def test_a_follower_that_has_far_to_go_refuses_reads_in_time_when_the_leader_is_lost() -> None:
@@ -111,7 +111,7 @@ def test_a_follower_that_has_far_to_go_refuses_reads_in_time_when_the_leader_is_
     bench = Bench()
     (first,) = far_behind(bench, GET)
     assert bench.network.take(Forward, 2)
-    bench.network.disconnects.append(2)
+    bench.network.broken.append(2)
     bench.network.away = {2, 3}
     second = bench.ask(GET)
     for _ in range(int(2 * TIMEOUT_MAX / 10) + 1):
@@ -173,7 +173,7 @@ def test_a_lease_that_confirmed_a_read_ends_with_its_leadership(lease_reads: boo
     bench.router.reads.serve = lambda _wall_ms: None  # type: ignore[method-assign]  # the machine is behind
     waiter = bench.ask(GET)
     bench.ack()
-    assert bench.router.reads._confirmed
+    assert bench.router.reads.confirmed
     del bench.router.reads.serve
     bench.follow(3, term=bench.state.term + 1)
     assert bench.state.role is Role.FOLLOWER
@@ -214,7 +214,7 @@ def test_a_transfer_spoils_what_the_lease_had_confirmed() -> None:
     serve = bench.router.reads.serve
     bench.router.reads.serve = lambda _wall_ms: None  # type: ignore[method-assign]  # the machine is behind
     waiter = bench.ask(GET)
-    assert bench.router.reads._confirmed
+    assert bench.router.reads.confirmed
     assert bench.core.transfer(2, bench.clock.now) is None
     assert bench.state.lease_void
     bench.router.reads.serve = serve  # type: ignore[method-assign]
@@ -235,30 +235,30 @@ SLOW = (
 @pytest.mark.parametrize("words", SLOW)
 def test_slow_reads_are_answered_one_a_turn_so_that_heartbeats_come_between(words: list[bytes]) -> None:
     bench = leader()
-    waiters = [Waiter(lambda done: Request.of_commands([words], 0, 2, done)) for _ in range(3)]
-    assert all(bench.router.submit(waiter.request) for waiter in waiters)
+    waiters = [Waiter(lambda done: Request([words], False, 2, done)) for _ in range(3)]
+    assert all(bench.router.requests.submit(waiter.request) for waiter in waiters)
     plain = bench.submit(GET)
     bench.turn()
     bench.ack(3)
     assert [waiter.answer is not None for waiter in waiters] == [True, False, False]
-    assert bench.router.reads.unfinished
+    assert bench.node.wait_s() == 0
     bench.turn()
     assert [waiter.answer is not None for waiter in waiters] == [True, True, False]
     bench.turn()
     assert all(waiter.answer for waiter in waiters)
     bench.turn()
     assert plain.answer == b"$1\r\n1\r\n"
-    assert not bench.router.reads.unfinished
+    assert bench.node.wait_s() > 0
 
 
 def test_slow_reads_and_commands_for_the_worker_are_known_in_any_case() -> None:
     done: list[list[bytes]] = []
     for words in SLOW:
         for args in (words, [word.lower() for word in words], [word.title() for word in words]):
-            assert is_slow(Request.of_commands([args], 0, 2, done.append))
+            assert is_slow(Request([args], False, 2, done.append))
     for spec in COMMANDS.values():
         words = spec.name.split()
         words += [b"1"] * (spec.fewest - len(words))
         for args in (words, [word.lower() for word in words]):
-            found = worker_command(Request.of_commands([args], 1, 2, done.append))
+            found = worker_command(Request([args], True, 2, done.append))
             assert found is (spec if spec.kind in (LEADER, NODE) else None)

@@ -93,10 +93,10 @@ def test_the_worker_wakes_for_the_retry_and_for_the_deadline() -> None:
     bench.network.away = {2}
     bench.ask([b"SET", b"a", b"1"])
     asked_at = bench.clock.now
-    assert bench.router.next_deadline() == asked_at + RETRY_MS
+    assert bench.next_deadline() == asked_at + RETRY_MS
     waiter = bench.submit([b"SET", b"b", b"1"])
     while waiter.answer is None:
-        bench.clock.now = max(bench.clock.now, bench.router.next_deadline())
+        bench.clock.now = max(bench.clock.now, bench.next_deadline())
         assert bench.clock.now <= asked_at + 2 * TIMEOUT_MAX
         bench.follow()
     assert is_error(waiter.answer, "CLUSTERDOWN")
@@ -124,7 +124,7 @@ class Storm:
             commands = [self.write() for _ in range(self.rng.randrange(3))]
             commands += [[b"GET", b"x"]] * self.rng.randrange(0 if commands else 1, 3)
             waiter = self.bench.client(*commands)
-            if self.bench.router.submit(waiter.request):
+            if self.bench.router.requests.submit(waiter.request):
                 self.sent |= {words[1]: waiter for words in commands if words[0] == b"SET"}
             else:
                 self.bench.waiters.remove(waiter)
@@ -173,7 +173,7 @@ class Storm:
 
     def break_link(self) -> None:
         peer = self.rng.choice((2, 3))
-        self.bench.network.disconnects.append(peer)
+        self.bench.network.broken.append(peer)
         self.bench.network.away.add(peer)
         self.quiet()
 
@@ -182,14 +182,14 @@ class Storm:
 
     def check(self) -> None:
         bench = self.bench
-        bench.router.close()
+        bench.router.requests.close()
         for entry in bench.written():
             self.executed |= {words[1] for words in entry if words[0] == b"SET"}
         assert all(waiter.times == 1 for waiter in bench.waiters)
-        assert bench.router.requests.pending == 0
+        assert bench.router.requests.pending() == 0
         refused = 0
         for key, waiter in self.sent.items():
-            slot = next(slot for slot, args in waiter.request.operations if args[1] == key)
+            slot = next(slot for slot, args in enumerate(waiter.request.commands) if args[1] == key)
             assert waiter.answers is not None
             if is_error(waiter.answers[slot], "CLUSTERDOWN"):
                 refused += 1
@@ -218,13 +218,13 @@ def test_a_removed_node_sends_its_clients_elsewhere_at_once(command: list[bytes]
     )
     prev_term = bench.state.log.term(last)
     bench.turn((2, AppendEntries(1, 2, last, prev_term, (removed,), last)))
-    bench.network.disconnects.append(2)
+    bench.network.broken.append(2)
     bench.network.away.add(2)
     bench.turn()
     assert under_way.answer is None, "not committed: the change may yet be taken back"
     bench.network.away.clear()
     bench.turn((2, AppendEntries(1, 2, last + 1, 1, (), last + 1)), after_ms=RETRY_MS)
-    bench.network.disconnects.append(2)
+    bench.network.broken.append(2)
     bench.network.away.add(2)
     bench.turn()
     if command[0] == b"SET":  # the leader has had it

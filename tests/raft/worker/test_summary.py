@@ -39,7 +39,7 @@ def asked(summary: LedgerSummary) -> list[Any]:
     def done(replies: list[bytes]) -> None:
         answers.append(json.loads(replies[0].split(b"\r\n", 1)[1]))
 
-    summary.take(Request.of_commands([[b"~LEDGER"]], 1, 3, done), 0.0)
+    summary.take(Request([[b"~LEDGER"]], True, 3, done), 0.0)
     return answers
 
 

@@ -142,8 +142,7 @@ def test_lost_and_regained_before_the_worker_looks() -> None:
 
     gathered = bench.client([b"SET", b"b", b"1"])
     assert bench.router.requests.take(gathered.request)
-    gathered.request.held_until = bench.clock.now + TIMEOUT_MAX
-    bench.node.post(lambda now: bench.router.proposals.add(gathered.request, now, bench.at_ms))
+    bench.node.post(lambda now: bench.router.route(gathered.request))
     bench.node.post(lose_and_win)
     waiter = bench.submit(SET)
     bench.turn()
@@ -250,7 +249,7 @@ def test_clients_do_not_hang_while_the_disk_is_full() -> None:
 
     def look() -> None:
         if disk.slept == 1:
-            assert bench.router.submit(arrived.request)
+            assert bench.router.requests.submit(arrived.request)
         if arrived.answer is not None and writing.answer is not None:
             told_at.append(bench.clock.now)
 
@@ -370,7 +369,7 @@ def test_no_odd_message_ends_the_worker(role: str, message: PeerMessage) -> None
     bench.turn((2, message), (3, message), (77, message))
     for _ in range(300):
         bench.turn(after_ms=10)
-    bench.router.close()
+    bench.router.requests.close()
     assert all(waiter.times == 1 for waiter in waiters)
 
 
@@ -467,13 +466,13 @@ def test_run_ends_with_an_answer_for_everybody() -> None:
     waiters = [bench.submit(SET), bench.submit([b"GET", b"a"])]
     waits: list[float] = []
 
-    def poll(timeout_s: float) -> list[tuple[int, PeerMessage]]:
+    def wait(timeout_s: float) -> list[tuple[int, int]]:
         waits.append(timeout_s)
         if len(waits) == 3:
             bench.node.end_worker()
         return []
 
-    bench.network.poll = poll  # type: ignore[attr-defined]
+    bench.network.wait = wait
     raft_node_worker(bench.node)
     assert [is_error(waiter.answer, "CLUSTERDOWN") for waiter in waiters] == [True, True]
     assert len(waits) == 3 and all(0 <= wait <= 0.5 for wait in waits)

@@ -146,7 +146,8 @@ def test_what_gathered_before_a_transfer_goes_to_its_target() -> None:
 def test_what_is_left_of_a_turn_that_filled_an_entry_shares_its_sync() -> None:
     bench = leading()
     before, bench.events[:] = len(bench.logged()), []
-    bench.ask([b"SET", b"a", b"v" * MAX_ENTRY_BYTES], [b"SET", b"b", b"1"])
+    bench.submit([b"SET", b"a", b"v" * MAX_ENTRY_BYTES])
+    bench.ask([b"SET", b"b", b"1"])
     assert len(bench.logged()) == before + 2 and bench.events.count("sync") == 1
     bench.turn()
     bench.ask([b"INCR", b"n"])
@@ -169,9 +170,9 @@ def test_entries_stay_within_their_bound(command: list[bytes], count: int) -> No
     bench.lead()
     waiters = [bench.submit(*[command] * 10) for _ in range(count // 10 + 1)]
     bench.turn()
-    largest = len(encode_batch(0, [command]))
+    one_request = len(encode_batch(bench.at_ms, [command] * 10))
     for entry in bench.storage.log.stored:
-        assert len(entry.data) <= MAX_ENTRY_BYTES + largest
+        assert len(entry.data) <= max(MAX_ENTRY_BYTES, one_request)
     assert all(len(commands) <= MAX_ENTRY_COMMANDS for commands in bench.logged())
     for _ in range(3):
         bench.settle()
@@ -245,7 +246,7 @@ def test_what_a_restart_applies_again_is_not_published_again() -> None:
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_batches_cut_into_entries_are_answered_in_order_as_far_as_they_came(
+def test_requests_in_several_entries_are_answered_as_far_as_those_came(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Leadership ends with some of the entries committed: each command has its own answer, or none knows."""
@@ -253,7 +254,7 @@ def test_batches_cut_into_entries_are_answered_in_order_as_far_as_they_came(
     rng = random.Random(seed)
     bench = Bench()
     bench.lead()
-    sizes = [rng.choice((1, 1, 2, 3, 7, 8, 9, 20)) for _ in range(8)]
+    sizes = [rng.choice((1, 1, 2, 3, 7, 8)) for _ in range(8)]
     first = bench.state.log.last_index + 1
     waiters = [bench.submit(*[[b"APPEND", b"%d" % n, b"x"]] * size) for n, size in enumerate(sizes)]
     bench.turn()

@@ -1,4 +1,4 @@
-"""The handler's short way for one plain command, and its long one: the same bytes have the same result."""
+"""Plain commands need no plan, and get none: the same bytes have the same result with one and without."""
 
 from __future__ import annotations
 
@@ -8,64 +8,49 @@ import socket
 from collections import deque
 
 import pytest
-from hypothesis import example, given
-from hypothesis import strategies as st
 
 from clients.connection import Connection, ServerState
-from clients.handler import Handler, single_command
-from clients.request import Request
-from clients.resp import FastReader, RequestParser
+from clients.handler import Handler
+from clients.port import ClientPort
+from clients.request import BUSY, Request
 from commands import Error
+from meter import Meter
+from security.users import Users
 from settings import LimitSettings, Settings
+from sockets import Poller
 from tests.clients.clients_support import Backend, make_status, resp
 
 LIMIT = 1024
-SHORT = "short"
-LONG = "long"
-
-
-class Held(Backend):
-    """Answers when it is told to."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.current = make_status(started_monotonic_s=0.0)
-        self.waiting: deque[Request] = deque()
-
-    def submit(self, request: Request) -> bool:
-        if not self.full:
-            self.waiting.append(request)
-        return not self.full
-
-    def answer_all(self, failure: str | None) -> None:
-        while self.waiting:
-            self.fail = None if failure is None else Error(failure)
-            self.answer(self.waiting.popleft())
 
 
 class Side:
-    """A handler, turned by hand, one client of it, and what that client has heard."""
+    """A port and its handler, turned by hand, one client of it, and what that client has heard."""
 
-    def __init__(self, way: str) -> None:
-        self.backend = Held()
-        self.server = ServerState(self.backend, Settings(limits=LimitSettings(max_request_bytes=LIMIT)))
-        self.errors: list[BaseException] = []
-        self.handler = Handler(way, self.server, lambda _name, error: self.errors.append(error))
-        self.handler._stop_at = 0.0  # a turn does not wait for events
-        if way == LONG:
-            self.handler._serve_single = self.handler._process  # type: ignore[method-assign]
+    def __init__(self, *, plans_all: bool) -> None:
+        self.backend = Backend()
+        self.backend.current = make_status(started_monotonic_s=0.0)
+        self.waiting: deque[Request] = deque()
+        settings = Settings(limits=LimitSettings(max_request_bytes=LIMIT))
+        self.server = ServerState(self.backend, settings, Poller(), Users(), Meter())
+        if plans_all:
+            self.server.users.default.plain = {}
+        self.handler = Handler(self.server)
+        self.port = ClientPort(self.server, self.handler)
         self.client, theirs = socket.socketpair()
         self.client.setblocking(False)
-        self.handler.adopt(theirs, "client", 1)
-        self.connection: Connection = self.server.connections[1]
+        self.connection = self.server.connections[1] = Connection(theirs, "client", self.server)
+        self.connection.poke()
         self.heard = b""
         self.turns()
 
     def turns(self) -> None:
         """Turn until there is nothing more to do, then hear what was answered."""
-        self.handler._turn()
-        while self.handler._inbox or self.handler._signalled:
-            self.handler._turn()
+        while True:
+            for request in self.port.receive(self.server.poller.wait(0)):
+                request.fail(BUSY) if self.backend.full else self.waiting.append(request)
+            self.handler.work()
+            if not self.server.ready:
+                break
         with contextlib.suppress(BlockingIOError, ConnectionResetError):
             while piece := self.client.recv(65536):
                 self.heard += piece
@@ -76,8 +61,9 @@ class Side:
         self.turns()
 
     def answer(self, failure: str | None = None) -> None:
-        while self.backend.waiting:
-            self.backend.answer_all(failure)
+        while self.waiting:
+            self.backend.fail = None if failure is None else Error(failure)
+            self.backend.answer(self.waiting.popleft())
             self.turns()
 
     def seen(self) -> tuple[object, ...]:
@@ -86,14 +72,14 @@ class Side:
         session = (
             *(connection.closed, connection.closing, connection.busy, connection.protocol, connection.name),
             *(connection.channels, connection.patterns, connection.watched, connection.queue is None),
-            *(connection.last_command, connection.parser.buffered, str(connection.parser.error)),
+            *(connection.last_command.upper(), connection.parser.buffered, str(connection.parser.error)),
             *(connection.batch_limit, connection.answered_bytes, connection.backlog),
         )
         return self.heard, session, self.backend.logged, self.server.meter.commands
 
     def close(self) -> None:
-        self.handler._close(self.connection)
-        self.handler._epoll.close()
+        self.port.close()
+        self.server.poller.close()
         self.client.close()
         self.backend.stop()
 
@@ -150,7 +136,7 @@ def pieces(rng: random.Random, most: int) -> list[bytes]:
 def run(seed: int, most: int = 12) -> int:
     """One client's life, both ways: `most` things to say at most. Returns how many pieces it sent."""
     rng = random.Random(seed)
-    short, long = Side(SHORT), Side(LONG)
+    short, long = Side(plans_all=False), Side(plans_all=True)
     sent = pieces(rng, most)
     try:
         for data in sent:
@@ -163,7 +149,7 @@ def run(seed: int, most: int = 12) -> int:
                 side.backend.full = full
                 side.send(data)
                 if news:
-                    side.handler.publish(b"turns", b"7 8")
+                    side.handler.publish("turns", "7 8")
                     side.turns()
                 if not later:
                     side.answer(failure)
@@ -178,7 +164,6 @@ def run(seed: int, most: int = 12) -> int:
     finally:
         short.close()
         long.close()
-    assert not short.errors and not long.errors
     return len(sent)
 
 
@@ -187,38 +172,3 @@ def test_both_ways_answer_alike(block: int, caplog: pytest.LogCaptureFixture) ->
     for seed in range(block * 60, block * 60 + 60):
         run(seed)
     assert "closed after an error" not in caplog.text
-
-
-# --- What the short way takes for a command ---
-
-A_COMMAND = st.lists(st.binary(max_size=20), min_size=1, max_size=5)
-PIECES = st.sampled_from([b"\r\n", b"$3", b"*2", b"*3", b"$03", b"$1", b"a", b"GET", b"", b"\n", b"$-1"])
-
-
-def long_way(data: bytes) -> list[list[bytes]]:
-    parser = RequestParser(1 << 20, FastReader())
-    parser.feed(data)
-    commands = parser.take(100)
-    return commands if parser.empty else []
-
-
-@given(A_COMMAND)
-@example([b"SET", b"k", b"\r\n"])
-@example([b"GET", b""])
-def test_a_whole_command_is_what_the_parser_makes_of_it(words: list[bytes]) -> None:
-    found = single_command(resp(*words))
-    assert found in (None, words)
-    if len(words) in (2, 3) and not any(b"\r\n" in word for word in words):
-        assert found == words
-    if len(words) not in (2, 3):
-        assert found is None
-
-
-@given(st.lists(PIECES, max_size=14).map(b"\r\n".join) | st.lists(PIECES, max_size=30).map(b"".join))
-@example(resp(b"GET", b"k") * 2)
-@example(resp(b"GET", b"k")[:-1])
-@example(b"*2\r\n$3\r\nGET\r\n$01\r\nk\r\n")
-@example(b"*3\r\n$3\r\nGET\r\n$1\r\nk\r\n")
-def test_odd_bytes_are_left_to_the_parser(data: bytes) -> None:
-    found = single_command(data)
-    assert found is None or [found] == long_way(data)

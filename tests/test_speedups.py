@@ -1,16 +1,20 @@
-"""The short system calls answer as the methods of a socket do."""
+"""The functions that have a twin in C. tests/proof/nodes/test_installed.py runs these tests with the
+twins."""
 
 from __future__ import annotations
 
 import ctypes
 import os
-import select
 import socket
 from collections.abc import Iterator
 
 import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
 
-from sockets import SHORT_BYTES, Buffer, poll_now, receive, receive_bytes, send, signal_eventfd
+from clients.resp import parse_request, read_commands
+from sockets import SHORT_BYTES, Buffer, receive, receive_bytes, send
+from tests.clients.clients_support import resp
 
 Pair = tuple[socket.socket, socket.socket]
 
@@ -54,7 +58,7 @@ class Wrapped(socket.socket):
     """Not plain: stands for TLS, whose bytes only its own methods know."""
 
     def send(self, data: object, flags: int = 0) -> int:
-        assert isinstance(data, bytes)
+        assert isinstance(data, memoryview)
         return super().send(bytes(reversed(data)), flags)
 
     def recv_into(self, buffer: object, nbytes: int = 0, flags: int = 0) -> int:
@@ -82,24 +86,10 @@ def test_what_is_no_bytes_is_not_sent(pair: Pair) -> None:
         send(pair[0], "text")  # type: ignore[arg-type]
 
 
-def test_a_poll_tells_what_is_ready_and_does_not_wait(pair: Pair) -> None:
-    with select.epoll() as epoll:
-        for sock in pair:
-            epoll.register(sock, select.EPOLLIN)
-        assert poll_now(epoll) == []
-        send(pair[0], b"x")
-        assert poll_now(epoll) == [(pair[1].fileno(), select.EPOLLIN)]
-        send(pair[1], b"x")
-        assert {fd for fd, _ in poll_now(epoll)} == {sock.fileno() for sock in pair}
-    with pytest.raises((OSError, ValueError)):
-        poll_now(epoll)
-
-
 def test_a_full_socket_takes_a_part_then_nothing(pair: Pair) -> None:
     taken = 0
-    with pytest.raises(BlockingIOError):
-        while True:
-            taken += send(pair[0], b"x" * SHORT_BYTES)
+    while sent := send(pair[0], b"x" * SHORT_BYTES):
+        taken += sent
     assert taken > 0
     buffer, got = Buffer(4096), 0
     while got < taken:
@@ -134,13 +124,51 @@ def test_a_closed_socket_is_an_error(pair: Pair) -> None:
             call()
 
 
-def test_an_eventfd_wakes_also_when_its_counter_is_full() -> None:
-    fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
-    try:
-        signal_eventfd(fd)
-        assert os.eventfd_read(fd) == 1
-        os.eventfd_write(fd, 2**64 - 2)
-        signal_eventfd(fd)
-        assert select.select([fd], [], [], 0)[0] == [fd]
-    finally:
-        os.close(fd)
+# --- read_commands ---
+
+COMMANDS = st.lists(st.lists(st.binary(max_size=12), min_size=1, max_size=5), max_size=5)
+PIECES = [
+    b"\r\n",
+    b"$3",
+    b"*2",
+    b"*1",
+    b"*0",
+    b"$03",
+    b"$1",
+    b"$0",
+    b"a",
+    b"GET",
+    b"\n",
+    b"\r",
+    b"$-1",
+    b"9" * 9,
+]
+ODD = st.lists(st.sampled_from(PIECES), max_size=16)
+
+
+@given(COMMANDS)
+def test_ordinary_commands_are_all_taken(commands: list[list[bytes]]) -> None:
+    data = b"".join(resp(*words) for words in commands)
+    if not any(b"\r\n" in word for words in commands for word in words):
+        assert read_commands(data, 99, 1024) == (commands, len(data))
+
+
+@settings(max_examples=400)
+@given(
+    COMMANDS, ODD.map(b"\r\n".join) | ODD.map(b"".join), st.integers(0, 99), st.integers(1, 6), st.booleans()
+)
+@example([], b"*2\r\n$3\r\nGET\r\n$01\r\nk\r\n", 0, 5, False)
+@example([], b"*3\r\n$3\r\nGET\r\n$1\r\nk\r\n", 0, 5, False)
+@example([[b"SET", b"k", b"\r\n"], [b"SEX", b"k", b"v"]], b"", 0, 5, False)
+@example([[b"SET", b"k" * 12, b"v" * 12]], b"", 0, 5, True)
+def test_what_is_taken_is_what_the_exact_parser_reads(
+    commands: list[list[bytes]], odd: bytes, cut: int, limit: int, small: bool
+) -> None:
+    whole = b"".join(resp(*words) for words in commands)
+    data, max_bytes = whole[: max(0, len(whole) - cut % 20)] + odd, 40 if small else 1024
+    taken, end = read_commands(data, limit, max_bytes)
+    position = 0
+    for words in taken:
+        exactly, position = parse_request(data, position, max_bytes)
+        assert words == exactly
+    assert position == end and len(taken) <= limit

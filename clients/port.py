@@ -1,0 +1,356 @@
+"""The clients' sockets, as the worker serves them between two turns: bytes in, requests out.
+
+A connection has one batch of commands under way at a time. Its reads and writes become a Request, which the
+worker's turn answers. Of the commands about the connection itself the worker answers the quick ones; the
+client-handler thread (clients/handler.py) carries out the others, so that no client can hold Raft up.
+
+epoll is edge-triggered: an event only sets Connection.waiting, and input is read when the connection is free.
+"""
+
+from __future__ import annotations
+
+import logging
+import select
+import socket
+import time
+from contextlib import suppress
+from typing import Final
+
+from clients.connection import (
+    LARGE_ANSWERS,
+    STRANGER_S,
+    STRANGER_WORD_BYTES,
+    STRANGER_WORDS,
+    Connection,
+    ServerState,
+)
+from clients.handler import Handler, carry_out
+from clients.request import Request
+from clients.resp import NULL_ARRAY, array_items, encode_reply
+from clients.transactions import AskWorker, queue_instead, refused, unfit
+from commands import CONNECTION, LEADER, NODE, PLAIN, READ, Command, Error, Reply, Words
+from security.users import permitted
+from sockets import Buffer, receive_bytes
+
+log = logging.getLogger(__name__)
+
+READ_BYTES: Final = 65536
+MAX_BATCH_COMMANDS: Final = 1024
+SERVE_S: Final = 0.004  # between two turns: heartbeats must not wait for a crowd
+DISCARD_S = 10.0  # how long a refused client may go on sending
+_EVENTS: Final = select.EPOLLIN | select.EPOLLOUT | select.EPOLLRDHUP | select.EPOLLET
+_HANGUP: Final = select.EPOLLRDHUP | select.EPOLLHUP | select.EPOLLERR
+_TLS: Final = 0x16  # begins whatever is TLS, and no command
+
+
+class ClientPort:
+    """Owned by the worker. Other threads call Connection.poke() to have a connection served."""
+
+    def __init__(self, server: ServerState, handler: Handler) -> None:
+        self._server = server
+        self._handler = handler
+        self._by_fd: dict[int, Connection] = {}
+        self._buffer = Buffer(READ_BYTES)
+        # When to close the refused and those who have not logged in: time.monotonic(), the earliest first.
+        self._until: dict[Connection, float] = {}
+
+    def receive(self, events: list[tuple[int, int]]) -> list[Request]:
+        """Serves the connections of which the poller tells, and the poked ones, for SERVE_S at most. Returns
+        what they ask of the worker. A fault in serving one connection ends that connection and no other."""
+        ready = self._server.ready
+        for fd, mask in events:
+            connection = self._by_fd.get(fd)
+            if connection is not None:
+                connection.waiting = True
+                if mask & _HANGUP:
+                    connection.hangup = True
+                if not connection.poked:
+                    connection.poked = True
+                    ready.append(connection)
+        if self._until:
+            self._close_late()
+        requests: list[Request] = []
+        until = 0.0
+        for _ in range(len(ready)):
+            now = time.monotonic()
+            if not until:
+                until = now + SERVE_S
+            elif now >= until:
+                self._server.poller.wake()
+                break
+            connection = ready.popleft()
+            connection.poked = False
+            try:
+                request = self._serve(connection, now)
+            except Exception:
+                log.exception("%r: closed after an error", connection)
+                self._close(connection)
+            else:
+                if request is not None:
+                    requests.append(request)
+        return requests
+
+    def close(self) -> None:
+        """Closes every connection, whatever it has under way."""
+        for connection in list(self._server.connections.values()):
+            self._close(connection)
+
+    def _serve(self, connection: Connection, now: float) -> Request | None:
+        """Sends what waits. If the connection is free then, takes its next batch."""
+        if connection.closed:
+            return None
+        if not connection.registered or not connection.user.logged_in or connection.user.revoked:
+            self._watch(connection)
+        if connection.output:
+            connection.flush()
+        if connection.failure is not None:
+            self._server.warn("dropped", connection.address, f"dropped: {connection.failure}")
+            self._close(connection)
+        elif connection.busy or connection.output:
+            pass  # its answer, or room in its socket, brings it back
+        elif connection.closing or self._server.stopping:
+            self._close(connection)
+        elif commands := connection.backlog or self._read(connection):
+            connection.last_s = now
+            return self._request(connection, commands)
+        elif connection.parser.error is not None:
+            self._refuse(connection)
+        elif connection.waiting:
+            connection.poke()
+        return None
+
+    def _read(self, connection: Connection) -> list[Words]:
+        """The next commands: more at a time while answers are small, fewer where values are large. Output is
+        held back only between batches, so a client that does not read costs the answers of one batch."""
+        parser, data = connection.parser, b""
+        if connection.waiting and not parser.ready and (parser.error is None or connection.refused):
+            try:
+                data = receive_bytes(connection.sock, self._buffer)
+            except BlockingIOError:
+                connection.waiting = False
+                return []
+            except OSError as error:
+                log.debug("%r: reading failed: %s", connection, error.strerror)
+            if (
+                data
+                and data[0] == _TLS
+                and connection.tls is None
+                and not parser.buffered
+                and not parser.error
+            ):
+                text = "speaks TLS, this port does not: set security.client_tls"
+                self._server.warn("tls", connection.address, text)
+                data = b""
+            if not data:
+                self._close(connection)
+                return []
+            self._server.meter.bytes_in += len(data)
+            # Less than asked for: the kernel has no more, and epoll will tell of what comes later.
+            more = len(data) == READ_BYTES if connection.tls is None else connection.tls.more
+            connection.waiting = connection.hangup or more
+        if not connection.user.logged_in:
+            return _take_from_stranger(connection, data)
+        limit, size = connection.batch_limit, connection.answered_bytes
+        if size > LARGE_ANSWERS:
+            connection.answered_bytes = 0
+            limit = max(1, connection.batch_size * LARGE_ANSWERS // size)
+        commands = parser.take(data, limit)
+        connection.batch_size = len(commands)
+        connection.batch_limit = min(limit * 2, MAX_BATCH_COMMANDS) if len(commands) == limit else limit
+        return commands
+
+    def _request(self, connection: Connection, commands: list[Words]) -> Request | None:
+        """Begins a batch. Plain reads and writes need no closer look; anything else needs a plan."""
+        connection.busy = True
+        connection.backlog = []
+        if connection.queue is not None or connection.channels or connection.patterns:
+            return _Plan(connection, self._handler).make(commands)
+        plain, writes = connection.user.plain, False
+        for words in commands:
+            row = plain.get(words[0])
+            if row is None or not row[0] <= len(words) <= row[1]:
+                return _Plan(connection, self._handler).make(commands)
+            writes = writes or row[2]
+        self._server.note_commands(commands)
+        connection.last_command = commands[-1][0]
+        request = connection.request = Request(commands, writes, connection.protocol, connection.deliver)
+        return request
+
+    # --- the beginning and the end of a connection ---
+
+    def _watch(self, connection: Connection) -> None:
+        """Registers a new connection. One that has no user, or has lost it, gets STRANGER_S to live."""
+        if not connection.registered:
+            fd = connection.sock.fileno()
+            self._by_fd[fd] = connection
+            connection.registered = connection.waiting = True
+            self._server.poller.epoll.register(fd, _EVENTS)
+        if connection.user.revoked and not connection.closing:
+            log.warning("%r: closed: the rights of user %s have changed", connection, connection.user.name)
+            self._handler.unsubscribe(connection)
+            connection.closing = True
+            self._close_in(connection, STRANGER_S)  # should it not read its last answers
+        elif not connection.user.logged_in and connection not in self._until:
+            self._close_in(connection, STRANGER_S)
+
+    def _refuse(self, connection: Connection) -> None:
+        """Tells a client what is wrong with its input. The parser drops what still comes, until the client
+        closes or DISCARD_S are over: closed at once, it would see a broken pipe instead of the reason."""
+        if not connection.refused:
+            connection.refused = True
+            self._close_in(connection, DISCARD_S)
+            self._handler.unsubscribe(connection)
+            connection.send(encode_reply(Error(f"ERR {connection.parser.error}"), connection.protocol))
+        if not connection.output:
+            with suppress(OSError):
+                connection.sock.shutdown(socket.SHUT_WR)
+            if connection.waiting:
+                connection.poke()
+
+    def _close_in(self, connection: Connection, seconds: float) -> None:
+        """seconds: the same for all, so that `_until` stays in order."""
+        self._until.pop(connection, None)
+        self._until[connection] = time.monotonic() + seconds
+
+    def _close_late(self) -> None:
+        now = time.monotonic()
+        while self._until:
+            connection = next(iter(self._until))
+            if self._until[connection] > now:
+                return
+            del self._until[connection]
+            if connection.refused or not connection.user.logged_in:
+                self._close(connection)
+
+    def _close(self, connection: Connection) -> None:
+        if connection.closed:
+            return
+        self._until.pop(connection, None)
+        if connection.registered:
+            fd = connection.sock.fileno()
+            del self._by_fd[fd]
+            self._server.poller.epoll.unregister(fd)
+        connection.close()
+        self._handler.unsubscribe(connection)
+        del self._server.connections[connection.number]
+
+
+def _take_from_stranger(connection: Connection, data: bytes) -> list[Words]:
+    """The next command alone: what follows AUTH may be longer. So its answer is all that a client costs which
+    does not read."""
+    commands = connection.parser.take(data, 1, STRANGER_WORDS * STRANGER_WORD_BYTES)
+    for words in commands:
+        if len(words) > STRANGER_WORDS or max(map(len, words)) > STRANGER_WORD_BYTES:
+            connection.parser.fail("too long a request before AUTH")
+            return []
+    return commands
+
+
+class _Plan:
+    """A batch in which not every command is plain.
+
+    answers: one for each command. The request fills the gaps: None as it answers, an AskWorker with what that
+    makes of the answer. asked: the request's commands. local: the last command, if it is the handler's.
+    """
+
+    def __init__(self, connection: Connection, handler: Handler) -> None:
+        self._connection = connection
+        self._handler = handler
+        self._answers: list[bytes | AskWorker | None] = []
+        self._asked: list[Words] = []
+        self._writes = False
+        self._local: tuple[Command, Words] | None = None
+
+    def make(self, commands: list[Words]) -> Request | None:
+        """Takes commands up to the first that must see everything before it done; the others become the
+        connection's backlog. Returns what the worker has to answer."""
+        connection = self._connection
+        for words in commands:
+            if not self._take(words):
+                break
+        taken = len(self._answers) + (self._local is not None)
+        connection.backlog = commands[taken:]
+        if commands[taken - 1][0] in PLAIN:  # also with the wrong number of words, as in Redis
+            connection.last_command = commands[taken - 1][0]
+        connection.server.note_commands(commands[:taken])
+        if not self._asked:
+            self._answered([])
+            return None
+        request = connection.request = Request(self._asked, self._writes, connection.protocol, self._answered)
+        return request
+
+    def _take(self, words: Words) -> bool:
+        """Answers a command, asks the worker, or leaves it to the next batch. Returns whether more may
+        follow."""
+        connection = self._connection
+        found = permitted(connection.user, words)
+        connection.last_command = b"" if isinstance(found, Error) else found.name
+        answer: Reply
+        if isinstance(found, Error):
+            answer = refused(connection, found, words)
+        elif connection.queue is not None and not found.at_once:
+            answer = queue_instead(connection.queue, found, words)
+        elif connection.protocol == 2 and connection.subscribed and not found.subscribed:
+            answer = _not_while_subscribed(found)
+        elif found.check is not None and (error := unfit(connection.user, found, words)) is not None:
+            answer = error
+        else:
+            return self._begin(found, words)
+        self._answers.append(encode_reply(answer, connection.protocol))
+        return True
+
+    def _begin(self, found: Command, words: Words) -> bool:
+        """As _take, for a command that is to be carried out."""
+        if found.kind is CONNECTION:
+            alone = found.alone or not found.quick
+        else:  # a batch of its own: past the log, or one a turn
+            alone = found.kind is LEADER or found.kind is NODE or found.is_slow(words)
+        if alone and self._asked:
+            return False
+        if found.kind is not CONNECTION:
+            self._ask(words, found.kind is not READ, None)
+        elif not found.quick:
+            self._local = (found, words)
+        elif isinstance(answer := carry_out(self._connection, found, words), AskWorker):
+            self._ask(answer.words, answer.writes, answer)
+            return not alone and not answer.local
+        else:
+            self._answers.append(answer)
+        return not alone
+
+    def _ask(self, words: Words, writes: bool, gap: AskWorker | None) -> None:
+        self._asked.append(words)
+        self._answers.append(gap)
+        self._writes = self._writes or writes
+
+    def _answered(self, given: list[bytes]) -> None:
+        """Fills the gaps. If a command is left to the handler, that thread delivers the answers."""
+        answers: list[bytes] = []
+        rest = iter(given)
+        for each in self._answers:
+            if each is None:
+                answers.append(next(rest))
+            else:
+                answers.append(each.finish(next(rest)) if isinstance(each, AskWorker) else each)
+        last = self._answers[-1] if self._answers else None
+        if self._local is not None:
+            self._handler.finish(self._connection, answers, {len(answers): self._local})
+        elif isinstance(last, AskWorker) and last.local and _is_array(answers[-1]):  # EXEC was carried out
+            items = array_items(answers.pop())
+            answers.append(b"*%d\r\n" % (len(items) + len(last.local)))
+            local = {len(answers) + place: each for place, each in last.local.items()}
+            self._handler.finish(self._connection, answers + items, local)
+        else:
+            self._connection.deliver(answers)
+
+
+def _is_array(answer: bytes) -> bool:
+    return answer.startswith(b"*") and answer != NULL_ARRAY
+
+
+def _not_while_subscribed(found: Command) -> Error:
+    """A RESP2 client that is subscribed could not tell other answers from messages."""
+    return Error(
+        f"ERR Can't execute '{found.shown_name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / "
+        "QUIT / RESET are allowed in this context"
+    )

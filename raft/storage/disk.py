@@ -12,13 +12,14 @@ import fcntl
 import os
 from collections.abc import Callable
 from pathlib import Path
-from threading import get_ident
+from threading import Thread, get_ident
 from time import monotonic
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from raft.storage.errors import DiskFullError, HungDiskError, StorageError
 
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT})  # the errors that a node outlives
+LARGE_FILE_BYTES = 64 << 20  # its space is given back a moment after unlink() has returned
 
 T = TypeVar("T")
 DiskCall = list[Any]  # what, for people; a path or a descriptor; when it began, in monotonic seconds
@@ -126,7 +127,7 @@ class Disk:
 
     def unlink(self, path: Path) -> None:
         """Durable only after fsync_dir. Raises FileNotFoundError."""
-        self.watched("unlink", path, path.unlink)
+        self.watched("unlink", path, _unlink, path)
 
     def listdir(self, directory: Path) -> list[str]:
         """The names in a directory, in no order."""
@@ -284,3 +285,15 @@ def read_file(disk: Disk, path: Path, max_bytes: int) -> bytes | None:
     if len(content) > max_bytes:
         raise StorageError(f"{path}: larger than {max_bytes} bytes")
     return content
+
+
+def _unlink(path: Path) -> None:
+    """Whoever lets go of a file last waits until its blocks are free: of a large one a thread does."""
+    if path.lstat().st_size < LARGE_FILE_BYTES:
+        path.unlink()
+        return
+    fd = os.open(path, os.O_PATH | os.O_CLOEXEC)
+    try:
+        path.unlink()
+    finally:
+        Thread(target=os.close, args=(fd,), name="unlink", daemon=True).start()

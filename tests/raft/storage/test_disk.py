@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import os
+import threading
 from pathlib import Path
 
 import pytest
 
-from raft.storage.disk import Disk, ensure_directory, read_file
+from raft.storage.disk import LARGE_FILE_BYTES, Disk, ensure_directory, read_file
 from raft.storage.errors import StorageError
+from tests.support.waiting import eventually
 
 
 @pytest.fixture
@@ -27,3 +30,17 @@ def test_only_a_missing_file_is_absent(unreadable: Path) -> None:
 def test_a_directory_that_cannot_be_looked_at_is_named(unreadable: Path) -> None:
     with pytest.raises(StorageError, match="vote"):
         ensure_directory(Disk(), unreadable)
+
+
+def test_a_large_file_is_gone_at_once_and_another_thread_frees_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path, close, closers = tmp_path / "large", os.close, []
+    path.touch()
+    os.truncate(path, LARGE_FILE_BYTES)
+    monkeypatch.setattr(os, "close", lambda fd: (close(fd), closers.append(threading.current_thread().name)))
+    Disk().unlink(path)
+    assert not path.exists()
+    eventually(lambda: "unlink" in closers)
+    with pytest.raises(FileNotFoundError):
+        Disk().unlink(path)

@@ -16,9 +16,8 @@ import itertools
 import logging
 import socket
 import threading
-import time
-from bisect import bisect_left
 from collections import deque
+from time import monotonic
 from typing import Final, Protocol
 
 from clients.request import Request
@@ -52,7 +51,7 @@ MAX_PUSH_BYTES = 8 * 1024 * 1024  # the same for a subscriber, to whom more keep
 # Before AUTH a client may take up little: it may be anybody.
 STRANGER_WORDS, STRANGER_WORD_BYTES = 10, 16 * 1024  # in one request
 STRANGER_ANSWER_BYTES = 64 * 1024
-STRANGER_S = 10.0  # until it has logged in
+STRANGER_S = 10.0  # until it has logged in; as long a client may go on sending after it was refused
 MOST_WRONG_SECRETS = 3  # of one connection
 
 
@@ -69,7 +68,7 @@ class Connection:
         self.number = next(server.numbers)
         self.server = server
         self.parser = RequestParser(server.settings.limits.max_request_bytes)
-        self.created_s = self.last_s = time.monotonic()
+        self.created_s = self.last_s = monotonic()
         self.last_command = b""  # its name in the command table, in any case; empty: none, or an unknown one
         self.wrong_secrets = 0
         self.forget_session()
@@ -91,6 +90,7 @@ class Connection:
 
         self.output = bytearray()  # what the kernel has not taken yet
         self._lock = threading.Lock()  # for one send: answers and published messages must not interleave
+        self._acquire, self._release = self._lock.acquire, self._lock.release  # compiled, `with` is slow
 
     def forget_session(self) -> None:
         """Back to how a connection begins (RESET); subscriptions must have been ended before."""
@@ -125,7 +125,7 @@ class Connection:
     def send(self, data: bytes) -> None:
         """Sends, or keeps what the socket does not take. Never blocks. A client that is gone, or leaves too
         much unread, is dropped."""
-        self._lock.acquire()  # compiled, `with` takes three times as long
+        self._acquire()
         try:
             if self.closed or self.failure is not None:
                 return
@@ -135,10 +135,12 @@ class Connection:
         except OSError as error:
             self.drop(f"sending failed: {error.strerror or error}")
         finally:
-            self._lock.release()
+            self._release()
 
     def _keep(self, data: bytes) -> None:
         self.output += data
+        if len(self.output) == len(data):
+            self.poke()  # epoll may have told the worker of new room while nothing was waiting yet
         limit = MAX_PUSH_BYTES if self.subscribed else MAX_ANSWER_BYTES
         if not self.user.logged_in:
             limit = STRANGER_ANSWER_BYTES
@@ -411,10 +413,9 @@ class ServerState:
                 break
         if request is None:
             return
-        took_s, count = time.monotonic() - connection.last_s, request.count
+        took_s, count = monotonic() - connection.last_s, request.count
         times = meter.writes if request.writes else meter.reads
-        times.counts[bisect_left(times.bounds, took_s)] += count
-        times.sum_s += took_s * count
+        times.add(took_s, count)
         name, seconds = connection.last_command, meter.seconds
         seconds[name] = seconds.get(name, 0.0) + took_s * count
         if took_s >= SLOW_S:

@@ -1,4 +1,4 @@
-"""HELLO, AUTH, CLIENT, COMMAND, CONFIG, pub/sub: what the handler thread answers by itself.
+"""HELLO, AUTH, CLIENT, COMMAND, CONFIG, pub/sub: what a node answers without its log.
 
 Each function takes the connection and the command's words.
 """
@@ -43,7 +43,7 @@ from security.users import WRONG_PASS, User
 
 _connection = partial(command, kind=CONNECTION, group="connection")
 _server = partial(command, kind=CONNECTION, group="server")
-_pubsub = partial(command, kind=CONNECTION, group="pubsub", alone=True, subscribed=True)
+_pubsub = partial(command, kind=CONNECTION, group="pubsub", subscribed=True)
 _cluster = partial(command, kind=CONNECTION, group="cluster")
 
 # --- CLIENT: this node's connections, one line each, in Redis' fields ---
@@ -173,7 +173,6 @@ def _select(_connection: Connection, words: Words) -> Reply:
     "QUIT",
     words=(1, ANY),
     reach=Reach.OPEN,
-    alone=True,
     at_once=True,
     subscribed=True,
     help="Closes the connection",
@@ -187,7 +186,6 @@ def _quit(connection: Connection, _words: Words) -> Reply:
     "RESET",
     words=1,
     reach=Reach.OPEN,
-    alone=True,
     at_once=True,
     subscribed=True,
     help="Puts the connection back to how it began",
@@ -205,7 +203,7 @@ def _become(connection: Connection, user: User) -> None:
     connection.user = user
 
 
-@_connection("AUTH", words=(2, ANY), reach=Reach.OPEN, alone=True, help="Authenticates the connection")
+@_connection("AUTH", words=(2, ANY), reach=Reach.OPEN, help="Authenticates the connection")
 def _auth(connection: Connection, words: Words) -> Reply:
     """AUTH [user] secret"""
     default = connection.server.users.named("default")
@@ -244,7 +242,6 @@ _HELLO_NEEDS_AUTH = Error("NOAUTH HELLO needs AUTH <user> <secret> behind the ve
     "HELLO",
     words=(1, ANY),
     reach=Reach.OPEN,
-    alone=True,
     help="Chooses RESP2 or RESP3 and describes the server",
 )
 def _hello(connection: Connection, words: Words) -> Reply:

@@ -12,6 +12,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
 from clients.connection import MAX_ANSWER_BYTES, Connection, LocalCommands, Raw, ServerState
@@ -77,8 +78,10 @@ class Handler:
     def _finish(self, batch: _Batch) -> None:
         while batch.local and not batch.connection.closed:
             if batch.local[0][1][0].slow:
-                threading.Thread(target=self._aside, args=(batch,), name="clients-job", daemon=True).start()
-                return
+                thread = threading.Thread(target=self._aside, args=(batch,), name="clients-job", daemon=True)
+                with suppress(RuntimeError):  # no thread can be had: then this one does it
+                    thread.start()
+                    return
             batch.step()
         batch.connection.deliver(batch.answers)
 

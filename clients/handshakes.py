@@ -1,7 +1,7 @@
 """TLS on the client port: new clients until their handshake is done.
 
 A handshake takes the processor a millisecond and the client as long as it likes. So the acceptor thread takes
-each one as far as it goes, and a handler thread gets only clients that are ready.
+each one as far as it goes, and the worker gets only clients that are ready.
 """
 
 from __future__ import annotations

@@ -12,8 +12,8 @@ from __future__ import annotations
 import logging
 import select
 import socket
-import time
 from contextlib import suppress
+from time import monotonic
 from typing import Final
 
 from clients.connection import (
@@ -36,8 +36,8 @@ log = logging.getLogger(__name__)
 
 READ_BYTES: Final = 65536
 MAX_BATCH_COMMANDS: Final = 1024
+MAX_PLANNED: Final = 256  # reads and writes in a batch that is not plain: those of the ledger take longer
 SERVE_S: Final = 0.004  # between two turns: heartbeats must not wait for a crowd
-DISCARD_S = 10.0  # how long a refused client may go on sending
 _EVENTS: Final = select.EPOLLIN | select.EPOLLOUT | select.EPOLLRDHUP | select.EPOLLET
 _HANGUP: Final = select.EPOLLRDHUP | select.EPOLLHUP | select.EPOLLERR
 _TLS: Final = 0x16  # begins whatever is TLS, and no command
@@ -72,7 +72,7 @@ class ClientPort:
         requests: list[Request] = []
         until = 0.0
         for _ in range(len(ready)):
-            now = time.monotonic()
+            now = monotonic()
             if not until:
                 until = now + SERVE_S
             elif now >= until:
@@ -99,7 +99,7 @@ class ClientPort:
         """Sends what waits. If the connection is free then, takes its next batch."""
         if connection.closed:
             return None
-        if not connection.registered or not connection.user.logged_in or connection.user.revoked:
+        if not connection.registered or not connection.user.logged_in:  # nor is one that was revoked
             self._watch(connection)
         if connection.output:
             connection.flush()
@@ -115,7 +115,7 @@ class ClientPort:
             return self._request(connection, commands)
         elif connection.parser.error is not None:
             self._refuse(connection)
-        elif connection.waiting:
+        elif connection.waiting or connection.parser.ready:
             connection.poke()
         return None
 
@@ -182,23 +182,23 @@ class ClientPort:
         """Registers a new connection. One that has no user, or has lost it, gets STRANGER_S to live."""
         if not connection.registered:
             fd = connection.sock.fileno()
+            self._server.poller.epoll.register(fd, _EVENTS)
             self._by_fd[fd] = connection
             connection.registered = connection.waiting = True
-            self._server.poller.epoll.register(fd, _EVENTS)
         if connection.user.revoked and not connection.closing:
             log.warning("%r: closed: the rights of user %s have changed", connection, connection.user.name)
             self._handler.unsubscribe(connection)
             connection.closing = True
-            self._close_in(connection, STRANGER_S)  # should it not read its last answers
+            self._close_soon(connection)  # should it not read its last answers
         elif not connection.user.logged_in and connection not in self._until:
-            self._close_in(connection, STRANGER_S)
+            self._close_soon(connection)
 
     def _refuse(self, connection: Connection) -> None:
         """Tells a client what is wrong with its input. The parser drops what still comes, until the client
-        closes or DISCARD_S are over: closed at once, it would see a broken pipe instead of the reason."""
+        closes or STRANGER_S are over: closed at once, it would see a broken pipe instead of the reason."""
         if not connection.refused:
             connection.refused = True
-            self._close_in(connection, DISCARD_S)
+            self._close_soon(connection)
             self._handler.unsubscribe(connection)
             connection.send(encode_reply(Error(f"ERR {connection.parser.error}"), connection.protocol))
         if not connection.output:
@@ -207,13 +207,12 @@ class ClientPort:
             if connection.waiting:
                 connection.poke()
 
-    def _close_in(self, connection: Connection, seconds: float) -> None:
-        """seconds: the same for all, so that `_until` stays in order."""
+    def _close_soon(self, connection: Connection) -> None:
         self._until.pop(connection, None)
-        self._until[connection] = time.monotonic() + seconds
+        self._until[connection] = monotonic() + STRANGER_S
 
     def _close_late(self) -> None:
-        now = time.monotonic()
+        now = monotonic()
         while self._until:
             connection = next(iter(self._until))
             if self._until[connection] > now:
@@ -266,7 +265,7 @@ class _Plan:
         connection's backlog. Returns what the worker has to answer."""
         connection = self._connection
         for words in commands:
-            if not self._take(words):
+            if not self._take(words) or len(self._asked) == MAX_PLANNED:
                 break
         taken = len(self._answers) + (self._local is not None)
         connection.backlog = commands[taken:]

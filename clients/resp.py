@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from commands import OK, Error, Reply, Simple
-from sockets import breathe, in_c
+from sockets import in_c
 
 OK_BYTES: Final = b"+OK\r\n"
 NULL_ARRAY: Final = b"*-1\r\n"
@@ -142,18 +142,16 @@ def _append(parts: list[bytes], reply: Reply, protocol: int) -> None:
 #
 # Two ways through the same bytes, with the same result:
 #
-# * `parse_request` reads one command. It refuses a size that is too large before those bytes come, and says
-#   how many bytes are missing. It judges everything unusual.
-# * `read_commands` takes the whole, well-formed commands at the beginning of what came, and leaves the rest
-#   to `parse_request`. Where setup.py has compiled the program, it is the function of _speedups.c.
-#
-# `RequestParser` joins them for one connection. It holds at most max_request_bytes plus one read.
+# * `read_commands` takes the whole, well-formed commands at the beginning of what came. Where setup.py has
+#   compiled the program, it is the function of _speedups.c.
+# * `RequestParser` goes on word by word where that stops. It judges everything unusual, and refuses a size
+#   that is too large before those bytes come. It holds at most max_request_bytes plus one read.
 
 
 MAX_INLINE_BYTES = 65536  # as Redis: PROTO_INLINE_MAX_SIZE
 _MAX_HEADER_BYTES = 32  # "*1048576\r\n" needs 10
 _SMALLEST_ARGUMENT = 6  # "$0\r\n\r\n"
-_SHORT_BYTES = 1024
+STEPS_A_TAKE = 2048  # words and lines: the worker parses, and a command may have a million words
 _ARRAY, _BULK = ord("*"), ord("$")
 _WORDS = {b"*%d" % words: words for words in range(1, 129)}  # of a command
 _TWO = b"*2\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n"
@@ -175,54 +173,89 @@ class RequestParser:
     def __init__(self, max_request_bytes: int) -> None:
         """max_request_bytes bounds one command with its framing."""
         self._max_bytes = max_request_bytes
-        self._parts: list[bytes] = []
-        self._missing = 0  # bytes that must be there before another try makes sense; 0: no command has begun
+        self._parts: list[bytes] = []  # not parsed yet
+        self._size = 0  # their bytes
+        self._missing = 0  # bytes that must be there before another try makes sense
+        # Of the command that has begun:
+        self._words: list[bytes] = []
+        self._to_come = 0  # words
+        self._parsed = 0  # bytes
         self.buffered = 0
         self.ready = False
         self.error: ProtocolError | None = None
 
     def fail(self, problem: str) -> None:
-        """What came breaks a rule that the parser does not know."""
+        """What came breaks a rule: nothing is kept."""
         self.error = ProtocolError(f"Protocol error: {problem}")
-        self._parts, self.buffered, self.ready = [], 0, False
+        self._parts, self._words, self.buffered, self.ready = [], [], 0, False
 
     def take(self, data: bytes, limit: int, max_bytes: int = 0) -> list[list[bytes]]:
         """Adds what was read from the socket, and returns up to `limit` complete commands, each a non-empty
         list of words. max_bytes: a lower bound than usual for each of them."""
         if self.error is not None:
             return []
-        if self.buffered:
+        if self._size:
             self._parts.append(data)
-            self.buffered += len(data)
-            if self.buffered < self._missing:
+            self._size += len(data)
+            if self._size < self._missing:
+                self.buffered += len(data)
                 return []
             data, self._parts = b"".join(self._parts), []
         max_bytes = min(max_bytes, self._max_bytes) if max_bytes else self._max_bytes
         commands: list[list[bytes]] = []
-        position = 0
-        if not self._missing:  # else a long command would be cut up each time that more of it comes
-            commands, position = read_commands(data, limit, max_bytes)
-        while position < len(data) and len(commands) < limit:
-            try:
-                words, end = parse_request(data, position, max_bytes)
-            except ProtocolError as error:
-                self.error, position = error, len(data)
-                break
-            completed, self._missing = self._missing, end if words is None else 0
-            if words is None:
-                break
-            position = end
-            if words:
-                commands.append(words)
-            if completed and len(commands) < limit:
+        position = self._missing = steps = 0
+        tried = False  # read_commands: if it stops early, it is not asked again for each word
+        while position < len(data) and len(commands) < limit and not self._missing and steps < STEPS_A_TAKE:
+            steps += 1
+            if not tried and not self._to_come:
                 more, used = read_commands(data[position:], limit - len(commands), max_bytes)
-                commands += more
-                position += used
-        self.buffered = len(data) - position
-        self.ready = self.buffered > 0 and not self._missing
-        if self.buffered:
+                commands, position, tried = commands + more if commands else more, position + used, True
+                continue
+            try:
+                position = self._step(data, position, max_bytes)
+            except ProtocolError as error:
+                self.fail(str(error))
+                return commands
+            if self._words and not self._to_come:
+                commands.append(self._words)
+                steps += len(self._words)
+                self._words, self._parsed = [], 0
+        self._size = len(data) - position
+        self.buffered = self._size + self._parsed
+        self.ready = self._size > 0 and not self._missing
+        if self._size:
             self._parts.append(data[position:])
         return commands
+
+    def _step(self, data: bytes, start: int, max_bytes: int) -> int:
+        """Reads an inline command, the header of an array, or one of its words, and returns where that ends.
+        If it is not whole: notes how many bytes it needs at least, and returns `start`. An empty line and an
+        empty array are skipped, as by Redis. Raises ProtocolError."""
+        if not self._to_come and data[start] != _ARRAY:
+            self._words, end = _parse_inline(data, start, min(max_bytes, MAX_INLINE_BYTES))
+        elif not self._to_come:
+            count, end = _read_header(data, start, "multibulk length")
+            if count > 0:
+                self._to_come, self._parsed = count, end - start
+                if self._parsed + count * _SMALLEST_ARGUMENT > max_bytes:
+                    raise _too_big("invalid multibulk length", max_bytes)
+        elif data[start] != _BULK:
+            raise ProtocolError(f"expected '$', got '{_shown(data[start])}'")
+        else:
+            length, body = _read_header(data, start, "bulk length")
+            end = body if body > len(data) else body + length + 2
+            if length < 0:
+                raise ProtocolError("invalid bulk length")
+            least = self._parsed + end - start + (self._to_come - 1) * _SMALLEST_ARGUMENT
+            if body <= len(data) and least > max_bytes:
+                raise _too_big("invalid bulk length", max_bytes)
+            if end <= len(data):
+                self._words.append(data[body : end - 2])
+                self._to_come, self._parsed = self._to_come - 1, self._parsed + end - start
+        if end <= len(data):
+            return end
+        self._missing = end - start
+        return start
 
 
 def split_commands(data: bytes, limit: int, max_bytes: int) -> tuple[list[list[bytes]], int]:
@@ -273,90 +306,40 @@ def encoded_length(args: list[bytes]) -> int:
     return total
 
 
-def parse_request(data: bytes, start: int, max_bytes: int) -> tuple[list[bytes] | None, int]:
-    """One command from data[start:], which must not be empty: (words, where it ends).
-
-    No words ([]) for an empty line and an empty array, which Redis skips too. (None, n) when it is unfinished
-    and cannot be finished with fewer than n bytes from `start` on. Raises ProtocolError, also for a declared
-    size beyond max_bytes, before those bytes come.
-    """
-    if data[start] != _ARRAY:
-        return _parse_inline(data, start, min(max_bytes, MAX_INLINE_BYTES))
-    count, position = _read_header(data, start, "multibulk length")
-    if position < 0:
-        return None, len(data) - start + 1
-    if count <= 0:
-        return [], position
-    budget = start + max_bytes  # where the command must have ended
-    if position + count * _SMALLEST_ARGUMENT > budget:
-        raise _too_big("invalid multibulk length", max_bytes)
-    args: list[bytes] = []
-    size = len(data)
-    for others in range(count - 1, -1, -1):  # how many arguments follow this one
-        if position >= size:
-            return None, position - start + _least(position - start, others + 1)
-        if data[position] != _BULK:
-            raise ProtocolError(f"Protocol error: expected '$', got '{_shown(data[position])}'")
-        length, body = _read_header(data, position, "bulk length")
-        if body < 0:
-            return None, size - start + 1
-        if length < 0:
-            raise ProtocolError("Protocol error: invalid bulk length")
-        end = body + length + 2
-        if end + others * _SMALLEST_ARGUMENT > budget:
-            raise _too_big("invalid bulk length", max_bytes)
-        if end > size:
-            return None, end - start + _least(end - start, others)
-        args.append(data[body : end - 2])
-        position = end
-        if not others & 1023:
-            breathe()
-    return args, position
-
-
-def _least(so_far: int, arguments: int) -> int:
-    """How many bytes to wait for when so many arguments are still to come and `so_far` bytes are there.
-
-    All they need at least, so that a long command that trickles in is not looked at for every byte; of a
-    short one, which costs nothing to look at, one byte: it may be a wrong one.
-    """
-    if not arguments:
-        return 0
-    return 1 if so_far < _SHORT_BYTES else arguments * _SMALLEST_ARGUMENT
-
-
 def _read_header(data: bytes, start: int, what: str) -> tuple[int, int]:
-    """The number in a "*3" or "$3" line, and where the next line starts (-1: not yet)."""
+    """The number in a "*3" or "$3" line, and where the next line starts: behind the data if this one is not
+    whole."""
     end = data.find(b"\r\n", start, start + _MAX_HEADER_BYTES)
     if end < 0:
         if len(data) - start >= _MAX_HEADER_BYTES:
-            raise ProtocolError(f"Protocol error: invalid {what}")
-        return 0, -1
+            raise ProtocolError(f"invalid {what}")
+        return 0, len(data) + 1
     number = data[start + 1 : end]
     digits = number.removeprefix(b"-")
     if digits.isdigit() and (digits[0] != 48 or number == b"0"):
         return int(number), end + 2
-    raise ProtocolError(f"Protocol error: invalid {what}")
+    raise ProtocolError(f"invalid {what}")
 
 
 def _too_big(problem: str, max_bytes: int) -> ProtocolError:
-    return ProtocolError(f"Protocol error: {problem}: a request may have at most {max_bytes} bytes")
+    return ProtocolError(f"{problem}: a request may have at most {max_bytes} bytes")
 
 
 def _shown(byte: int) -> str:
     return chr(byte) if 32 <= byte < 127 else f"\\x{byte:02x}"
 
 
-def _parse_inline(data: bytes, start: int, max_bytes: int) -> tuple[list[bytes] | None, int]:
+def _parse_inline(data: bytes, start: int, max_bytes: int) -> tuple[list[bytes], int]:
+    """The words of a line, and where the next one starts: behind the data if this one is not whole."""
     end = data.find(b"\n", start, start + max_bytes)
     if end < 0:
         if len(data) - start >= max_bytes:
-            raise ProtocolError("Protocol error: too big inline request")
-        return None, len(data) - start + 1
+            raise ProtocolError("too big inline request")
+        return [], len(data) + 1
     args = split_inline(data[start:end])
     if args and args[0].lower() in (b"post", b"host:"):
         # A web page can make a browser send this here: nothing in the body may be taken for commands.
-        raise ProtocolError("Protocol error: this port does not speak HTTP")
+        raise ProtocolError("this port does not speak HTTP")
     return args, end + 1
 
 
@@ -372,6 +355,8 @@ def split_inline(line: bytes) -> list[bytes]:
 
     Raises ProtocolError when a quote is not closed or something sticks to the closing one.
     """
+    if b'"' not in line and b"'" not in line:
+        return line.replace(b"\0", b" ").split()
     words: list[bytes] = []
     position = 0
     line = line.rstrip(_SPACE)
@@ -392,7 +377,7 @@ def _read_word(line: bytes, position: int) -> tuple[bytes, int]:
     if position < len(line) and line[position] in b"\"'":
         quoted = _QUOTED.match(line, position)
         if quoted is None or line[quoted.end() : quoted.end() + 1].strip(_SPACE):
-            raise ProtocolError("Protocol error: unbalanced quotes in request")
+            raise ProtocolError("unbalanced quotes in request")
         double, single = quoted.groups()
         word += _ESCAPE.sub(_unescape, double) if double is not None else single.replace(b"\\'", b"'")
         position = quoted.end()

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from clients.resp import parse_request, read_commands
+from clients.resp import read_commands
 from sockets import SHORT_BYTES, Buffer, receive, receive_bytes, send
 from tests.clients.clients_support import resp
 
@@ -161,14 +161,11 @@ def test_ordinary_commands_are_all_taken(commands: list[list[bytes]]) -> None:
 @example([], b"*3\r\n$3\r\nGET\r\n$1\r\nk\r\n", 0, 5, False)
 @example([[b"SET", b"k", b"\r\n"], [b"SEX", b"k", b"v"]], b"", 0, 5, False)
 @example([[b"SET", b"k" * 12, b"v" * 12]], b"", 0, 5, True)
-def test_what_is_taken_is_what_the_exact_parser_reads(
+def test_nothing_is_taken_but_well_formed_commands_within_the_bounds(
     commands: list[list[bytes]], odd: bytes, cut: int, limit: int, small: bool
 ) -> None:
     whole = b"".join(resp(*words) for words in commands)
     data, max_bytes = whole[: max(0, len(whole) - cut % 20)] + odd, 40 if small else 1024
     taken, end = read_commands(data, limit, max_bytes)
-    position = 0
-    for words in taken:
-        exactly, position = parse_request(data, position, max_bytes)
-        assert words == exactly
-    assert position == end and len(taken) <= limit
+    assert data[:end] == b"".join(resp(*words) for words in taken)
+    assert len(taken) <= limit and all(len(resp(*words)) <= max_bytes for words in taken)

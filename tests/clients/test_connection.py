@@ -47,6 +47,15 @@ def test_what_comes_later_waits_behind_what_is_left_over(pair: tuple[Connection,
     reader.join()
 
 
+def test_the_worker_hears_of_bytes_that_begin_to_wait(
+    server: ServerState, pair: tuple[Connection, Wire]
+) -> None:
+    """Room that the socket got just before is told once, perhaps when nothing was waiting yet."""
+    connection, _ = pair
+    connection.send(b"a" * 1_000_000)
+    assert list(server.ready) == [connection]
+
+
 def test_a_send_to_a_client_that_is_gone_is_a_failure_and_a_poke(
     server: ServerState, pair: tuple[Connection, Wire]
 ) -> None:

@@ -10,14 +10,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from clients import resp as resp_module
 from clients.resp import (
     MAX_INLINE_BYTES,
+    STEPS_A_TAKE,
     RequestParser,
     array_items,
     encode_push,
     encode_reply,
-    parse_request,
     read_commands,
     split_commands,
     split_inline,
@@ -272,14 +271,6 @@ def test_inline_words_as_redis_cuts_them(line: bytes, words: list[bytes]) -> Non
     assert split_inline(line) == words
 
 
-def test_missing_bytes_are_known_exactly_for_bulk_strings() -> None:
-    assert parse_request(b"*2\r\n$3\r\nGET\r\n$5\r\nab", 0, MAX) == (None, len(resp(b"GET", b"abcde")))
-    assert parse_request(b"*3\r\n", 0, MAX) == (None, 4 + 1)
-    long = b"*9\r\n$2000\r\n" + b"x" * 2000 + b"\r\n"
-    assert parse_request(long, 0, MAX) == (None, len(long) + 8 * 6)
-    assert parse_request(long[:100], 0, MAX) == (None, len(long) + 8 * 6)
-
-
 def test_the_fast_reader_declines_what_only_looks_like_words() -> None:
     """A word with a line break shifts the pieces; a wrong length shows when it is written again."""
     good = resp(b"SET", b"k", b"v")
@@ -303,10 +294,17 @@ def test_the_fast_reader_does_take_ordinary_pipelines() -> None:
     assert read_commands(data, 7, MAX) == ([[b"SET", b"k", b"v"]] * 7, len(data) * 7 // 100)
 
 
-def test_a_long_command_lets_other_threads_in(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Compiled, this loop would keep the interpreter's lock for all of a large MSET: see sockets.py."""
-    breaths: list[None] = []
-    monkeypatch.setattr(resp_module, "breathe", lambda: breaths.append(None))
-    words = [b"MSET", *([b""] * 20_480)]
-    assert parse_request(resp(*words), 0, 1 << 20)[0] == words
-    assert len(breaths) >= 20
+@pytest.mark.parametrize(
+    ("data", "commands"),
+    [(resp(b"DEL", *[b""] * 20_000), [[b"DEL", *[b""] * 20_000]]), (b"\n" * 20_000, [])],
+    ids=["a long command", "empty lines"],
+)
+def test_much_to_parse_is_parsed_once_and_in_pieces(data: bytes, commands: list[list[bytes]]) -> None:
+    """The worker parses: it has to get back to Raft soon."""
+    made = parser(1 << 20)
+    got, takes = made.take(data, 10), 1
+    while made.ready:
+        got += made.take(b"", 10)
+        takes += 1
+    assert got == commands and not made.buffered
+    assert takes == 20_000 // STEPS_A_TAKE + 1

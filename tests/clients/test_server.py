@@ -87,6 +87,17 @@ def test_a_pipeline_longer_than_a_batch_and_a_read(harness: Harness, wire: Wire)
     assert max(harness.backend.batches) <= MAX_BATCH_COMMANDS
 
 
+def test_a_batch_of_the_ledger_s_commands_is_smaller(harness: Harness, wire: Wire) -> None:
+    wire.send(resp(b"REWARD", b"BALANCE", b"x") * 1500)
+    eventually(lambda: sum(harness.backend.batches) == 1500)
+    assert max(harness.backend.batches) == port.MAX_PLANNED
+
+
+def test_a_command_of_very_many_words_is_served(wire: Wire) -> None:
+    wire.send(resp(b"SET", b"a", b"1") + resp(b"DEL", *[b"a"] * 9000) + b"\n" * 9000 + resp(b"GET", b"a"))
+    wire.expect(b"+OK\r\n:1\r\n$-1\r\n")
+
+
 def test_a_full_queue_answers_busy_in_place(harness: Harness, wire: Wire) -> None:
     harness.backend.full = True
     wire.send(resp(b"PING") + resp(b"SET", b"a", b"1") + resp(b"PING"))
@@ -114,7 +125,7 @@ def test_a_client_that_sends_far_too_much_reads_why(make_harness: Callable[..., 
 def test_a_refused_client_that_does_not_close_is_closed(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(port, "DISCARD_S", 0.05)
+    monkeypatch.setattr(port, "STRANGER_S", 0.05)
     silent, talking = harness.connect(), harness.connect()
     silent.send(b"*x\r\n")
     assert silent.until_closed() == b"-ERR Protocol error: invalid multibulk length\r\n"

@@ -23,16 +23,16 @@ LIMIT = 1024
 
 def parse(data: bytes, cuts: list[int], fast: bool, limit: int) -> tuple[list[list[bytes]], str | None]:
     """All commands in a stream that arrives cut at these places, and the error behind them. Not fast: all
-    is left to parse_request."""
+    is read word by word."""
     parser, commands, start = RequestParser(LIMIT), [], 0
     with mock.patch.object(resp_module, "read_commands", resp_module.read_commands if fast else _no_commands):
         for end in [*sorted(cut % (len(data) + 1) for cut in cuts), len(data)]:
             commands += parser.take(data[start:end], limit)
             start = end
             while parser.ready:
-                before = parser.buffered
+                before = parser._size
                 commands += parser.take(b"", limit)
-                check(parser.buffered < before or not parser.ready, "ready, and nothing comes of it")
+                check(parser._size < before or not parser.ready, "ready, and nothing comes of it")
     return commands, str(parser.error) if parser.error is not None else None
 
 

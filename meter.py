@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import logging
 import time
-from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -20,7 +20,7 @@ from status import VERSION, Figures, History, Trouble, how_it_runs
 
 LOOK_S = 1.0  # how often look() is to be called
 WINDOW = 5  # looks that rates and percentiles are taken over
-SLOW_S = 0.1  # a command or an fsync that takes longer is told of
+SLOW_S: Final = 0.1  # a command or an fsync that takes longer is told of
 QUIET_S = 60.0  # for so long after a slow one or a ban no other is told of, only counted
 KEPT_TROUBLES = 50
 KEPT_COMMANDS = 128  # slow ones, as in Redis
@@ -45,7 +45,10 @@ class Histogram:
 
     def add(self, seconds: float, times: int = 1) -> None:
         """Something took so long, so many times."""
-        self.counts[bisect_left(self.bounds, seconds)] += times
+        bucket, bound, last = 0, self.bounds[0], len(self.bounds)
+        while seconds > bound and bucket < last:  # compiled, quicker than a call of bisect
+            bucket, bound = bucket + 1, 2 * bound
+        self.counts[bucket] += times
         self.sum_s += seconds * times
 
 

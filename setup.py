@@ -52,6 +52,8 @@ def extensions(directory: Path) -> list[Extension]:
         group_name="super_node",
         target_dir=str(directory / "c"),
     )
+    for each in compiled:  # so that the modules call each other directly
+        each.extra_compile_args = [*each.extra_compile_args, "-fvisibility=hidden", "-fno-plt"]
     return [*compiled, Extension("_speedups", ["_speedups.c"], optional=True)]
 
 

@@ -289,7 +289,7 @@ class Events:
 
     def __init__(self) -> None:
         self._pending: list[tuple[str, str]] = []
-        self.worked_on = 0  # followers, one for each command, and those of a piece
+        self.worked_on = 0  # followers, one for each command and those of a piece; who applies counts anew
         self.forget_counts()
 
     def forget_counts(self) -> None:
@@ -309,11 +309,6 @@ class Events:
     def cluster(self, news: str) -> None:
         """One line of news about the whole."""
         self._pending.append(("cluster", news))
-
-    def take_worked_on(self) -> int:
-        """How many followers were worked on since the last call: one command can be much work."""
-        taken, self.worked_on = self.worked_on, 0
-        return taken
 
     def take(self) -> list[tuple[str, str]]:
         """All news since the last call, in order."""

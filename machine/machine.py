@@ -73,7 +73,8 @@ class Machine:
 
     kv, ledger, sessions: the state. applied_index, applied_term: of the last entry applied (0 before the
     first). rules: the version that judges the next command. newest_rules: the last one that this release
-    knows; others than NEWEST are for tests.
+    knows; others than NEWEST are for tests. digest_due: an entry held ~DIGEST, so all members are to compare
+    their digests; who applies resets it.
     """
 
     __slots__ = (
@@ -230,20 +231,10 @@ class Machine:
         """When the next key is due, ms since the epoch: the leader then proposes ~EXPIRE. None: no key is."""
         return self.kv.expiry.next_ms()
 
-    def take_events(self) -> list[tuple[str, str]]:
-        """(channel, payload) of everything that happened in the ledger since the last call."""
-        return self.ledger.events.take()
-
     def digest(self) -> str:
         """SHA-256 (hex) of all replicated state: equal on all nodes that applied the same entries. Raises
         InvariantError if the ledger contradicts itself."""
         return snapshot.digest(self)
-
-    def take_digest_due(self) -> bool:
-        """Whether the entries applied since the last call held ~DIGEST: all members are to compare their
-        digests after that entry."""
-        due, self.digest_due = self.digest_due, False
-        return due
 
     # --- snapshots ---
 

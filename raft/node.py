@@ -590,6 +590,9 @@ class RaftNode:
         if now - self.now > state.options.election_timeout_min_ms:
             self.intervals.excuse()  # this process stood still
         self.now = router.requests.now = now
+        if router.requests.submitted:
+            requests = [*router.requests.take_submitted(), *requests]
+        taken = [request for request in requests if router.requests.take(request)]  # answered, come what may
 
         # Peers first, then time: a heartbeat that has come prevents an election.
         for sender, message in messages:
@@ -602,11 +605,8 @@ class RaftNode:
             self._keep_house_before_effects()
 
         # Clients: writes become one entry, or one message to the leader; reads ask for one read index.
-        if router.requests.submitted:
-            requests = [*router.requests.take_submitted(), *requests]
-        for request in requests:
-            if router.requests.take(request):
-                router.route(request)
+        for request in taken:
+            router.route(request)
         if router.forwarding.queue or router.forwarding.alone or router.forwarding.busy:
             router.forwarding.flush(now)
         if router.proposals.gathered:
@@ -832,6 +832,8 @@ class RaftNode:
                     self.send_request_vote_request(peer, message)
                 else:
                     self.network.send(peer, message)
+            if written and state.role is Role.FOLLOWER:
+                os.sched_yield()  # a leader on this very core would wait while this node applies
             if effects.news or effects.configuration_changed or effects.hard_state is not None:
                 self._tell(effects)
             if effects.reads_ready or effects.reads_failed:

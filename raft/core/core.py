@@ -100,24 +100,25 @@ class RaftCore:
         state = self._at(now)
         if not 0 <= message.term <= min(state.term + FURTHEST_TERM, LARGEST_TERM):
             raise ProtocolViolation(f"node {sender} speaks of term {message.term} in term {state.term}")
+        if isinstance(message, (AppendEntries, InstallSnapshot, RequestVote)):
+            name = message.candidate_id if isinstance(message, RequestVote) else message.leader_id
+            if name != sender:
+                raise ProtocolViolation(f"node {sender} speaks in the name of node {name}")
         if isinstance(message, AppendEntriesResponse):
             replication.handle_append_entries_response(state, sender, message)
         elif isinstance(message, AppendEntries):
-            _check_sender(sender, message.leader_id)
             replication.handle_append_entries(state, sender, message)
         elif isinstance(message, ReadIndexRequest):
             reads.handle_read_index_request(state, sender, message)
         elif isinstance(message, ReadIndexResponse):
             reads.handle_read_index_response(state, message)
         elif isinstance(message, RequestVote):
-            _check_sender(sender, message.candidate_id)
             election.handle_request_vote(state, sender, message)
         elif isinstance(message, RequestVoteResponse):
             election.handle_request_vote_response(state, sender, message)
         elif isinstance(message, TimeoutNow):
             transfer.handle_timeout_now(state, sender, message)
         elif isinstance(message, InstallSnapshot):
-            _check_sender(sender, message.leader_id)
             snapshots.handle_install_snapshot(state, sender, message)
         elif isinstance(message, InstallSnapshotResponse):
             snapshots.handle_install_snapshot_response(state, sender, message)
@@ -142,7 +143,8 @@ class RaftCore:
         state = self._at(now)
         if index > state.durable_index and state.log.matches(index, term):
             state.durable_index = index
-            replication.maybe_commit(state)
+            if state.role is Role.LEADER:
+                replication.maybe_commit(state)
         state.log.stable_to(min(index, state.durable_index))
 
     def suspect(self, peer: int, now: float) -> None:
@@ -190,7 +192,7 @@ class RaftCore:
             if state.departing or state.configuration.promote:
                 reconfiguration.advance_configuration(state)
         effects, state.effects = state.effects, Effects()
-        effects.log = state.log.take_operations()
+        effects.log, state.log.operations = state.log.operations, effects.log
         return effects
 
     def next_deadline_ms(self) -> float:
@@ -215,8 +217,3 @@ class RaftCore:
             raise InvariantViolation(f"time went back from {state.now} to {now}")
         state.now = now
         return state
-
-
-def _check_sender(sender: int, name: int) -> None:
-    if name != sender:
-        raise ProtocolViolation(f"node {sender} speaks in the name of node {name}")

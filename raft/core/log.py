@@ -140,11 +140,6 @@ class RaftLog:
         """Whether entries will find room behind what is about to be written."""
         return self.room is None or _size(entries) <= self.room
 
-    def take_operations(self) -> list[LogOperation]:
-        """The operations since the last call, in order; they now belong to the caller."""
-        operations, self.operations = self.operations, []
-        return operations
-
     def stable_to(self, index: int) -> None:
         """The reader has everything up to index: of that, forget what it has compacted away, and the oldest
         beyond cache_bytes. Those go many at a time, so that an entry costs the same on average."""

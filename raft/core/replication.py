@@ -181,9 +181,7 @@ def _on_lost_entries(
 
 
 def maybe_commit(state: CoreState) -> None:
-    """Commit what a majority has on disk, but only through an entry of this term (paper 5.4.2)."""
-    if state.role is not Role.LEADER:
-        return
+    """Leader: commit what a majority has on disk, but only through an entry of this term (paper 5.4.2)."""
     me, progress = state.node_id, state.progress
     index = state.configuration.quorum_value(
         [

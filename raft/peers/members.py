@@ -305,7 +305,7 @@ class Peers:
 
     def expire_guests(self, *present: Container[int]) -> None:
         """Forget the guests that have been gone for GUEST_LINGER_S; present: who has a connection in either
-        direction. Cheap enough for every turn."""
+        direction."""
         if not self._guests or self._clock() < self._next_expiry_s:
             return
         gone = []

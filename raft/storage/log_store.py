@@ -85,7 +85,7 @@ class LogStore:
 
     def check_alive(self) -> None:
         """Raises StorageError if a write, a sync or the thread that makes files ahead has failed. Cheap,
-        for every turn: else a node that writes nothing would outlive a fault."""
+        for housekeeping: else a node that writes nothing would outlive a fault."""
         if self._preparer is not None and self._failure is None:
             self._failure = self._preparer.failure
         if self._failure is not None:

@@ -71,7 +71,7 @@ class Transfers:
             request.may_have_run, self._under_way = True, request
 
     def advance(self) -> None:
-        """Answer once another node leads, or the transfer was given up. Call once a turn."""
+        """Answer once another node leads, or the transfer was given up. In housekeeping."""
         state, request = self._core.state, self._under_way
         if request is None or state.leader_id is None or state.transfer_target is not None:
             return
@@ -258,7 +258,7 @@ class Membership:
             request.answer([OK])
 
     def advance(self, now: float) -> None:
-        """Go on with what is wanted. Call once a turn; cheap when nothing is."""
+        """Go on with what is wanted. In housekeeping; cheap when nothing is."""
         state = self._state
         if state.role is not Role.LEADER:
             return

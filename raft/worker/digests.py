@@ -117,7 +117,7 @@ class DigestComparison:
             self._heard[sender], self._news = report, True
 
     def poll(self, now: float) -> None:
-        """Take up what a child has found and judge what has arrived. Once a turn, before anything is served.
+        """Take up what a child has found and judge what has arrived. In housekeeping.
 
         Raises DivergedError and InvariantError: the node must stop.
         """
@@ -247,7 +247,7 @@ class Digesting:
         return None
 
     def poll(self) -> Taken | None:
-        """What the child has found, once. Call every turn; cheap. Raises InvariantError if what it has found
+        """What the child has found, once. Cheap. Raises InvariantError if what it has found
         is that the ledger contradicts itself."""
         child = self._child
         if child is None or (now := time.monotonic()) < self._look_at_s:

@@ -35,11 +35,11 @@ from raft.peers.messages import Forward, ForwardReply
 from raft.worker.admin import transfer, worker_command
 from raft.worker.outside import Network
 from raft.worker.requests import NO_SPACE, NOT_TAKEN, RETRY_MS, UNKNOWN_COMMAND, Requests
-from raft.worker.writes import WORD_BYTES, Proposals
+from raft.worker.writes import MAX_ENTRY_COMMANDS, WORD_BYTES, Proposals
 
 SESSIONS = 8
 MAX_JOINED_BYTES = 256 * 1024  # of a Forward; the request that passes it is its last
-MAX_COMMANDS = 4096  # in one Forward; a client's request has fewer
+MAX_COMMANDS = 4096  # that a leader takes in one Forward: nodes of older releases join so many
 MAX_FORWARD_BYTES = 14 << 20  # as it stands in an entry, which must fit into a frame with others before it
 MAX_REPLY_BYTES = 8 << 20  # of one Forward; a frame carries twice as much
 TOO_LARGE = b"-ERR the command was executed, but its answer is too large to pass on: ask the leader\r\n"
@@ -151,7 +151,7 @@ class Forwarding:
         while queue and queue[0].protocol == first.protocol:
             size += sum([len(word) for args in taken[-1].commands for word in args])
             count += queue[0].count
-            if size >= MAX_JOINED_BYTES or count > MAX_COMMANDS:
+            if size >= MAX_JOINED_BYTES or count > MAX_ENTRY_COMMANDS:
                 break
             taken.append(queue.popleft())
         return taken

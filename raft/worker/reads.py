@@ -25,6 +25,7 @@ from raft.core.state import Role
 from raft.worker.clock import Clock
 from raft.worker.requests import NO_SPACE, Requests
 
+READS_PER_TURN = 512  # about; a slow one fills a turn
 _EMPTY_TRANSACTION = [b"~EXEC", encode_transaction([], [])]  # leaders of every release take it from a peer
 _NO_SPACE = encode_reply(NO_SPACE, 2)
 
@@ -120,6 +121,7 @@ class Reads:
 
     def _answer_confirmed(self, wall_ms: int) -> bool:
         self._notice_transfer()
+        room = READS_PER_TURN
         for _ in range(len(self.confirmed)):
             read_index, requests = self.confirmed.popleft()
             if read_index > self._machine.applied_index:
@@ -128,8 +130,9 @@ class Reads:
             while requests:
                 request = requests.popleft()
                 self._answer(request, wall_ms)
-                if (requests or self.confirmed) and is_slow(request):
-                    # Heartbeats and everybody else come before the next slow one.
+                room -= request.count
+                if (requests or self.confirmed) and (room <= 0 or is_slow(request)):
+                    # Heartbeats and everybody else come before the rest.
                     if requests:
                         self.confirmed.appendleft((read_index, requests))
                     return True

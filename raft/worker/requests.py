@@ -8,6 +8,7 @@ deadline, or when the node stops, is given up here; its holder then drops it.
 from __future__ import annotations
 
 import threading
+from collections import deque
 
 from clients.request import BUSY, NEVER, Request
 from commands import Error
@@ -51,7 +52,7 @@ class Requests:
         self._poller = poller
         self._lock = threading.Lock()  # for `submitted` and `_closed`
         self._closed = False
-        self._taken: list[Request] = []  # answered ones stay until the next count
+        self._taken: deque[Request] = deque()  # an answered one stays until it is the first, or is counted
         self._commands = 0  # of those
         self._counted_ms = -NEVER
         self._held: list[Request] = []
@@ -77,6 +78,9 @@ class Requests:
     def take(self, request: Request, *, forwarded: bool = False) -> bool:
         """False: too much is pending, and it was answered BUSY. One request may be larger than the limit, but
         alone. forwarded: another node has sent it; its clients wait there, so it is not held here."""
+        taken = self._taken
+        while taken and taken[0].done:
+            self._commands -= taken.popleft().count
         if self._commands + request.count > self._limit:
             if self._counted_ms != self.now:  # once a turn, or a crowd would cost its square
                 self._counted_ms = self.now
@@ -92,7 +96,7 @@ class Requests:
 
     def pending(self) -> int:
         """Counts the commands that are taken and not answered."""
-        self._taken = [request for request in self._taken if not request.done]
+        self._taken = deque([request for request in self._taken if not request.done])
         self._commands = 0
         for request in self._taken:
             self._commands += request.count

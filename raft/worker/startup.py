@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 
 TELL_EVERY_S = 2.0  # of the progress of a long load
 
-LEAVE_OUT_MS = 4.0
+LEAVE_OUT_MS = 10.0  # raft/core/replication.py
 
 
 def core_options(raft: RaftSettings) -> CoreOptions:

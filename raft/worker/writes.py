@@ -1,8 +1,8 @@
 """Writes: the leader gathers commands into entries (Proposals); every node applies them (Applier).
 
 An entry costs the nodes many times what a command in it costs: one entry for all that arrived meanwhile is
-what makes group commit cheap. So while an entry of this leadership is on its way, commands wait for it to be
-applied (at most GATHER_MS): those whom it answers send their next commands, which join.
+what makes group commit cheap. So commands wait while an entry of this leadership is on its way, and then
+until most of the clients whom it answered have sent their next ones: each time for GATHER_MS at most.
 """
 
 from __future__ import annotations
@@ -26,9 +26,10 @@ from raft.worker.requests import NOT_LEADER, Requests
 
 log = logging.getLogger(__name__)
 
-MAX_ENTRY_COMMANDS = 4096
+MAX_ENTRY_COMMANDS = 1024  # a node applies an entry in one step
 MAX_ENTRY_BYTES = 512 * 1024  # encoded; a request that is larger has an entry to itself
 GATHER_MS = 2.0  # where the peers are far away their answers are not waited for
+COME_BACK = 0.9  # the share of the clients that is waited for
 WORD_BYTES: Final = 5  # what a word takes in an entry beside its own bytes, at most
 COMMANDS_PER_TURN = 4096
 BYTES_PER_COMMAND = 16  # stored entries are counted by their size: about a short command's
@@ -74,20 +75,28 @@ class Proposals:
         self._core = core
         self._requests = requests
         self._gather_until = NEVER  # monotonic ms
+        self._expected = 0.0  # requests
+        self._urgent = False
 
     def add_system(self, words: Words) -> None:
         """Take a command of the leader itself, which is not delayed to gather more."""
         self.gathered.append(_OwnCommand([words], True, 2, lambda _answers: None))
-        self._gather_until = 0.0
+        self._urgent = True
+
+    def answered(self, requests: list[Request]) -> None:
+        """The last entry on its way has answered these."""
+        clients = [request for request in requests if not isinstance(request, _OwnCommand)]
+        self._expected = COME_BACK * (len(clients) + len(self.gathered))
+        self._gather_until = self._core.state.now + GATHER_MS
 
     def flush(self, now: float, at_ms: int) -> None:
         """Propose what has gathered, stamped at_ms (wall clock, ms), unless more may join it: as one entry,
         or as several that share a sync. now: monotonic ms."""
-        if self.inflight and self.gathered:
+        if not self._urgent and (self.inflight or len(self.gathered) < self._expected):
             self._gather_until = min(self._gather_until, now + GATHER_MS)
             if now < self._gather_until:
                 return
-        self._gather_until = NEVER
+        self._gather_until, self._expected, self._urgent = NEVER, 0.0, False
         while self.gathered:
             commands: list[Words] = []
             taken = count = size = 0
@@ -119,7 +128,7 @@ class Proposals:
 
     def hold_gathered(self) -> None:
         """Let what is not in the log wait for the next leader."""
-        gathered, self.gathered, self._gather_until = self.gathered, [], NEVER
+        gathered, self.gathered, self._urgent = self.gathered, [], False
         for request in gathered:
             self._requests.hold(request)
 
@@ -167,7 +176,7 @@ class Applier:
         self.configuration = configuration
         self._state = core.state
         self._machine = machine
-        self._inflight = proposals.inflight
+        self._proposals = proposals
         self._publish = publish
         self._silent_until = silent_until
         self._digests = digests
@@ -176,7 +185,7 @@ class Applier:
     def advance(self) -> bool:
         """Apply committed entries, answer their requests and tell their news, up to the turn's bounds.
         Returns whether more is left."""
-        machine, inflight, commands = self._machine, self._inflight, 0
+        machine, inflight, commands = self._machine, self._proposals.inflight, 0
         while machine.applied_index < self._state.commit_index and commands < COMMANDS_PER_TURN:
             if not inflight or inflight[0].index > machine.applied_index + 1:
                 commands += self._apply_stored()
@@ -189,14 +198,16 @@ class Applier:
                 request.answer(replies[at : at + len(request.commands)])
                 at += len(request.commands)
             commands += at
+            if not inflight:
+                self._proposals.answered(own.requests)
         for _ in range(min(len(self._news), NEWS_PER_TURN)):
             self._publish(*self._news.popleft())
         return bool(self._news) or machine.applied_index < self._state.commit_index
 
     def _apply_stored(self) -> int:
         first, end = self._machine.applied_index + 1, self._state.commit_index + 1
-        if self._inflight:  # someone may wait for the entries from there on
-            end = min(end, self._inflight[0].index)
+        if self._proposals.inflight:  # someone may wait for the entries from there on
+            end = min(end, self._proposals.inflight[0].index)
         entries = self._state.log.entries(first, end, BYTES_PER_READ)
         commands = 0
         for entry in entries:
@@ -210,13 +221,15 @@ class Applier:
 
     def _applied(self) -> int:
         """An entry is applied, all of it. Returns for how many commands its work on followers counts."""
-        machine = self._machine
+        machine, events = self._machine, self._machine.ledger.events
         new = machine.applied_index > self._silent_until
-        news = machine.take_events()
+        news = events.take()
         if new:
             self._news.extend(news)
         if machine.applied_index == self._silent_until:
-            machine.ledger.events.forget_counts()  # an earlier run has counted what was applied again
-        if machine.take_digest_due():
+            events.forget_counts()  # an earlier run has counted what was applied again
+        if machine.digest_due:
+            machine.digest_due = False
             self._digests.applied(new and self._state.commit_index - machine.applied_index <= LIVE_ENTRIES)
-        return machine.ledger.events.take_worked_on() * COMMANDS_PER_FOLLOWER
+        worked_on, events.worked_on = events.worked_on, 0
+        return worked_on * COMMANDS_PER_FOLLOWER

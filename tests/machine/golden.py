@@ -56,7 +56,7 @@ def read(machine: Machine, words: Words, now_ms: int) -> Reply:
 
 def published(machine: Machine) -> list[tuple[str, str]]:
     """(channel, message) of all that happened since the last call."""
-    return machine.take_events()
+    return machine.ledger.events.take()
 
 
 def documents(machine: Machine) -> list[dict[str, Any]]:

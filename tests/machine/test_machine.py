@@ -69,20 +69,20 @@ def test_a_command_from_a_newer_version_stops_the_node(words: list[bytes], want_
 
 
 @pytest.mark.parametrize("want_replies", [True, False])
-def test_a_comparison_of_digests_changes_nothing_and_is_told_once(want_replies: bool) -> None:
+def test_a_comparison_of_digests_changes_nothing_and_is_noted(want_replies: bool) -> None:
     machine, other = Machine("c"), Machine("c")
-    assert not machine.take_digest_due()
+    assert not machine.digest_due
     replies = machine.apply_commands(*entry(1, [b"SET", b"k", b"v"], [b"~DIGEST"]), want_replies)
     assert replies == (["OK", "OK"] if want_replies else [])
     other.apply_commands(*entry(1, [b"SET", b"k", b"v"]))
     assert machine.digest() == other.digest()
-    assert machine.take_digest_due()
-    assert not machine.take_digest_due()
+    assert machine.digest_due
+    machine.digest_due = False
     machine.apply_commands(*entry(2, [b"~DIGEST", b"x"]), want_replies)
-    assert not machine.take_digest_due(), "it takes no argument"
+    assert not machine.digest_due, "it takes no argument"
     machine.apply_commands(*entry(3, [b"~DIGEST"]), want_replies)
     machine.become(Machine("c"))
-    assert not machine.take_digest_due()
+    assert not machine.digest_due
 
 
 # --- reads ---

@@ -136,7 +136,7 @@ def commands(data: bytes) -> None:
     check(digest == silent.digest(), "another digest where no replies are wanted")
     check(digest == restored.digest(), "another digest after a snapshot")
     live.ledger.pull(1000)
-    live.take_events()
+    live.ledger.events.take()
 
 
 def _answerable(reply: Reply) -> None:

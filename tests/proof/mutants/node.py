@@ -140,8 +140,8 @@ MUTANTS = (
     Mutant(
         56,
         "raft/worker/requests.py",
-        "        self._taken = [request for request in self._taken if not request.done]\n",
-        "",
+        "        self._commands = 0\n        for request",
+        "        for request",
         "answered commands are counted as pending: in the end all are refused",
     ),
     Mutant(

@@ -10,7 +10,7 @@ from raft.core.messages import ReadIndexRequest, ReadIndexResponse
 from raft.core.state import Role
 from raft.peers.messages import Forward, ForwardReply
 from raft.worker.admin import worker_command
-from raft.worker.reads import is_slow
+from raft.worker.reads import READS_PER_TURN, is_slow
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, TIMEOUT_MIN, Bench, Waiter, following, is_error
 
 GET = [b"GET", b"a"]
@@ -249,6 +249,16 @@ def test_slow_reads_are_answered_one_a_turn_so_that_heartbeats_come_between(word
     bench.turn()
     assert plain.answer == b"$1\r\n1\r\n"
     assert bench.node.wait_s() > 0
+
+
+def test_a_turn_answers_a_bounded_number_of_reads() -> None:
+    bench = leader()
+    waiters = [bench.submit(*[GET] * (READS_PER_TURN // 2)) for _ in range(3)]
+    bench.turn()
+    bench.ack(3)
+    assert [waiter.times for waiter in waiters] == [1, 1, 0] and bench.node.wait_s() == 0
+    bench.turn()
+    assert waiters[2].times == 1
 
 
 def test_slow_reads_and_commands_for_the_worker_are_known_in_any_case() -> None:

@@ -461,6 +461,16 @@ def test_a_refused_connection_brings_the_election_forward() -> None:
 # --- the end ------------------------------------------------------------------------------------------
 
 
+def test_a_request_of_a_turn_that_fails_hears_that_it_was_not_executed() -> None:
+    bench = following()
+    waiter = bench.client(SET)
+    bench.node.post(lambda _now: print(1 / 0))
+    with pytest.raises(ZeroDivisionError):
+        bench.node.turn([], [waiter.request])
+    bench.node.answer_all()
+    assert is_error(waiter.answer, "CLUSTERDOWN")
+
+
 def test_run_ends_with_an_answer_for_everybody() -> None:
     bench = Bench()
     waiters = [bench.submit(SET), bench.submit([b"GET", b"a"])]

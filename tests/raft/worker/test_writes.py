@@ -101,6 +101,34 @@ def test_they_gather_for_a_moment_only() -> None:
     assert len(bench.logged()) == before + 1
 
 
+@pytest.mark.parametrize("come_back", [9, 8])
+def test_the_next_entry_waits_a_moment_for_most_of_the_clients_that_were_answered(come_back: int) -> None:
+    bench = leading()
+    for _ in range(10):
+        bench.submit([b"INCR", b"n"])
+    bench.turn()
+    bench.ack()
+    before = len(bench.logged())
+    for _ in range(come_back):
+        assert len(bench.logged()) == before
+        bench.submit([b"INCR", b"n"])
+        bench.turn(after_ms=0.01)
+    if come_back == 8:
+        assert len(bench.logged()) == before and bench.node.wait_s() <= 0.001
+        bench.turn(after_ms=GATHER_MS)
+    assert [len(commands) for commands in bench.logged()[before:]] == [come_back]
+
+
+def test_a_client_that_is_alone_waits_for_no_other() -> None:
+    bench = leading()
+    for _ in range(3):
+        before = len(bench.logged())
+        bench.submit([b"INCR", b"n"])
+        bench.turn(after_ms=0.01)
+        assert len(bench.logged()) == before + 1
+        bench.ack()
+
+
 def test_commands_of_the_leader_itself_do_not_wait_and_take_along_who_does() -> None:
     bench = leading()
     bench.ask([b"INCR", b"n"])

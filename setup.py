@@ -1,8 +1,8 @@
 """`pip install .` compiles the modules that every command goes through; pyproject.toml says all else.
 
-mypyc makes C of typed Python as it is: the program stays the same and is 1.2 to 1.4 times as fast. Where
-there is no C compiler, or no Python headers, the program is installed as Python; CC=false in the environment
-asks for that. `super-node --version` says what it is. A checkout and an editable install are never compiled.
+mypyc makes C of typed Python as it is: the program stays the same and is faster. Where there is no C
+compiler, or no Python headers, the program is installed as Python; CC=false in the environment asks for that.
+`super-node --version` says what it is. A checkout and an editable install are never compiled.
 """
 
 from __future__ import annotations

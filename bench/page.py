@@ -168,8 +168,8 @@ def _followers(found: Found, amounts: Found) -> list[str]:
     return [
         f"{found['followers']:,} followers, each with a connection of its own and a turn every "
         f"{amounts['interval_s']:g} s; 2 % of them, others each time, miss it. MongoDB is one "
-        f"`{found['database']}` on the same cores. A step is one `RaftNode.turn` of any node, timed by "
-        f"bench/timed_node.py, for which raft/node.py runs uncompiled; steps below {LONG_MS:g} ms count as "
+        f"`{found['database']}` on the same cores. A step is all that a node's worker does between two waits, "
+        f"timed by bench/timed_node.py; steps below {LONG_MS:g} ms count as "
         f"{LONG_MS:g}.",
         _table(["", "measured", "goal", ""], rows),
         *_phases(found),

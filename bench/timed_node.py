@@ -1,7 +1,7 @@
-"""A node that prints the long steps of its worker. A step is one call of RaftNode.turn.
+"""A node that prints the long steps of its worker. A step is all between two waits for the sockets: reading
+them, and a turn.
 
-It runs the installed program where this Python has one, else the checkout. Compiled code would call `turn`
-past any wrapper, so raft/node.py alone is loaded from its source.
+It runs the installed program where this Python has one, else the checkout.
 """
 
 from __future__ import annotations
@@ -9,10 +9,11 @@ from __future__ import annotations
 import os
 import re
 import sys
+import threading
 import time
 from collections.abc import Sequence
 from importlib import import_module
-from importlib.util import find_spec, module_from_spec, spec_from_file_location
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -38,27 +39,27 @@ def steps_in(log: str) -> list[Step]:
     return [Step(*map(float, found)) for found in re.findall(r"long step: (\S+) (\S+) (\S+)\n", log)]
 
 
-def _time_turns() -> None:
-    spec = spec_from_file_location("raft.node", Path(import_module("raft").__path__[0], "node.py"))
-    assert spec is not None and spec.loader is not None
-    module = sys.modules["raft.node"] = module_from_spec(spec)
-    spec.loader.exec_module(module)
-    turn = module.RaftNode.turn
+def _time_steps() -> None:
+    poller = import_module("sockets").Poller  # never compiled, so its method can be replaced
+    wait, began, cpu = poller.wait, float("inf"), 0.0
 
-    def timed(*arguments: Any, **named: Any) -> Any:
-        began, cpu = time.monotonic(), time.thread_time()
-        result = turn(*arguments, **named)
+    def timed(self: Any, timeout_s: float) -> Any:
+        nonlocal began, cpu
+        if threading.current_thread().name != "raft-worker":
+            return wait(self, timeout_s)
         now = time.monotonic()
         if (clock_ms := 1000 * (now - began)) >= LONG_MS:
             os.write(1, b"long step: %.3f %.1f %.1f\n" % (now, clock_ms, 1000 * (time.thread_time() - cpu)))
-        return result
+        events = wait(self, timeout_s)
+        began, cpu = time.monotonic(), time.thread_time()
+        return events
 
-    module.RaftNode.turn = timed
+    poller.wait = timed
 
 
 if __name__ == "__main__":
     sys.path.pop(0)  # this folder
     if find_spec("super_node") is None:
         sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
-    _time_turns()
+    _time_steps()
     sys.exit(import_module("super_node").main())

@@ -168,7 +168,7 @@ def _followers(found: Found, amounts: Found) -> list[str]:
     return [
         f"{found['followers']:,} followers, each with a connection of its own and a turn every "
         f"{amounts['interval_s']:g} s; 2 % of them, others each time, miss it. MongoDB is one "
-        f"`{found['database']}` on the same cores. A step is all that a node's worker does between two waits, "
+        f"`{found['database']}` on the same cores. A step is what a worker does between two waits, "
         f"timed by bench/timed_node.py; steps below {LONG_MS:g} ms count as "
         f"{LONG_MS:g}.",
         _table(["", "measured", "goal", ""], rows),

@@ -30,8 +30,8 @@ import random
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import ExitStack, suppress
 from functools import partial
 from threading import get_ident
 
@@ -582,7 +582,7 @@ class RaftNode:
 
     # --- the worker's turn ----------------------------------------------------------------------------
 
-    def turn(self, messages: Sequence[tuple[int, PeerMessage]], requests: Sequence[Request] = ()) -> None:
+    def turn(self, messages: Iterable[tuple[int, PeerMessage]], requests: Iterable[Request] = ()) -> None:
         """Take everything that arrived meanwhile, let the core decide, carry out its effects, apply, answer.
         What arrived while the last fsync ran shares the next one: group commit."""
         state, router = self.core.state, self.router
@@ -590,8 +590,6 @@ class RaftNode:
         if now - self.now > state.options.election_timeout_min_ms:
             self.intervals.excuse()  # this process stood still
         self.now = router.requests.now = now
-        if router.requests.submitted:
-            requests = [*router.requests.take_submitted(), *requests]
         taken = [request for request in requests if router.requests.take(request)]  # answered, come what may
 
         # Peers first, then time: a heartbeat that has come prevents an election.
@@ -605,6 +603,8 @@ class RaftNode:
             self._keep_house_before_effects()
 
         # Clients: writes become one entry, or one message to the leader; reads ask for one read index.
+        if router.requests.submitted:
+            taken += filter(router.requests.take, router.requests.take_submitted())
         for request in taken:
             router.route(request)
         if router.forwarding.queue or router.forwarding.alone or router.forwarding.busy:
@@ -1025,9 +1025,10 @@ class RaftNode:
         try:
             self.router.requests.close()
             until = time.monotonic() + HURRY_S
-            while time.monotonic() < until and (unread := self._read_clients()):
-                for request in unread:
-                    request.fail(STOPPING)
+            with suppress(OSError):  # the poller may be what has failed
+                while time.monotonic() < until and (unread := self._read_clients()):
+                    for request in unread:
+                        request.fail(STOPPING)
             if self.client_port is not None:
                 self.client_port.close()
         except Exception:

@@ -27,7 +27,7 @@ DISK = "256m"
 MAX_RSS_MB, MAX_DESCRIPTORS, MAX_THREADS = 200, 150, 50
 THREADS = {  # what every node must have, beside a dialer for each peer
     "MainThread", "raft-worker", "election", "heartbeat", "disk-watch", "ping", "meter",
-    "projector", "segment-preparer", "raft-accept", "clients-acceptor", "http",
+    "projector", "segment-preparer", "raft-accept", "clients-acceptor", "client-handler", "http",
 }  # fmt: skip
 _STAMP = re.compile(r"^\d{4}-\d\d-\d\dT[\d:.]+Z")
 TIMING = {
@@ -192,8 +192,6 @@ class ChaosCluster(Cluster):
                 there = self.info(n)["threads"].split(",")
                 missing.clear()
                 missing.update(wanted.difference(there))
-                if not any(name.startswith("clients-") and name != "clients-acceptor" for name in there):
-                    missing.add("a handler of clients")
                 return not missing
 
             try:

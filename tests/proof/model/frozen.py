@@ -43,9 +43,9 @@ _STATE = """node_id identity founded configurations options rng term voted_for l
     progress heartbeat_due_ms quorum_near_until_ms round quorum_round rounds_sent lease_from_ms
     term_first_index broadcast_index reads early_reads departing transfer_target
     transfer_deadline_ms transfer_sent lease_void follower_reads
-    effects"""
+    leave_out_until_ms left_out_due_ms effects"""
 _PROGRESS = """next_index match_index match_round probing probe_sent inflight inflight_bytes acked_round
-    last_contact_ms disconnected_ms full catch_up_to catch_up_began_ms caught_up"""
+    last_contact_ms disconnected_ms left_out full catch_up_to catch_up_began_ms caught_up"""
 KNOWN_STATE, KNOWN_PROGRESS = frozenset(_STATE.split()), frozenset(_PROGRESS.split())
 KNOWN_READ = frozenset(("origin", "request_id", "read_index", "needed_round"))
 KNOWN_LOG = frozenset(
@@ -202,6 +202,8 @@ def thaw(frozen: Frozen, node: Node) -> None:
         votes=dict.fromkeys(frozen.votes, True),
         progress={view.peer: _progress(view) for view in frozen.progress},
         heartbeat_due_ms=NOW + OPTIONS.heartbeat_interval_ms,
+        leave_out_until_ms=NEVER,  # to leave a peer out only delays its messages, as the search does itself
+        left_out_due_ms=float("inf"),
         quorum_near_until_ms=NEVER,  # what was found by an earlier look is found again
         round=frozen.round,
         quorum_round=frozen.quorum_round,

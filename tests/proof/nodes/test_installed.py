@@ -61,9 +61,7 @@ def test_installed_nodes_and_those_of_the_checkout_are_one_cluster(tmp_path: Pat
 def test_the_simulation_finds_nothing_in_compiled_modules(modules: Path) -> None:
     probe = "import raft.core.core, raft.storage.log_store as s; print(raft.core.core.__file__, s.__file__)"
     assert [Path(file).suffix for file in python(modules, "-c", probe).split()] == [".so", ".so"]
-    # Compiled code is looked at between its calls to disk and network only, so that the checker misses steps.
-    # In a few schedules it then complains (59, 82, 123 …); from source, where it sees each call, they pass.
-    schedules = ("--first", "83", "--seeds", "40")
+    schedules = ("--seeds", "40")
     told = python(modules, "-m", "tests.proof.simulation", *schedules, "--jobs", "1", timeout_s=500)
     assert "40 of 40 schedules, 0 failed" in told
 

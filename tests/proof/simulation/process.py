@@ -270,8 +270,16 @@ class SimulatedNode:
             # As if its disk were full. This turn must not keep house: it would see that there is space.
             process.router.pass_reads_on = True
             process.housekeeping_ms = float("inf")
-        self.turn = Turn(lambda: process.turn(received))
+        self.turn = Turn(lambda: process.turn(self._looking_between(received)))
         return self.turn
+
+    def _looking_between(
+        self, received: Sequence[tuple[int, PeerMessage]]
+    ) -> Iterator[tuple[int, PeerMessage]]:
+        """In compiled code the checker would miss what a leader commits just before it is deposed."""
+        for message in received:
+            yield message
+            self.look()
 
     def end_turn(self) -> float:
         """The turn is over: how long the process sleeps if nothing arrives, ms by its own clock."""

@@ -122,10 +122,11 @@ class Checker:
             self._check_committed(node, seen.commit + 1, state.commit_index)
             seen.commit = state.commit_index
 
-    def settled(self, node: Node) -> None:
-        """A turn is over: all that the core knows as committed has been applied."""
+    def settled(self, node: Node, *, goes_on: bool = False) -> None:
+        """A turn is over: all that the core knows as committed has been applied. goes_on: the turn has
+        applied as much as one may, and the next one follows at once."""
         state, disk = node.running.state, node.disk
-        if len(node.applied) != state.commit_index:
+        if len(node.applied) > state.commit_index or (len(node.applied) < state.commit_index and not goes_on):
             violated(f"{node.node_id} applied {len(node.applied)} of {state.commit_index}")
         in_log = disk.log.configurations
         if len(in_log) > 1 and in_log[-2].index > len(self.committed):

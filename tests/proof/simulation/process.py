@@ -181,6 +181,11 @@ class SimulatedNode:
         """None while the process is down."""
         return None if self.process is None else self.process.core.state.role
 
+    @property
+    def unfinished(self) -> bool:
+        """Whether the last turn has left work for the next one."""
+        return self.process is not None and self.process._unfinished
+
     # --- life -------------------------------------------------------------------------------------------
 
     def start(self, rng: random.Random) -> None:

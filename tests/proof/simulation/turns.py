@@ -196,7 +196,7 @@ class Turns:
                 return
         host.turn = None
         sleep_ms = host.node.end_turn()
-        self.checker.settled(host.node)
+        self.checker.settled(host.node, goes_on=host.node.unfinished and not sleep_ms)
         if self.scenario.snapshots is not None:
             self._maintain_snapshots(host)
         if host.inbox or host.node.connections.lost:

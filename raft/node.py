@@ -778,9 +778,9 @@ class RaftNode:
             self.intervals.excuse()
         if self.full_disk.blocked:
             return
-        self.intervals.advance(now, self.at_ms)
         if not self.intervals.established:
             return
+        self.intervals.advance(now, self.at_ms)  # may propose each time: the rest must not wait for a gap
         if has_quorum and self.digests.due(now):
             self.router.proposals.add_system([b"~DIGEST"])
         projected = self.feed.serve(

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from ledger.outbox import ProjectionBatch
-from tests.raft.worker.runtime_support import Bench, following
+from tests.raft.worker.runtime_support import Bench, following, leading
 
 DEADLINE_S = 10.0
 
@@ -142,3 +142,17 @@ def test_closing_lets_the_projector_go(bench: Bench) -> None:
     projector.pull()
     assert projector.result(bench.feed.close) is None
     assert bench.feed.pull(None, DEADLINE_S) is None
+
+
+def test_the_projector_is_served_although_a_command_of_the_leader_is_always_on_its_way() -> None:
+    """Keys expire all the time here; pieces of intervals can follow each other so, too."""
+    bench = leading()
+    bench.ask(*[[b"SET", b"%d" % n, b"v", b"PX", b"%d" % (1 + n)] for n in range(100)])
+    bench.ack()
+    bench.ack()
+    bench.feed.written(1)
+    before = len(bench.logged())
+    for _ in range(10):
+        bench.ack()
+    names = [words[0] for commands in bench.logged()[before:] for words in commands]
+    assert names.count(b"~EXPIRE") >= 5 and b"~PROJECTED" in names

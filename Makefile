@@ -24,11 +24,11 @@ $(STAMP): requirements.lock
 	$(BIN)/pip install --disable-pip-version-check -r requirements.lock
 	@touch $@
 
-lock:  ## requirements.lock anew: the newest versions that requirements-dev.txt allows, for every Python from 3.11 on
+lock:  ## requirements.lock anew: the newest versions that tests/requirements.txt allows, for every Python from 3.11 on
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && $(PYTHON) -m venv "$$directory" && \
 	"$$directory/bin/pip" install --quiet --disable-pip-version-check uv && \
 	"$$directory/bin/uv" pip compile --quiet --upgrade --universal --python-version 3.11 --no-annotate \
-	  --custom-compile-command "make lock" --output-file requirements.lock requirements-dev.txt
+	  --custom-compile-command "make lock" --output-file requirements.lock tests/requirements.txt
 
 run: setup  ## the demo: database, three nodes and a fleet of followers on this machine; Ctrl-C ends it
 	$(BIN)/python super_node.py demo

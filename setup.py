@@ -20,11 +20,15 @@ from typing import Any
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
+FOLDERS = (
+    "runtime", "settings", "status", "security", "ledger", "machine", "database", "clients", "raft", "web",
+    "cli", "demo",
+)  # fmt: skip
 # All of them are compiled, or none. A module that defines a msgspec.Struct cannot be among them: mypyc drops
 # the options of such a class.
 COMPILED = (
     "clients/connection.py", "clients/port.py", "clients/request.py", "clients/resp.py",
-    "machine/keys.py", "machine/machine.py", "machine/strings.py", "meter.py",
+    "machine/keys.py", "machine/machine.py", "machine/strings.py", "status/meter.py",
     "raft/node.py",
     "raft/core/core.py", "raft/core/election.py", "raft/core/log.py", "raft/core/reads.py",
     "raft/core/replication.py", "raft/core/state.py",

@@ -12,7 +12,8 @@ import sys
 from collections.abc import Sequence
 from importlib import import_module
 
-from cli.options import PROGRAM, add_config, config_file
+from cli.options import add_config, config_file
+from runtime.program import PROGRAM, VERSION, how_it_runs, own_module
 
 NODE = "cli.node"  # runs where no command is given
 COMMANDS = {
@@ -84,15 +85,13 @@ def _run(arguments: Sequence[str]) -> int:
     parser = build_parser(arguments)
     options = parser.parse_args(arguments)
     if options.say_version:
-        from status import VERSION, how_it_runs  # here, as it needs a package
-
         print(f"super-node {VERSION}, {how_it_runs()}")
         return 0
     if options.command is None and options.id is None:
         parser.error("say which node to run (--id N) or give a command; --help lists them")
     if options.command is not None and options.id is not None:
         parser.error(f"--id N runs a node; it does not go with {options.command}")
-    module = import_module(COMMANDS[options.command][0] if options.command else NODE)
+    module = import_module(own_module(COMMANDS[options.command][0] if options.command else NODE))
     from settings import ConfigError  # here, as it needs a package
 
     try:
@@ -122,7 +121,7 @@ def build_parser(arguments: Sequence[str]) -> argparse.ArgumentParser:
     for name, (module, text) in COMMANDS.items():
         command = commands.add_parser(name, help=text, description=text)
         if name in arguments:
-            import_module(module).add_options(command)
+            import_module(own_module(module)).add_options(command)
     return parser
 
 

@@ -29,7 +29,7 @@ from cli.client import (
     whole_number,
 )
 from cli.dated_backups import drop_oldest, new_name
-from cli.options import PROGRAM, Between, add_config, add_json, addresses
+from cli.options import Between, add_config, add_json, addresses
 from cli.output import Advance, DoneSoFar, Stage, console, ended_by_sigterm, failed, print_json, progress_bar
 from cli.status import client_addresses, parse_info
 from cli.verify import ReadOnlyDisk
@@ -37,6 +37,7 @@ from raft.storage.disk import Disk, ensure_directory
 from raft.storage.errors import CorruptFileError, DiskFullError, StorageError
 from raft.storage.snapshot_format import SnapshotHeader
 from raft.storage.snapshots import NewSnapshotFile, SnapshotFile
+from runtime.program import PROGRAM
 from settings import SecuritySettings
 
 ASK_S = 5.0  # for one answer

@@ -9,8 +9,9 @@ import argparse
 import re
 from pathlib import Path
 
-from cli.options import PROGRAM, add_config, command_line
+from cli.options import add_config, command_line
 from cli.output import failed
+from runtime.program import PROGRAM
 from security.authority import make_ca, make_certificate
 from security.tls import client_name, node_name
 from settings import Settings, load_settings

@@ -17,8 +17,8 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from cli.options import PROGRAM
 from cli.tls_problems import client_files, shown_at, tls_problem, wrong_certificate
+from runtime.program import PROGRAM
 from security.pem import for_openssl
 from settings import ConfigError, Member, SecuritySettings, Settings, load_settings
 

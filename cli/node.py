@@ -25,12 +25,12 @@ from cli.options import command_line
 from database.client import DatabaseConfigError, check_uri
 from machine.rules import OtherReleaseError
 from raft.storage.errors import DamageError
+from runtime.program import VERSION, how_it_runs
+from runtime.sockets import end_with_parent, try_port
 from security.pem import UnfitFileError
 from security.quiet_log import QuietLog
 from security.users import UsersError
 from settings import ConfigError, Settings, load_settings, meant_path
-from sockets import end_with_parent, try_port
-from status import VERSION, how_it_runs
 
 # A full collection looks at every object of the state, and holds up all threads. The state has no cycles;
 # those that come up are young, and found by the smaller ones.

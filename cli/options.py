@@ -5,10 +5,9 @@ from __future__ import annotations
 import argparse
 import os
 import shlex
-import sys
 from pathlib import Path
 
-PROGRAM = "super-node" if Path(sys.argv[0]).name == "super-node" else "super_node.py"  # installed, or not
+from runtime.program import PROGRAM
 
 
 def config_file() -> Path:
@@ -19,7 +18,7 @@ def config_file() -> Path:
 def command_line(config: Path, *words: str) -> str:
     """What a person types for this command, with --config where it is needed."""
     named = () if config == config_file() else ("--config", str(config))
-    return shlex.join((PROGRAM, *words, *named))
+    return f"{PROGRAM} {shlex.join((*words, *named))}"
 
 
 def add_config(parser: argparse.ArgumentParser) -> None:

@@ -17,7 +17,7 @@ from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, T
 from rich.table import Table
 from rich.text import Text
 
-from cli.options import PROGRAM
+from runtime.program import PROGRAM
 
 Stage = Callable[[str, int | None], None]  # what is being done now; how much there is, None: nobody knows
 Advance = Callable[[int], None]  # so much more is done

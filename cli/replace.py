@@ -23,7 +23,7 @@ import msgspec
 
 from cli.client import TRY_AGAIN, Link, LinkLost, client_address, error_text, fields
 from cli.node import check_address, check_data_dir
-from cli.options import PROGRAM, add_config, add_json, command_line
+from cli.options import add_config, add_json, command_line
 from cli.output import ended_by_sigterm, failed, print_json, tell_step
 from cli.status import ask_cluster, ask_node
 from raft.core.configuration import Server
@@ -32,6 +32,7 @@ from raft.storage import confirmed, identity
 from raft.storage.disk import Disk, ensure_directory
 from raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
 from raft.storage.identity import DirectoryLock
+from runtime.program import PROGRAM
 from settings import Member, SecuritySettings, Settings, load_settings
 
 ANSWER_S = 5.0  # for one answer

@@ -25,7 +25,7 @@ import msgspec
 from rich.markup import escape
 
 from cli.came_later import CameLater, LaterError, bring_up_to_date, later_lines, to_warning
-from cli.options import PROGRAM, add_config, add_json
+from cli.options import add_config, add_json
 from cli.output import Advance, DoneSoFar, Stage, console, ended_by_sigterm, failed, print_json, progress_bar
 from cli.status import duration
 from cli.verify import LoadedFile, load_file, verify
@@ -41,6 +41,7 @@ from raft.storage.errors import CorruptFileError, DiskFullError, StorageError
 from raft.storage.hard_state import HardStateFile
 from raft.storage.identity import new_identity
 from raft.storage.snapshots import SnapshotStore
+from runtime.program import PROGRAM
 from settings import Settings, load_settings
 
 TEMPORARY = ".restore-"

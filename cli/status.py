@@ -26,8 +26,9 @@ from cli.client import (
     error_text,
     whole_number,
 )
-from cli.options import PROGRAM, Between, add_config, add_json
+from cli.options import Between, add_config, add_json
 from cli.output import console, print_json
+from runtime.program import PROGRAM
 from settings import Member, SecuritySettings, Settings
 from status import ENDS_SOON_DAYS
 

@@ -19,10 +19,10 @@ from pathlib import Path
 
 from clients.connection import REDIS_VERSION, Connection, ServerState
 from commands import ANY, CONNECTION, Reply, Words, command
-from meter import by_shown_name
 from security.ports import most_clients
 from settings import Member
 from status import NodeStatus
+from status.meter import by_shown_name
 
 _command = partial(command, kind=CONNECTION, group="cluster")
 

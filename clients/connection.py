@@ -34,13 +34,13 @@ from commands import (
     glob_matcher,
     lookup,
 )
-from meter import SLOW_S, Meter
+from runtime.sockets import Poller, Stream, send, send_waiting
 from security.quiet_log import QuietLog
 from security.tls import TlsSocket
 from security.users import User, Users
 from settings import Settings
-from sockets import Poller, Stream, send, send_waiting
 from status import NodeStatus
+from status.meter import SLOW_S, Meter
 
 REDIS_VERSION = "7.2.0"  # the Redis whose behaviour clients may rely on
 

@@ -37,9 +37,9 @@ from commands import (
     shown,
 )
 from machine.arguments import SYNTAX_ERROR
-from meter import KEPT_COMMANDS, SLOW_S
 from security.ports import most_clients
 from security.users import WRONG_PASS, User
+from status.meter import KEPT_COMMANDS, SLOW_S
 
 _connection = partial(command, kind=CONNECTION, group="connection")
 _server = partial(command, kind=CONNECTION, group="server")

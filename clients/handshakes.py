@@ -14,9 +14,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from clients.connection import close_gently, shown_address
+from runtime.sockets import Stream
 from security import ports
 from security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
-from sockets import Stream
 
 DEADLINE_S = 10.0
 LEAST = 100  # handshakes for which there is room, however many clients are connected, if descriptors allow

@@ -29,8 +29,8 @@ from clients.request import Request
 from clients.resp import NULL_ARRAY, array_items, encode_reply
 from clients.transactions import AskWorker, queue_instead, refused, unfit
 from commands import CONNECTION, LEADER, NODE, PLAIN, READ, Command, Error, Reply, Words
+from runtime.sockets import Buffer, receive_bytes
 from security.users import permitted
-from sockets import Buffer, receive_bytes
 
 log = logging.getLogger(__name__)
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from commands import OK, Error, Reply, Simple
-from sockets import in_c
+from runtime.sockets import in_c
 
 OK_BYTES: Final = b"+OK\r\n"
 NULL_ARRAY: Final = b"*-1\r\n"

@@ -22,13 +22,13 @@ from clients.connection import Backend, Connection, ServerState, close_gently, s
 from clients.handler import Handler
 from clients.handshakes import Handshakes
 from clients.port import ClientPort
-from meter import Meter
+from runtime.sockets import Poller, Stream, listen
 from security import ports
 from security.quiet_log import QuietLog
 from security.tls import Certificates
 from security.users import Users
 from settings import Settings
-from sockets import Poller, Stream, listen
+from status.meter import Meter
 
 OnClient = Callable[[Stream, object], None]
 OnFatal = Callable[[str, BaseException], None]

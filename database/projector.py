@@ -33,8 +33,8 @@ from database.writer import (
     RefusedDocumentError,
 )
 from ledger.outbox import ProjectionBatch
-from meter import DATABASE, Meter
 from settings import redact_uri
+from status.meter import DATABASE, Meter
 
 logger = logging.getLogger(__name__)
 

@@ -28,7 +28,7 @@ from rich.text import Text
 
 from cli.client import OPEN, Link, LinkLost, client_address
 from cli.node import StopSignal, TextFormatter
-from cli.options import PROGRAM, Between, add_config
+from cli.options import Between, add_config
 from cli.output import failed
 from cli.status import ask_cluster
 from demo.fleet import Flaky, fleet
@@ -45,6 +45,7 @@ from demo.plan import (
 from demo.protection import ADMIN, MONITOR, Protection, protect
 from demo.story import Story
 from raft.worker.startup import policy
+from runtime.program import PROGRAM
 from settings import DEMO_CLUSTER, Member, Settings, load_settings, settings_from
 
 MODULE = Path(__file__).resolve().parent.parent / "super_node.py"

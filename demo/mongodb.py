@@ -23,8 +23,8 @@ from pymongo.errors import OperationFailure, PyMongoError
 from database.client import DatabaseConfigError, new_client
 from database.documents import COLLECTIONS
 from demo.plan import DemoError, port_free
+from runtime.sockets import try_port
 from settings import DEMO_CLUSTER, DatabaseSettings, is_loopback, redact_uri
-from sockets import try_port
 
 MONGOD = "mongod"
 STAND_IN = "secantusd-py"
@@ -44,7 +44,7 @@ ROOT = Path(__file__).resolve().parent.parent
 _LAUNCHER = """
 import os, signal, sys
 sys.path.insert(0, sys.argv[1])
-from sockets import end_with_parent
+from runtime.sockets import end_with_parent
 end_with_parent(int(sys.argv[2]), signal.SIGKILL)
 os.execv(sys.argv[3], sys.argv[3:])
 """

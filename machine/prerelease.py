@@ -42,7 +42,7 @@ from machine.machine import Machine
 from machine.rules import OtherReleaseError
 from machine.sessions import ANSWER_COST, PRINT_BYTES, SESSION_COST, Session, SessionTable, decode_batch
 from machine.snapshot import MAGIC, SnapshotFormatError
-from status import VERSION
+from runtime.program import VERSION
 
 NAME = "74e8c6b"
 T = TypeVar("T")

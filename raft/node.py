@@ -42,7 +42,6 @@ from clients.request import NEVER, Request
 from clients.server import ClientServer
 from database.report import Records
 from machine.rules import OtherReleaseError
-from meter import BAN, CERTIFICATE, CLOCK, LOOK_S, NO_QUORUM, Meter
 from raft.core.configuration import Configuration, Server, encode_configuration
 from raft.core.core import RaftCore
 from raft.core.effects import Effects
@@ -90,12 +89,13 @@ from raft.worker.startup import (
 from raft.worker.status_board import StatusBoard
 from raft.worker.summary import LedgerSummary
 from raft.worker.writes import Applier
+from runtime.sockets import Stream
 from security.quiet_log import QuietLog
 from security.tls import Certificates, certificates_of
 from security.users import Users
 from settings import Member, Settings, load_settings
-from sockets import Stream
 from status import ENDS_SOON_DAYS, Figures, NodeStatus, why_no_quorum
+from status.meter import BAN, CERTIFICATE, CLOCK, LOOK_S, NO_QUORUM, Meter
 from web.metrics import Metrics
 from web.server import HttpServer
 

@@ -21,9 +21,9 @@ from urllib.parse import quote, unquote
 
 from cryptography import x509
 
+from runtime.sockets import Buffer, receive, send
 from security.pem import UnfitFileError, for_openssl, read_certificates
 from settings import TlsSettings
-from sockets import Buffer, receive, send
 
 FIRST_BYTE = b"\x16"  # of every TLS connection
 RECORD_BYTES = 17 * 1024  # the largest piece that TLS encrypts in one, with what it adds

@@ -20,9 +20,9 @@ from prometheus_client.metrics_core import (
 from prometheus_client.registry import Collector
 
 from ledger.state import Ledger
-from meter import Histogram, Meter, by_shown_name
 from security.users import Users
 from status import APPLYING, NodeStatus
+from status.meter import Histogram, Meter, by_shown_name
 from web.pages import Page
 
 _NOT_EXECUTED = ("CLUSTERDOWN", "BUSY", "INDETERMINATE")  # errors of commands that a majority has not taken

@@ -13,9 +13,9 @@ from typing import Any
 import msgspec
 
 from commands import Error
-from meter import Meter
 from settings import Member
 from status import Figures, History, NodeStatus, why_no_quorum, why_not_ready
+from status.meter import Meter
 from web.pages import Later, Page, json_page
 
 FRESH_S = 1.0

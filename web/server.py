@@ -29,13 +29,13 @@ from clients.connection import MOST_WRONG_SECRETS
 from clients.request import BUSY, Request
 from commands import Error
 from database.report import Records
-from meter import Meter
+from runtime.sockets import Buffer, Poller, Stream, listen, receive_bytes
 from security import ports
 from security.quiet_log import QuietLog
 from security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
 from security.users import Users
-from sockets import Buffer, Poller, Stream, listen, receive_bytes
 from status import NodeStatus
+from status.meter import Meter
 from web.pages import TEXT, Later, Page
 from web.site import Header, Site
 

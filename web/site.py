@@ -19,10 +19,10 @@ import clients.cluster_commands  # noqa: F401
 import ledger.queries  # noqa: F401  # both have commands that needed() names
 from commands import Error, Words
 from database.report import Records
-from meter import Meter
 from security.users import WRONG_PASS, Users, permitted
 from settings import is_loopback
 from status import NodeStatus
+from status.meter import Meter
 from web import api
 from web.overview import Overview
 from web.pages import JSON, ONLY_READING, TEXT, Later, Page, answer

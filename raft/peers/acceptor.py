@@ -19,10 +19,10 @@ from raft.peers.handshake import (
     receive,
     wrap_incoming,
 )
+from runtime.sockets import Stream
 from security import ports
 from security.quiet_log import QuietLog
 from security.tls import Certificates
-from sockets import Stream
 
 MAX_HANDSHAKES = 32
 

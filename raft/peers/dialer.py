@@ -15,9 +15,9 @@ from typing import Any, NamedTuple
 
 from machine.rules import FIRST
 from raft.peers.handshake import Address, HandshakeError, NoTlsError, Welcome, wrap_outgoing
+from runtime.sockets import Stream
 from security.quiet_log import QuietLog
 from security.tls import Certificates
-from sockets import Stream
 
 CONNECT_TIMEOUT_S = 1.0  # one SYN: the second would leave after 1 s, and a new dial does as well
 STABLE_S = 1.0  # a connection that lived so long was a success

@@ -31,8 +31,8 @@ from raft.peers.frames import (
     FrameType,
     encode_frame,
 )
+from runtime.sockets import Stream
 from security.tls import FIRST_BYTE, Certificates, TlsSocket, node_name, reason
-from sockets import Stream
 
 PROTOCOL_VERSION = 2  # what the messages mean; WIRE_VERSION in frames.py is how they are framed
 DEADLINE_S = 2.0

@@ -8,7 +8,7 @@ from typing import Final
 from raft.peers.dialer import Incoming, Outgoing
 from raft.peers.frames import FrameDecoder, FrameType, MessageCodec, MessageError
 from raft.peers.messages import PeerMessage
-from sockets import Buffer, receive_bytes, send, send_waiting
+from runtime.sockets import Buffer, receive_bytes, send, send_waiting
 
 MESSAGES_A_READ: Final = 32  # of one peer in one turn, about: a flood of small ones shall not hold up others
 _FIRST_READ_BYTES = 4 * 1024

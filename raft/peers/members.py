@@ -35,9 +35,9 @@ from raft.peers.handshake import (
     introduce,
 )
 from raft.peers.links import PeerStatistics
+from runtime.sockets import Stream
 from security.quiet_log import QuietLog
 from security.tls import Certificates
-from sockets import Stream
 
 MAX_GUESTS = 16
 GUEST_LINGER_S = 10.0  # a guest that has been gone for so long is forgotten

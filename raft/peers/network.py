@@ -29,9 +29,9 @@ from raft.peers.handshake import PROTOCOL_VERSION, Address, Hello, PeerAddress
 from raft.peers.links import IncomingLink, OutgoingLink
 from raft.peers.members import Peers
 from raft.peers.messages import PeerMessage
+from runtime.sockets import Buffer, Poller, listen
 from security.quiet_log import QuietLog
 from security.tls import Certificates
-from sockets import Buffer, Poller, listen
 
 OUTBOX_BYTES = 64 * 1024 * 1024
 READ_BYTES = 256 * 1024  # per socket and turn, so that no peer starves the others

@@ -30,7 +30,7 @@ from enum import Enum
 from machine.machine import Machine
 from raft.storage.errors import DiskFullError
 from raft.storage.snapshots import SnapshotStore
-from sockets import end_with_parent
+from runtime.sockets import end_with_parent
 
 TIMEOUT_S = 1800.0
 NICE = 19

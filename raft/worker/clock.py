@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from math import inf
 from typing import Protocol
 
-from meter import CLOCK, Meter
+from status.meter import CLOCK, Meter
 
 TOLERANCE_MS = 2000  # a wall clock that differs by more from the others' is wrong
 JUMP_MS = 2 * TOLERANCE_MS  # smaller ones are no jumps: to begin to correct a clock moves it by TOLERANCE_MS

@@ -6,11 +6,11 @@ import logging
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from meter import FULL_DISK, Meter
 from raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
 from raft.storage.errors import DiskFullError
 from raft.worker.clock import Clock
 from raft.worker.outside import Storage
+from status.meter import FULL_DISK, Meter
 
 log = logging.getLogger(__name__)
 

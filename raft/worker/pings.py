@@ -6,8 +6,8 @@ import time
 from collections.abc import Container, Iterable
 from dataclasses import dataclass, field
 
-from meter import Histogram, Meter
 from status import Figures, Heard
+from status.meter import Histogram, Meter
 
 REMEMBERED_PINGS = 32  # per peer; an answer to an older ping comes too late to count
 MISSED_PINGS = 2  # unanswered in a row before a member counts as silent

@@ -14,7 +14,6 @@ from ledger.policy import Policy
 from machine.machine import Machine
 from machine.rules import OtherReleaseError
 from machine.snapshot import SnapshotFormatError
-from meter import Meter
 from raft.core.configuration import Configuration, ConfigurationFormatError, Server, decode_configuration
 from raft.core.state import CoreOptions
 from raft.storage.errors import IdentityError, StorageError
@@ -22,6 +21,7 @@ from raft.storage.identity import Identity
 from raft.storage.snapshots import SnapshotInfo, SnapshotStore
 from raft.worker.projection import ProjectorFeed
 from settings import Member, RaftSettings, Settings
+from status.meter import Meter
 
 log = logging.getLogger(__name__)
 

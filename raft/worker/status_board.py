@@ -9,7 +9,6 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from machine.machine import Machine
-from meter import Meter
 from raft.core.configuration import Configuration
 from raft.core.core import RaftCore
 from raft.core.state import CoreState, Role
@@ -22,6 +21,7 @@ from raft.worker.requests import Requests
 from raft.worker.snapshots import Snapshots
 from settings import Member, Settings
 from status import NodeStatus
+from status.meter import Meter
 
 _logger = logging.getLogger(__name__)
 

@@ -21,7 +21,7 @@ import super_node
 from cli.node import NodeSignals, configure_logging, supervise
 from machine.rules import OtherReleaseError
 from raft.storage.errors import FormatVersionError
-from status import VERSION
+from runtime.program import VERSION
 from tests.support.cluster import ROOT, Cluster
 from tests.support.waiting import eventually
 

@@ -14,10 +14,10 @@ from clients.request import BUSY, Request
 from clients.server import ClientServer
 from commands import LEADER, NODE, Command, Error, Words, lookup
 from machine.machine import Machine
+from runtime.sockets import Poller, Stream
 from security.tls import Certificates
 from security.users import Users
 from settings import LimitSettings, Member, Settings
-from sockets import Poller, Stream
 from status import NodeStatus
 from tests.support.policy import START_MS
 

@@ -14,8 +14,9 @@ from msgspec.structs import replace
 from redis.cluster import LoadBalancingStrategy, RedisCluster
 
 from clients.cluster_commands import cluster_id
+from runtime.program import VERSION
 from settings import Member
-from status import VERSION, Figures, Heard
+from status import Figures, Heard
 from tests.clients.clients_support import DEADLINE_S, Harness, Wire, make_status, resp
 
 

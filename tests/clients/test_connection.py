@@ -10,10 +10,10 @@ import pytest
 
 from clients import connection as connection_module
 from clients.connection import Connection, ServerState, close_gently
-from meter import Meter
+from runtime.sockets import Poller
 from security.users import Users
 from settings import Settings
-from sockets import Poller
+from status.meter import Meter
 from tests.clients.clients_support import DEADLINE_S, Wire
 
 

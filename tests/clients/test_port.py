@@ -14,10 +14,10 @@ from clients.handler import Handler
 from clients.port import ClientPort
 from clients.request import BUSY, Request
 from commands import Error
-from meter import Meter
+from runtime.sockets import Poller
 from security.users import Users
 from settings import LimitSettings, Settings
-from sockets import Poller
+from status.meter import Meter
 from tests.clients.clients_support import Backend, make_status, resp
 
 LIMIT = 1024

@@ -16,8 +16,8 @@ from clients.handler import Handler
 from clients.port import MAX_BATCH_COMMANDS
 from clients.request import BUSY
 from clients.server import ClientServer
+from runtime.sockets import ListenError, Poller
 from settings import Settings
-from sockets import ListenError, Poller
 from tests.clients.clients_support import DEADLINE_S, Backend, Harness, Wire, resp
 from tests.support.waiting import eventually
 

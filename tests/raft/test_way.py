@@ -20,7 +20,7 @@ from tests.support.nodes import Nodes
 
 ROOT = Path(__file__).resolve().parents[2]
 IN_C = {
-    "sockets.py": ("_send", "_receive", "_receive_bytes"),
+    "runtime/sockets.py": ("_send", "_receive", "_receive_bytes"),
     "clients/resp.py": ("split_commands", "encoded"),
 }
 Way = list[str]  # names of functions, in the order in which they are first entered

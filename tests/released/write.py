@@ -22,7 +22,7 @@ from typing import Any
 
 import hiredis
 
-from status import VERSION
+from runtime.program import VERSION
 from tests.released.kept import CLUSTER, archive_of
 from tests.support.asking import Words, connect, pack, read_replies
 from tests.support.ports import free_ports

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from raft import RaftNode
+from runtime.sockets import listen, try_port
 from security import ports
 from security.quiet_log import QuietLog
-from sockets import listen, try_port
 from tests.support.nodes import Nodes
 from tests.support.waiting import eventually
 

@@ -15,7 +15,7 @@ from raft import RaftNode
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
-MONITORING = Path(__file__).resolve().parents[2] / "monitoring"
+MONITORING = Path(__file__).resolve().parents[2] / "deploy/monitoring"
 
 
 @pytest.fixture(scope="module")

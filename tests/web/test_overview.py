@@ -10,8 +10,8 @@ from urllib.request import urlopen
 
 import pytest
 
-from meter import Meter
 from status import Figures, Heard, why_not_ready
+from status.meter import Meter
 from tests.support.cluster import running
 from tests.support.waiting import eventually
 from tests.web.web_support import status

@@ -15,8 +15,8 @@ import openpyxl
 import pytest
 
 from database.report import DAY, Records, ReportError
-from meter import Meter
 from settings import DatabaseSettings
+from status.meter import Meter
 from tests.database.test_report import TODAY, Story
 from tests.support.mongodb import new_server
 from tests.support.ports import free_port

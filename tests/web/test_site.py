@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from meter import Meter
 from security.users import Users
+from status.meter import Meter
 from tests.web.web_support import status
 from web.pages import Later, Page
 from web.site import Site, credentials

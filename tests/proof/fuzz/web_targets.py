@@ -12,7 +12,6 @@ import msgspec
 from clients.resp import encode_reply
 from commands import Error, RefusedError, Reply, Words
 from machine.machine import Machine
-from meter import Meter
 from raft.core.configuration import decode_configuration, encode_configuration
 from raft.peers.frames import MessageError
 from raft.peers.messages import ForwardReply
@@ -21,6 +20,7 @@ from raft.worker.summary import summary
 from security.users import Users
 from settings import Member
 from status import NodeStatus
+from status.meter import Meter
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.machine_targets import _answerable
 from tests.proof.fuzz.target import Feed, Target, check, piece

@@ -78,10 +78,10 @@ sys.exit(pytest.main(["-q", "tests/test_speedups.py"]))
 BROKEN_CLIENT = """
 import socket
 from clients.connection import Connection, ServerState
-from meter import Meter
+from status.meter import Meter
 from security.users import Users
 from settings import Settings
-from sockets import Poller
+from runtime.sockets import Poller
 
 server, (ours, theirs) = ServerState(None, Settings(), Poller(), Users(), Meter()), socket.socketpair()
 connection = Connection(ours, "there", server)

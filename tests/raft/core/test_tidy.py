@@ -8,12 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from setup import FOLDERS
+
 ROOT = Path(__file__).resolve().parents[3]
-PACKAGES = ("settings", "security", "raft", "clients", "machine", "ledger", "database", "web", "cli", "demo")
-SOURCES = sorted(
-    [*(path for name in PACKAGES for path in (ROOT / name).rglob("*.py"))]
-    + [ROOT / f"{name}.py" for name in ("commands", "sockets", "status", "meter")]
-)
+SOURCES = sorted([*(path for name in FOLDERS for path in (ROOT / name).rglob("*.py")), ROOT / "commands.py"])
 CORE = sorted((ROOT / "raft" / "core").glob("*.py"))
 LEDGER = sorted((ROOT / "ledger").glob("*.py"))
 
@@ -113,7 +111,7 @@ def test_core_and_ledger_touch_no_clock_thread_socket_or_file(path: Path) -> Non
 def test_the_ledger_has_no_randomness_and_knows_no_other_package_but_replies(path: Path) -> None:
     for module, _ in imports(parse(path)):
         assert module != "random", f"{name_of(path)} imports random"
-        ours = module.split(".")[0] in PACKAGES
+        ours = module.split(".")[0] in FOLDERS
         assert not ours or module == "commands" or module.split(".")[0] == "ledger", (
             f"{name_of(path)} imports {module}"
         )
@@ -153,9 +151,9 @@ def test_no_module_imports_itself_through_others() -> None:
 
 # Each layer imports only what stands in the lines above its own.
 LAYERS = (
-    ("commands", "settings", "sockets"),
+    ("runtime",),
+    ("commands", "settings"),
     ("status", "security"),
-    ("meter",),
     ("ledger",),
     ("machine", "database"),
     ("clients", "raft.core"),

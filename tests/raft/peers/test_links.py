@@ -13,7 +13,7 @@ from raft.peers.frames import MessageCodec
 from raft.peers.links import MESSAGES_A_READ, IncomingLink, PeerStatistics
 from raft.peers.messages import PeerMessage, Ping
 from raft.peers.network import READ_BYTES
-from sockets import Buffer
+from runtime.sockets import Buffer
 
 
 class Peer:

@@ -20,6 +20,8 @@ import sys
 import threading
 from typing import Any, Protocol, TypeVar
 
+from runtime.program import own_module
+
 SHORT_BYTES = 64 * 1024  # the kernel copies this in about 10 µs
 _PIECE_BYTES = 1 << 20
 _Function = TypeVar("_Function")
@@ -77,7 +79,7 @@ class Buffer:
 def in_c(name: str, twin: _Function) -> _Function:
     """The function of this name in _speedups.c if that was compiled; else its twin in Python."""
     try:
-        found: _Function = getattr(importlib.import_module("_speedups"), name)
+        found: _Function = getattr(importlib.import_module(own_module("runtime._speedups")), name)
     except ImportError:
         return twin
     return found

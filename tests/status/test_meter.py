@@ -6,7 +6,8 @@ import logging
 
 import pytest
 
-from meter import (
+from status import Figures, History
+from status.meter import (
     BAN,
     FULL_DISK,
     KEPT_COMMANDS,
@@ -17,7 +18,6 @@ from meter import (
     Meter,
     percentile_ms,
 )
-from status import Figures, History
 
 
 def test_each_duration_is_counted_in_the_first_bucket_that_holds_it() -> None:
@@ -82,7 +82,7 @@ def test_the_history_has_a_sample_each_step_and_keeps_an_hour() -> None:
 
 
 def told(caplog: pytest.LogCaptureFixture) -> list[str]:
-    return [record.getMessage() for record in caplog.records if record.name == "meter"]
+    return [record.getMessage() for record in caplog.records if record.name == "status.meter"]
 
 
 def test_a_trouble_is_told_in_the_same_words_everywhere(caplog: pytest.LogCaptureFixture) -> None:

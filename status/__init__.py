@@ -7,27 +7,15 @@ consistent moment. Nothing here decides anything in Raft.
 from __future__ import annotations
 
 from array import array
-from importlib.util import find_spec
 from math import nan
-from pathlib import Path
 
 import msgspec
 
+from runtime.program import VERSION
 from settings import Member
 
-VERSION = "0.5.0"
 ENDS_SOON_DAYS = 30  # before a certificate ends, operators are told
 APPLYING = 100  # entries that a node has not applied: more than writes under way leave
-
-
-def how_it_runs() -> str:
-    """Whether this program is compiled, and if not, why: for people."""
-    module = find_spec("raft.core.core")
-    if module is not None and not str(module.origin).endswith(".py"):
-        return "compiled"
-    if Path(__file__).with_name("setup.py").exists():
-        return "not compiled: a checkout runs from its sources"
-    return "not compiled: no C compiler, or no Python headers, were there when it was installed"
 
 
 class Figures(msgspec.Struct, frozen=True, kw_only=True, gc=False):

@@ -13,7 +13,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from clients.resp import read_commands
-from sockets import SHORT_BYTES, Buffer, receive, receive_bytes, send
+from runtime.sockets import SHORT_BYTES, Buffer, receive, receive_bytes, send
 from tests.clients.clients_support import resp
 
 Pair = tuple[socket.socket, socket.socket]

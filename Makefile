@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
 
 .DEFAULT_GOAL := help
-.PHONY: help setup installed lock run test test-python released proof check bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
+.PHONY: help setup installed release lock run test test-python released proof check bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' Makefile
@@ -48,7 +48,7 @@ released: setup  ## keep what this release stores and offers: every later one ha
 	$(BIN)/python -m tests.released.write
 
 proof: setup installed  ## the long evidence, in 25 minutes: broken clusters, simulation, model
-	$(BIN)/python -m pytest -n 2 --dist loadfile tests/proof
+	$(BIN)/python -m pytest -n 2 --dist loadfile tests/proof --ignore tests/proof/release
 	$(BIN)/python -m tests.proof.simulation --seeds 2000
 	$(BIN)/python -m tests.proof.model --jobs 2 --seconds 60
 
@@ -57,14 +57,21 @@ check: setup  ## lint, format, types
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 
-# The program as users install it: compiled, where a C compiler is there.
+# The source package, and the wheel that is built from it: compiled, where a C compiler is there.
+dist: $(STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' -o -name '*.pth' \) ! -path 'tests/*' ! -path 'bench/*') \
+      pyproject.toml requirements.txt config.yaml web/openapi.json $(wildcard web/static/* deploy/*)
+	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
+	$(BIN)/python -m build --quiet --outdir "$$directory/dist" && rm -rf dist *.egg-info && mv "$$directory/dist" dist
+
+release: dist  ## source package and wheel in dist/; each is installed in an empty environment, and pays a follower
+	$(BIN)/python -m pytest tests/proof/release
+	@ls dist/*
+
 INSTALLED := .venv-installed/bin/super-node
 installed: $(INSTALLED)  ## the program as pip installs it, in .venv-installed: a minute or two
-$(INSTALLED): requirements.lock pyproject.toml setup.py _speedups.c config.yaml \
-              $(wildcard *.py) $(shell find settings security raft clients machine ledger database web cli demo -name '*.py')
-	test -x .venv-installed/bin/pip || $(PYTHON) -m venv --clear .venv-installed
-	.venv-installed/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock .
-	touch $@
+$(INSTALLED): dist
+	$(PYTHON) -m venv --clear .venv-installed
+	.venv-installed/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock dist/*.whl
 
 BENCH ?=
 bench: bench-peers installed  ## all benchmarks, then docs/benchmarks.md, in 13 minutes at most: BENCH="--only million"

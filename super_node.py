@@ -2,6 +2,8 @@
 
 Each of these modules has add_options(parser) and run(options), which returns the exit code: 0 done, 1 failed,
 2 wrong arguments or settings. To add a command, write such a module and give it a line in COMMANDS.
+
+Installed, this is the package's __init__.py. Programs import the names in __all__ from it, here as there.
 """
 
 from __future__ import annotations
@@ -11,9 +13,16 @@ import os
 import sys
 from collections.abc import Sequence
 from importlib import import_module
+from typing import TYPE_CHECKING
 
 from cli.options import add_config, config_file
-from runtime.program import PROGRAM, VERSION, how_it_runs, own_module
+from runtime.program import INSTALLED, PROGRAM, VERSION, how_it_runs, own_module
+
+if TYPE_CHECKING:
+    from raft import RaftNode, raft_node_worker
+    from settings import ConfigError, load_settings
+
+__all__ = ["ConfigError", "RaftNode", "load_settings", "main", "raft_node_worker"]
 
 NODE = "cli.node"  # runs where no command is given
 COMMANDS = {
@@ -58,6 +67,14 @@ PACKAGES = {
 }
 
 
+def __getattr__(name: str) -> object:
+    """Imports a name of __all__ when it is asked for: most commands need no node."""
+    if name not in __all__:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    home = "settings" if name in ("ConfigError", "load_settings") else "raft"
+    return getattr(import_module(own_module(home)), name)
+
+
 def main(arguments: Sequence[str] | None = None) -> int:
     """Does what the arguments (default: the process's) ask for, and returns the exit code."""
     try:
@@ -67,7 +84,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except ModuleNotFoundError as error:
         if error.name not in PACKAGES:
             raise
-        cure = "run `make setup`, then use .venv/bin/python"
+        cure = "install super-node again" if INSTALLED else "run `make setup`, then use .venv/bin/python"
         print(f"{PROGRAM}: the package {error.name} is missing: {cure}", file=sys.stderr)
         return 2
     except BrokenPipeError:  # as in `payout --csv | head`: nobody reads the rest

@@ -40,7 +40,9 @@ def steps_in(log: str) -> list[Step]:
 
 
 def _time_steps() -> None:
-    poller = import_module("sockets").Poller  # never compiled, so its method can be replaced
+    installed = hasattr(import_module("super_node"), "__path__")
+    sockets = import_module("super_node.runtime.sockets" if installed else "runtime.sockets")
+    poller = sockets.Poller  # never compiled, so its method can be replaced
     wait, began, cpu = poller.wait, float("inf"), 0.0
 
     def timed(self: Any, timeout_s: float) -> Any:

@@ -25,7 +25,7 @@ from cli.options import command_line
 from database.client import DatabaseConfigError, check_uri
 from machine.rules import OtherReleaseError
 from raft.storage.errors import DamageError
-from runtime.program import VERSION, how_it_runs
+from runtime.program import VERSION, how_it_runs, own_module
 from runtime.sockets import end_with_parent, try_port
 from security.pem import UnfitFileError
 from security.quiet_log import QuietLog
@@ -204,8 +204,8 @@ def _stop(node: Node) -> bool:
 def _unexpected(error: Exception) -> bool:
     """Whether a failed start deserves a traceback: an OSError (port taken, no right) or an error of ours says
     all there is to say in its text."""
-    known = isinstance(error, (OSError, OtherReleaseError)) or type(error).__module__.startswith("raft.")
-    return not known
+    ours = type(error).__module__.startswith(own_module("raft."))
+    return not (ours or isinstance(error, (OSError, OtherReleaseError)))
 
 
 def configure_logging(level: str, style: str, name: str, stream: TextIO | None = None) -> None:

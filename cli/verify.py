@@ -39,6 +39,7 @@ from raft.storage.errors import (
 from raft.storage.node_storage import NodeStorage
 from raft.storage.record import FormatError, VersionMismatchError, decode_header, scan_segment
 from raft.storage.snapshots import SnapshotFile
+from runtime.program import own_module
 
 LARGE = 1 << 20  # bytes of a snapshot
 
@@ -292,7 +293,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Prints the report; 0 if all is sound, else 1 (also when a node is running there)."""
-    logging.getLogger("raft.storage").setLevel(logging.CRITICAL)  # the report says it better
+    logging.getLogger(own_module("raft.storage")).setLevel(logging.CRITICAL)  # the report says it better
     directory: Path = options.directory
     check = verify_backup if directory.is_file() else verify
     try:

@@ -15,9 +15,7 @@ import threading
 import time
 from collections.abc import Callable
 
-import clients.acl_commands  # its commands
-import clients.cluster_commands  # likewise
-import clients.slow_log  # noqa: F401  # likewise
+from clients import acl_commands, cluster_commands, slow_log  # noqa: F401  # their commands
 from clients.connection import Backend, Connection, ServerState, close_gently, shown_address
 from clients.handler import Handler
 from clients.handshakes import Handshakes

@@ -22,6 +22,7 @@ from pymongo.errors import PyMongoError
 from database.client import Connection, DatabaseConfigError, Document, new_client
 from database.documents import plain
 from database.faults import brief, fault_of
+from runtime.program import PROGRAM
 from settings import DatabaseSettings, redact_uri
 
 DAY = timedelta(days=1)
@@ -47,7 +48,7 @@ class AwayError(ReportError):
 class RefusalError(AwayError):
     """MongoDB does not let this client read."""
 
-    public = "MongoDB refuses this node: `super_node.py rewards` tells its operator why"
+    public = f"MongoDB refuses this node: `{PROGRAM} rewards` tells its operator why"
 
 
 class Line(NamedTuple):

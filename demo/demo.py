@@ -14,7 +14,6 @@ import shlex
 import shutil
 import signal
 import subprocess
-import sys
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -45,10 +44,9 @@ from demo.plan import (
 from demo.protection import ADMIN, MONITOR, Protection, protect
 from demo.story import Story
 from raft.worker.startup import policy
-from runtime.program import PROGRAM
+from runtime.program import INSTALLED, PROGRAM, START, own_module
 from settings import DEMO_CLUSTER, Member, Settings, load_settings, settings_from
 
-MODULE = Path(__file__).resolve().parent.parent / "super_node.py"
 STOP_S = 25.0  # for all nodes; then they are killed
 FIRST_LEADER_S = 30.0
 MOST_IN_VIEW = 5  # nodes whose addresses stay at the foot of the terminal
@@ -110,7 +108,7 @@ class Node:
         self.name = f"node-{member.id}"
         self.log_file = log_file
         self.end_is_told = False
-        command = [sys.executable, str(MODULE), "--id", str(member.id), "--config", str(config)]
+        command = [*START, "--id", str(member.id), "--config", str(config)]
         with log_file.open("ab") as log:
             self.process = subprocess.Popen(
                 [*command, "--die-with-parent", str(os.getpid())],
@@ -193,7 +191,7 @@ class Demo:
             self._protection = protect(self._data_dir.resolve(), DEMO_CLUSTER, hosts, names)
             self._security = self._protection.security
             tree["security"] = msgspec.to_builtins(self._security)
-        header = "# Written by `super_node.py demo`; database.uri comes from its environment.\n"
+        header = f"# Written by `{PROGRAM} demo`; database.uri comes from its environment.\n"
         self._config.write_text(header + yaml.safe_dump(tree, sort_keys=False), encoding="utf-8")
         return settings_from(tree), followers
 
@@ -252,7 +250,7 @@ class Demo:
         """All on one connection; with users each on its own, as it may speak for itself alone."""
         handler = logging.FileHandler(self._log_file("followers"), encoding="utf-8")
         handler.setFormatter(TextFormatter("followers"))
-        log = logging.getLogger("demo.follower")
+        log = logging.getLogger(own_module("demo.follower"))
         log.handlers, log.propagate = [handler], False
         log.setLevel(logging.INFO)
         nodes = [client_address(member) for member in self._members]
@@ -375,7 +373,7 @@ class Demo:
     def _show_where_to_look(self, settings: Settings) -> None:
         """The lines to copy; in a frame only where the frame would not cut them."""
         port, other = self._members[0].client_port, self._members[-1].client_port
-        program = PROGRAM if PROGRAM == "super-node" else f"{_shown(Path(sys.executable))} {_shown(MODULE)}"
+        program = PROGRAM if INSTALLED else " ".join(_shown(Path(word)) for word in START)
         missing = "" if shutil.which("redis-cli") else "    # sudo apt install redis-tools"
         as_admin, as_flaky = self._login(ADMIN), self._login("flaky-01")
         page, not_allowed = self._dashboard(self._members[0]), []

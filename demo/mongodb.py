@@ -23,6 +23,7 @@ from pymongo.errors import OperationFailure, PyMongoError
 from database.client import DatabaseConfigError, new_client
 from database.documents import COLLECTIONS
 from demo.plan import DemoError, port_free
+from runtime.program import ROOT, own_module
 from runtime.sockets import try_port
 from settings import DEMO_CLUSTER, DatabaseSettings, is_loopback, redact_uri
 
@@ -39,12 +40,11 @@ _TO_CONNECT = re.compile(
     "tls|tlsCAFile|tlsCertificateKeyFile|tlsInsecure|tlsAllow[a-z]+)="
 ).match
 
-ROOT = Path(__file__).resolve().parent.parent
 # Asks to be killed with the parent, then becomes the server. Arguments: ROOT, the parent's id, the command.
-_LAUNCHER = """
+_LAUNCHER = f"""
 import os, signal, sys
 sys.path.insert(0, sys.argv[1])
-from runtime.sockets import end_with_parent
+from {own_module("runtime.sockets")} import end_with_parent
 end_with_parent(int(sys.argv[2]), signal.SIGKILL)
 os.execv(sys.argv[3], sys.argv[3:])
 """
@@ -139,7 +139,7 @@ class EmbeddedServer:
         command = [path, *self._arguments(), *self._options]
         with self.log_path.open("ab") as log:
             self._process = subprocess.Popen(
-                [sys.executable, "-c", _LAUNCHER, str(ROOT), str(os.getpid()), *command],
+                [sys.executable, "-P", "-c", _LAUNCHER, str(ROOT), str(os.getpid()), *command],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=subprocess.STDOUT,

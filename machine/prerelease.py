@@ -42,7 +42,7 @@ from machine.machine import Machine
 from machine.rules import OtherReleaseError
 from machine.sessions import ANSWER_COST, PRINT_BYTES, SESSION_COST, Session, SessionTable, decode_batch
 from machine.snapshot import MAGIC, SnapshotFormatError
-from runtime.program import VERSION
+from runtime.program import PROGRAM, VERSION
 
 NAME = "74e8c6b"
 T = TypeVar("T")
@@ -61,8 +61,8 @@ class PrereleaseError(OtherReleaseError):
         source = " --connect HOST:PORT` (of another node: this one lacks entries)" if lacks_entries else "`"
         super().__init__(
             f"{where}: written by {NAME}, which had other rules than release {VERSION}. Type "
-            f"`super_node.py backup FILE{source} with the release that the cluster ran until now, then "
-            f"`super_node.py restore FILE` with this one"
+            f"`{PROGRAM} backup FILE{source} with the release that the cluster ran until now, then "
+            f"`{PROGRAM} restore FILE` with this one"
         )
 
 

@@ -89,6 +89,7 @@ from raft.worker.startup import (
 from raft.worker.status_board import StatusBoard
 from raft.worker.summary import LedgerSummary
 from raft.worker.writes import Applier
+from runtime.program import PROGRAM
 from runtime.sockets import Stream
 from security.quiet_log import QuietLog
 from security.tls import Certificates, certificates_of
@@ -382,7 +383,7 @@ class RaftNode:
         left_days, now = int((self.certificates.expires_s - time.time()) / 86400), self.clock.monotonic_ms()
         if left_days < ENDS_SOON_DAYS and now >= self._tell_end_at_ms:
             self._tell_end_at_ms = now + 86_400_000
-            cure = f"`super_node.py certs node {self.node_id}` makes a new one"
+            cure = f"`{PROGRAM} certs node {self.node_id}` makes a new one"
             self.meter.tell(CERTIFICATE, f"this node's certificate ends in {left_days} days: {cure}")
 
     def reload(self) -> None:

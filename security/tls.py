@@ -21,6 +21,7 @@ from urllib.parse import quote, unquote
 
 from cryptography import x509
 
+from runtime.program import PROGRAM
 from runtime.sockets import Buffer, receive, send
 from security.pem import UnfitFileError, for_openssl, read_certificates
 from settings import TlsSettings
@@ -288,7 +289,7 @@ class Holder(NamedTuple):
         """How it gets a new certificate."""
         return (
             f"where ca.key is, move {self.kind}-{self.name}.* away, "
-            f"type `super_node.py certs {self.kind} {self.name}`, and copy the new files over the old ones"
+            f"type `{PROGRAM} certs {self.kind} {self.name}`, and copy the new files over the old ones"
         )
 
 

@@ -16,6 +16,7 @@ from commands import Error, RefusedError
 from database.report import DAY, AwayError, Line, Records, ReportError, midnight, notes, to_csv, total
 from database.xlsx import to_xlsx
 from ledger.arguments import follower_id
+from runtime.program import PROGRAM
 from web.overview import Overview
 from web.pages import JSON, Later, Page, json_page
 
@@ -182,7 +183,7 @@ def _rewards(records: Records, first: datetime, last: datetime, members: bool, p
         raise RefusedError("NODATABASE MongoDB does not have all of these days yet: ask again later")
     lines = list(islice(records.lines(first, last + DAY, members=members), MOST_LINES + 1))
     if len(lines) > MOST_LINES:
-        raise RefusedError(f"ERR more than {MOST_LINES} followers: type super_node.py rewards --{kind}")
+        raise RefusedError(f"ERR more than {MOST_LINES} followers: type {PROGRAM} rewards --{kind}")
     together = total(lines)
     name = f"rewards-{first:%Y-%m-%d}-{last:%Y-%m-%d}.{kind}"
     disposition = ("Content-Disposition", f'attachment; filename="{name}"')

@@ -15,10 +15,10 @@ from collections.abc import Callable
 from pathlib import Path
 from urllib.parse import unquote_to_bytes
 
-import clients.cluster_commands  # noqa: F401
-import ledger.queries  # noqa: F401  # both have commands that needed() names
+from clients import cluster_commands  # noqa: F401  # has commands that needed() names
 from commands import Error, Words
 from database.report import Records
+from ledger import queries  # noqa: F401  # likewise
 from security.users import WRONG_PASS, Users, permitted
 from settings import is_loopback
 from status import NodeStatus

@@ -35,6 +35,7 @@ from raft.peers.handshake import (
     introduce,
 )
 from raft.peers.links import PeerStatistics
+from runtime.program import PROGRAM
 from runtime.sockets import Stream
 from security.quiet_log import QuietLog
 from security.tls import Certificates
@@ -258,7 +259,7 @@ class Peers:
             raise HandshakeError(
                 "copy",
                 f"node {peer_id} is still connected from {before[0]}:{before[1]}. Unless it has just moved, "
-                "stop the copy of it: `super_node.py restore` makes a second cluster",
+                f"stop the copy of it: `{PROGRAM} restore` makes a second cluster",
                 peer_id,
             )
         self.reached |= hello.dialed == (self._own.host, self._own.raft_port)
@@ -496,7 +497,7 @@ def _lost_directory(node_id: int) -> str:
 
 def how_to_replace(node_id: int) -> str:
     """What to do about a node that has lost its promises."""
-    return f"stop it, then type `super_node.py replace --id {node_id}` on its machine"
+    return f"stop it, then type `{PROGRAM} replace --id {node_id}` on its machine"
 
 
 def peer_addresses(state: CoreState) -> dict[int, PeerAddress]:

@@ -7,6 +7,7 @@ from collections.abc import Container
 from ipaddress import ip_address
 
 from raft.core.configuration import Configuration
+from runtime.program import PROGRAM
 from settings import ClusterSettings, Member
 
 
@@ -54,7 +55,7 @@ def why_no_election(
         if founded and not away and node_id in voters:
             return (
                 f"node {node_id} has no vote: its data directory is new, and the cluster is not. If most "
-                "nodes have lost their data, stop all and `super_node.py restore` a backup"
+                f"nodes have lost their data, stop all and `{PROGRAM} restore` a backup"
             )
     running = set(voters) - set(away)
     if not away or not configuration.has_quorum(running) or configuration.has_quorum(running - set(late)):

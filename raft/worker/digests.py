@@ -29,6 +29,7 @@ from raft.core.core import RaftCore
 from raft.peers.messages import DigestReport
 from raft.worker.child import ChildSnapshot, Result, fork_result
 from raft.worker.outside import Network
+from runtime.program import PROGRAM
 
 log = logging.getLogger(__name__)
 
@@ -166,7 +167,7 @@ class DigestComparison:
             raise DivergedError(
                 f"the state of node {me} has diverged: at index {own.index} its digest is {own.digest}, but "
                 f"that of nodes {by_digest[majority]}, a majority, is {majority}. It stops, so that nobody "
-                f"is served from it. Do not start it again on this data: `super_node.py replace --id {me}` "
+                f"is served from it. Do not start it again on this data: `{PROGRAM} replace --id {me}` "
                 "keeps it for analysis, and has the others give this node everything again"
             )
         self.agreed_index, self._undecided_since = own.index, 0
@@ -185,7 +186,7 @@ class DigestComparison:
             return
         self._named.add(self._state.node_id)
         shown = ", ".join(f"nodes {who}: {digest[:12]}…" for digest, who in by_digest.items())
-        cure = "compare their data, then `super_node.py restore` a snapshot of the node that is right"
+        cure = f"compare their data, then `{PROGRAM} restore` a snapshot of the node that is right"
         log.error(
             "the members' states differ at index %d (%s), and there is no verdict without a majority: %s",
             index, shown, f"the next comparison needs nodes {silent}" if silent else cure,

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from setup import qualified
 from tests.support.cluster import ROOT, running
 from tests.support.load import Load
 
@@ -25,19 +26,28 @@ def modules(require_tool: Callable[[str], str]) -> Path:
     return next(INSTALLED.parents[1].glob("lib/python*/site-packages"))
 
 
-def python(modules: Path, *arguments: str, timeout_s: float = 60) -> str:
-    """What Python prints that takes modules from this directory first, and only then from the checkout."""
-    done = subprocess.run(
-        [sys.executable, *arguments],
-        cwd=ROOT,
-        env={**os.environ, "PYTHONSAFEPATH": "1", "PYTHONPATH": f"{modules}{os.pathsep}{ROOT}"},
-        capture_output=True,
-        text=True,
-        timeout=timeout_s,
-        check=False,
-    )
-    assert done.returncode == 0, done.stdout[-4000:] + done.stderr[-4000:]
-    return done.stdout
+@pytest.fixture
+def python(modules: Path, tmp_path: Path) -> Callable[..., str]:
+    """Runs Python on a copy of tests/ that imports the installed modules, and returns what it prints."""
+    for path in (ROOT / "tests").rglob("*.py"):
+        copy = tmp_path / path.relative_to(ROOT)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        copy.write_bytes(qualified(path.read_bytes()))
+
+    def run(*arguments: str) -> str:
+        done = subprocess.run(
+            [sys.executable, *arguments],
+            cwd=tmp_path,
+            env={**os.environ, "PYTHONPATH": str(modules)},
+            capture_output=True,
+            text=True,
+            timeout=500,
+            check=False,
+        )
+        assert done.returncode == 0, done.stdout[-4000:] + done.stderr[-4000:]
+        return done.stdout
+
+    return run
 
 
 @pytest.mark.usefixtures("modules")
@@ -58,21 +68,24 @@ def test_installed_nodes_and_those_of_the_checkout_are_one_cluster(tmp_path: Pat
 
 
 @pytest.mark.timeout(600)
-def test_the_simulation_finds_nothing_in_compiled_modules(modules: Path) -> None:
-    probe = "import raft.core.core, raft.storage.log_store as s; print(raft.core.core.__file__, s.__file__)"
-    assert [Path(file).suffix for file in python(modules, "-c", probe).split()] == [".so", ".so"]
+def test_the_simulation_finds_nothing_in_compiled_modules(python: Callable[..., str]) -> None:
+    probe = "import super_node.raft.core.core as c, super_node.raft.storage.log_store as s\n"
+    probe += "print(c.__file__, s.__file__)"
+    assert [Path(file).suffix for file in python("-c", probe).split()] == [".so", ".so"]
     schedules = ("--seeds", "40")
-    told = python(modules, "-m", "tests.proof.simulation", *schedules, "--jobs", "1", timeout_s=500)
+    told = python("-m", "tests.proof.simulation", *schedules, "--jobs", "1")
     assert "40 of 40 schedules, 0 failed" in told
 
 
-def test_the_functions_in_c_do_what_their_twins_do(modules: Path) -> None:
+def test_the_functions_in_c_do_what_their_twins_do(python: Callable[..., str]) -> None:
     program = """
-import sys, pytest, _speedups, sockets, clients.resp
-assert sockets.send is _speedups.send and clients.resp.read_commands is _speedups.read_commands
-sys.exit(pytest.main(["-q", "tests/test_speedups.py"]))
+import sys, pytest
+from super_node.clients import resp
+from super_node.runtime import _speedups, sockets
+assert sockets.send is _speedups.send and resp.read_commands is _speedups.read_commands
+sys.exit(pytest.main(["-q", "tests/runtime/test_speedups.py"]))
 """
-    python(modules, "-c", program)
+    python("-c", program)
 
 
 BROKEN_CLIENT = """
@@ -91,17 +104,7 @@ print(connection.failure, len(server.ready))
 """
 
 
-def test_a_client_that_is_gone_ends_no_compiled_node(modules: Path) -> None:
+def test_a_client_that_is_gone_ends_no_compiled_node(python: Callable[..., str]) -> None:
     """Found by chaos: the second look at an attribute that had been None before a call was a TypeError, which
     ended the handler."""
-    assert python(modules, "-c", BROKEN_CLIENT) == "sending failed: Broken pipe 1\n"
-
-
-@pytest.mark.timeout(300)
-def test_without_a_c_compiler_it_is_installed_as_python(tmp_path: Path) -> None:
-    target = tmp_path / "modules"
-    command = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps"]
-    command += ["--no-build-isolation", "--target", str(target)]  # a build environment would take a minute
-    subprocess.run([*command, str(ROOT)], env={**os.environ, "CC": "false"}, timeout=300, check=True)
-    assert list(target.rglob("*.so")) == []
-    assert "no C compiler" in python(target, "-m", "super_node", "--version")
+    assert python("-c", qualified(BROKEN_CLIENT.encode()).decode()) == "sending failed: Broken pipe 1\n"

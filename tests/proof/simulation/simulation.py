@@ -14,6 +14,7 @@ import random
 from collections.abc import Callable
 from unittest.mock import patch
 
+from ledger import rewards
 from raft.core.configuration import encode_configuration
 from raft.core.state import Role
 from tests.proof.simulation.aftermath import Aftermath
@@ -166,7 +167,7 @@ class Simulation(FaultEvents, Aftermath):
 
     def run(self, steps: int) -> None:
         """`steps` events with faults, then healing; raises at the first thing that is not as it must be."""
-        with patch("ledger.rewards.PIECE", TURNS_A_PIECE[self.seed % len(TURNS_A_PIECE)]):
+        with patch.object(rewards, "PIECE", TURNS_A_PIECE[self.seed % len(TURNS_A_PIECE)]):
             for _ in range(steps):
                 self.step()
             self.expect_progress()

@@ -1,0 +1,59 @@
+"""For programs that import `raft` or `settings` from the installed package, as releases before 0.6.0 had it.
+
+super_node.pth has Python ask here once nothing else has such a name, so the user's own modules always win.
+`raft` leads to `super_node.raft`. In a program that has imported it so, the other old names work too.
+Elsewhere they fail as any missing module does, and say what to import: `try: import settings` must not
+find ours.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from importlib import import_module
+from importlib.abc import Loader, MetaPathFinder
+from importlib.machinery import ModuleSpec
+from importlib.util import find_spec
+from types import ModuleType
+
+from runtime.program import own_module
+
+_MOVED = {"meter": "status.meter", "sockets": "runtime.sockets"}
+
+
+class _Alias(Loader):
+    """Gives a module of ours a second name, without loading it twice."""
+
+    def __init__(self, real_name: str) -> None:
+        self._real_name = real_name
+
+    def exec_module(self, module: ModuleType) -> None:
+        real = import_module(self._real_name)
+        if hasattr(real, "__path__"):  # the alias has a path with nothing on it, so its parts are asked here
+            vars(module).update(__getattr__=lambda name: getattr(real, name))
+        else:
+            sys.modules[module.__name__] = real
+
+
+def find(asking: MetaPathFinder, name: str, path: Sequence[str] | None) -> ModuleSpec | None:
+    """What the finder `asking` of sys.meta_path answers for an old name, or for a module below one."""
+    first = name.partition(".")[0]
+    if name != first and not _is_alias(first):
+        return None
+    later = sys.meta_path[sys.meta_path.index(asking) + 1 :]
+    others = (finder for finder in later if getattr(finder, "__name__", "") != "SuperNodeOldNames")
+    if any(finder.find_spec(name, path) for finder in others):
+        return None
+    real_name = own_module(_MOVED.get(name, name))
+    if first == "raft" or _is_alias("raft"):
+        real = find_spec(real_name)
+        is_package = real is not None and real.submodule_search_locations is not None
+        return real and ModuleSpec(name, _Alias(real_name), is_package=is_package)
+    # Up: the finder, importlib's _find_spec, its caller. importlib.util.find_spec wants None, not an error.
+    if sys._getframe(3).f_code.co_name != "_find_and_load_unlocked":
+        return None
+    raise ModuleNotFoundError(f"No module named {name!r}; that of super node is {real_name} now", name=name)
+
+
+def _is_alias(name: str) -> bool:
+    return isinstance(getattr(sys.modules.get(name), "__loader__", None), _Alias)

@@ -37,7 +37,8 @@ class OpenInterval(msgspec.Struct, array_like=True):
     excuse: str | None = None  # why nobody is to blame for silence in it
 
     def is_gone(self, follower: Follower) -> bool:
-        """Who was excused for others so often in a row is gone for good, and no longer an excuse for them."""
+        """Whether the follower was excused `ban_threshold` times in a row because others were silent too.
+        Its misses then cost points, and excuse nobody else."""
         return follower.excused_in_row >= self.policy.ban_threshold
 
     def ends_at(self, interval_ms: int) -> int:
@@ -52,7 +53,7 @@ class ClosedInterval(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_
     opened_at: Time
     due_at: Time
     closed_at: Time
-    leader: int  # who closed it, in which term
+    leader: int  # the node that closed it
     term: Long
     expected: int  # turns: hit + missed + excused
     answered: int = msgspec.field(name="hit")
@@ -60,7 +61,7 @@ class ClosedInterval(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_
     excused: int
     earned: Long
     penalties: Long
-    excuse: str | None  # why those who did not answer are excused
+    excuse: str | None  # why the unanswered turns are excused
 
 
 class Verdict(msgspec.Struct, frozen=True, array_like=True):

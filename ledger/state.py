@@ -19,7 +19,7 @@ from ledger.outbox import DAY_MS, DEFAULT_BYTES, DayRow, IntervalRecord, Outbox,
 from ledger.policy import Policy
 
 # Everything that is replicated, by its path from a Ledger, with its type: a snapshot keeps it and the digest
-# covers it. Whoever gives the ledger a new field adds a line.
+# covers it. A new field of the ledger needs a line here.
 REPLICATED: dict[str, Any] = {
     "policy": Policy | None,
     "followers.members": list[str],
@@ -145,7 +145,7 @@ class Ledger:
         if context.rules >= 3:  # the log's time may have jumped, which ends no interval
             left_ms = min(max(left_ms, 0), length_ms)
         if context.rules >= 5 and interval is not None:
-            # Only this close counts: the error of many would add up, and who comes late loses its turn.
+            # Only this close counts: the errors of many would add up, and a late follower loses its turn.
             left_ms += (len(interval.turns) + self.intervals.undealt) // PIECE * PIECE_MS
         return max(0, (number - self.intervals.last - 1) * length_ms + left_ms)
 
@@ -289,7 +289,8 @@ class Events:
 
     def __init__(self) -> None:
         self._pending: list[tuple[str, str]] = []
-        self.worked_on = 0  # followers, one for each command and those of a piece; who applies counts anew
+        # Followers: one for each command, and all of a piece. The Applier reads it and sets it back to 0.
+        self.worked_on = 0
         self.forget_counts()
 
     def forget_counts(self) -> None:
@@ -303,7 +304,7 @@ class Events:
         self._pending.append(("turns", f"{interval} {due_at}"))
 
     def follower(self, follower_id: str, news: str) -> None:
-        """An outcome, or a warning, for those who follow one follower."""
+        """An outcome, or a warning, for the subscribers of one follower's channel."""
         self._pending.append((f"rewards:{follower_id}", news))
 
     def cluster(self, news: str) -> None:

@@ -69,7 +69,8 @@ def _take_intervals(ledger: Ledger, later: Later) -> None:
     if interval is not None and intervals.undealt:
         intervals.deal(ledger.followers, intervals.undealt)
     if interval is not None and verdict is not None and interval.number >= later.last_interval:
-        # The backup came between two pieces. Whoever has changed since may have been judged; the others wait.
+        # The backup came between two pieces. A follower that has changed since may have been judged
+        # already, so its turn goes; the others still wait for their piece.
         for name in {each.id for each in later.followers}.union(_changes(later)):
             interval.turns.pop(name, None)
         if not interval.turns:
@@ -124,7 +125,8 @@ def _take_turns(follower: Follower, later: Later, past: Sequence[PastOutcome]) -
             follower.missed += each.outcome == "missed"
             follower.excused += each.outcome == "excused"
     if follower.earned and not follower.answered:
-        follower.answered = 1  # at least: who never answered may be forgotten, with all that it has
+        # It has answered at least once. With 0 the ledger might forget the follower, and its balance too.
+        follower.answered = 1
     follower.recall([known[number] for number in sorted(known)])
 
 
@@ -196,7 +198,7 @@ def _take_payouts(ledger: Ledger, later: Later, context: Context) -> None:
         payout = ledger.payouts.setdefault(record.name, Payout(everybody, record.least))
         upto = [by_id[each.node].ordinal + 1 for each in made if each.node in by_id]
         payout.done = max((payout.done, *(each for each in upto if each <= payout.total)))
-        # Who had the place of somebody forgotten now stands behind all that there were.
+        # A follower that had taken a forgotten one's ordinal now has a new one, beyond the payout's total.
         payout.total = max((payout.total, *upto))
         if record.complete_at:
             payout.done = payout.total

@@ -302,9 +302,6 @@ def test_who_cannot_apply_the_rules_in_force_is_refused_and_told_the_cure(
     )
 
 
-V1_HELLO = {"cluster": CLUSTER, "protocol": 1, "from_id": 2, "to_id": 1, "run_id": "old release"}
-
-
 def test_a_version_to_come_is_refused_by_its_number_whatever_else_it_says(net: Any) -> None:
     one = net.make(1, {1: 0, 2: free_port()})
     with socket.create_connection(one.address) as sock:

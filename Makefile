@@ -33,7 +33,7 @@ lock:  ## requirements.lock anew: the newest versions that tests/requirements.tx
 run: setup  ## the demo: database, three nodes and a fleet of followers on this machine; Ctrl-C ends it
 	$(BIN)/python super_node.py demo
 
-test: setup  ## everything that a change can break, in under 4 minutes
+test: setup  ## everything that a change can break
 	$(BIN)/python -m pytest -n 3 --dist loadfile --ignore tests/proof
 
 test-python:  ## setup, the demo and what differs most between Pythons, with another one, in a minute: PYTHON=python3.14

@@ -1,7 +1,7 @@
 """Simulated schedules of faults: many on all cores, or one that is looked at.
 
 python -m tests.proof.simulation --seeds 20000 [--first N] [--jobs N]     many; failures are shrunk
-python -m tests.proof.simulation --seed 17 [--only f3-crash,...]          one, with its timeline
+python -m tests.proof.simulation --seed 17 [--only f5-crash,...]          one, with its timeline
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 # super node: one file for the whole cluster; node N finds itself by its id.
-# Every value below is also the default. Any key can be overridden from the environment, so that secrets stay
-# out of this file: SUPER_NODE_DATABASE__URI=mongodb://… (double underscore between levels).
+# Every value below is also the default.
+# Any key can be overridden from the environment, so that secrets stay out of this file:
+# SUPER_NODE_DATABASE__URI=mongodb://… (double underscore between levels).
 
 # Who belongs to the cluster.
 cluster:
@@ -51,7 +52,8 @@ storage:
 
 # The MongoDB in which rewards and intervals can be read.
 database:
-  # Where MongoDB answers. With a password in it, give it as SUPER_NODE_DATABASE__URI instead.
+  # Where MongoDB answers. All nodes need the same one. With a password in it, let nobody else read this file,
+  # or give it as SUPER_NODE_DATABASE__URI instead.
   uri: mongodb://127.0.0.1:27017
   # Name of the database; two clusters need two names.
   name: super_node
@@ -87,7 +89,8 @@ rewards:
   turn_every: 1
 
 # Who may talk to the nodes. Nothing is needed as long as they listen on this machine alone. Any other address wants
-# tls, client_tls and users_file, or insecure: true. `super_node.py certs init` is the first step, and says the next.
+# tls, client_tls and users_file, or insecure: true. `super-node init` makes all that for a new cluster;
+# for one that exists, `super-node certs init` is the first step, and says the next.
 security:
   # true: allow addresses other than loopback without protection – only on a network that you trust wholly.
   insecure: false
@@ -107,12 +110,12 @@ security:
   # File with the users and their rights, as Redis writes them, and with comments behind "# "; clients must then
   # log in. A node reads it again on SIGHUP and ACL LOAD.
   users_file: null
-  # The user as whom the commands of super_node.py log in: status, backup, replace, follower and so on.
+  # The user as whom the commands of super-node log in: status, cli, backup, replace, follower and so on.
   login:
     # Its name in users_file.
     user: null
     # Its secret, better as SUPER_NODE_SECURITY__LOGIN__SECRET=… than here. null: its certificate logs it in, the
-    # files client-NAME.pem and client-NAME.key beside tls.ca (`super_node.py certs client NAME` makes them).
+    # files client-NAME.pem and client-NAME.key beside tls.ca (`super-node certs client NAME` makes them).
     secret: null
 
 # What clients may take up on one node; at the bound they get a clear refusal.

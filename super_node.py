@@ -26,9 +26,11 @@ __all__ = ["ConfigError", "RaftNode", "load_settings", "main", "raft_node_worker
 
 NODE = "cli.node"  # runs where no command is given
 COMMANDS = {
+    "init": ("cli.init", "a new cluster: config.yaml, certificates, users, and a folder for each machine"),
     "demo": ("demo.demo", "everything on this machine: database, nodes and followers; Ctrl-C ends all of it"),
     "follower": ("demo.follower", "the reference follower: joins, answers its turns, survives lost nodes"),
     "status": ("cli.status", "what every node says of itself; exit 0 if there is a leader and all is well"),
+    "cli": ("cli.cli", "send a command to the cluster, logged in as config.yaml says"),
     "rewards": ("cli.rewards", "who earned what: turns, points and uptime of each follower, from MongoDB"),
     "payout": ("cli.payout", "claim what every follower has, once, and print the list to pay"),
     "payouts": ("cli.payouts", "which payouts there were, and which are still to be paid"),

@@ -1,5 +1,6 @@
-"""`super_node.py certs init | node N | client NAME`: the cluster's own CA, and certificates signed by it.
+"""`super-node certs init | node N | client NAME`: the cluster's own CA, and certificates signed by it.
 
+`init` makes those of a new cluster. These are for later: to renew, to add, to protect a cluster that runs.
 Each says what it wrote and what to type next. No file is ever overwritten.
 """
 
@@ -11,6 +12,7 @@ from pathlib import Path
 
 from cli.options import add_config, command_line
 from cli.output import failed
+from cli.service import give_to_node
 from runtime.program import PROGRAM
 from security.authority import make_ca, make_certificate
 from security.tls import client_name, node_name
@@ -21,10 +23,10 @@ _USER = re.compile(r"[A-Za-z0-9._-]{1,64}")  # what may stand in the name of a f
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super_node.py certs`."""
+    """The options of `super-node certs`."""
     what = parser.add_subparsers(dest="what", required=True, metavar="WHAT")
     for name, text in (
-        ("init", "make the CA of this cluster: the first step, once"),
+        ("init", f"make a CA for a cluster that exists; `{PROGRAM} init` makes a new cluster, with one"),
         ("node", "make the certificate of a node"),
         ("client", "make a certificate that logs a client in without a secret"),
     ):
@@ -53,7 +55,9 @@ def run(options: argparse.Namespace) -> int:
     except FileNotFoundError as error:
         start = command_line(options.config, "certs", "init", *_directory(options.dir))
         return failed(
-            "certs", f"{error.filename} is missing: `{start}` makes the CA; its key signs all others"
+            "certs",
+            f"{error.filename} is missing: type this in the folder where `{PROGRAM} init` ran, which has "
+            f"ca.key. For a cluster without a CA, `{start}` makes one",
         )
     except (OSError, ValueError) as error:
         return failed("certs", error)
@@ -76,11 +80,15 @@ def _node(options: argparse.Namespace, settings: Settings) -> str:
     """A node that RAFT ADD brings later has to stand in cluster.nodes too: so its address is known."""
     number = options.node_id
     member = settings.member(number, str(options.config))
-    name = node_name(settings.cluster.name, number)
-    path = make_certificate(options.dir, f"node-{number}", name, dict.fromkeys((member.host, *HERE)))
+    path = certify_node(options.dir, settings.cluster.name, number, member.host)
     ca, key = options.dir / "ca.pem", path.with_suffix(".key")
+    for file in (path, key):
+        give_to_node(file, settings)
+    wrote = f"Wrote {path} and {key}. Copy both and {ca} to the machine of node {number}"
+    if settings.security.tls.cert:
+        return f"{wrote}, where the node's user has to be able to read them."
     return (
-        f"Wrote {path} and {key}. Copy both and {ca} to the machine of node {number}.\n"
+        f"{wrote}.\n"
         f"In config.yaml, the same for all nodes:\n"
         f"security:\n"
         f"  tls:\n"
@@ -94,8 +102,7 @@ def _node(options: argparse.Namespace, settings: Settings) -> str:
 
 def _client(options: argparse.Namespace, settings: Settings) -> str:
     user = options.user
-    name = client_name(settings.cluster.name, user)
-    path = make_certificate(options.dir, f"client-{user}", name, password=user)
+    path = certify_client(options.dir, settings.cluster.name, user)
     ca, key, member = options.dir / "ca.pem", path.with_suffix(".key"), settings.cluster.nodes[0]
     return (
         f"Wrote {path} and {key}: they log in as {user}, without a secret.\n"
@@ -103,7 +110,7 @@ def _client(options: argparse.Namespace, settings: Settings) -> str:
         f"for `status` and `replace`.\n"
         f"Browsers import the same as {path.with_suffix('.p12')}, with the password {user}.\n"
         f"In the users file, for an operator, who may do everything:\n"
-        f"user {user} on ~* &* +@all\n"
+        f"{operator_user(user)}\n"
         f"or for a follower, who may speak for itself alone:\n"
         f"{follower_user(user)}\n"
         f"In config.yaml, for the commands of {PROGRAM}:\n"
@@ -113,6 +120,23 @@ def _client(options: argparse.Namespace, settings: Settings) -> str:
         f"With redis-cli:\n"
         f"redis-cli --tls --cacert {ca} --cert {path} --key {key} -h {member.host} -p {member.client_port}"
     )
+
+
+def certify_node(directory: Path, cluster: str, node_id: int, host: str) -> Path:
+    """Makes node-N.pem and its key with the CA in the directory. Raises OSError, ValueError."""
+    hosts = dict.fromkeys((host, *HERE))
+    return make_certificate(directory, f"node-{node_id}", node_name(cluster, node_id), hosts)
+
+
+def certify_client(directory: Path, cluster: str, user: str, *, for_browsers: bool = True) -> Path:
+    """Makes client-NAME.pem and its key in the same way; for_browsers: a .p12 too, with the password NAME."""
+    password = user if for_browsers else ""
+    return make_certificate(directory, f"client-{user}", client_name(cluster, user), password=password)
+
+
+def operator_user(name: str) -> str:
+    """The line of a users file for somebody who may do everything."""
+    return f"user {name} on ~* &* +@all"
 
 
 def follower_user(name: str) -> str:

@@ -1,4 +1,4 @@
-"""`super_node.py replace --id N`: brings back a node whose data is damaged, lost or set back.
+"""`super-node replace --id N`: brings back a node whose data is damaged, lost or set back.
 
 It runs on the node's machine and has the other members give the node everything again:
 
@@ -14,6 +14,7 @@ Each step may be done twice: cut short anywhere, the command is simply run again
 from __future__ import annotations
 
 import argparse
+import os
 import time
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
@@ -23,8 +24,9 @@ import msgspec
 
 from cli.client import TRY_AGAIN, Link, LinkLost, client_address, error_text, fields
 from cli.node import check_address, check_data_dir
-from cli.options import add_config, add_json, command_line
+from cli.options import add_config, add_json
 from cli.output import ended_by_sigterm, failed, print_json, tell_step
+from cli.service import give_to_node, service_of, start_line
 from cli.status import ask_cluster, ask_node
 from raft.core.configuration import Server
 from raft.peers.members import SET_BACK
@@ -69,6 +71,7 @@ def replace(settings: Settings, node_id: int, config: Path, tell: Callable[[str]
         old_data = _set_aside(directory)
         tell(f"its old data is in {old_data}" if old_data else f"there is no old data in {directory}")
         _make_new(directory, settings.cluster.name, node_id, others)
+        give_to_node(directory, settings)
         tell(f"its new data directory is {directory}")
     except DirectoryLockedError as error:
         raise ReplaceError(f"node {node_id} was started meanwhile: stop it, and run this again") from error
@@ -79,8 +82,7 @@ def replace(settings: Settings, node_id: int, config: Path, tell: Callable[[str]
     ports = (str(port) for port in (me.raft_port, me.client_port, me.http_port))
     _order(settings.security, others, ("RAFT", "ADD", str(node_id), me.host, *ports, "AUTO"))
     tell(f"node {node_id} is added to the cluster again: it votes once it has caught up")
-    start = command_line(config, "--id", str(node_id))
-    return Replaced(node_id, settings.cluster.name, str(directory), old_data, start)
+    return Replaced(node_id, settings.cluster.name, str(directory), old_data, start_line(config, node_id))
 
 
 # --- before anything changes
@@ -88,21 +90,27 @@ def replace(settings: Settings, node_id: int, config: Path, tell: Callable[[str]
 
 def _check_stopped(settings: Settings, node_id: int, directory: Path, config: Path) -> None:
     """Raises ReplaceError if the node is running, ConfigError if it belongs to another machine."""
-    running = ReplaceError(f"node {node_id} is running: stop it first")
+    how = f", with `sudo systemctl stop {service}`" if (service := service_of(config, node_id)) else ""
+    running = ReplaceError(f"node {node_id} is running: stop it first{how}")
     try:
         exists = Disk().exists(directory)
     except OSError as error:
         raise ReplaceError(f"{error}. Put that right, and run this again") from error
     if exists:
         try:
-            DirectoryLock(directory).release()
+            lock = DirectoryLock(directory)
+            lock.release()
+            give_to_node(lock.path, settings)
         except DirectoryLockedError as error:
             raise running from error
-        except StorageError as error:
+        except (StorageError, OSError) as error:
             raise ReplaceError(str(error)) from error
     if ask_node(settings.member(node_id, str(config)), settings.security).problem is None:
         raise running
     check_address(settings, node_id, str(config))
+    key = (settings.security.tls.key or "").replace("{id}", str(node_id))
+    if key and not os.access(key, os.F_OK):  # with cluster.listen, its address fits any machine
+        raise ReplaceError(f"{key} is not here: run this on the machine of node {node_id}, in its folder")
 
 
 def _find_others(settings: Settings, node_id: int) -> tuple[Member, ...]:
@@ -228,7 +236,7 @@ def _named(members: Sequence[Member]) -> str:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super_node.py replace`."""
+    """The options of `super-node replace`."""
     add_config(parser)
     parser.add_argument(
         "--id", dest="node_id", type=int, required=True, metavar="N", help="the node; it must be stopped"

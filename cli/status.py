@@ -1,11 +1,13 @@
-"""`super_node.py status`: what every node says of itself, as a table for people or JSON for programs."""
+"""`super-node status`: what every node says of itself, as a table for people or JSON for programs."""
 
 from __future__ import annotations
 
 import argparse
-import functools
+import re
 import time
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -26,13 +28,22 @@ from cli.client import (
     error_text,
     whole_number,
 )
-from cli.options import Between, add_config, add_json
+from cli.options import Between, add_config, add_json, command_line
 from cli.output import console, print_json
+from cli.service import install_line, start_line
+from ledger.arguments import MEMBER_PREFIX
 from runtime.program import PROGRAM
-from settings import Member, SecuritySettings, Settings
+from settings import Member, SecuritySettings, Settings, is_loopback, redact_uri
 from status import ENDS_SOON_DAYS
 
 TIMEOUT_S = 1.5
+_UNREACHED = (
+    "no answer in time",
+    "no route to host",
+    "network is unreachable",
+    "name or service not known",
+    "temporary failure in name resolution",
+)
 _DATABASE_PROBLEMS = {
     "refused": "MongoDB refuses what the leader writes: its log says why",
     "foreign": "MongoDB has another cluster's ledger: set database.name to a new name on every node",
@@ -93,7 +104,10 @@ class ClusterReport(msgspec.Struct, frozen=True):
         if older and newest > self._rules:
             found.append(f"the rules of the newer release wait for node {', '.join(older)}: update it")
         if self.database_state == "away":
-            found.append("MongoDB is away; no balance is lost, it catches up once it is back")
+            found.append(
+                "MongoDB is away: start it, or correct database.uri. Followers are paid without it, and it "
+                "catches up; only `rewards` needs it"
+            )
         return found
 
     def _is_member(self, report: NodeReport) -> bool:
@@ -198,8 +212,73 @@ def judge(reports: tuple[NodeReport, ...]) -> ClusterReport:
     return ClusterReport(reports, leader.member.id, term, None)
 
 
-def to_table(cluster: ClusterReport) -> Group:
-    """The table for people, and below it a line for each node that needs them."""
+def database_is_local(settings: Settings) -> bool:
+    """Whether the nodes are on several machines, each of which takes database.uri for itself."""
+    machines = {each.host for each in settings.cluster.nodes if not is_loopback(each.host)}
+    servers = redact_uri(settings.database.uri).partition("://")[2].rpartition("@")[2].partition("/")[0]
+    hosts = [re.sub(r":[0-9]+\Z", "", each).strip("[]") for each in servers.split(",")]
+    return len(machines) > 1 and all(map(is_loopback, hosts))
+
+
+def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[str]:
+    """What the cluster lacks to be whole and to pay followers, with what to type. Asks the leader."""
+    found = [step for report in cluster.nodes if (step := _how_to_start(report, config))]
+    running = [report for report in cluster.nodes if report.problem is None]
+    needed = len(cluster.nodes) // 2 + 1
+    if not cluster.healthy and len(running) < needed:
+        found.append(f"no majority yet: {needed} of {len(cluster.nodes)} nodes have to run, and answer")
+    for report in running:
+        number, member = str(report.member.id), report.member
+        deaf = [str(each.member.id) for each in running if number in each.info.get("silent", "").split(",")]
+        if deaf and not cluster.refusals:
+            found.append(
+                f"node {number} runs, but node {', '.join(deaf)} does not hear it. If that lasts, open port "
+                f"{member.raft_port} of {member.host} for the other nodes, and read their logs"
+            )
+    if database_is_local(settings):
+        found.append(
+            "no MongoDB for all nodes: with this database.uri each leader writes to its own machine. Pay "
+            "works without one; for `rewards`, name one in each config.yaml and restart the nodes"
+        )
+    leader = next((report.member for report in running if report.member.id == cluster.leader), None)
+    if leader is not None and _has_no_follower(leader, settings):
+        words = ("follower-access", "NAME") if settings.security.users_file else ("follower", "--id", "NAME")
+        does = "lets one in" if settings.security.users_file else "runs one"
+        found.append(f"no follower yet: `{command_line(config, *words)}` {does}")
+    return found
+
+
+def _how_to_start(report: NodeReport, config: Path) -> str | None:
+    number, host = report.member.id, report.member.host
+    if report.problem == "connection refused":
+        if is_loopback(host):
+            return f"node {number} is not started: type `{start_line(config, number)}`"
+        return (
+            f"node {number} is not started: on {host} type `{install_line(number)}`, or if that is done, "
+            f"`sudo systemctl start super-node@{number}`; by hand, `super-node --id {number}` in its folder"
+        )
+    if report.problem in _UNREACHED and not is_loopback(host):
+        return (
+            f"node {number}: is {host} up and known here, and is its port {report.member.client_port} open?"
+        )
+    return None
+
+
+def _has_no_follower(leader: Member, settings: Settings) -> bool:
+    """But for the nodes themselves. False if the leader does not tell this user."""
+    try:
+        with Link(client_address(leader), TIMEOUT_S, settings.security) as link:
+            answer = link.ask("FOLLOWER", "LIST", "0", "COUNT", "100")
+    except LinkLost:
+        return False
+    match answer:
+        case ["0" | 0, [*names]]:
+            return all(str(name).startswith(MEMBER_PREFIX) for name in names)
+    return False
+
+
+def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> Group:
+    """The table for people, and below it a line for each node that needs them. steps: what is missing."""
     verdict = (
         f"leader: node {cluster.leader}, term {cluster.term}"
         if cluster.healthy
@@ -223,7 +302,7 @@ def to_table(cluster: ClusterReport) -> Group:
     commits = [report.number("commit_index") or 0 for report in cluster.nodes]
     for report in cluster.nodes:
         table.add_row(*_row(report, max(commits, default=0)))
-    notes = [Text(line, "bold yellow") for line in cluster.notes(time.time())]
+    notes = [Text(line, "bold yellow") for line in (*steps, *cluster.notes(time.time()))]
     return Group(table, *(Text(line, "bold red") for line in lost), *notes)
 
 
@@ -277,9 +356,9 @@ def duration(seconds: str) -> str:
     return f"{minutes} min {whole % 60} s" if minutes else f"{whole} s"
 
 
-def to_tree(cluster: ClusterReport) -> dict[str, Any]:
-    """For JSON: healthy, leader, term, problem, refusals, notes, database; for each node its address and
-    every field that it gave."""
+def to_tree(cluster: ClusterReport, steps: Sequence[str] = ()) -> dict[str, Any]:
+    """For JSON: healthy, leader, term, problem, refusals, notes, missing, database; for each node its
+    address and every field that it gave."""
     nodes: list[dict[str, Any]] = []
     for report in cluster.nodes:
         member = report.member
@@ -296,6 +375,7 @@ def to_tree(cluster: ClusterReport) -> dict[str, Any]:
         "refusals": cluster.refusals,
         "database": {"state": cluster.database_state, "problem": cluster.database_problem},
         "notes": cluster.notes(time.time()),
+        "missing": list(steps),
         "nodes": nodes,
     }
 
@@ -306,7 +386,7 @@ def _value(text: str) -> int | str:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super_node.py status`."""
+    """The options of `super-node status`."""
     add_config(parser)
     add_json(parser)
     parser.add_argument(
@@ -325,19 +405,22 @@ def run(options: argparse.Namespace) -> int:
     Raises ConfigError.
     """
     settings = client_settings(options.config)
-    ask = functools.partial(ask_cluster, settings.cluster.nodes, settings.security)
-    cluster = ask()
+
+    def ask() -> tuple[ClusterReport, list[str]]:
+        cluster = ask_cluster(settings.cluster.nodes, settings.security)
+        return cluster, missing(cluster, settings, options.config)
+
+    cluster, steps = ask()
     if options.json:
-        print_json(to_tree(cluster))
+        print_json(to_tree(cluster, steps))
         while options.watch is not None:
             time.sleep(options.watch)
-            cluster = ask()
-            print_json(to_tree(cluster))
+            print_json(to_tree(*ask()))
     elif options.watch is None:
-        console().print(to_table(cluster))
+        console().print(to_table(cluster, steps))
     else:
-        with Live(to_table(cluster), console=console(), auto_refresh=False) as live:
+        with Live(to_table(cluster, steps), console=console(), auto_refresh=False) as live:
             while True:
                 time.sleep(options.watch)
-                live.update(to_table(ask()), refresh=True)
+                live.update(to_table(*ask()), refresh=True)
     return 0 if cluster.sound else 1

@@ -1,4 +1,4 @@
-"""What `super_node.py demo --secure` protects its cluster with: a CA, certificates, and a file of users."""
+"""What `super-node demo --secure` protects its cluster with: a CA, certificates, and a file of users."""
 
 from __future__ import annotations
 
@@ -8,9 +8,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from cli.certs import HERE, follower_user
-from security.authority import make_ca, make_certificate
-from security.tls import client_name, node_name
+from cli.certs import certify_client, certify_node, follower_user, operator_user
+from security.authority import make_ca
 from settings import LoginSettings, SecuritySettings, TlsSettings
 
 ADMIN, MONITOR = "admin", "monitor"
@@ -41,14 +40,14 @@ def protect(directory: Path, cluster: str, hosts: Mapping[int, str], followers: 
         make_ca(certs, cluster)
     for number, host in hosts.items():
         if not (certs / f"node-{number}.pem").exists():
-            make_certificate(certs, f"node-{number}", node_name(cluster, number), {host, *HERE})
+            certify_node(certs, cluster, number, host)
     for user in (ADMIN, *followers):
         if not (certs / f"client-{user}.pem").exists():
-            make_certificate(certs, f"client-{user}", client_name(cluster, user))
+            certify_client(certs, cluster, user, for_browsers=False)
     hashed = hashlib.sha256(secret.encode()).hexdigest()
     lines = [
         "user default off",
-        f"user {ADMIN} on ~* &* +@all",
+        operator_user(ADMIN),
         f"user {MONITOR} on #{hashed} {_MONITOR_RIGHTS}",
         *map(follower_user, followers),
     ]

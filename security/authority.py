@@ -21,6 +21,7 @@ from security.pem import UnfitFileError, read_certificates, read_key
 
 CA_DAYS = 3650
 DAYS = 825  # of the certificates that a CA signs
+_LONGEST_NAME = 64  # of a subject, in X.509; a certificate's URI says whom it is for
 _EARLIER = timedelta(hours=1)  # clocks differ
 
 
@@ -28,7 +29,7 @@ def make_ca(directory: Path, cluster: str, now: datetime | None = None) -> Path:
     """A new CA: directory/ca.pem, which every node and client gets, and ca.key, which none does. Raises
     OSError, FileExistsError among them."""
     key = ec.generate_private_key(ec.SECP256R1())
-    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"{cluster} CA")])
+    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"{cluster[: _LONGEST_NAME - 3]} CA")])
     builder = _builder(name, name, key, CA_DAYS, now)
     builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
     builder = builder.add_extension(_usage(signs_certificates=True), critical=True)
@@ -50,7 +51,7 @@ def make_certificate(
     for a CA that cannot be used."""
     ca, ca_key = _load_ca(directory, now or datetime.now(UTC))
     key = ec.generate_private_key(ec.SECP256R1())
-    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, file)])
+    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, file[:_LONGEST_NAME])])
     names = [x509.UniformResourceIdentifier(uri), *map(_host, hosts)]
     builder = _builder(subject, ca.subject, key, DAYS, now)
     uses = [ExtendedKeyUsageOID.CLIENT_AUTH]
@@ -65,6 +66,14 @@ def make_certificate(
     ):
         builder = builder.add_extension(extension, critical)
     return _write(directory, file, key, builder.sign(ca_key, hashes.SHA256()), password)
+
+
+def is_for_host(path: Path, host: str) -> bool:
+    """Whether the certificate in this file names the host, and has not ended. Raises OSError."""
+    certificate = read_certificates(path)[0]
+    names = (each.value for each in certificate.extensions)
+    named = any(isinstance(each, x509.SubjectAlternativeName) and _host(host) in each for each in names)
+    return named and certificate.not_valid_after_utc > datetime.now(UTC)
 
 
 def _load_ca(directory: Path, now: datetime) -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey]:

@@ -8,7 +8,7 @@ A key's type decides what its value means, and not YAML: 07101 is the port 7101,
 """
 
 from settings.conflicts import is_loopback
-from settings.files import NOT_UTF_8, decode_text, is_misread, parse_yaml, shipped_file
+from settings.files import NOT_UTF_8, SERVICE_CONFIG, decode_text, is_misread, parse_yaml, shipped_file
 from settings.keys import (
     DEMO_CLUSTER,
     ClusterSettings,
@@ -39,6 +39,7 @@ __all__ = [
     "DEMO_CLUSTER",
     "NOT_UTF_8",
     "PREFIX",
+    "SERVICE_CONFIG",
     "ClusterSettings",
     "ConfigError",
     "DatabaseSettings",

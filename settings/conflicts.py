@@ -5,11 +5,12 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterator, Sequence
 
+from runtime.program import PROGRAM
 from settings.keys import ConfigError, Settings
 
 _MAKE_CERTS = (
-    "`super_node.py certs init`, `certs node N` and `certs client NAME` make the certificates and say what "
-    "to write here"
+    f"`{PROGRAM} init` writes all files of a new cluster; for this one, `{PROGRAM} certs init`, "
+    "`certs node N` and `certs client NAME` make the certificates and say what to write here"
 )
 _PROTECT = f"{_MAKE_CERTS}. Or type insecure: true, on a network that you trust wholly"
 

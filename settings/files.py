@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import json
+import os
 import re
-import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import yaml
 
+from runtime.program import PROGRAM, ROOT
 from settings.keys import ConfigError
 
+SERVICE_CONFIG = Path("/etc/super-node/config.yaml")  # where deploy/install.sh puts it
 NOT_UTF_8 = "is not UTF-8 text: have your editor save the file as UTF-8"
 ODD_SPACE = "[\t\u00a0\u2000-\u200a\u202f\u3000]"
 _QUOTED = r"""(?<![^\s\[{,])("[^"\n]*"|'[^'\n]*')"""
@@ -81,8 +83,7 @@ def _as_yaml(text: str) -> str:
 
 def shipped_file() -> Path:
     """The commented config.yaml that comes with the program."""
-    beside = Path(__file__).parent.with_name("config.yaml")  # in a checkout
-    return beside if beside.exists() else Path(sys.prefix, "share/super-node/config.yaml")
+    return ROOT / "config.yaml"
 
 
 def read_yaml(path: Path) -> dict[str, Any]:
@@ -91,7 +92,12 @@ def read_yaml(path: Path) -> dict[str, Any]:
         text = re.sub("\r\n?", "\n", decode_text(path.read_bytes()))
         tree = parse_yaml(text)
     except FileNotFoundError:
-        problem = f"there is no such file; {shipped_file()} is one to copy and change"
+        cure = f"go to your cluster's folder, or make a new cluster with `{PROGRAM} init`"
+        if os.access(SERVICE_CONFIG, os.F_OK):
+            cure = (
+                f"go to {SERVICE_CONFIG.parent}, which has one, or make a new cluster with `{PROGRAM} init`"
+            )
+        problem = f"there is no such file; {cure}"
         raise ConfigError("", problem, str(path)) from None
     except OSError as error:
         raise ConfigError("", f"cannot be read: {error.strerror or error}", str(path)) from None

@@ -13,6 +13,7 @@ import msgspec
 import yaml
 from msgspec import Meta, inspect
 
+from runtime.program import PROGRAM
 from settings.conflicts import conflicts
 from settings.files import parse_yaml, read_yaml
 from settings.keys import ConfigError, Settings
@@ -31,7 +32,7 @@ _OLD_KEYS: dict[str, tuple[Any, str, str]] = {
     ),
     "storage.repair": (
         bool,
-        "a node with damaged files does not start, and `super_node.py replace` brings it back",
+        f"a node with damaged files does not start, and `{PROGRAM} replace` brings it back",
         "take it out",
     ),
 }

@@ -167,6 +167,20 @@ def test_a_file_that_is_no_mapping(tmp_path: Path, text: str) -> None:
     assert refused(tmp_path, text).startswith(f"{tmp_path}/config.yaml")
 
 
+def test_a_missing_file_leads_to_init_and_to_that_of_the_service(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    service = tmp_path / "etc" / "config.yaml"
+    monkeypatch.setattr("settings.files.SERVICE_CONFIG", service)
+    with pytest.raises(ConfigError, match=" init`") as caught:
+        load_settings(tmp_path / "config.yaml", {})
+    assert str(service.parent) not in str(caught.value)
+    service.parent.mkdir()
+    service.touch()
+    with pytest.raises(ConfigError, match=re.escape(f"go to {service.parent}")):
+        load_settings(tmp_path / "config.yaml", {})
+
+
 def test_files_that_cannot_be_read(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"nope\.yaml: there is no such file"):
         load_settings(tmp_path / "nope.yaml", {})

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 from rich.console import Console
 
 import super_node
@@ -17,11 +18,12 @@ from cli.status import (
     ask_cluster,
     duration,
     judge,
+    missing,
     parse_info,
     to_table,
     to_tree,
 )
-from settings import Member, load_settings
+from settings import Member, load_settings, settings_from
 from tests.cli.cli_fakes import FakeCluster, fake_cluster
 
 
@@ -211,3 +213,47 @@ def test_dead_silent_and_mistaken_nodes_are_told_with_the_reason(
 def test_a_node_that_answers_an_error(cluster: FakeCluster, tmp_path: Path) -> None:
     nodes = load_settings(cluster.config(tmp_path)).cluster.nodes
     assert ask_cluster(nodes[:1]).nodes[0].problem == "unknown command RAFT"
+
+
+@pytest.mark.parametrize(
+    ("uri", "local"),
+    [
+        ("mongodb://127.0.0.1:27017", True),
+        ("mongodb://u:p@[::1]/x", True),
+        ("mongodb://localhost,db:1", False),
+    ],
+)
+def test_it_says_what_to_type_on_which_machine(uri: str, local: bool) -> None:
+    nodes = [Member(n, f"host-{n}", 7101, 7201, 7301) for n in (1, 2, 3)]
+    settings = settings_from({"cluster": {"nodes": nodes}, "database": {"uri": uri}}, check_security=False)
+    first = NodeReport(nodes[0], parse_info(info(1, leader=0) + "\r\nsilent:2,3"))
+    refused, away = (
+        NodeReport(nodes[1], {}, "connection refused"),
+        NodeReport(nodes[2], {}, "no answer in time"),
+    )
+    start, reach, majority, *database = missing(judge((first, refused, away)), settings, Path("config.yaml"))
+    assert "on host-2 type `sudo sh machine-2/install.sh 2`" in start
+    assert "host-3" in reach and "7201" in reach
+    assert "2 of 3" in majority
+    assert ["database.uri" in each for each in database] == [True] * local
+    second = replace(refused, info=parse_info(info(2, leader=0)), problem=None)
+    assert (
+        "open port 7101 of host-2" in missing(judge((first, second, away)), settings, Path("config.yaml"))[1]
+    )
+
+
+@pytest.mark.parametrize(("names", "lacks"), [(["node-1"], True), (["node-1", "w-1"], False), (None, False)])
+def test_it_says_that_no_follower_has_come_yet(
+    cluster: FakeCluster,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+    names: list[str] | None,
+    lacks: bool,
+) -> None:
+    for node in cluster.nodes:
+        node.info = info(node.node_id, "leader" if node.node_id == 1 else "follower")
+    cluster.script = lambda _, words: ["0", names] if names and words[0] == "FOLLOWER" else ...
+    assert super_node.main(["status", "--json", "--config", str(cluster.config(tmp_path))]) == 0
+    assert ["no follower" in each for each in json.loads(capsys.readouterr().out)["missing"]] == [
+        True
+    ] * lacks

@@ -29,6 +29,7 @@ COMMANDS = {
     "init": ("cli.init", "a new cluster: config.yaml, certificates, users, and a folder for each machine"),
     "demo": ("demo.demo", "everything on this machine: database, nodes and followers; Ctrl-C ends all of it"),
     "follower": ("demo.follower", "the reference follower: joins, answers its turns, survives lost nodes"),
+    "follower-access": ("cli.follower_access", "make a follower's user, and the text that its owner needs"),
     "status": ("cli.status", "what every node says of itself; exit 0 if there is a leader and all is well"),
     "cli": ("cli.cli", "send a command to the cluster, logged in as config.yaml says"),
     "rewards": ("cli.rewards", "who earned what: turns, points and uptime of each follower, from MongoDB"),

@@ -64,6 +64,7 @@ class Restored(msgspec.Struct, frozen=True):
 
     later: what came after that and is in the state as well; None: nothing was taken over.
     leftovers: what earlier calls that were cut short have left; to be removed by hand.
+    users: how many users of the cluster the backup has.
     """
 
     file: str
@@ -78,6 +79,7 @@ class Restored(msgspec.Struct, frozen=True):
     leftovers: tuple[str, ...]
     backup_at: datetime
     later: CameLater | None
+    users: int = 0
 
 
 def restore(
@@ -104,6 +106,7 @@ def restore(
             built = {node_id: scratch / f"node-{node_id}" for node_id in targets}
             _build(built, settings, configuration, machine, stage, advance)
             keys, followers = len(machine.kv.values), len(machine.ledger.followers.in_order)
+            users = len(machine.users.lines)
             del machine, loaded  # the check loads what was written, and memory may be short
             _check_built(built, stage, advance)
             _move(built, targets)
@@ -127,6 +130,7 @@ def restore(
         leftovers=leftovers,
         backup_at=backup_at,
         later=later,
+        users=users,
     )
 
 
@@ -312,6 +316,12 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
         "4. Start all nodes:",
         *(f"   {PROGRAM} --id {node.id} --config {file}" for node in restored.nodes),
     ]
+    if restored.users:
+        lines.append(
+            f"5. The cluster's {restored.users:,} users are as in the backup: who was deleted since, or got "
+            f"another secret, gets in with the old one. Repeat those changes; `{PROGRAM} cli ACL USERS` "
+            "lists the names."
+        )
     if restored.leftovers:
         lines += [
             "",

@@ -1,19 +1,46 @@
-"""ACL: the users of this node, their rights, and what was refused. security/users.py has what they mean."""
+"""ACL: the users, their rights, and what was refused. security/users.py has what they mean; machine/users.py
+carries out SETUSER and DELUSER."""
 
 from __future__ import annotations
 
 import secrets
 from functools import partial
 
-from clients.connection import Connection
+from clients.connection import MAX_ANSWER_BYTES, Connection
 from commands import ANY, CONNECTION, OK, Error, Reply, Words, command, integer, shown
-from security.users import Denied, User, categories, permitted
+from machine.users import MAX_WORDS, TOO_LONG, wrong_rule
+from security.users import Denied, User, Users, categories, checked_rule, permitted
 
 _acl = partial(command, kind=CONNECTION, group="server")
 _admin = partial(_acl, admin=True)
 
 _MOST_BITS = 4096
 _LOGGED = 10  # entries that ACL LOG answers if none are asked for
+_NO_FILE = Error(
+    "ERR this node has no users file, so everybody may do everything and no user would protect anything: set "
+    "security.users_file in config.yaml first"
+)
+
+
+def make_fit_for_log(users: Users, words: Words) -> Error | None:
+    """Why this node does not take this ACL SETUSER or ACL DELUSER. Else None, and hashes stand in the place
+    of its secrets."""
+    if users.of_cluster is None:
+        return _NO_FILE
+    if len(words) > 3 + MAX_WORDS:
+        return TOO_LONG
+    sets = words[1].upper() == b"SETUSER"
+    for name in words[2:3] if sets else words[2:]:
+        if name.decode("latin-1") in users.by_name:
+            return Error(f"ERR user {shown(name)} stands in this node's users file: change it there")
+    for place in range(3, len(words) if sets else 0):
+        try:
+            if words[place]:
+                rule = checked_rule(words[place].decode("utf-8", "surrogateescape"))
+                words[place] = rule.encode("utf-8", "surrogateescape")
+        except ValueError as problem:
+            return wrong_rule(place, problem)
+    return None
 
 
 @_acl("ACL WHOAMI", words=2, help="Answers the name of this connection's user")
@@ -40,12 +67,19 @@ def _generate(_connection: Connection, words: Words) -> Reply:
 
 @_admin("ACL USERS", words=2, help="Lists the names of the users")
 def _users(connection: Connection, _words: Words) -> Reply:
-    return [*connection.server.users.by_name]
+    users = connection.server.users
+    return [*users.by_name, *[name for name in list(users.of_cluster or ()) if name not in users.by_name]]
 
 
 @_admin("ACL LIST", words=2, help="Lists the users with their rights, as in the users file")
 def _list(connection: Connection, _words: Words) -> Reply:
-    return [user.acl for user in connection.server.users.by_name.values()]
+    users = connection.server.users
+    of_cluster = dict(users.of_cluster or {})  # in one step: the worker may change it
+    lines = [user.acl for user in users.by_name.values()]
+    lines += [f"user {name} {line}" for name, line in of_cluster.items() if name not in users.by_name]
+    if sum(len(line) + 16 for line in lines) > MAX_ANSWER_BYTES:
+        return Error("ERR the list would be too large: ask ACL USERS, and ACL GETUSER for each")
+    return [*lines]
 
 
 @_admin("ACL GETUSER", words=3, help="Describes a user")

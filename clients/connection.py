@@ -71,6 +71,7 @@ class Connection:
         self.created_s = self.last_s = monotonic()
         self.last_command = b""  # its name in the command table, in any case; empty: none, or an unknown one
         self.wrong_secrets = 0
+        self.caught_up: Reply = None  # for the next command, the answer to ~VERSION: clients/logins.py
         self.forget_session()
 
         self.backlog: list[Words] = []  # parsed commands that wait for the batch before them
@@ -95,7 +96,11 @@ class Connection:
     def forget_session(self) -> None:
         """Back to how a connection begins (RESET); subscriptions must have been ended before."""
         named = "" if self.tls is None else self.tls.user(self.server.settings.cluster.name)
-        self.user: User = self.server.users.at_first(named)
+        users = self.server.users
+        # Whom its certificate names, until the node has caught up with the log; why it could not.
+        self.awaited = named if users.is_up_to_cluster(named) else ""
+        self.not_looked_up: Error | None = None
+        self.user: User = users.default if self.awaited else users.at_first(named)
         self.protocol = 2
         self.name = b""
         self.library = b""
@@ -330,8 +335,8 @@ def _push(listeners: set[Connection], message: list[Reply]) -> int:
     encoded: dict[int, bytes] = {}
     size = 0
     for connection in listeners:
-        if connection.closing or connection.refused:  # the handler has yet to end its subscriptions
-            continue
+        if connection.closing or connection.refused or connection.user.revoked:
+            continue  # the handler has yet to end its subscriptions
         data = encoded.get(connection.protocol)
         if data is None:
             data = encoded[connection.protocol] = encode_push(message, connection.protocol)
@@ -386,7 +391,7 @@ class ServerState:
         self._quiet_log.warning(cause, f"client {address.rpartition(':')[0]}", text)
 
     def _end_revoked(self) -> None:
-        """Has the worker close the connections of users that the file has changed. Any thread."""
+        """Has the worker close the connections of users that have been changed. Any thread."""
         for connection in list(self.connections.values()):
             if connection.user.revoked:
                 connection.poke()
@@ -438,9 +443,13 @@ class ServerState:
 
     def _note_slow(self, connection: Connection, words: Words, took_s: float) -> None:
         """words: of a pipeline the first command's."""
+        if words[0] == b"~AS":
+            words = words[3:]
         name = name_of(words)
         if name.upper() == b"ONCE":
             name = name_of(words[3:])  # what it carries out
+        elif name == b"ACL SETUSER":
+            words = words[:3]  # hashes are for those who may say ACL LIST
         if not name:  # EXEC asks for ~EXEC, with words that are for nodes only
             name = connection.last_command
             words = [name]

@@ -16,6 +16,8 @@ from contextlib import suppress
 from time import monotonic
 from typing import Final
 
+from clients import logins
+from clients.acl_commands import make_fit_for_log
 from clients.connection import (
     LARGE_ANSWERS,
     STRANGER_S,
@@ -29,6 +31,7 @@ from clients.request import Request
 from clients.resp import NULL_ARRAY, array_items, encode_reply
 from clients.transactions import AskWorker, queue_instead, refused, unfit
 from commands import CONNECTION, LEADER, NODE, PLAIN, READ, Command, Error, Reply, Words
+from machine.users import CHANGED, UserTable
 from runtime.sockets import Buffer, receive_bytes
 from security.users import permitted
 
@@ -110,6 +113,8 @@ class ClientPort:
             pass  # its answer, or room in its socket, brings it back
         elif connection.closing or self._server.stopping:
             self._close(connection)
+        elif connection.awaited:
+            return logins.look_up_certificate(connection)
         elif commands := connection.backlog or self._read(connection):
             connection.last_s = now
             return self._request(connection, commands)
@@ -255,9 +260,11 @@ class _Plan:
     def __init__(self, connection: Connection, handler: Handler) -> None:
         self._connection = connection
         self._handler = handler
+        self._user = connection.user
         self._answers: list[bytes | AskWorker | None] = []
         self._asked: list[Words] = []
         self._writes = False
+        self._past_the_log = False  # asked is a command for the worker itself
         self._local: tuple[Command, Words] | None = None
 
     def make(self, commands: list[Words]) -> Request | None:
@@ -269,6 +276,8 @@ class _Plan:
                 break
         taken = len(self._answers) + (self._local is not None)
         connection.backlog = commands[taken:]
+        if not taken:
+            return logins.catch_up(connection)
         if commands[taken - 1][0] in PLAIN:  # also with the wrong number of words, as in Redis
             connection.last_command = commands[taken - 1][0]
         connection.server.note_commands(commands[:taken])
@@ -276,6 +285,10 @@ class _Plan:
             self._answered([])
             return None
         request = connection.request = Request(self._asked, self._writes, connection.protocol, self._answered)
+        if self._user.mark and not self._writes:
+            request.stays, request.on_done = True, self._answered_unless_changed
+        elif self._user.mark and not self._past_the_log:
+            request.commands = [[b"~AS", self._user.name.encode(), self._user.mark, *a] for a in self._asked]
         return request
 
     def _take(self, words: Words) -> bool:
@@ -284,6 +297,13 @@ class _Plan:
         connection = self._connection
         found = permitted(connection.user, words)
         connection.last_command = b"" if isinstance(found, Error) else found.name
+        if connection.not_looked_up is not None and logins.was_in_vain(connection, words):
+            found, connection.closing = connection.not_looked_up, True
+        elif not isinstance(found, Error) and logins.wants_latest_users(connection, found, words):
+            if connection.caught_up is None:
+                return False
+            found = logins.why_not_now(connection, found) or found
+        connection.caught_up = None
         answer: Reply
         if isinstance(found, Error):
             answer = refused(connection, found, words)
@@ -291,7 +311,7 @@ class _Plan:
             answer = queue_instead(connection.queue, found, words)
         elif connection.protocol == 2 and connection.subscribed and not found.subscribed:
             answer = _not_while_subscribed(found)
-        elif found.check is not None and (error := unfit(connection.user, found, words)) is not None:
+        elif found.check is not None and (error := _unfit(connection, found, words)) is not None:
             answer = error
         else:
             return self._begin(found, words)
@@ -307,6 +327,7 @@ class _Plan:
         if alone and self._asked:
             return False
         if found.kind is not CONNECTION:
+            self._past_the_log = found.kind is LEADER or found.kind is NODE
             self._ask(words, found.kind is not READ, None)
         elif not found.quick:
             self._local = (found, words)
@@ -321,6 +342,11 @@ class _Plan:
         self._asked.append(words)
         self._answers.append(gap)
         self._writes = self._writes or writes
+
+    def _answered_unless_changed(self, given: list[bytes]) -> None:
+        """Reads of one of the cluster's users: the node has applied all that came before them only now."""
+        changed = self._user.revoked
+        self._answered([encode_reply(CHANGED, 2)] * len(given) if changed else given)
 
     def _answered(self, given: list[bytes]) -> None:
         """Fills the gaps. If a command is left to the handler, that thread delivers the answers."""
@@ -341,6 +367,12 @@ class _Plan:
             self._handler.finish(self._connection, answers + items, local)
         else:
             self._connection.deliver(answers)
+
+
+def _unfit(connection: Connection, found: Command, words: Words) -> Error | None:
+    """Why a command with a `check` cannot go into the log. Else its words are as they will stand there."""
+    error = make_fit_for_log(connection.server.users, words) if found.on is UserTable else None
+    return error or unfit(connection.user, found, words)
 
 
 def _is_array(answer: bytes) -> bool:

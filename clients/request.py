@@ -38,7 +38,7 @@ class ExpiryBy(Enum):
 
 class Request:
     """commands: at least one. writes: whether any of them does. protocol: RESP version of the answers.
-    on_done gets them, encoded, once.
+    on_done gets them, encoded, once. stays: no other node may answer these reads.
 
     The rest is for the raft worker. count: how many commands it counts for, where commands are limited.
     may_have_run: the log, or another node, has its writes. held_until: how long it may wait for a leader;
@@ -51,6 +51,7 @@ class Request:
         self.writes = writes
         self.protocol = protocol
         self.on_done = on_done
+        self.stays = False
         self.count = len(commands)
         self.done = False
         self.may_have_run = False

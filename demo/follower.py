@@ -1,4 +1,4 @@
-"""`super_node.py follower`: the reference follower. The demo runs a dozen of them with the same code.
+"""`super-node follower`: the reference follower. The demo runs a dozen of them with the same code.
 
 What a follower does, through any node of the cluster:
 
@@ -19,12 +19,14 @@ import re
 import threading
 import time
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Any
 
+from cli import access_file
 from cli.client import OPEN, TRY_AGAIN, Address, Link, LinkLost, client_settings, error_text, login_options
 from cli.node import StopSignal, configure_logging, end_with_any_thread
 from cli.options import add_config, addresses
-from settings import SecuritySettings
+from settings import ConfigError, SecuritySettings
 
 ANSWER_S = 3.0  # a node that takes longer for an answer is left
 LATE_S = 0.05  # after an interval should be open, its followers begin to answer: it opens a little late
@@ -38,6 +40,7 @@ MOST_LOGGED = 100  # a larger pool does not log what each turn has brought
 Command = list[str]
 log = logging.getLogger(__name__)
 
+_WRONG_SECRET = "invalid username-password"  # redis-py cuts the code WRONGPASS off
 _NEXT_TURN = re.compile(r"OK ([0-9]{1,18}) ([0-9]{1,12})")
 
 
@@ -123,15 +126,20 @@ class FollowerPool:
         security: SecuritySettings = OPEN,
         *,
         leave: bool = False,
+        shut_out: str = "",
         time_of_day: Callable[[], float] = time.time,
     ) -> None:
         """nodes: their client ports. security: as whom all of them log in. leave: the followers leave the
-        cluster when the pool is stopped. time_of_day: in seconds. Raises ConfigError."""
+        cluster when the pool is stopped. shut_out: what to say as it gives up, once the nodes refuse its
+        secret; "": it tries for ever. time_of_day: in seconds. Raises ConfigError."""
         login_options(security)  # raises here, not on the thread
         self.followers = followers
         self._security = security
         self._nodes = itertools.cycle(nodes)
         self._leave = leave
+        self._shut_out = shut_out
+        self._node_count = len(nodes)
+        self._wrong_secrets = 0  # since it last got in
         self._stopping = threading.Event()
         self._silent_until = 0.0  # time.monotonic()
         self._time_of_day = time_of_day
@@ -165,18 +173,30 @@ class FollowerPool:
                 with Link(node, ANSWER_S, self._security) as link:
                     self._serve(link)
             except (LinkLost, NodeUnfitError) as reason:
-                if str(reason) != told:  # not each time while the cluster is away
+                if self._shut_out and _WRONG_SECRET in str(reason.__cause__):
+                    self._note_wrong_secret()
+                elif str(reason) != told:  # not each time while the cluster is away
                     log.warning("node %s:%d: %s; trying the next one", *node, reason)
                 told = str(reason)
                 self._stopping.wait(PAUSE_S)
         if self._leave:
             self._say_leave()
 
+    def _note_wrong_secret(self) -> None:
+        """One node alone may have a wrong users file."""
+        self._wrong_secrets += 1
+        if self._wrong_secrets >= self._node_count:
+            log.error("%s", self._shut_out)
+            self._leave = False
+            for follower in self.followers:
+                follower.refused = True
+
     def _serve(self, link: Link) -> None:
         """Works through this node until the pool is stopped. Raises LinkLost, NodeUnfitError."""
         logged = self.followers if len(self.followers) <= MOST_LOGGED else []
         if logged:
             link.subscribe([f"rewards:{follower.name}" for follower in logged])
+            self._wrong_secrets = 0
         log.info("connected to node %s:%d", *link.address)
         while not self._stopping.is_set() and not self.refused:
             now = time.monotonic()
@@ -238,17 +258,23 @@ def readable_outcome(text: str) -> str:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super_node.py follower`."""
+    """The options of `super-node follower`."""
     add_config(parser)
-    parser.add_argument("--id", dest="follower_id", required=True, metavar="NAME")
+    parser.add_argument(
+        "access",
+        nargs="?",
+        type=Path,
+        metavar="FILE",
+        help="the text that `follower-access` has made: with it no option and no config.yaml is needed",
+    )
+    parser.add_argument("--id", dest="follower_id", metavar="NAME")
     parser.add_argument(
         "--connect",
-        required=True,
         type=addresses,
         metavar="HOST:PORT[,HOST:PORT…]",
         help="client ports of nodes",
     )
-    parser.add_argument("--version", default="1.0", help="the version it claims to have; default: 1.0")
+    parser.add_argument("--version", help="the version it claims to have; default: FILE's, else 1.0")
     parser.add_argument("--address", default="", help="where it can be found, for the record")
     parser.add_argument("--leave", action="store_true", help="leave the cluster when it is stopped")
     parser.add_argument("--log-format", choices=("text", "json"), default="text")
@@ -258,12 +284,20 @@ def run(options: argparse.Namespace) -> int:
     """Runs the follower until SIGTERM, SIGINT or the cluster's refusal; 0, or 1 when it was not admitted.
 
     Raises ConfigError."""
-    security = client_settings(options.config, needed=False).security
-    configure_logging("INFO", options.log_format, options.follower_id)
+    name, version, nodes, shut_out = options.follower_id, "1.0", options.connect, ""
+    if options.access is not None:
+        its_name, version, its_nodes, security = access_file.read(options.access)
+        name, nodes = name or its_name, nodes or its_nodes
+        shut_out = f"the cluster refuses the secret in {options.access}: ask its operator for a new file"
+    elif name is None or nodes is None:
+        raise ConfigError("follower", "wants the FILE that `follower-access` has made, or --id and --connect")
+    else:
+        security = client_settings(options.config, needed=False).security
+    configure_logging("INFO", options.log_format, name)
     signals = StopSignal()
     end_with_any_thread()
-    follower = Follower(options.follower_id, options.version, options.address)
-    pool = FollowerPool([follower], options.connect, security, leave=options.leave)
+    follower = Follower(name, version if options.version is None else options.version, options.address)
+    pool = FollowerPool([follower], nodes, security, leave=options.leave, shut_out=shut_out)
     pool.start()
     while not pool.refused and not signals.wait(0.2):
         pass

@@ -47,6 +47,8 @@ from machine.sessions import (
     session_and_number,
 )
 from machine.strings import LONGEST_VALUE, KeyValue
+from machine.users import CHANGED, UserTable
+from security.rights import mark_of
 
 # What carries out a command, its fewest and its most words, and whether it writes.
 _Row = tuple[Callable[[Words], Reply], int, int, bool]
@@ -71,8 +73,8 @@ class UnknownCommandError(MachineError):
 class Machine:
     """Applies entries and answers reads. cluster_name is part of the digest.
 
-    kv, ledger, sessions: the state. applied_index, applied_term: of the last entry applied (0 before the
-    first). rules: the version that judges the next command. newest_rules: the last one that this release
+    kv, ledger, sessions, users: the state. applied_index, applied_term: of the last entry applied (0 before
+    any). rules: the version that judges the next command. newest_rules: the last one that this release
     knows; others than NEWEST are for tests. digest_due: an entry held ~DIGEST, so all members are to compare
     their digests; who applies resets it.
     """
@@ -90,6 +92,7 @@ class Machine:
         "newest_rules",
         "rules",
         "sessions",
+        "users",
     )
 
     def __init__(self, cluster_name: str) -> None:
@@ -97,6 +100,7 @@ class Machine:
         self.kv = KeyValue()
         self.ledger = Ledger()
         self.sessions = SessionTable()
+        self.users = UserTable()
         self.applied_index = 0
         self.applied_term = 0
         self.rules, self.newest_rules = FIRST, NEWEST
@@ -108,6 +112,7 @@ class Machine:
         self._logged: _Rows = {}  # may stand in an entry
         self._inner: _Rows = {}  # may stand inside another command
         self._reads: _Rows = {}  # may be read
+        parts: dict[type, object] = {KeyValue: self.kv, UserTable: self.users}
         for name, each in (*COMMANDS.items(), *INTERNAL.items()):
             if each.kind is not READ and each.kind is not WRITE:
                 continue
@@ -115,7 +120,7 @@ class Machine:
             if each.on is Ledger:
                 function = partial(self._with_ledger, each.function)
             else:
-                function = MethodType(each.function, self.kv if each.on is KeyValue else self)
+                function = MethodType(each.function, parts.get(each.on, self))
             writes = each.kind is WRITE
             row = (function, each.fewest, each.most, writes)
             for spelling in (name, name.lower()):
@@ -255,6 +260,7 @@ class Machine:
         """Takes over the state of another, just loaded, which must not be used any more. Events not yet taken
         are lost with the old state."""
         self.kv, self.ledger, self.sessions = other.kv, other.ledger, other.sessions
+        self.users = other.users
         self.applied_index, self.applied_term = other.applied_index, other.applied_term
         self.rules = other.rules
         self.digest_due = False
@@ -335,6 +341,15 @@ def execute(machine: Machine, words: Words) -> Reply:
     if any(last_change(key) > seen for key, seen in transaction.watched):
         return None
     return machine.run_inside(transaction.commands)
+
+
+@_internal("~AS", WRITE, words=(4, ANY), rules=6, help="Carries out a command of one of the cluster's users")
+def as_user(machine: Machine, words: Words) -> Reply:
+    """~AS name mark COMMAND ... The node that has checked the user's rights may have been behind the log: the
+    command counts only if the user is still as that node knew it."""
+    if mark_of(machine.users.lines.get(words[1].decode("latin-1"), "")) != words[2]:
+        return CHANGED
+    return machine.run_inside([words[3:]], forwarded=True)[0]
 
 
 # --- Commands on the whole state ---

@@ -8,6 +8,7 @@
              log's time does not change when a follower is told to come
     4        the user `default` has the same sessions with a users file and without
     5        the turns of a large interval are dealt and judged in pieces, each an entry of its own
+    6        the cluster has users of its own: ACL SETUSER, ACL DELUSER, ~AS
 
 A cluster begins with version 1. The leader raises it with the entry `~RULES n` once every member has said
 that it knows n, so nodes of two releases never judge one entry differently. All entries before it are judged
@@ -19,7 +20,7 @@ state holds may change with the version too: see machine/snapshot.py.
 
 from __future__ import annotations
 
-FIRST, NEWEST = 1, 5
+FIRST, NEWEST = 1, 6
 
 
 class OtherReleaseError(Exception):

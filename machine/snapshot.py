@@ -32,6 +32,7 @@ from ledger.state import InvariantError, Ledger
 from machine.rules import FIRST, OtherReleaseError
 from machine.sessions import Session, SessionTable
 from machine.strings import KeyValue
+from machine.users import UserTable
 
 
 class State(Protocol):
@@ -45,6 +46,7 @@ class State(Protocol):
     kv: KeyValue
     sessions: SessionTable
     ledger: Ledger
+    users: UserTable
 
 
 # Everything that is replicated, by its path from the machine, with its type; what belongs to the ledger
@@ -68,8 +70,10 @@ REPLICATED: dict[str, Any] = {
     "sessions.tombstones": list[int],
     "sessions.hours": list[list[int]],
     **{f"ledger.{path}": kind for path, kind in ledger_state.REPLICATED.items()},
+    "users.lines": dict[str, str],
 }
-SINCE = {"ledger.intervals.verdict": 5}  # left out under older rules; an empty table always is
+# Left out under older rules; an empty table always is.
+SINCE = {"ledger.intervals.verdict": 5, "users.lines": 6}
 
 MAGIC = "super-node-machine"
 _BEFORE_FIRST = 2  # the format is so much more than the version of the rules

@@ -333,6 +333,7 @@ class RaftNode:
             storage.log.last_index,
             encode_configuration(applied),
             self.digests,
+            self.users,
         )
         self.intervals = IntervalKeeper(
             core, machine, self.router.proposals, network, self.pings, policy(settings), self.ping_all

@@ -5,8 +5,8 @@ not leave a user with FLUSHALL. `ACL CAT` and `COMMAND LIST` of a newer server t
 """
 
 _NAMES = """
-@array @bitmap @blocking @geo @hash @hyperloglog @list @scripting @set @sortedset @stream acl|deluser acl|save
-acl|setuser arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset
+@array @bitmap @blocking @geo @hash @hyperloglog @list @scripting @set @sortedset @stream acl|save
+arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset
 arnext arop arring arscan arseek arset bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove
 blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin client|caching client|capa client|getredir
 client|import-source client|kill client|no-evict client|no-touch client|pause client|reply client|tracking

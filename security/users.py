@@ -1,6 +1,6 @@
-"""Who may say what: the users file, and the one check of every command that comes from outside.
+"""Who may say what: a node's users, and the one check of every command that comes from outside.
 
-The file is a subset of Redis' ACL file, one user a line, and may have comments:
+The users file is a subset of Redis' ACL file, one user a line, and may have comments:
 
     user default off  # everybody has to log in
     user app on #<sha256 of the secret> ~app:* +@read +@write +@connection
@@ -11,7 +11,10 @@ that fits a command counts. What a command needs besides is in its description: 
 commands.py. Commands for admins are given by @admin, @dangerous, @all or their own name, by no other category
 and by no `+raft`, so that `+@write` never comes with FLUSHALL; `-@write` takes them away like all others.
 
-Any thread may ask. A user never changes but for one thing: it is revoked when the file says something else.
+A node with a users file also lets the cluster's users in (machine/users.py), but for names that the file has.
+
+Any thread may ask. A user never changes but for one thing: it is revoked when the file, or the log, says
+something else.
 """
 
 from __future__ import annotations
@@ -29,12 +32,12 @@ from functools import cache, lru_cache
 from itertools import count
 from pathlib import Path
 from typing import TypeVar
+from weakref import WeakValueDictionary
 
 from commands import (
     COMMANDS,
     CONNECTION,
     CONTAINERS,
-    LONGEST_PATTERN,
     PLAIN,
     READ,
     WRITE,
@@ -48,19 +51,16 @@ from commands import (
     lookup,
 )
 from security.redis_rights import ONLY_IN_REDIS
+from security.rights import HASH, NAME, Rights, UnknownRuleError, mark_of, rights_of
 from settings import NOT_UTF_8, decode_text, is_misread
 
 SHORTEST_SECRET = 20  # characters; ACL GENPASS makes 64
 NO_AUTH = Error("NOAUTH Authentication required.")
 WRONG_PASS = Error("WRONGPASS invalid username-password pair or user is disabled.")
 
-_NAME = re.compile(r"[A-Za-z0-9_.@-]{1,64}")  # no colon: it parts a user's name from its session's
-_HASH = re.compile(r"#[0-9a-f]{64}")
 _OPEN, _KEYS = Reach.OPEN, Reach.KEYS  # to look a member up takes as long as to match a key
 _Plain = dict[bytes, tuple[int, int, bool]]
 _Item = TypeVar("_Item")
-# Words of Redis and Valkey for what a super node does not have: RESTORE, selectors, several databases.
-_WITHOUT_EFFECT = ("sanitize-payload", "skip-sanitize-payload", "clearselectors", "alldbs")
 _MOST_PROBLEMS = 50  # that are told of one file
 _WORK_S, _PAUSE_S = 0.0005, 0.0001
 
@@ -109,11 +109,11 @@ def _categories(each: Command) -> set[str]:
     found = {"slow" if each.slow else "fast", _GROUPS.get(each.group, each.group)}
     if each.group == "server":  # no category in Redis, which has its commands elsewhere
         found.remove("server")
-        if each.kind is not CONNECTION:
+        if each.kind is not CONNECTION and each.container != b"ACL":
             found.add("keyspace")
         elif each.name.startswith(b"COMMAND"):
             found.add("connection")
-    if each.kind in (READ, WRITE):
+    if each.kind in (READ, WRITE) and each.container != b"ACL":
         found.add(each.kind.value)
     if each.admin:
         found |= {"admin", "dangerous"}
@@ -133,103 +133,53 @@ def categories() -> dict[str, list[str]]:
 
 
 class User:
-    """One line of the users file.
+    """One line of the users file, or one of the cluster's users.
 
-    active: `on`. open: `nopass`, any secret will do. hashes: of its secrets. logged_in: False if a secret
-    has to be given first. plain: the rows of commands.PLAIN that this user may say whatever the keys, so that
-    nothing else needs to be looked at. acl: the line as ACL LIST shows it. session_prefix: what its sessions'
-    names begin with in the log, so that nobody can ask for another's answers. revoked: by now the file says
-    something else, or nothing, of this user.
+    active, open, hashes: see Rights. logged_in: False if a secret has to be given first. plain: the rows of
+    commands.PLAIN that this user may say whatever the keys, so that nothing else needs to be looked at. acl:
+    the line as ACL LIST shows it. session_prefix: what its sessions' names begin with in the log, so that
+    nobody can ask for another's answers. mark: of one of the cluster's users, see mark_of; else empty.
+    revoked: by now the file or the cluster says something else, or nothing, of this user.
     """
 
     __slots__ = (
-        "_allowed", "_channels", "_everything", "_key_matchers", "_keys", "_rules", "acl", "active", "hashes",
-        "logged_in", "name", "open", "plain", "revoked", "session_prefix",
+        "__weakref__", "_allowed", "_channels", "_everything", "_flags", "_key_matchers", "_keys", "_rules",
+        "acl", "active", "hashes", "logged_in", "mark", "name", "open", "plain", "revoked", "session_prefix",
     )  # fmt: skip
 
-    def __init__(self, words: list[str], session_prefix: bytes = b"") -> None:
+    def __init__(self, words: list[str], session_prefix: bytes = b"", *, stored: str = "") -> None:
         """words: the line behind "user". ValueError says what is wrong, and shows no word: it may be a secret
-        in the wrong place."""
-        if not words or _NAME.fullmatch(words[0]) is None:
+        in the wrong place. stored: the rules that the cluster has for this name; they may name commands of a
+        later release."""
+        if not words or NAME.fullmatch(words[0]) is None:
             raise ValueError("wants a user's name of 1 to 64 letters, digits and _ . @ - behind `user`")
         self.name = words[0]
         self.session_prefix = session_prefix
         self.logged_in, self.revoked = True, False
-        self._reset()
-        problems = []
+        rights, problems = rights_of(stored), []
         for place, word in enumerate(words[1:], 3):
             try:
-                self._read(word)
+                rights.take(checked_rule(word, in_file=True))
             except ValueError as error:
                 problems.append(f"word {place}: {error}")
         if problems:
             raise UsersError(problems)
+        self.active, self.open, self.hashes = rights.active, rights.open, rights.hashes
+        self._keys, self._channels, self._rules = rights.keys, rights.channels, rights.commands
+        self._flags = rights.flags()
         self._key_matchers: list[Matcher] | None = None  # compiled at first use, which takes long
         self._allowed: dict[bytes, bool] = {}  # by the command's name, as was found out
         self._everything = self._keys == self._channels == ["*"] and self._rules == ["+@all"]
-        self.acl = self._line()
+        self.acl = f"user {self.name} {rights.line()}"
+        self.mark = mark_of(stored) if stored else b""
         self.plain: _Plain = {}
-        if self._everything:
-            self.plain = PLAIN
-        elif self._keys == ["*"]:
-            self.plain = _plain(tuple(self._rules))
-
-    def _reset(self) -> None:
-        self.active = self.open = False
-        self.hashes: list[str] = []
-        self._keys: list[str] = []
-        self._channels: list[str] = []
-        self._rules = ["-@all"]
-
-    def _read(self, word: str) -> None:
-        """One word of the line. Raises ValueError."""
-        sign, rest, keyword = word[0], word[1:], word.lower()
-        if keyword in ("on", "off"):
-            self.active = keyword == "on"
-        elif keyword == "reset":
-            self._reset()
-        elif keyword in ("nopass", "resetpass"):
-            self.open, self.hashes = keyword == "nopass", []
-        elif sign in "#>":
-            if sign == ">" and len(rest) < SHORTEST_SECRET:
-                raise ValueError(
-                    f"wants a secret of {SHORTEST_SECRET} characters or more: ACL GENPASS makes one"
-                )
-            if sign == "#" and _HASH.fullmatch(word) is None:
-                raise ValueError(
-                    "wants the secret's SHA-256 right behind #, in 64 small hexadecimal digits; a comment "
-                    "wants a space behind #"
-                )
-            self.open = False
-            self.hashes.append(rest if sign == "#" else _hash(rest))
-        elif keyword == "resetkeys":
-            self._keys = []
-        elif keyword == "resetchannels":
-            self._channels = []
-        elif sign == "~" or keyword == "allkeys":
-            _add_pattern(self._keys, rest if sign == "~" else "*", "keys")
-        elif sign == "&" or keyword == "allchannels":
-            _add_pattern(self._channels, rest if sign == "&" else "*", "channels")
-        elif keyword in ("+@all", "allcommands", "-@all", "nocommands"):
-            self._rules = ["+@all" if keyword in ("+@all", "allcommands") else "-@all"]
-        elif sign in "+-":
-            self._rules.append(sign + _known(rest.lower()))
-        elif keyword not in _WITHOUT_EFFECT:
-            raise ValueError(_why_unknown(word))
-
-    def _flags(self) -> list[str]:
-        return ["on" if self.active else "off", *(["nopass"] if self.open else [])]
-
-    def _line(self) -> str:
-        words = ["user", self.name, *self._flags(), *[f"#{each}" for each in self.hashes]]
-        words += [f"~{pattern}" for pattern in self._keys]
-        words += [] if self._channels == ["*"] else ["resetchannels"]
-        return " ".join([*words, *[f"&{pattern}" for pattern in self._channels], *self._rules])
+        if self._keys == ["*"] and not stored:
+            self.plain = PLAIN if self._everything else _plain(tuple(self._rules))
 
     def describe(self) -> dict[str, Reply]:
         """As ACL GETUSER answers."""
         return {
-            "flags": [*self._flags()],
+            "flags": [*self._flags],
             "passwords": [*self.hashes],
             "commands": " ".join(self._rules),
             "keys": " ".join([f"~{pattern}" for pattern in self._keys]),
@@ -239,7 +189,7 @@ class User:
 
     def accepts(self, secret: str) -> bool:
         """Whether the user is on and this is one of its secrets."""
-        given = _hash(secret)
+        given = hash_of(secret)
         known = [hmac.compare_digest(given, each) for each in self.hashes]
         return self.active and (self.open or any(known))
 
@@ -330,6 +280,30 @@ def _plain(rules: tuple[str, ...]) -> _Plain:
     return {name: row for name, row in PLAIN.items() if _may_say(rules, COMMANDS[name.upper()])}
 
 
+def checked_rule(word: str, *, in_file: bool = False) -> str:
+    """A rule that somebody has typed, as Rights takes it: a secret as its hash, and only commands that this
+    release knows. Raises ValueError, which shows nothing of the word."""
+    sign, rest = word[0], word[1:]
+    if sign == ">" and len(rest) < SHORTEST_SECRET:
+        raise ValueError(f"wants a secret of {SHORTEST_SECRET} characters or more: ACL GENPASS makes one")
+    if sign in "<!" and in_file:  # only ACL SETUSER has a secret to take away
+        raise ValueError(_why_unknown(word))
+    if sign in "><":
+        return ("#" if sign == ">" else "!") + hash_of(rest)
+    if sign in "#!":
+        if HASH.fullmatch(f"#{rest}") is None:
+            wants = f"wants the secret's SHA-256 right behind {sign}, in 64 small hexadecimal digits"
+            raise ValueError(f"{wants}; a comment wants a space behind #" if in_file else wants)
+    elif sign in "+-":
+        return word if rest.lower() == "@all" else sign + _known(rest.lower())
+    elif sign not in "~&":
+        try:
+            Rights().take(word)
+        except UnknownRuleError:
+            raise ValueError(_why_unknown(word)) from None
+    return word
+
+
 def _why_unknown(word: str) -> str:
     if word.upper().startswith(("%R~", "%W~", "%RW~")):
         return "a right to keys is for reading and writing alike here: write ~key, and +@read or +@write"
@@ -341,23 +315,13 @@ def _why_unknown(word: str) -> str:
     return f"{wants}; it begins with the character {unicodedata.name(word[0], ascii(word[0]))}"
 
 
-def _hash(secret: str) -> str:
+def hash_of(secret: str) -> str:
+    """What is kept of a secret."""
     return hashlib.sha256(secret.encode("utf-8", "surrogateescape")).hexdigest()
 
 
 def _shown(word: bytes) -> str:
     return word[:128].decode("utf-8", "backslashreplace")
-
-
-def _add_pattern(patterns: list[str], pattern: str, what: str) -> None:
-    if patterns == ["*"]:
-        raise ValueError(f"gives nothing: all {what} are given already; reset{what} would begin anew")
-    if len(pattern.encode()) > LONGEST_PATTERN:
-        raise ValueError(f"wants a pattern of at most {LONGEST_PATTERN} bytes")
-    if pattern == "*":
-        patterns.clear()
-    if pattern not in patterns:
-        patterns.append(pattern)
 
 
 @cache  # 10,000 users may name the same few; what is wrong is not kept
@@ -383,8 +347,11 @@ def _known(name: str) -> str:
 class Users:
     """All users of a node; without a file there is one, who may do everything.
 
-    default: who a new connection is. digest: the file's SHA-256, "" without one. on_change: called after the
-    file was read anew; users that it has changed are revoked by then. log: what was refused lately.
+    default: who a new connection is. stranger: who has to log in, whatever `default` may do. by_name: the
+    file's users. digest: the file's SHA-256, "" without one. of_cluster: the rules of the cluster's users by
+    their names, as far as this node has applied the log; None: they do not count here. on_change: called
+    after the file was read anew, or the log has changed a user who is logged in; those are revoked by then.
+    log: what was refused lately.
     """
 
     def __init__(self, path: str | None = None) -> None:
@@ -392,8 +359,11 @@ class Users:
         self.log = Refusals()
         self.on_change: list[Callable[[], None]] = []
         self.digest = ""
-        self.default = _stranger()
+        self.default, self.stranger = _stranger(), _stranger()
         self.by_name: dict[str, User] = {}
+        self.of_cluster: Mapping[str, str] | None = None
+        self._in_use: WeakValueDictionary[str, User] = WeakValueDictionary()  # of the cluster's
+        self._in_use_lock = threading.Lock()
         self._path = path
         self._lock = threading.Lock()
         if path is not None:
@@ -425,6 +395,7 @@ class Users:
             self.default = newcomer
             for user in _with_pauses(revoked):
                 user.revoke()
+            self._revoke_changed(None)
         for tell in self.on_change:
             tell()
         del old  # so that the revoked are freed one by one, and not in one step that no thread can interrupt
@@ -433,17 +404,51 @@ class Users:
 
     def named(self, name: str) -> User | None:
         """The user of that name, also one that is off."""
-        return self.by_name.get(name)
+        with self._in_use_lock:
+            user = self.by_name.get(name) or self._in_use.get(name)
+            if user is None and self.of_cluster is not None and (stored := self.of_cluster.get(name)):
+                user = self._in_use[name] = User([name], f"{name}:".encode(), stored=stored)
+            return user
+
+    def is_up_to_cluster(self, name: str) -> bool:
+        """Whether the log says who has this name: the node has to catch up with it before a login."""
+        if self.of_cluster is None or name in self.by_name or name == "default":
+            return False
+        return NAME.fullmatch(name) is not None
+
+    def is_default_anyway(self, certificate_user: str) -> bool:
+        """Whether a client with this certificate may go on as `default` while the node cannot catch up."""
+        return self.default.logged_in and self.named(certificate_user) is None
+
+    def follow(self, lines: Mapping[str, str], changed: Iterable[str] | None = None) -> None:
+        """Takes over the cluster's users, of whom these have changed; None: any may have. The worker."""
+        if self._path is not None:
+            self.of_cluster = lines
+            if self._revoke_changed(changed):
+                for tell in self.on_change:
+                    tell()
+
+    def _revoke_changed(self, names: Iterable[str] | None) -> bool:
+        """Of the cluster's users that are in use. Returns whether there were any."""
+        lines, found = self.of_cluster or {}, False
+        with self._in_use_lock:
+            for name in list(self._in_use) if names is None else names:
+                user = self._in_use.get(name)
+                if user is not None and (name in self.by_name or user.mark != mark_of(lines.get(name, ""))):
+                    user.revoke()
+                    del self._in_use[name]
+                    found = True
+        return found
 
     def at_first(self, certificate_user: str = "") -> User:
         """The user of a new connection: the one that its certificate names, if that one is on, else
         `default`."""
-        user = self.by_name.get(certificate_user)
+        user = self.named(certificate_user)
         return user if user is not None and user.active else self.default
 
     def login(self, name: str, secret: str, client: str = "") -> User | None:
         """The user with this name and this secret; None: there is none, or it is off. client: for the log."""
-        user = self.by_name.get(name)
+        user = self.named(name)
         if user is not None and user.accepts(secret):
             return user
         known = "(unknown)" if user is None else name  # it may be a secret in the wrong place
@@ -494,11 +499,11 @@ def read_users(data: bytes, path: str, known: Mapping[str, User] | None = None) 
 def _words(line: str) -> list[str]:
     """The words before the comment. A hash begins none: rights that are taken away may stand behind it."""
     words = line.lstrip("\ufeff").split()  # joined files have a byte order mark each
-    if words and words[0].startswith("#") and not _HASH.fullmatch(words[0]):
+    if words and words[0].startswith("#") and not HASH.fullmatch(words[0]):
         return []
     if "#" in words:
         at = words.index("#")
-        if not _HASH.fullmatch("".join(words[at : at + 2])):
+        if not HASH.fullmatch("".join(words[at : at + 2])):
             return words[:at]
     return words
 

@@ -36,7 +36,7 @@ _CODES = {
     "NOPERM": 403,
     "NOAUTH": 401,
 }
-_LATE = "CLUSTERDOWN this node's worker does not answer"
+LATE = "CLUSTERDOWN this node's worker does not answer"
 _MAX = 2**62
 _KINDS = ("adjustments", "bans", "claims")
 _NOT_HERE = ("follower", "banned_s", "uptime_percent")
@@ -52,7 +52,7 @@ def refusal(error: str, code: int = 0, *headers: tuple[str, str]) -> Page:
 
 def _ask(page: Callable[..., Page | Later], *commands: list[bytes]) -> Later:
     """Has the worker answer the commands; page(*replies) makes the page, unless one of them is an error."""
-    return Later(list(commands), partial(_unless_refused, page), lambda: refusal(_LATE))
+    return Later(list(commands), partial(_unless_refused, page), lambda: refusal(LATE))
 
 
 def _unless_refused(page: Callable[..., Page | Later], replies: list[Any]) -> Page | Later:

@@ -1,7 +1,8 @@
 """Site: who may see what on the HTTP port, and which part of web/ answers.
 
 With a users file, a certificate or Basic auth logs in a user of the client port, and each path needs the
-right to a command of that port: see needed().
+right to a command of that port: see needed(). A user of the cluster is looked up once the node has caught up
+with the log, at each request.
 """
 
 from __future__ import annotations
@@ -12,7 +13,9 @@ import ipaddress
 import re
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
+from typing import Any
 from urllib.parse import unquote_to_bytes
 
 from clients import cluster_commands  # noqa: F401  # has commands that needed() names
@@ -70,6 +73,22 @@ class Site:
     ) -> Page | Later:
         """The answer to a request. header(name in small letters): its value, "" without it. address: the
         client's. certificate_user: whom its certificate names."""
+        respond = partial(self._answer, method, target, header, address, certificate_user)
+        authorization = header(b"authorization")
+        name = credentials(authorization)[0] if authorization else certificate_user
+        if not self._users.is_up_to_cluster(name) or needed(target.partition("?")[0]) is None:
+            return respond()
+
+        def caught_up(replies: list[Any]) -> Page | Later:
+            if isinstance(replies[0], Error) and (authorization or not self._users.is_default_anyway(name)):
+                return api.refusal(replies[0])
+            return respond()
+
+        return Later([[b"~VERSION"]], caught_up, lambda: api.refusal(api.LATE))
+
+    def _answer(
+        self, method: str, target: str, header: Header, address: str, certificate_user: str
+    ) -> Page | Later:
         status, has_users = self._status(), bool(self._users.digest)
         path, _, query = target.partition("?")
         words = needed(path)

@@ -20,7 +20,7 @@ from collections.abc import Callable
 from functools import partial
 
 from clients.request import BUSY, NEVER, Request
-from commands import LEADER, OK, PLAIN, READ, WRITE, Command, Error, Reach, Reply, Words, lookup
+from commands import INTERNAL, LEADER, OK, PLAIN, READ, WRITE, Command, Error, Reach, Reply, Words, lookup
 from machine.machine import Machine
 from machine.rules import NEWEST
 from machine.sessions import (
@@ -417,6 +417,8 @@ def may_be_logged(words: Words, rules: int = NEWEST) -> bool:
         return True
     if words[:1] == [b"~EXEC"]:
         return len(words) == 2 and _is_transaction(words[1], rules)
+    if words[:1] == [b"~AS"]:
+        return rules >= INTERNAL[b"~AS"].rules and words[3:4] != [b"~AS"] and may_be_logged(words[3:], rules)
     found = lookup(words)
     if not isinstance(found, Command) or found.kind not in (READ, WRITE) or found.rules > rules:
         return False

@@ -42,7 +42,9 @@ def is_slow(request: Request) -> bool:
 def may_pass_on(request: Request) -> bool:
     """Whether the leader may answer these reads in this node's place, which it does out of the log: not what
     goes through everything, and no ~VERSION. That stands in no log: the machines would end for good."""
-    return not is_slow(request) and all(words[0] not in INTERNAL for words in request.commands)
+    if request.stays or is_slow(request):
+        return False
+    return all(words[0] not in INTERNAL for words in request.commands)
 
 
 class Reads:

@@ -23,6 +23,7 @@ from raft.core.invariants import require
 from raft.core.messages import Entry, EntryKind
 from raft.worker.digests import DigestComparison
 from raft.worker.requests import NOT_LEADER, Requests
+from security.users import Users
 
 log = logging.getLogger(__name__)
 
@@ -160,7 +161,8 @@ class Applier:
     configuration: the applied one, encoded, for the next snapshot: never one that may still be taken back.
     Whoever replaces the machine's state (an installed snapshot) replaces it, too.
 
-    digests hears of each entry that holds ~DIGEST before the next one is applied.
+    digests hears of each entry that holds ~DIGEST before the next one is applied, users of each that changes
+    one of them.
     """
 
     def __init__(
@@ -172,6 +174,7 @@ class Applier:
         silent_until: int,
         configuration: bytes,
         digests: DigestComparison,
+        users: Users,
     ) -> None:
         self.configuration = configuration
         self._state = core.state
@@ -181,6 +184,12 @@ class Applier:
         self._silent_until = silent_until
         self._digests = digests
         self._news: deque[tuple[str, str]] = deque()  # (channel, payload), to be published
+        self._users = users
+        self.follow_users()
+
+    def follow_users(self) -> None:
+        """The machine's state has been replaced: who is logged in as a user that it has changed is out."""
+        self._users.follow(self._machine.users.lines)
 
     def advance(self) -> bool:
         """Apply committed entries, answer their requests and tell their news, up to the turn's bounds.
@@ -228,6 +237,9 @@ class Applier:
             self._news.extend(news)
         if machine.applied_index == self._silent_until:
             events.forget_counts()  # an earlier run has counted what was applied again
+        if machine.users.changed:
+            self._users.follow(machine.users.lines, machine.users.changed)
+            machine.users.changed.clear()
         if machine.digest_due:
             machine.digest_due = False
             self._digests.applied(new and self._state.commit_index - machine.applied_index <= LIVE_ENTRIES)

@@ -39,7 +39,8 @@ from raft.storage import confirmed, hard_state, identity, record, snapshot_forma
 FILE = Path(__file__).with_name("formats.yaml")
 IN_MONGODB = {Time: "date", Long: "int64"}
 Fields = dict[str, Any]
-SINCE = {"PayoutClaim": 3, "PayoutRecord": 3, "Verdict": 5}  # structs that came with a version of the rules
+# Structs and paths that came with a version of the rules.
+SINCE = {"PayoutClaim": 3, "PayoutRecord": 3, "Verdict": 5, "users.lines": 6}
 
 
 def stored() -> dict[str, Fields]:
@@ -83,8 +84,8 @@ def in_mongodb(row: type[msgspec.Struct]) -> Fields:
 
 @cache  # versions that are equal are one section of the file
 def state(*newer: str) -> Fields:
-    """What is replicated under rules that do not know these structs."""
-    known = {path: text(kind) for path, kind in snapshot.REPLICATED.items()}
+    """What is replicated under rules that do not know these structs and paths."""
+    known = {path: text(kind) for path, kind in snapshot.REPLICATED.items() if path not in newer}
     for name in newer:
         known = {path: its.replace(f" | {name}", "") for path, its in known.items()}
     known = {path: its for path, its in known.items() if not any(name in its for name in newer)}

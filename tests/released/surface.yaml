@@ -1,6 +1,7 @@
 commands:
   acl: arity -2
   acl|cat: arity -2
+  acl|deluser: arity -3 write
   acl|dryrun: arity -4
   acl|genpass: arity -2
   acl|getuser: arity 3
@@ -8,6 +9,7 @@ commands:
   acl|list: arity 2
   acl|load: arity 2
   acl|log: arity -2
+  acl|setuser: arity -3 write
   acl|users: arity 2
   acl|whoami: arity 2
   append: arity 3 write
@@ -647,6 +649,13 @@ options:
     --leave: switch
     --log-format: takes a value
     --version: takes a value
+  follower-access:
+    --config: takes a value
+    --dir: takes a value
+    --help: switch
+    --json: switch
+    --new-secret: switch
+    NAME: argument
   payout:
     --config: takes a value
     --csv: switch

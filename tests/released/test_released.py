@@ -21,7 +21,7 @@ from raft.storage.snapshot_format import SnapshotEncoder
 from raft.worker.clock import SystemClock
 from settings import Settings, load_settings
 from tests.released.kept import CLUSTER, HERE, PRERELEASE, archive_of
-from tests.released.write import HOUR_MS, answer
+from tests.released.write import HOUR_MS, answer, with_users
 from tests.support.cluster import Cluster
 from tests.support.nodes import through
 from tests.support.waiting import eventually
@@ -45,7 +45,8 @@ class Kept:
 
     def __init__(self, release: str, directory: Path) -> None:
         rewards = {"interval_ms": HOUR_MS, "ban_threshold": 5}
-        self.cluster = Cluster(directory, 1, cluster={"name": CLUSTER}, rewards=rewards)
+        security = with_users(directory) if release in RELEASES[RELEASES.index("0.6.0") :] else {}
+        self.cluster = Cluster(directory, 1, cluster={"name": CLUSTER}, rewards=rewards, security=security)
         self.data = self.cluster.data(1)
         with tarfile.open(archive_of(release)) as archive:
             archive.extractall(self.data.parent, filter="data")

@@ -33,6 +33,7 @@ TURNS = 36  # a follower's latest 32 are kept
 FOLLOWERS = ("always", "seldom", "silent", "noisy", "pardoned", "gone")
 CROWD = [f"crowd-{number}" for number in range(520)]  # more turns than one piece of an interval has
 INFO = ("state", "earned", "penalties", "claimed", "adjusted", "joined_at", "banned_until", "pardon_reason")
+SECRET = "the-secret-of-a-released-user"
 
 BEFORE: list[Words] = [
     ["MSET", *(f"{kind}:{number}" for number in range(20) for kind in ("key", "value"))],
@@ -57,6 +58,10 @@ AFTER: list[Words] = [
     ["REWARD", "PAYOUT", "bill-1", 0],
     ["REWARD", "PAID", "bill-1"],
     ["REWARD", "START", "begun", 1, "outside", "a run"],
+    ["ACL", "SETUSER", "always", "on", f">{SECRET}", "~follower:always", "&turns", "+@connection"],
+    ["ACL", "SETUSER", "always", "+@rewards", "-reward|top"],
+    ["ACL", "SETUSER", "gone", "on", f">{SECRET}"],
+    ["ACL", "DELUSER", "gone"],
 ]
 QUESTIONS: list[Words] = [
     ["DBSIZE"],
@@ -76,7 +81,19 @@ QUESTIONS: list[Words] = [
     ["REWARD", "PAYOUT", "typo", 0],
     ["REWARD", "PAYOUT", "bill-1", 0],
     ["REWARD", "UNDO", "bill-1", 0],
+    *(["ACL", "GETUSER", name] for name in ("always", "gone")),
+    # Last, as the connection stays this user's.
+    *(["AUTH", name, SECRET] for name in ("gone", "always")),
+    ["REWARD", "CLAIM", "always", 10, "bill-1"],
+    ["REWARD", "BALANCE", "seldom"],
 ]
+
+
+def with_users(directory: Path) -> dict[str, Any]:
+    """`security` of a node that lets the cluster's users in, and still everybody else."""
+    file = directory / "users.acl"
+    file.write_text("user default on nopass ~* &* +@all\n")
+    return {"insecure": True, "users_file": str(file)}
 
 
 def answer(words: Words, reply: Any) -> Any:
@@ -107,6 +124,8 @@ def running(checkout: Path, directory: Path, interval_ms: int) -> Iterator[Any]:
         "database": {"uri": f"mongodb://127.0.0.1:{ports[3]}"},  # nobody is there
         "rewards": {"interval_ms": interval_ms, "ban_threshold": 5, "ban_cooldown_s": 10**8, "max_spam": 3},
     }
+    if (checkout / "machine" / "users.py").exists():  # from 0.6.0 on
+        settings["security"] = with_users(directory)
     config = directory / "config.yaml"
     config.write_text(json.dumps(settings))
     command = [sys.executable, "super_node.py", "--id", "1", "--config", str(config)]

@@ -1,0 +1,94 @@
+"""What keeps a node that is behind the log from going by old users of the cluster.
+
+Before such a user logs in, the node catches up: it reads ~VERSION, which is answered once all that was
+committed before is applied. The user's later reads and writes need no such wait (clients/port.py): a read
+catches up by itself and is refused if that has revoked the user, a write is judged in the log (~AS). Users of
+the file never wait, so they get in without a quorum.
+
+Owner: the worker.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from clients.connection import Connection
+from clients.request import Request
+from commands import CONNECTION, OK, READ, WRITE, Command, Error, Words
+
+_LOGINS = (b"AUTH", b"HELLO")
+_ABOUT_USERS = (b"ACL USERS", b"ACL LIST", b"ACL GETUSER", b"ACL DRYRUN")
+
+
+def wants_latest_users(connection: Connection, found: Command, words: Words) -> bool:
+    """Whether the node has to catch up before this command."""
+    if found.kind is READ or found.kind is WRITE or connection.server.users.of_cluster is None:
+        return False
+    queue = connection.queue
+    if queue is None:
+        return _wants(connection, found, words)
+    return found.name == b"EXEC" and any(_wants(connection, *each) for each in queue.local.values())
+
+
+def _wants(connection: Connection, found: Command, words: Words) -> bool:
+    if found.name in _LOGINS:
+        return any(map(connection.server.users.is_up_to_cluster, _names_in(words)))
+    if connection.user.mark and (found.admin or found.kind is not CONNECTION):
+        return True  # RAFT REMOVE, RAFT BACKUP, SLOWLOG: neither the log nor a read would stop these
+    return found.name in _ABOUT_USERS
+
+
+def _names_in(words: Words) -> list[str]:
+    """As whom AUTH or HELLO log in; nobody for other commands."""
+    if words[0].upper() not in _LOGINS:
+        return []
+    if words[0].upper() == b"AUTH" and len(words) == 2:
+        return ["default"]
+    places = [at + 1 for at in range(len(words) - 2) if words[at].upper() == b"AUTH"]
+    return [words[at].decode("latin-1") for at in places]
+
+
+def catch_up(connection: Connection) -> Request:
+    """The request after which the connection's next command finds its answer in `caught_up`."""
+
+    def note(failure: Error | None) -> None:
+        connection.caught_up = failure or OK
+
+    return _read_version(connection, note)
+
+
+def why_not_now(connection: Connection, found: Command) -> Error | None:
+    """The answer to a command for which the node could not catch up. A user of the file may still ask which
+    users this node knows."""
+    failure = connection.caught_up
+    if not isinstance(failure, Error) or (found.name in _ABOUT_USERS and not connection.user.mark):
+        return None
+    return failure
+
+
+def look_up_certificate(connection: Connection) -> Request:
+    """The request after which a connection has the user that its certificate names."""
+
+    def log_in(failure: Error | None) -> None:
+        users, name, connection.awaited = connection.server.users, connection.awaited, ""
+        if failure is None:
+            connection.user = users.at_first(name)
+        elif not users.is_default_anyway(name):
+            connection.user, connection.not_looked_up = users.stranger, failure
+
+    return _read_version(connection, log_in)
+
+
+def was_in_vain(connection: Connection, words: Words) -> bool:
+    """Whether a client whose certificate could not be looked up relies on it, instead of giving a secret."""
+    return not connection.user.logged_in and not _names_in(words)
+
+
+def _read_version(connection: Connection, then: Callable[[Error | None], None]) -> Request:
+    def done(answers: list[bytes]) -> None:
+        then(Error(answers[0][1:-2].decode()) if answers[0].startswith(b"-") else None)
+        connection.busy = False
+        connection.poke()
+
+    connection.busy = True
+    return Request([[b"~VERSION"]], False, connection.protocol, done)

@@ -1,0 +1,103 @@
+"""The cluster's users: replicated state, which ACL SETUSER and ACL DELUSER change.
+
+What depends on a node or on its release is checked by the node that the client talks to, which also puts
+hashes in the place of secrets (clients/acl_commands.py). Here an entry is judged by its words and the table
+alone.
+
+Owner: the thread that applies entries. Others may look a name up in `lines`, or copy it in one step.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+
+from commands import ANY, OK, WRITE, Error, RefusedError, Reply, Words, command
+from security.rights import NAME, rights_of
+
+MAX_USERS = 1_000_000
+MAX_USER_BYTES = 8192  # of its rules, as ACL LIST shows them
+MAX_WORDS = 256  # rules of one ACL SETUSER, names of one ACL DELUSER
+
+_RULE = re.compile(rb"[^\x00-\x20\x7f<>][^\x00-\x20\x7f]*")  # one word of a line, and no secret
+_BAD_NAME = Error("ERR a user's name wants 1 to 64 letters, digits and _ . @ -")
+_DEFAULT = Error("ERR the user default belongs to each node's users file")
+CHANGED = Error("NOAUTH the user has been changed or deleted since this login; the command was not executed")
+TOO_LARGE = Error(f"ERR a user's rules may have at most {MAX_USER_BYTES} bytes")
+TOO_LONG = Error(f"ERR ACL SETUSER takes at most {MAX_WORDS} rules, ACL DELUSER as many names")
+
+
+class UserTable:
+    """lines: each user's rules, as Rights.line has them, by its name. changed: the names of those that were
+    changed or deleted; who applies empties it."""
+
+    __slots__ = ("changed", "lines")
+
+    def __init__(self) -> None:
+        self.lines: dict[str, str] = {}
+        self.changed: set[str] = set()
+
+
+def wrong_rule(place: int, problem: object) -> Error:
+    """The error for the rule that is words[place]. It shows no word: that may be a secret."""
+    return Error(f"ERR Error in ACL SETUSER modifier {place - 2}: {problem}")
+
+
+def _check_set(words: Words) -> Error | None:
+    if len(words) > 3 + MAX_WORDS:
+        return TOO_LONG
+    if NAME.fullmatch(words[2].decode("latin-1")) is None:
+        return _BAD_NAME
+    for place, rule in enumerate(words[3:], 3):
+        if len(rule) > MAX_USER_BYTES:
+            return TOO_LARGE
+        if _RULE.fullmatch(rule) is None or rule.decode("utf-8", "replace").encode() != rule:
+            return wrong_rule(place, "wants one word of UTF-8 text, without spaces")
+    return _DEFAULT if words[2] == b"default" else None
+
+
+def _check_delete(words: Words) -> Error | None:
+    if len(words) > 2 + MAX_WORDS:
+        return TOO_LONG
+    if not all(NAME.fullmatch(name.decode("latin-1")) for name in words[2:]):
+        return _BAD_NAME
+    return _DEFAULT if b"default" in words[2:] else None
+
+
+_acl = partial(
+    command, kind=WRITE, on=UserTable, words=(3, ANY), group="server", admin=True, nested=False, rules=6
+)
+
+
+@_acl("ACL SETUSER", check=_check_set, help="Makes or changes a user of the whole cluster")
+def set_user(table: UserTable, words: Words) -> Reply:
+    """ACL SETUSER name [rule ...]: all of the rules, or none."""
+    if error := _check_set(words):
+        return error
+    name = words[2].decode()
+    before = table.lines.get(name, "")
+    if not before and len(table.lines) >= MAX_USERS:
+        return Error(f"ERR the cluster may have at most {MAX_USERS} users")
+    rights = rights_of(before)
+    for place, rule in enumerate(words[3:], 3):
+        try:
+            rights.take(rule.decode())
+        except ValueError as problem:
+            raise RefusedError(wrong_rule(place, problem)) from None
+    line = rights.line()
+    if len(line.encode()) > MAX_USER_BYTES:
+        return TOO_LARGE
+    table.lines[name] = line
+    if before:
+        table.changed.add(name)
+    return OK
+
+
+@_acl("ACL DELUSER", check=_check_delete, help="Deletes users of the cluster, and ends their connections")
+def delete_users(table: UserTable, words: Words) -> Reply:
+    """ACL DELUSER name [name ...]: how many there were."""
+    if error := _check_delete(words):
+        return error
+    gone = [name for name in map(bytes.decode, words[2:]) if table.lines.pop(name, None) is not None]
+    table.changed.update(gone)
+    return len(gone)

@@ -1,0 +1,141 @@
+"""`follower-access`, and the file that it makes."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+import super_node
+from cli import access_file
+from cli.access_file import Access, to_text
+from security.authority import make_ca
+from settings import ConfigError
+from tests.support.asking import word
+from tests.support.nodes import Nodes, through
+
+Run = Callable[..., tuple[int, str, str]]
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
+    directory, secret = tmp_path_factory.mktemp("access"), "a-secret-of-some-length"
+    (directory / "users.acl").write_text(f"user default off\nuser admin on >{secret} ~* &* +@all\n")
+    security = {"users_file": str(directory / "users.acl"), "login": {"user": "admin", "secret": secret}}
+    made = Nodes(directory, 1, security=security, rewards={"follower_version": ["2.0", "2.1"]})
+    made.start()
+    yield made
+    made.stop()
+
+
+@pytest.fixture
+def run(nodes: Nodes, capsys: pytest.CaptureFixture[str]) -> Run:
+    def command(*words: str) -> tuple[int, str, str]:
+        code = super_node.main(["follower-access", *words, "--config", str(nodes.cluster.config)])
+        return code, *capsys.readouterr()
+
+    return command
+
+
+def as_owner(nodes: Nodes, given: dict[str, str], *commands: tuple[str, ...]) -> list[str]:
+    return [*map(word, through(nodes.by_id[1], ("AUTH", given["user"], given["secret"]), *commands))]
+
+
+@pytest.mark.parametrize("name", ["w-1", "eu:w.1"])
+def test_a_follower_may_act_for_itself_alone(nodes: Nodes, run: Run, name: str) -> None:
+    code, out, _ = run(name, "--json")
+    (given,) = json.loads(out)
+    assert (code, given["follower"], given["version"]) == (0, name, "2.1")
+    own = [("FOLLOWER", "JOIN", name, given["version"]), ("REWARD", "BALANCE", name)]
+    assert as_owner(nodes, given, *own, ("SUBSCRIBE", f"rewards:{name}")) == ["ok"] * 4
+    others = [
+        ("FOLLOWER", "JOIN", "other", "2.1"),
+        ("REWARD", "ADJUST", name, "9", "why", "id"),
+        ("GET", "a"),
+    ]
+    assert as_owner(nodes, given, *others, ("REWARD", "TOP")) == ["ok", *["NOPERM"] * 4]
+
+
+def test_a_second_call_locks_nobody_out_unless_it_is_told_to(nodes: Nodes, run: Run) -> None:
+    (first,) = json.loads(run("again", "--json")[1])
+    code, out, err = run("again", "fresh", "--json")
+    assert (code, [each["follower"] for each in json.loads(out)]) == (1, ["fresh"])
+    assert "--new-secret" in err
+    assert as_owner(nodes, first) == ["ok"]
+    (second,) = json.loads(run("again", "--json", "--new-secret")[1])
+    assert as_owner(nodes, first) + as_owner(nodes, second) == ["WRONGPASS", "ok"]
+
+
+def test_no_other_user_is_taken_for_a_followers(run: Run) -> None:
+    code, out, err = run("admin", "--new-secret")
+    assert (code, out) == (1, "")
+    assert "other rights" in err
+
+
+@pytest.mark.parametrize("name", ["node-1", "default", "a@b", "w*", "..", "x" * 65])
+def test_a_name_that_no_follower_can_have_is_refused(run: Run, name: str) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        run(name)
+
+
+def test_many_at_once_each_in_a_file_of_its_own(nodes: Nodes, run: Run, tmp_path: Path) -> None:
+    names = [f"many-{number}" for number in range(600)]
+    code, out, _ = run(", ".join(names[:300]) + ",", *names[299:], "--dir", str(tmp_path / "new"))
+    assert (code, out) == (0, "")
+    files = list((tmp_path / "new").iterdir())
+    assert (len(files), {file.stat().st_mode & 0o777 for file in files}) == (600, {0o600})
+    name, _, addresses, security = access_file.read(tmp_path / "new" / "many-599.access")
+    assert (name, addresses) == ("many-599", [("127.0.0.1", nodes.cluster.client_ports[1])])
+    assert not security.client_tls
+    assert as_owner(nodes, {"user": name, "secret": security.login.secret or ""}) == ["ok"]
+
+
+def test_no_user_is_made_whose_file_cannot_be_written(run: Run, tmp_path: Path) -> None:
+    (tmp_path / "kept.access").write_text("another cluster's")
+    assert run("kept", "--dir", str(tmp_path / "kept.access"))[0] == 1
+    assert run("kept", "--dir", str(tmp_path))[0] == 1
+    assert (tmp_path / "kept.access").read_text() == "another cluster's"
+    assert run("kept")[0] == 0
+
+
+def test_a_cluster_without_users_needs_no_access(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    alone = Nodes(tmp_path, 1)
+    alone.start()
+    try:
+        assert super_node.main(["follower-access", "w-1", "--config", str(alone.cluster.config)]) == 1
+    finally:
+        alone.stop()
+    assert (
+        f"follower --id NAME --connect 127.0.0.1:{alone.cluster.client_ports[1]}" in capsys.readouterr().err
+    )
+
+
+@pytest.fixture
+def access(tmp_path: Path) -> Access:
+    ca = make_ca(tmp_path, "test").read_text()
+    return Access("test", "w-1", "w-1", "secret", ["a:1", "[::1]:2"], "1.0", "https://a:3/f/w-1", "00", ca)
+
+
+@pytest.mark.parametrize(
+    ("before", "end", "encoding"), [("", "\n", "utf-8"), ("  ", " \r\n", "utf-8-sig"), ("", "\r\n", "utf-16")]
+)
+def test_the_text_is_read_however_it_was_saved(
+    access: Access, tmp_path: Path, before: str, end: str, encoding: str
+) -> None:
+    lines = ["Hello,", *to_text(access).splitlines(), "Regards"]
+    (tmp_path / "file").write_bytes("".join(before + line + end for line in lines).encode(encoding))
+    name, version, addresses, security = access_file.read(tmp_path / "file")
+    assert (name, version, addresses) == ("w-1", "1.0", [("a", 1), ("::1", 2)])
+    assert (security.client_tls, security.login.secret) == (True, "secret")
+
+
+def test_a_text_that_is_cut_short_or_holds_two_is_refused(access: Access, tmp_path: Path) -> None:
+    lines = to_text(access).splitlines()
+    texts = ["\n".join(lines[:count]) for count in range(len(lines))]
+    for text in (*texts, to_text(access) + to_text(replace(access, follower="w-2"))):
+        (tmp_path / "file").write_text(text)
+        with pytest.raises(ConfigError, match="save"):
+            access_file.read(tmp_path / "file")

@@ -1,0 +1,229 @@
+"""The cluster's users on three nodes, of which one may be behind the log."""
+
+from __future__ import annotations
+
+import base64
+import http.client
+import logging
+import socket
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import clients.connection
+from machine.rules import NEWEST
+from raft import RaftNode
+from security.users import hash_of
+from tests.support.asking import Words, connect, pack, read_replies, word
+from tests.support.nodes import Nodes, through
+from tests.support.waiting import eventually
+
+SECRET, OTHER = "a-secret-of-some-length", "another-secret-of-length"
+FILE = f"user default off\nuser admin on >{SECRET} ~* &* +@all\n"
+EVERYTHING = ("on", f">{SECRET}", "~*", "&*", "+@all")
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
+    directory = tmp_path_factory.mktemp("users")
+    (directory / "users.acl").write_text(FILE)
+    raft = {"election_timeout_ms": [400, 500], "ping_interval_ms": 200}
+    made = Nodes(directory, security={"users_file": str(directory / "users.acl")}, raft=raft)
+    made.start()
+    eventually(lambda: all(node.machine.rules == NEWEST for node in made.by_id.values()), "the rules", 20)
+    yield made
+    made.stop()
+
+
+def say(node: RaftNode, user: str, *commands: Any, secret: str = SECRET) -> list[Any]:
+    """The replies to the login and to the commands."""
+    return through(node, ("AUTH", user, secret), *commands)
+
+
+def admin(node: RaftNode, *words: str) -> Any:
+    return say(node, "admin", words)[1]
+
+
+def ask(sock: socket.socket, *commands: Words) -> list[Any]:
+    sock.sendall(pack(*commands))
+    return read_replies(sock, len(commands))
+
+
+def logged_in(node: RaftNode, user: str) -> socket.socket:
+    sock = connect(node.member.client_port)
+    assert ask(sock, ("AUTH", user, SECRET)) == [b"OK"]
+    return sock
+
+
+def page(node: RaftNode, path: str, user: str) -> int:
+    connection = http.client.HTTPConnection("127.0.0.1", node.member.http_port, timeout=10)
+    try:
+        basic = base64.b64encode(f"{user}:{SECRET}".encode()).decode()
+        connection.request("GET", path, headers={"Authorization": f"Basic {basic}"})
+        return connection.getresponse().status
+    finally:
+        connection.close()
+
+
+@contextmanager
+def behind(node: RaftNode) -> Iterator[None]:
+    """The node takes part in Raft and passes commands on, but applies nothing: as after a restart."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(node.applier, "advance", lambda: False)
+        yield
+
+
+def test_a_login_works_on_every_node_right_after_the_ok(nodes: Nodes) -> None:
+    every = list(nodes.by_id.values())
+    for number in range(12):
+        name, here, there = f"new-{number}", every[number % 3], every[number // 3 % 3]
+        assert admin(here, "ACL", "SETUSER", name, *EVERYTHING) == b"OK"
+        assert say(there, name, ("ACL", "WHOAMI")) == [b"OK", name.encode()]
+        assert admin(here, "ACL", "SETUSER", name, "resetpass", f">{OTHER}") == b"OK"
+        assert word(say(there, name)[0]) == "WRONGPASS"
+        assert word(through(there, ("HELLO", "2", "AUTH", name, OTHER))[0]) == "ok"
+        replies = say(there, "admin", ("ACL", "DELUSER", name), ("ACL", "GETUSER", name), ("ACL", "USERS"))
+        assert replies[1:3] == [1, None]
+        assert name.encode() not in replies[3]
+
+
+@pytest.mark.parametrize("where", ["leader", "follower"])
+def test_its_commands_work_as_those_of_a_user_of_the_file(nodes: Nodes, where: str) -> None:
+    node, key = nodes.leader() if where == "leader" else nodes.others()[0], f"app:{where}"
+    rights = ("~app:*", "+@read", "+@write", "+@transaction", "+ping")
+    assert admin(node, "ACL", "SETUSER", "app", "on", f">{SECRET}", *rights) == b"OK"
+    once = ("ONCE", where, "1", "INCR", key)
+    with logged_in(node, "app") as sock:
+        assert ask(sock, ("SET", key, 1), ("GET", key), ("PING",), once, once) == [b"OK", b"1", b"PONG", 2, 2]
+        assert ask(sock, ("WATCH", key), ("MULTI",), ("INCR", key), ("PING",), ("EXEC",))[-1] == [3, b"PONG"]
+        assert ask(sock, ("GET", key)) == [b"3"]
+        assert {*map(word, ask(sock, ("GET", "b"), ("FLUSHALL",), ("ACL", "SETUSER", "app", "~*")))} == {
+            "NOPERM"
+        }
+    assert admin(node, *once) == 4, "sessions are each user's own"
+    line = f"user app on #{hash_of(SECRET)} ~app:* resetchannels -@all +@read +@write +@transaction +ping"
+    assert line.encode() in admin(node, "ACL", "LIST")
+
+
+@pytest.mark.parametrize("change", [("DELUSER", "ann"), ("SETUSER", "ann", "resetpass", f">{OTHER}")])
+def test_a_change_ends_connections_and_subscriptions_everywhere(nodes: Nodes, change: Any) -> None:
+    for name in ("ann", "bob"):
+        admin(nodes.leader(), "ACL", "SETUSER", name, "reset", *EVERYTHING)
+    socks = [logged_in(node, "ann") for node in nodes.by_id.values() for _ in range(2)]
+    for sock in socks[::2]:
+        ask(sock, ("SUBSCRIBE", "quiet"))
+    with logged_in(nodes.others()[0], "bob") as bob:
+        admin(nodes.leader(), "ACL", "SETUSER", "bob", "on")  # changes nothing
+        admin(nodes.leader(), "ACL", *change)
+        for sock in socks:
+            with sock:
+                assert sock.recv(100) == b""
+        assert ask(bob, ("DBSIZE",))[0] >= 0
+
+
+def test_a_node_that_is_behind_lets_no_deleted_user_do_anything(nodes: Nodes) -> None:
+    leader, node = nodes.leader(), nodes.others()[0]
+    admin(leader, "ACL", "SETUSER", "old", *EVERYTHING)
+    admin(leader, "SET", "kept", "value")
+    socks = [logged_in(node, "old") for _ in range(5)]
+    with behind(node):
+        assert admin(leader, "ACL", "DELUSER", "old") == 1
+        writes = [("SET", "kept", "x"), ("GET", "kept"), ("ACL", "SETUSER", "old", *EVERYTHING)]
+        assert {*map(word, ask(socks[0], *writes))} == {"NOAUTH"}
+        assert word(ask(socks[0], ("MULTI",), ("DEL", "kept"), ("EXEC",))[-1]) == "NOAUTH"
+        socks[1].sendall(pack(("GET", "kept")))
+        socks[2].sendall(pack(("RAFT", "TRANSFER")))
+        socks[3].sendall(pack(("ACL", "LIST")))
+        assert word(say(node, "old")[0]) == "CLUSTERDOWN"
+        assert [word(read_replies(sock, 1)[0]) for sock in socks[1:4]] == ["CLUSTERDOWN"] * 3
+        assert page(node, "/status", "old") == 503
+        assert page(node, "/status", "admin") == 200
+        assert b"admin" in admin(node, "ACL", "USERS"), "the file's users get in, and may ask"
+        socks[4].sendall(pack(("GET", "kept")))
+        eventually(lambda: len(node.router.reads.confirmed), "a read that waits for the machine")
+    assert word(read_replies(socks[4], 1)[0]) in ("NOAUTH", "CLUSTERDOWN")
+    for sock in socks:
+        with sock:
+            assert sock.recv(100) == b""
+    assert admin(leader, "GET", "kept") == b"value"
+    assert word(say(node, "old")[0]) == "WRONGPASS"
+
+
+def test_over_http_a_follower_sees_its_own_page_alone(nodes: Nodes) -> None:
+    leader, node = nodes.leader(), nodes.others()[0]
+    admin(leader, "FOLLOWER", "JOIN", "w-1", "1.0")
+    admin(leader, "ACL", "SETUSER", "w-1", "on", f">{SECRET}", "~follower:w-1", "+@followers")
+    paths = ("/f/w-1", "/api/v1/followers/w-1", "/f/w-2", "/")
+    assert [page(node, path, "w-1") for path in paths] == [200, 200, 403, 403]
+    admin(leader, "ACL", "DELUSER", "w-1")
+    assert page(node, "/f/w-1", "w-1") == 401
+
+
+@pytest.mark.parametrize("rights", ["~* +@write +@read +acl", "~app:* +@all", "~* +@all -@admin"])
+def test_only_admins_of_everything_change_users(nodes: Nodes, rights: str) -> None:
+    node = nodes.leader()
+    admin(node, "ACL", "SETUSER", "low", "reset", "on", f">{SECRET}", *rights.split())
+    replies = say(node, "low", ("ACL", "SETUSER", "low", "+@all"), ("ACL", "DELUSER", "app"))
+    assert [*map(word, replies)] == ["ok", "NOPERM", "NOPERM"]
+
+
+def test_the_file_has_the_last_word_on_its_names(nodes: Nodes) -> None:
+    node, other = nodes.others()
+    for words in (("SETUSER", "admin", "off"), ("DELUSER", "nobody", "admin"), ("SETUSER", "default", "on")):
+        assert "users file" in str(admin(node, "ACL", *words))
+    admin(node, "ACL", "SETUSER", "both", *EVERYTHING)
+    file = nodes.cluster.directory / "users.acl"
+    with logged_in(node, "both") as sock:
+        file.write_text(f"{FILE}user both on >{OTHER}\n")
+        assert admin(node, "ACL", "LOAD") == b"OK"
+        assert sock.recv(100) == b""
+    assert [word(say(each, "both")[0]) for each in (node, other)] == ["WRONGPASS", "ok"]
+    assert admin(node, "ACL", "USERS").count(b"both") == 1
+    file.write_text(FILE)
+    admin(node, "ACL", "LOAD")
+    assert say(node, "both") == [b"OK"]
+
+
+def test_no_secret_is_kept_or_shown(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level(logging.DEBUG)
+    monkeypatch.setattr(clients.connection, "SLOW_S", 0.0)
+    secret, shown = "never to be seen anywhere", []
+    setuser = ("ACL", "SETUSER", "shy", "on", f">{secret}")
+    admin(nodes.leader(), "ACL", "SETUSER", "boss", *EVERYTHING)
+    for node in (nodes.leader(), nodes.others()[0]):
+        for user in ("admin", "boss"):
+            wrong = [(*setuser, "+nosuch"), (*setuser, secret), ("ACL", "SETUSER", f">{secret}")]
+            wrong += [("ONCE", "s", "1", *setuser), ("ACL", "DELUSER", f">{secret}")]
+            replies = say(node, user, *wrong, ("MULTI",), setuser, ("EXEC",))
+            assert [*map(word, replies)] == ["ok", *["ERR"] * 5, "ok", "ERR", "EXECABORT"]
+            assert say(node, user, setuser) == [b"OK"] * 2
+            assert say(node, "shy", secret=secret) == [b"OK"]
+            assert say(node, user, ("ACL", "SETUSER", "shy", f"<{secret}")) == [b"OK"] * 2
+            shown += replies
+        slow = admin(node, "SLOWLOG", "GET", "-1")
+        assert [b"ACL", b"SETUSER", b"shy"] in [each[3] for each in slow]
+        shown += [
+            slow,
+            admin(node, "ACL", "LOG"),
+            admin(node, "ACL", "LIST"),
+            admin(node, "RAFT", "SNAPSHOT"),
+        ]
+    stored = b"".join(path.read_bytes() for path in nodes.cluster.directory.glob("data/*/*.s*[gp]"))
+    assert hash_of(secret).encode() in stored
+    assert secret.encode() not in stored
+    assert secret not in repr(shown) + caplog.text
+
+
+def test_without_a_users_file_no_user_is_made(tmp_path: Path) -> None:
+    alone = Nodes(tmp_path, 1)
+    alone.start()
+    try:
+        (reply,) = through(alone.by_id[1], ("ACL", "SETUSER", "ann", *EVERYTHING))
+    finally:
+        alone.stop()
+    assert "security.users_file" in str(reply)

@@ -190,7 +190,6 @@ class SnapshotReceiver:
         self._told_full, self._refused_pause_ms = False, REFUSED_PAUSE_MS
         if self._core.snapshot_installed(header.index, header.term, configuration, now):
             self._machine.become(machine)
-            self._applier.follow_users()
             self._applier.configuration = header.configuration
 
     @contextmanager

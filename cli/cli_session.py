@@ -20,6 +20,7 @@ from settings import Member, SecuritySettings
 
 CONNECT_S = 2.0
 ANSWER_S = 30.0
+QUIET_S = 10.0  # without a message, until a PING; as long for its answer
 
 
 class Session:
@@ -83,12 +84,12 @@ class Session:
         """Waits for ever, as long as the node answers a PING now and then. Raises LinkLost."""
         while True:
             try:
-                reply = self.receive()
+                reply = self.receive(QUIET_S)
             except LinkLost as error:
                 if not isinstance(error.__cause__, TimeoutError):
                     raise
                 self.send([b"PING"])
-                reply = self.receive()
+                reply = self.receive(QUIET_S)
             if isinstance(reply, list):
                 return reply
 

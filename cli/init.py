@@ -84,7 +84,7 @@ def run(options: argparse.Namespace) -> int:
             else:
                 _one_machine(options, directory)
     except FileExistsError as error:
-        cure = "Move it away first"
+        cure = "Move it away to get one with the files as they are now"
         if options.machine is None:
             cure = f"`{PROGRAM} init --dir NEW` begins another cluster in a new folder"
         return failed("init", f"{error}. {cure}")
@@ -207,6 +207,7 @@ def _print_machines(nodes: tuple[Member, ...]) -> None:
     )
     print("Start each node there, as a service or by hand:", *map(_start_line, nodes), sep="\n  ")
     _print_ports(nodes)
+    print(f"Later, `{PROGRAM} init --machine N` makes the folder for one more machine, or for a lost one.")
 
 
 def _copy_line(member: Member) -> str:

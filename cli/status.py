@@ -237,8 +237,8 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
             )
     if database_is_local(settings):
         found.append(
-            "no MongoDB for all nodes: with this database.uri each leader writes to its own machine. Pay "
-            "works without one; for `rewards`, name one in each config.yaml and restart the nodes"
+            "no MongoDB for all nodes: with this database.uri each leader writes to its own machine.\n"
+            "  Pay works without one; for `rewards`, name one in each config.yaml and restart the nodes"
         )
     leader = next((report.member for report in running if report.member.id == cluster.leader), None)
     if leader is not None and _has_no_follower(leader, settings):
@@ -254,8 +254,9 @@ def _how_to_start(report: NodeReport, config: Path) -> str | None:
         if is_loopback(host):
             return f"node {number} is not started: type `{start_line(config, number)}`"
         return (
-            f"node {number} is not started: on {host} type `{install_line(number)}`, or if that is done, "
-            f"`sudo systemctl start super-node@{number}`; by hand, `super-node --id {number}` in its folder"
+            f"node {number} is not started: on {host} type `{install_line(number)}`\n"
+            f"  (once installed: `sudo systemctl start super-node@{number}`; "
+            f"by hand: `super-node --id {number}`)"
         )
     if report.problem in _UNREACHED and not is_loopback(host):
         return (
@@ -375,7 +376,7 @@ def to_tree(cluster: ClusterReport, steps: Sequence[str] = ()) -> dict[str, Any]
         "refusals": cluster.refusals,
         "database": {"state": cluster.database_state, "problem": cluster.database_problem},
         "notes": cluster.notes(time.time()),
-        "missing": list(steps),
+        "missing": [" ".join(step.split()) for step in steps],
         "nodes": nodes,
     }
 

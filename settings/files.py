@@ -100,7 +100,8 @@ def read_yaml(path: Path) -> dict[str, Any]:
         problem = f"there is no such file; {cure}"
         raise ConfigError("", problem, str(path)) from None
     except OSError as error:
-        raise ConfigError("", f"cannot be read: {error.strerror or error}", str(path)) from None
+        cure = "; type the command as its owner, or with sudo" if isinstance(error, PermissionError) else ""
+        raise ConfigError("", f"cannot be read: {error.strerror or error}{cure}", str(path)) from None
     except yaml.reader.ReaderError as error:
         line, found = text.count("\n", 0, error.position) + 1, text[error.position]
         problem = NOT_UTF_8 if is_misread(found) else f"has the control character {found!a}: take it out"

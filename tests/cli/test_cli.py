@@ -38,8 +38,9 @@ class Bench:
 def bench(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> Iterator[Bench]:
-    def type_in(*words: str, lines: bytes = b"") -> tuple[int, str, str]:
-        monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(lines)))
+    def type_in(*words: str, lines: bytes | None = b"") -> tuple[int, str, str]:
+        monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(lines or b"")))
+        monkeypatch.setattr(sys.stdin, "isatty", lambda: lines is None)
         code = super_node.main(["cli", "--config", str(config), *words])
         return code, *capsys.readouterr()
 
@@ -136,3 +137,24 @@ def test_no_reply_can_harm_a_terminal_and_what_is_quoted_can_be_typed_again(valu
         assert for_programs(reply).isprintable()
     if (shown := in_one_line(value)).startswith('"'):
         assert words_of(shown.encode()) == [value]
+
+
+def test_a_subscription_ends_when_its_node_answers_no_more(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def falls_silent(node: FakeNode, _words: tuple[str, ...]) -> list[object]:
+        node.silent = True
+        return ["psubscribe", "*", 1]
+
+    bench.reply = falls_silent
+    monkeypatch.setattr("cli.cli_session.QUIET_S", 0.05)
+    code, _, errors = bench.cli("PSUBSCRIBE", "*")
+    assert (code, "no answer in time" in errors) == (1, True)
+
+
+def test_at_the_prompt_an_error_ends_nothing(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+    typed = ['GET "a', "", "NOPE", "GET a", "quit"]
+    monkeypatch.setattr("builtins.input", lambda _: typed.pop(0))
+    bench.reply = lambda _, words: FakeError("ERR unknown") if words == ("NOPE",) else None
+    code, printed, _ = bench.cli(lines=None)
+    assert (code, printed, typed) == (0, "(nil)\n", [])

@@ -61,6 +61,20 @@ def test_status_logs_in_as_the_settings_say(cluster: Cluster, capsys: pytest.Cap
     assert (code, told["healthy"], told["notes"]) == (0, True, [])
 
 
+def test_cli_logs_in_by_certificate_or_secret(
+    cluster: Cluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert cluster.protection is not None
+    words = ["cli", "--config", str(cluster.config), "ACL", "WHOAMI"]
+    assert (super_node.main(words), capsys.readouterr().out) == (0, "admin\n")
+    monkeypatch.setenv("SUPER_NODE_SECURITY__LOGIN__USER", MONITOR)
+    monkeypatch.setenv("SUPER_NODE_SECURITY__LOGIN__SECRET", cluster.protection.secret)
+    assert (super_node.main(words), capsys.readouterr().out) == (0, f"{MONITOR}\n")
+    monkeypatch.setenv("SUPER_NODE_SECURITY__LOGIN__SECRET", "wrong")
+    assert super_node.main([*words[:3], "--node", "2", "PING"]) == 1
+    assert "refuses security.login" in capsys.readouterr().err
+
+
 def test_each_refusal_names_the_key_that_mends_it(cluster: Cluster, tmp_path: Path) -> None:
     assert cluster.protection is not None
     security, monitor = cluster.security, LoginSettings(user=MONITOR, secret=cluster.protection.secret)

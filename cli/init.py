@@ -28,7 +28,7 @@ from cli.init_answers import (
     new_settings,
 )
 from cli.init_files import CONFIG, check_unused, has_secret, write_cluster, write_machine
-from cli.options import Between, add_json, command_line, config_file
+from cli.options import Between, add_json, config_file
 from cli.output import ended_by_sigterm, failed, print_json
 from cli.service import install_line, machine_folder
 from cli.status import database_is_local
@@ -286,7 +286,7 @@ def _one_machine(options: argparse.Namespace, directory: Path) -> None:
         f"  {_copy_line(member)}\n"
         f"\nFor a node that is new to the cluster:\n"
         f"  {_start_line(member)}\n"
-        f"  {command_line(config, 'cli')} RAFT ADD {number} {member.host} {ports} AUTO    # here\n"
+        f"  {PROGRAM} cli RAFT ADD {number} {member.host} {ports} AUTO    # beside {config}\n"
         f"Copy config.yaml to the other machines too, so that `status` shows the node there.\n"
         f"\nFor a machine that takes the place of a lost one:\n"
         f"  {install_line(number)} --no-start    # it says what to type next; by hand: "

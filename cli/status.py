@@ -33,7 +33,7 @@ from cli.output import console, print_json
 from cli.service import install_line, start_line
 from ledger.arguments import MEMBER_PREFIX
 from runtime.program import PROGRAM
-from settings import Member, SecuritySettings, Settings, is_loopback, redact_uri
+from settings import DatabaseSettings, Member, SecuritySettings, Settings, is_loopback, redact_uri
 from status import ENDS_SOON_DAYS
 
 TIMEOUT_S = 1.5
@@ -223,7 +223,7 @@ def database_is_local(settings: Settings) -> bool:
 def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[str]:
     """What the cluster lacks to be whole and to pay followers, with what to type. Asks the leader."""
     found = [step for report in cluster.nodes if (step := _how_to_start(report, config))]
-    running = [report for report in cluster.nodes if report.problem is None]
+    running = [each for each in cluster.nodes if each.problem is None and each.info.get("role") != "removed"]
     needed = len(cluster.nodes) // 2 + 1
     if not cluster.healthy and len(running) < needed:
         found.append(f"no majority yet: {needed} of {len(cluster.nodes)} nodes have to run, and answer")
@@ -235,7 +235,9 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
                 f"node {number} runs, but node {', '.join(deaf)} does not hear it. If that lasts, open port "
                 f"{member.raft_port} of {member.host} for the other nodes, and read their logs"
             )
-    if database_is_local(settings):
+    # Nodes that reach a MongoDB while config.yaml names none may have its URI in their environment.
+    unnamed = settings.database.uri == DatabaseSettings().uri
+    if database_is_local(settings) and not (unnamed and cluster.healthy and cluster.database_state == "ok"):
         found.append(
             "no MongoDB for all nodes: with this database.uri each leader writes to its own machine.\n"
             "  Pay works without one; for `rewards`, name one in each config.yaml and restart the nodes"

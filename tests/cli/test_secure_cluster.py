@@ -69,7 +69,8 @@ def test_cli_logs_in_by_certificate_or_secret(
     assert (super_node.main(words), capsys.readouterr().out) == (0, "admin\n")
     monkeypatch.setenv("SUPER_NODE_SECURITY__LOGIN__USER", MONITOR)
     monkeypatch.setenv("SUPER_NODE_SECURITY__LOGIN__SECRET", cluster.protection.secret)
-    assert (super_node.main(words), capsys.readouterr().out) == (0, f"{MONITOR}\n")
+    assert super_node.main([*words[:3], "CLIENT", "INFO"]) == 0
+    assert f"user={MONITOR}" in capsys.readouterr().out
     monkeypatch.setenv("SUPER_NODE_SECURITY__LOGIN__SECRET", "wrong")
     assert super_node.main([*words[:3], "--node", "2", "PING"]) == 1
     assert "refuses security.login" in capsys.readouterr().err

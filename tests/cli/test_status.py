@@ -257,3 +257,14 @@ def test_it_says_that_no_follower_has_come_yet(
     assert ["no follower" in each for each in json.loads(capsys.readouterr().out)["missing"]] == [
         True
     ] * lacks
+
+
+@pytest.mark.parametrize("state", ["ok", "away"])
+def test_nodes_may_have_their_mongodb_from_the_environment(
+    state: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("cli.status._has_no_follower", lambda *_: False)
+    nodes = [Member(n, f"host-{n}", 7101, 7201, 7301) for n in (1, 2, 3)]
+    settings = settings_from({"cluster": {"nodes": nodes}}, check_security=False)
+    cluster = judge(reports(f"{info(1, 'leader')}\r\ndatabase_state:{state}", info(2), info(3)))
+    assert len(missing(cluster, settings, Path("config.yaml"))) == (state == "away")

@@ -244,8 +244,10 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
         )
     leader = next((report.member for report in running if report.member.id == cluster.leader), None)
     if leader is not None and _has_no_follower(leader, settings):
-        words = ("follower-access", "NAME") if settings.security.users_file else ("follower", "--id", "NAME")
-        does = "lets one in" if settings.security.users_file else "runs one"
+        address = f"{leader.host}:{leader.client_port}"
+        words, does = ["follower", "--id", "NAME", "--connect", address], "runs one"
+        if settings.security.users_file:
+            words, does = ["follower-access", "NAME"], "lets one in"
         found.append(f"no follower yet: `{command_line(config, *words)}` {does}")
     return found
 

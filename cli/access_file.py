@@ -76,28 +76,30 @@ def read(path: Path) -> tuple[str, str, list[Address], SecuritySettings]:
         with path.open("rb") as file:
             text = decode_text(file.read(_MOST_BYTES)).lstrip("\ufeff").replace("\r", "\n")
     except OSError as error:
-        raise ConfigError(str(path), f"cannot be read: {error.strerror}") from None
+        raise _wrong(path, f"cannot be read: {error.strerror}") from None
     found: dict[str, str] = {}
     for key, value in _LINE.findall(text):
         if found.setdefault(key.lower(), value.strip()) != value.strip():
-            raise ConfigError(str(path), f"has two lines `{key}: …`: save each follower's text by itself")
+            raise _wrong(path, f"has two lines `{key}: …`: save each follower's text by itself")
     for key in _KEYS:
         if not found.get(key):
-            raise ConfigError(
-                str(path), f"lacks the line `{key}: …`: save all of the text that you were sent"
-            )
+            raise _wrong(path, f"lacks the line `{key}: …`: save all of the text that you were sent")
     try:
         nodes = addresses(found["connect"].rstrip(","))
     except argparse.ArgumentTypeError as error:
-        raise ConfigError(str(path), f"connect: {error}") from None
+        raise _wrong(path, f"connect: {error}") from None
     tls = _WITHOUT_TLS.search(text) is None  # a text that was cut short must not send the secret in the clear
     if tls:
         try:
             read_certificates(path)
         except OSError:
-            raise ConfigError(
-                str(path), "lacks the CA, down to END CERTIFICATE: save all of the text that you were sent"
+            raise _wrong(
+                path, "lacks the CA, down to END CERTIFICATE: save all of the text that you were sent"
             ) from None
     login = LoginSettings(user=found["user"], secret=found["secret"])
     security = SecuritySettings(tls=TlsSettings(ca=str(path) if tls else None), client_tls=tls, login=login)
     return found["follower"], found["version"], nodes, security
+
+
+def _wrong(path: Path, problem: str) -> ConfigError:
+    return ConfigError("", problem, str(path))

@@ -290,7 +290,9 @@ def run(options: argparse.Namespace) -> int:
         name, nodes = name or its_name, nodes or its_nodes
         shut_out = f"the cluster refuses the secret in {options.access}: ask its operator for a new file"
     elif name is None or nodes is None:
-        raise ConfigError("follower", "wants the FILE that `follower-access` has made, or --id and --connect")
+        raise ConfigError(
+            "", "wants the FILE that `follower-access` has made, or --id and --connect", "follower"
+        )
     else:
         security = client_settings(options.config, needed=False).security
     configure_logging("INFO", options.log_format, name)

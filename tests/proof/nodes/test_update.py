@@ -15,6 +15,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import pytest
+import redis
 
 import super_node
 from demo.mongodb import EmbeddedServer
@@ -215,4 +216,22 @@ def test_the_first_release_is_refused_once_newer_rules_are_in_force(tmp_path: Pa
         load.progress(20)
         load.stop()
         load.check(cluster)
+        cluster.agree()
+
+
+@pytest.mark.process
+def test_the_cluster_gets_users_once_the_last_node_is_updated(tmp_path: Path, first: Path) -> None:
+    setuser = ("ACL", "SETUSER", "ann", "on")
+    with running(tmp_path, secure=True, program=program(first), raft={"digest_interval_s": 1}) as cluster:
+        for node in (1, 2):
+            restart(cluster, node, ROOT)
+        for leader in (3, 2, 1):
+            cluster.lead(leader)
+            with pytest.raises(redis.ResponseError, match="know"):
+                cluster.execute(1, *setuser)
+        cluster.agree()
+        restart(cluster, 3, ROOT)
+        eventually(lambda: rules(cluster) == {NEWEST}, "the newest rules", 20)
+        assert cluster.execute(1, *setuser) == "OK"
+        assert "ann" in cluster.execute(3, "ACL", "USERS")
         cluster.agree()

@@ -195,4 +195,4 @@ else
   echo "Start it, now and at each boot:"
   echo "  sudo systemctl enable --now $service"
 fi
-[ "$folder" = "$ETC" ] || echo "$folder is not used any more, and holds keys: remove it."
+has_files data || [ "$folder" = "$ETC" ] || echo "The node does not use $folder, which holds keys: remove it."

@@ -13,7 +13,7 @@ from tests.raft.core.test_tidy import LAYERS, ROOT
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")])
 TOP = "|".join((*FOLDERS, "bench", "deploy", "docs", "tests", r"\.ci"))
 # Anything below a folder of the repository, and any source file in backticks. Not: /etc/…, machine-1/…
-PATH = re.compile(rf"(?<![\w/.-])(?:{TOP})/[\w/.-]*|(?<=`)\w[\w/]*\.(?:py|c)(?=`)")
+PATH = re.compile(rf"(?<![\w/.-])(?:{TOP})/[\w/.@-]*|(?<=`)\w[\w/]*\.(?:py|c)(?=`)")
 
 
 def prose(page: Path) -> str:

@@ -8,8 +8,12 @@ rule_files: [alerts.yml]
 scrape_configs:
   - job_name: super-node
     static_configs:
-      - targets: ["127.0.0.1:7301", "127.0.0.1:7302", "127.0.0.1:7303"]  # http_port of every node
-    # With security.client_tls and users_file: a user that may say INFO, and the cluster's CA.
-    # scheme: https
-    # tls_config: {ca_file: certs/ca.pem}
-    # basic_auth: {username: monitor, password_file: monitor.secret}
+      # The http_port of every node, with its host as in config.yaml: the certificate is made for that.
+      - targets: ["10.0.0.1:7301", "10.0.0.2:7301", "10.0.0.3:7301"]
+    # For a cluster without TLS and users, such as the demo, take out all that follows.
+    # Beside this file: the cluster's ca.pem, and monitor.secret, which `super-node cli ACL GENPASS` makes.
+    # In users.acl on each machine, so that Prometheus also gets in while there is no majority:
+    #   user monitor on >SECRET +info
+    scheme: https
+    tls_config: {ca_file: ca.pem}
+    basic_auth: {username: monitor, password_file: monitor.secret}

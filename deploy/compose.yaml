@@ -1,0 +1,48 @@
+# Three nodes and MongoDB on one machine. docs/deploy.md has the steps: it needs the image of Containerfile,
+# and beside this file the folders of `super-node init --hosts node-1,node-2,node-3`.
+
+x-node: &node
+  image: localhost/super-node
+  environment:
+    SUPER_NODE_STORAGE__DATA_DIR: /data
+    SUPER_NODE_DATABASE__URI: mongodb://super-node:${MONGODB_PASSWORD:?write it into .env}@mongodb/
+  networks: [default, database]
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  restart: unless-stopped
+  stop_grace_period: 30s  # a leader hands over first
+
+services:
+  node-1:
+    <<: *node
+    command: [--id, "1"]
+    volumes: ["./machine-1:/etc/super-node:ro,z", "node-1:/data"]
+    ports: ["127.0.0.1:7201:7201", "127.0.0.1:7301:7301"]
+  node-2:
+    <<: *node
+    command: [--id, "2"]
+    volumes: ["./machine-2:/etc/super-node:ro,z", "node-2:/data"]
+    ports: ["127.0.0.1:7202:7201", "127.0.0.1:7302:7301"]
+  node-3:
+    <<: *node
+    command: [--id, "3"]
+    volumes: ["./machine-3:/etc/super-node:ro,z", "node-3:/data"]
+    ports: ["127.0.0.1:7203:7201", "127.0.0.1:7303:7301"]
+  mongodb:
+    image: docker.io/library/mongo:8.0
+    environment:
+      MONGO_INITDB_ROOT_USERNAME: super-node
+      MONGO_INITDB_ROOT_PASSWORD: ${MONGODB_PASSWORD:?write it into .env}
+    volumes: ["mongodb:/data/db"]
+    networks: [database]
+    restart: unless-stopped
+
+networks:
+  database: {internal: true}
+
+volumes:
+  node-1:
+  node-2:
+  node-3:
+  mongodb:

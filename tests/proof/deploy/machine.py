@@ -1,0 +1,137 @@
+"""A machine with a real systemd, in a container without a network. It needs root.
+
+It has this machine's /usr, read-only, and an /etc and a /var of its own: what a test installs there goes with
+the test's directory. Its /usr/local/bin/super-node runs this checkout.
+"""
+
+from __future__ import annotations
+
+import os
+import resource
+import shutil
+import signal
+import subprocess
+import sys
+import sysconfig
+from pathlib import Path
+
+from tests.proof.chaos.network import run
+from tests.support.cluster import ROOT
+from tests.support.waiting import eventually
+
+HOSTS = ("one", "two", "three")  # names of the machine
+_PYTHON = Path("/opt/python", Path(sys.executable).resolve().relative_to(Path(sys.base_prefix).resolve()))
+_OWN_FILES = {
+    "etc/machine-id": "",
+    "etc/passwd": "root:x:0:0::/root:/bin/sh\nanna:x:1000:1000::/home/anna:/bin/sh\n",
+    "etc/group": "root:x:0:\nanna:x:1000:\n",
+    "etc/hosts": f"127.0.0.1 localhost {' '.join(HOSTS)}\n",
+    "usr-local-bin/super-node": "#!/bin/sh\nexport LD_LIBRARY_PATH=/opt/python/lib PYTHONPATH=/opt/packages\n"
+    f'exec {_PYTHON} /opt/super-node/super_node.py "$@"\n',
+}
+_COPIED = ("os-release", "login.defs", "ld.so.cache")  # of /etc
+_SHARED = {
+    "/usr": "/usr",
+    "/etc/alternatives": "/etc/alternatives",
+    "/etc/pam.d": "/etc/pam.d",
+    "/etc/security": "/etc/security",
+    "/opt/python": sys.base_prefix,
+    "/opt/packages": sysconfig.get_path("purelib"),
+    "/opt/super-node": str(ROOT),
+}
+
+
+class Machine:
+    """root: the directory that is its /."""
+
+    def __init__(self, root: Path) -> None:
+        self.root = root
+        for name in (
+            "etc/systemd/system",
+            "usr/bin",
+            "usr-local-bin",
+            "root",
+            "home/anna",
+            "var/log",
+            "var/tmp",
+        ):
+            (root / name).mkdir(parents=True)
+        for name in ("bin", "sbin", "lib", "lib64"):
+            (root / name).symlink_to(f"usr/{name}")
+        for name, text in _OWN_FILES.items():
+            (root / name).write_text(text)
+        for name in _COPIED:
+            shutil.copy(Path("/etc", name), root / "etc")
+        (root / "usr-local-bin/super-node").chmod(0o755)
+
+    def boot(self) -> None:
+        """Returns once its systemd has started all that is enabled."""
+        name = f"super-node-test-{os.getpid()}"
+        self._groups = [group / name for group in _own_cgroups()]
+        for group in self._groups:
+            group.mkdir(exist_ok=True)
+        enter = "".join(f"echo $$ > '{group}/cgroup.procs'; " for group in self._groups)
+        self._nspawn = subprocess.Popen(
+            [
+                *("sh", "-ec", f'{enter} exec "$@"', "sh"),
+                *("systemd-nspawn", "--boot", "--quiet", "--register=no", "--keep-unit", "--console=passive"),
+                *("--private-network", "--resolv-conf=off", "--timezone=off", "--link-journal=no"),
+                f"--directory={self.root}",
+                f"--machine={name}",
+                f"--rlimit=NOFILE=1024:{resource.getrlimit(resource.RLIMIT_NOFILE)[1]}",
+                *(f"--bind-ro={here}:{there}" for there, here in _SHARED.items()),
+                f"--bind={self.root}/usr-local-bin:/usr/local/bin",
+            ],
+            stdin=subprocess.DEVNULL,
+        )
+
+        def booted() -> bool:
+            if self._nspawn.poll() is not None:
+                raise RuntimeError("systemd-nspawn has ended: see its standard error")
+            return self.attempt("systemctl is-system-running")[1].strip() in ("running", "degraded")
+
+        eventually(booted, "systemd in the container")
+
+    def shut_down(self) -> None:
+        """As `poweroff`."""
+        self._nspawn.send_signal(signal.SIGTERM)
+        self._nspawn.wait(60)
+        for group in self._groups:
+            for each in sorted((group, *group.rglob("*/")), reverse=True):
+                each.rmdir()
+
+    def attempt(self, line: str) -> tuple[int, str]:
+        """Root types the line in /root: the exit code, and all that it prints."""
+        found = subprocess.run(
+            ["pgrep", "--exact", f"--parent={self._nspawn.pid}", "systemd"], capture_output=True, text=True
+        )
+        assert found.stdout, "its systemd does not run"
+        done = subprocess.run(
+            ["nsenter", "--all", f"--target={found.stdout.strip()}", "sh", "-ec", f"cd /root; {line}"],
+            env={"PATH": "/usr/local/bin:/usr/sbin:/usr/bin", "LANG": "C.UTF-8"},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=120,
+        )
+        return done.returncode, done.stdout
+
+    def type(self, line: str) -> str:
+        """What a line prints that has to succeed."""
+        code, printed = self.attempt(line)
+        assert code == 0, f"{line}: {printed}"
+        return printed.strip()
+
+
+def _own_cgroups() -> list[Path]:
+    """This process's groups in the hierarchies that systemd uses. The container gets one below each."""
+    own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
+    mounts = run(
+        "findmnt", "--raw", "--noheadings", "--types=cgroup,cgroup2", "--output=TARGET,FSTYPE,OPTIONS"
+    )
+    return [
+        Path(place + own["" if kind == "cgroup2" else "name=systemd"])
+        for place, kind, options in map(str.split, mounts.splitlines())
+        if kind == "cgroup2" or "name=systemd" in options
+    ]

@@ -36,7 +36,7 @@ run: setup  ## the demo: database, three nodes and a fleet of followers on this 
 test: setup  ## everything that a change can break
 	$(BIN)/python -m pytest -n 3 --dist loadfile --ignore tests/proof
 
-test-python:  ## setup, the demo and what differs most between Pythons, with another one, in a minute: PYTHON=python3.14
+test-python:  ## setup, the demo and what differs most between Pythons, with another one: PYTHON=python3.14
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
 	PIP_QUIET=1 PIP_COMPILE=0 $(MAKE) setup VENV="$$directory" && \
 	"$$directory/bin/python" -m pytest -n 2 --dist loadfile tests/demo/test_demo.py::test_a_secure_demo_in_a_terminal \
@@ -47,7 +47,7 @@ released: setup  ## keep what this release stores and offers: every later one ha
 	$(BIN)/python -m tests.released.surface
 	$(BIN)/python -m tests.released.write
 
-proof: setup installed  ## the long evidence, in 25 minutes: broken clusters, simulation, model
+proof: setup installed  ## the long evidence: broken clusters, simulation, model
 	$(BIN)/python -m pytest -n 2 --dist loadfile tests/proof --ignore tests/proof/release
 	$(BIN)/python -m tests.proof.simulation --seeds 2000
 	$(BIN)/python -m tests.proof.model --jobs 2 --seconds 60
@@ -68,16 +68,16 @@ release: dist  ## source package and wheel in dist/; each is installed in an emp
 	@ls dist/*
 
 INSTALLED := .venv-installed/bin/super-node
-installed: $(INSTALLED)  ## the program as pip installs it, in .venv-installed: a minute or two
+installed: $(INSTALLED)  ## the program as pip installs it, in .venv-installed
 $(INSTALLED): dist
 	$(PYTHON) -m venv --clear .venv-installed
 	.venv-installed/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock dist/*.whl
 
 BENCH ?=
-bench: bench-peers installed  ## all benchmarks, then docs/benchmarks.md, in 13 minutes at most: BENCH="--only million"
+bench: bench-peers installed  ## all benchmarks, then docs/benchmarks.md: BENCH="--only million"
 	$(BIN)/python -m bench --program $(INSTALLED) $(BENCH)
 
-bench-quick: bench-peers installed  ## the five ratios to redis-server, in 2 minutes: BENCH="--against OTHER/super-node"
+bench-quick: bench-peers installed  ## the five ratios to redis-server: BENCH="--against OTHER/super-node"
 	$(BIN)/python -m bench --program $(INSTALLED) --only speed $(BENCH)
 
 bench-peers: setup
@@ -107,7 +107,7 @@ TARGET ?= all
 fuzz: setup  ## every parser and the client port with RUNS=1000000 inputs, guided by coverage (TARGET=all SEED=1)
 	$(BIN)/python -m tests.proof.fuzz $(TARGET) --runs $(RUNS) --seed $(or $(SEED),1)
 
-mutants: setup  ## each catalogued bug put back: the suite must go red. In minutes: MUTANTS="--quick raft/core"
+mutants: setup  ## known bugs put back: the suite must go red. In minutes: MUTANTS="--quick raft/core"
 	$(BIN)/python -m tests.proof.mutants.run $(MUTANTS)
 
 model: setup  ## exhaustive search of small scopes of the consensus core (SCOPES=… JOBS=1)

@@ -46,6 +46,15 @@ def test_only_import_statements_are_rewritten() -> None:
     assert qualified(source) == source.replace(b"from raft.node", b"from super_node.raft.node")
 
 
+def test_messages_name_the_program_as_it_was_typed() -> None:
+    for name, tree in modules().items():
+        docstrings = {node.value for node in ast.walk(tree) if isinstance(node, ast.Expr)}
+        texts = [node for node in ast.walk(tree) if isinstance(node, ast.Constant) and node not in docstrings]
+        assert not [text.value for text in texts if "super_node.py " in str(text.value)], (
+            f"{name}: use PROGRAM"
+        )
+
+
 def test_the_build_uses_the_locked_versions() -> None:
     locked = (ROOT / "requirements.lock").read_text().splitlines()
     assert set(PROJECT["build-system"]["requires"]) <= set(locked)

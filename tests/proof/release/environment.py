@@ -1,0 +1,57 @@
+"""An empty virtual environment, as a user makes one, and the files of `make dist` to install in it."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import venv
+from pathlib import Path
+
+from tests.support.cluster import ROOT
+
+
+def built(pattern: str) -> str:
+    """The one file of `make dist` with such a name."""
+    found = list((ROOT / "dist").glob(pattern))
+    assert len(found) == 1, f"dist/ has {len(found)} files {pattern}: run `make release`"
+    return str(found[0])
+
+
+class Environment:
+    """Its programs are first on PATH, and run in `folder`, which is empty at first."""
+
+    def __init__(self, directory: Path) -> None:
+        self.prefix, self.folder = directory / "venv", directory / "folder"
+        venv.create(self.prefix, symlinks=True)
+        self.folder.mkdir()
+        self.site_packages = next(self.prefix.glob("lib/python*/site-packages"))
+        self.variables = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
+        self.variables["PATH"] = f"{self.prefix / 'bin'}{os.pathsep}{os.environ['PATH']}"
+
+    def pip(self, *words: str) -> None:
+        self.says(sys.executable, "-m", "pip", "--python", str(self.prefix), "--quiet", *words)
+
+    def install(self, *words: str) -> None:
+        self.pip("install", "--constraint", str(ROOT / "requirements.lock"), *words)
+
+    def run(self, *command: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            command,
+            cwd=self.folder,
+            env=self.variables,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=600,
+            check=False,
+        )
+
+    def says(self, *command: str) -> str:
+        """The output of a command that has to succeed."""
+        done = self.run(*command)
+        assert done.returncode == 0, f"{command}: {done.stdout[-3000:]}{done.stderr[-3000:]}"
+        return done.stdout
+
+    def python(self, program: str) -> str:
+        return self.says("python", "-c", program)

@@ -1,0 +1,60 @@
+"""What `make dist` has built pays a follower, from an empty environment and an empty folder."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+
+from runtime.program import VERSION
+from tests.proof.release.environment import Environment, built
+from tests.support.ports import absent_mongodb, free_port
+from tests.support.waiting import eventually
+
+pytestmark = [pytest.mark.process, pytest.mark.timeout(900), pytest.mark.needs_tool("gcc")]
+
+
+@contextmanager
+def started(environment: Environment, folder: str, *words: str) -> Iterator[None]:
+    """`super-node WORDS`, which has to end well on SIGTERM."""
+    command = ["super-node", *words]
+    with subprocess.Popen(command, cwd=environment.folder / folder, env=environment.variables) as process:
+        try:
+            yield
+        finally:
+            process.terminate()
+        assert process.wait(60) == 0, command
+
+
+@pytest.mark.parametrize("file", ["*.whl", "*.tar.gz"])
+def test_three_nodes_pay_a_follower(tmp_path: Path, file: str) -> None:
+    new = Environment(tmp_path)
+    new.install("--no-cache-dir", built(file))
+    assert new.says("super-node", "--version") == f"super-node {VERSION}, compiled\n"
+
+    hosts = ",".join(f"127.0.0.{n}:{free_port()}" for n in (11, 12, 13))
+    new.says("super-node", "init", "--hosts", hosts, "--database", absent_mongodb())
+    new.variables["SUPER_NODE_REWARDS__INTERVAL_MS"] = "1000"
+    with ExitStack() as running:
+        for node in "123":
+            running.enter_context(started(new, f"machine-{node}", "--id", node))
+        eventually(lambda: new.run("super-node", "status").returncode == 0, "a good status", 60)
+
+        (new.folder / "home").mkdir()
+        (new.folder / "home/w-1.access").write_text(new.says("super-node", "follower-access", "w-1"))
+
+        def balance() -> int:
+            done = new.run("super-node", "cli", "REWARD", "BALANCE", "w-1")
+            return int(done.stdout) if done.returncode == 0 else 0
+
+        with started(new, "home", "follower", "w-1.access"):
+            eventually(lambda: balance() > 0, "a reward", 60)
+            paid = json.loads(new.says("super-node", "payout", "first", "--no-members", "--json"))
+            print(paid)
+        (claim,) = paid["claims"]
+        info = json.loads(new.says("super-node", "cli", "--json", "FOLLOWER", "INFO", "w-1"))
+        assert claim["follower"] == "w-1" and claim["points"] == info["claimed"] > 0

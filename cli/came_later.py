@@ -8,7 +8,7 @@ from datetime import datetime
 
 import msgspec
 
-from cli.output import Advance, Stage
+from cli.output import Advance, Stage, counted
 from cli.paid_lists import PaidListError, read_paid_list
 from cli.verify import LoadedFile
 from commands import RefusedError
@@ -184,7 +184,9 @@ def later_lines(later: CameLater | None) -> list[str]:
         )
     for each in later.payouts:
         state = "" if each.complete else f": it broke off, `payout {each.payout}` goes on"
-        lines.append(f"payout {each.payout}: {each.points:,} points of {each.followers:,} followers{state}")
+        lines.append(
+            f"payout {each.payout}: {each.points:,} points of {counted(each.followers, 'follower')}{state}"
+        )
     if later.known_until is not None and later.warning is None:
         lines.append(
             "If anybody was paid after that time, remove the new directories and restore again "

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from cli.client import client_settings
 from cli.options import Between, add_config, add_csv, add_json, add_no_members, add_xlsx, command_line
-from cli.output import DoneSoFar, failed, print_json, print_table, progress_bar
+from cli.output import DoneSoFar, counted, failed, print_json, print_table, progress_bar
 from cli.payouts import Claim, Cluster, Payout, PayoutError, Progress, as_payout, quiet, shown
 from cli.spreadsheet import SpreadsheetError, check_target, write_xlsx
 from database.documents import to_date
@@ -116,7 +116,7 @@ def _who(members: bool) -> str:
 
 
 def _sum(claims: Sequence[Claim]) -> str:
-    return f"{sum(points for _, points in claims):,} points of {len(claims):,} followers"
+    return f"{sum(points for _, points in claims):,} points of {counted(len(claims), 'follower')}"
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -203,7 +203,7 @@ def _print_list(name: str, told: Told, command: str) -> None:
     if told.state == "continued":
         head = (*head, "claimed")
         rows = [(*row, "before" if n < told.before else "since then") for n, row in enumerate(rows)]
-    sums = (f"{len(rows):,} followers", sum(points for _, points in told.claims), "")[: len(head)]
+    sums = (counted(len(rows), "follower"), sum(points for _, points in told.claims), "")[: len(head)]
     print_table(f"payout {name}", head, rows, sums)
     print(told.note)
     if told.to_pay:

@@ -26,7 +26,17 @@ from rich.markup import escape
 
 from cli.came_later import CameLater, LaterError, bring_up_to_date, later_lines, to_warning
 from cli.options import add_config, add_json
-from cli.output import Advance, DoneSoFar, Stage, console, ended_by_sigterm, failed, print_json, progress_bar
+from cli.output import (
+    Advance,
+    DoneSoFar,
+    Stage,
+    console,
+    counted,
+    ended_by_sigterm,
+    failed,
+    print_json,
+    progress_bar,
+)
 from cli.status import duration
 from cli.verify import LoadedFile, load_file, verify
 from database.documents import to_date
@@ -303,7 +313,8 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
         f"[bold green]{escape(restored.cluster)}[/bold green]: restored from {escape(restored.file)}, as it "
         f"was after entry {restored.index} of term {restored.term}{renamed}",
         f"The backup is {duration(str(max(0.0, age_s)))} old: of {restored.backup_at:%Y-%m-%d %H:%M:%S} UTC",
-        f"{restored.keys:,} keys, {restored.followers:,} followers; cluster id {restored.cluster_id}",
+        f"{counted(restored.keys, 'key')}, {counted(restored.followers, 'follower')}; "
+        f"cluster id {restored.cluster_id}",
         *(f"node {node.id}: {escape(node.directory)}" for node in restored.nodes),
         "",
         *(escape(line) for line in later_lines(restored.later)),

@@ -235,7 +235,7 @@ def test_a_payout_that_goes_on_after_a_restore_tells_which_claims_are_new(
         assert super_node.main(["payout", "x", "--json", "--config", str(cluster.config(tmp_path))]) == 0
     told = json.loads(capsys.readouterr().out)
     assert (told["state"], told["claimed_before"]) == ("continued", 1)
-    assert "5 points of 1 followers claimed before this run, 13 points of 2" in told["note"]
+    assert "5 points of 1 follower claimed before this run, 13 points of 2" in told["note"]
 
 
 def test_without_a_cluster_it_says_what_to_do(

@@ -12,10 +12,11 @@ import pytest
 
 from runtime.program import VERSION
 from tests.proof.release.environment import Environment, built
-from tests.support.ports import absent_mongodb, free_port
+from tests.support.ports import absent_mongodb
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(900), pytest.mark.needs_tool("gcc")]
+PORT = 32_600  # a node also takes those 100 below and above; no other test does
 
 
 @contextmanager
@@ -36,7 +37,7 @@ def test_three_nodes_pay_a_follower(tmp_path: Path, file: str) -> None:
     new.install("--no-cache-dir", built(file))
     assert new.says("super-node", "--version") == f"super-node {VERSION}, compiled\n"
 
-    hosts = ",".join(f"127.0.0.{n}:{free_port()}" for n in (11, 12, 13))
+    hosts = ",".join(f"127.0.0.{n}:{PORT}" for n in (11, 12, 13))
     new.says("super-node", "init", "--hosts", hosts, "--database", absent_mongodb())
     new.variables["SUPER_NODE_REWARDS__INTERVAL_MS"] = "1000"
     with ExitStack() as running:
@@ -54,7 +55,6 @@ def test_three_nodes_pay_a_follower(tmp_path: Path, file: str) -> None:
         with started(new, "home", "follower", "w-1.access"):
             eventually(lambda: balance() > 0, "a reward", 60)
             paid = json.loads(new.says("super-node", "payout", "first", "--no-members", "--json"))
-            print(paid)
         (claim,) = paid["claims"]
         info = json.loads(new.says("super-node", "cli", "--json", "FOLLOWER", "INFO", "w-1"))
         assert claim["follower"] == "w-1" and claim["points"] == info["claimed"] > 0

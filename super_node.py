@@ -63,6 +63,8 @@ PACKAGES = {
     "h11",
     "hiredis",
     "msgspec",
+    "openpyxl",
+    "prometheus_client",
     "pymongo",
     "redis",
     "rich",

@@ -79,18 +79,17 @@ def test_three_commands_make_everything_and_say_what_to_write(
 
 def test_the_users_that_the_docs_show_are_valid(tmp_path: Path) -> None:
     text = (ROOT / "docs" / "operations.md").read_text()
-    lines = re.findall(r"^\|.*`(user .*)` \|$", text, re.MULTILINE)
+    lines = [f"user {each}" for each in re.findall(r"^\|.*`([\w-]+ on ~.*)` \|$", text, re.MULTILINE)]
     assert len(lines) >= 5
     file = tmp_path / "users.acl"
-    file.write_text(
-        "\n".join([*lines, follower_user("w-2")]).replace("#HASH", "#" + "0" * 64).replace("\\|", "|")
-    )
+    file.write_text("\n".join([*lines, follower_user("w-2")]).replace("\\|", "|"))
     users = Users(str(file))
     for user, words, allowed in (
         ("w-1", b"FOLLOWER REPORT w-1 1 x", True),
         ("w-1", b"ONCE s 1 FOLLOWER JOIN w-1 1.0", True),
         ("w-2", b"FOLLOWER REPORT w-1 1 x", False),
         ("cashier", b"REWARD CLAIM w-1 5 id", True),
+        ("cashier", b"FOLLOWER INFO w-1", True),
         ("cashier", b"FOLLOWER LEAVE w-1", False),
         ("monitor", b"FOLLOWER LIST", True),
         ("monitor", b"SET a b", False),

@@ -134,10 +134,10 @@ def test_the_cashier_of_the_manual_pays(
     cluster: Cluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert cluster.protection is not None
-    (line,) = re.findall(r"`(user cashier .*)`", (ROOT / "docs" / "operations.md").read_text())
+    (line,) = re.findall(r"`(cashier on .*)`", (ROOT / "docs" / "operations.md").read_text())
     users, secret = Path(cluster.security.users_file), "a-secret-for-the-cashier"
     with users.open("a") as file:
-        file.write(line.replace("\\|", "|").replace("#HASH", f">{secret}") + "\n")
+        file.write(f"user {line} >{secret}\n".replace("\\|", "|"))
     for node in cluster.ids:
         cluster.client(node).execute_command("ACL", "LOAD")
     eventually(lambda: cluster.info(1)["rules"] == str(NEWEST), "the newest rules")

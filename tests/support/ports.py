@@ -54,6 +54,12 @@ def free_port() -> int:
     return free_ports(1)[0]
 
 
+def free_client_port() -> int:
+    """One for `init`, which also takes those 100 below and above it."""
+    free = free_ports(220)
+    return next(each for each in free if {each - 100, each + 100} <= set(free))
+
+
 def absent_mongodb() -> str:
     """The URI of a MongoDB that is not there, and for which nobody waits long."""
     return f"mongodb://127.0.0.1:{free_port()}/?directConnection=true&serverSelectionTimeoutMS=50"

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from runtime.program import START
-from tests.support.ports import absent_mongodb, free_ports
+from tests.support.ports import absent_mongodb, free_client_port
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
@@ -66,8 +66,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
 
 
 def test_three_machines_a_lost_one_and_a_fourth(site: Site) -> None:
-    free = free_ports(220)
-    port = next(each for each in free if {each - 100, each + 100} <= set(free))
+    port = free_client_port()
     hosts = ",".join(f"127.0.0.{n}:{port}" for n in (1, 2, 3))
     assert site.type_in(site.office, "init", "--hosts", hosts, "--database", absent_mongodb()).returncode == 0
     assert "no majority" in site.says("status")["missing"][-1]

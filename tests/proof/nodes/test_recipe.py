@@ -1,4 +1,4 @@
-"""The manual's "Three machines, from nothing", as it stands there. Each machine is a directory."""
+"""The manual's recipes for certificates made by hand and for users, as they stand there. Each machine is a directory."""
 
 from __future__ import annotations
 
@@ -23,14 +23,17 @@ PROGRAM = (sys.executable, str(ROOT / "super_node.py"))
 
 def type_in(machine: Path, lines: str) -> tuple[int, str]:
     """The exit code, and what went to standard error."""
-    script = lines.replace("super_node.py", shlex.join(PROGRAM))
+    script = lines.replace("super-node", shlex.join(PROGRAM))
     done = subprocess.run(["sh", "-ec", script], cwd=machine, capture_output=True, text=True, timeout=60)
     return done.returncode, done.stderr
 
 
 def test_the_commands_work_on_a_nodes_machine_and_write_no_errors(tmp_path: Path) -> None:
-    recipe = (ROOT / "docs" / "operations.md").read_text().partition("### Three machines, from nothing")[2]
-    make, security = re.findall(r"```\w+\n(.*?)```", recipe, re.DOTALL)[:2]
+    recipe = (ROOT / "docs" / "operations.md").read_text().partition("### Users")[2]
+    users, make, security = re.findall(r"```\w+\n(.*?)```", recipe, re.DOTALL)[:3]
+    # As they are after the last step of the switch.
+    security = security.replace("  insecure: true\n", "").replace(", migrating: true", "")
+    make = make.replace("default on nopass ~* &* +@all", "default off")
     cluster = Cluster(tmp_path, raft={"election_timeout_ms": [1000, 2000]})
     settings = yaml.safe_load(cluster.config.read_text())
     del settings["security"]
@@ -50,19 +53,20 @@ def test_the_commands_work_on_a_nodes_machine_and_write_no_errors(tmp_path: Path
     try:
         for node in cluster.ids:
             start(node)
-        eventually(lambda: type_in(here, "super_node.py status") == (0, ""), "a healthy cluster", 60)
+        eventually(lambda: type_in(here, "super-node status") == (0, ""), "a healthy cluster", 60)
         cluster.security = load_settings(cluster.config).security
         with contextlib.chdir(here):  # the settings name the certificates from there
             cluster.founded()
+        eventually(lambda: type_in(here, users) == (0, ""), "the rules that know users", 60)
         cluster.kill(3)
         shutil.rmtree(cluster.data(3))
-        eventually(lambda: type_in(here, "super_node.py status") == (0, ""), "a leader among the others", 60)
-        code, steps = type_in(here, "super_node.py replace --id 3")
+        eventually(lambda: type_in(here, "super-node status") == (0, ""), "a leader among the others", 60)
+        code, steps = type_in(here, "super-node replace --id 3")
         assert code == 0, steps
         start(3)
         for words in ("payout first --csv", "payouts", "backup --dir night --keep 14", "verify night/*"):
-            assert type_in(here, f"super_node.py {words}") == (0, ""), words
+            assert type_in(here, f"super-node {words}") == (0, ""), words
     finally:
         cluster.stop()
     shutil.rmtree(tmp_path / "data")
-    assert type_in(here, "super_node.py restore night/* --backup-only") == (0, "")
+    assert type_in(here, "super-node restore night/* --backup-only") == (0, "")

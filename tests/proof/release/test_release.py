@@ -12,11 +12,10 @@ import pytest
 
 from runtime.program import VERSION
 from tests.proof.release.environment import Environment, built
-from tests.support.ports import absent_mongodb
+from tests.support.ports import absent_mongodb, free_client_port
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(900), pytest.mark.needs_tool("gcc")]
-PORT = 32_600  # a node also takes those 100 below and above; no other test does
 
 
 @contextmanager
@@ -37,7 +36,8 @@ def test_three_nodes_pay_a_follower(tmp_path: Path, file: str) -> None:
     new.install("--no-cache-dir", built(file))
     assert new.says("super-node", "--version") == f"super-node {VERSION}, compiled\n"
 
-    hosts = ",".join(f"127.0.0.{n}:{PORT}" for n in (11, 12, 13))
+    port = free_client_port()
+    hosts = ",".join(f"127.0.0.{n}:{port}" for n in (1, 2, 3))
     new.says("super-node", "init", "--hosts", hosts, "--database", absent_mongodb())
     new.variables["SUPER_NODE_REWARDS__INTERVAL_MS"] = "1000"
     with ExitStack() as running:

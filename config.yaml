@@ -67,7 +67,7 @@ database:
 # leads counts, from its next start on.
 rewards:
   # Length of an interval (milliseconds): how long a follower has to answer its turn. Each turn becomes a document
-  # in MongoDB: 1,000 followers at 60 seconds make 1.4 million a day.
+  # in MongoDB, so short intervals make many.
   interval_ms: 60000
   # Added to the balance for an answered turn.
   reward: 10

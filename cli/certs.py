@@ -111,7 +111,7 @@ def _client(options: argparse.Namespace, settings: Settings) -> str:
         f"Browsers import the same as {path.with_suffix('.p12')}, with the password {user}.\n"
         f"In the users file, for an operator, who may do everything:\n"
         f"{operator_user(user)}\n"
-        f"or for a follower, who may speak for itself alone:\n"
+        f"or for a follower, who may speak for itself alone (`{PROGRAM} follower-access` needs no file):\n"
         f"{follower_user(user)}\n"
         f"In config.yaml, for the commands of {PROGRAM}:\n"
         f"security:\n"

@@ -149,12 +149,10 @@ class Link:
         user, tls = self._security.login.user, self._security.client_tls
         if isinstance(error, redis.AuthenticationError):
             if "required" not in str(error):  # WRONGPASS
-                return (
-                    f"refuses security.login: {user} has another secret, is off, or is not in its users file"
-                )
+                return f"refuses security.login: {user} has another secret, is off, or is no user there"
             if user is None:  # NOAUTH
                 return "wants a login: write the name of a user into security.login.user"
-            unknown = f"refuses security.login: {user} is off, not in its users file, or wants a secret"
+            unknown = f"refuses security.login: {user} is off, is no user there, or wants a secret"
             return wrong_certificate(self.address, self._timeout_s, self._security, trusted=True) or unknown
         if isinstance(error, redis.TimeoutError):
             return "no answer in time"

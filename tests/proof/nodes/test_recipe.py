@@ -1,4 +1,4 @@
-"""The manual's recipes for certificates made by hand and for users, as they stand there. Each machine is a directory."""
+"""The manual's recipes for users and for certificates, as they stand there. Each machine is a directory."""
 
 from __future__ import annotations
 

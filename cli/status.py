@@ -37,6 +37,7 @@ from settings import DatabaseSettings, Member, SecuritySettings, Settings, is_lo
 from status import ENDS_SOON_DAYS
 
 TIMEOUT_S = 1.5
+_SETTLED_S = 5
 _UNREACHED = (
     "no answer in time",
     "no route to host",
@@ -227,9 +228,11 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
     needed = len(cluster.nodes) // 2 + 1
     if not cluster.healthy and len(running) < needed:
         found.append(f"no majority yet: {needed} of {len(cluster.nodes)} nodes have to run, and answer")
-    for report in running:
+    # Nodes that have just started have had no time to dial and to ping.
+    settled = [each for each in running if (each.number("uptime_s") or 0) >= _SETTLED_S]
+    for report in settled:
         number, member = str(report.member.id), report.member
-        deaf = [str(each.member.id) for each in running if number in each.info.get("silent", "").split(",")]
+        deaf = [str(each.member.id) for each in settled if number in each.info.get("silent", "").split(",")]
         if deaf and not cluster.refusals:
             found.append(
                 f"node {number} runs, but node {', '.join(deaf)} does not hear it. If that lasts, open port "

@@ -240,6 +240,8 @@ def test_it_says_what_to_type_on_which_machine(uri: str, local: bool) -> None:
     assert (
         "open port 7101 of host-2" in missing(judge((first, second, away)), settings, Path("config.yaml"))[1]
     )
+    just_started = replace(second, info=second.info | {"uptime_s": "1"})
+    assert "7101" not in str(missing(judge((first, just_started, away)), settings, Path("config.yaml")))
 
 
 @pytest.mark.parametrize(("names", "lacks"), [(["node-1"], True), (["node-1", "w-1"], False), (None, False)])

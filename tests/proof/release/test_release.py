@@ -45,8 +45,7 @@ def test_three_nodes_pay_a_follower(tmp_path: Path, file: str) -> None:
             running.enter_context(started(new, f"machine-{node}", "--id", node))
         eventually(lambda: new.run("super-node", "status").returncode == 0, "a good status", 60)
 
-        (new.folder / "home").mkdir()
-        (new.folder / "home/w-1.access").write_text(new.says("super-node", "follower-access", "w-1"))
+        new.says("super-node", "follower-access", "w-1", "--dir", "home")
 
         def balance() -> int:
             done = new.run("super-node", "cli", "REWARD", "BALANCE", "w-1")

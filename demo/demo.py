@@ -45,7 +45,7 @@ from demo.protection import ADMIN, MONITOR, Protection, protect
 from demo.story import Story
 from raft.worker.startup import policy
 from runtime.program import INSTALLED, PROGRAM, START, own_module
-from settings import DEMO_CLUSTER, Member, Settings, load_settings, settings_from
+from settings import DEMO_CLUSTER, Member, Settings, load_settings, settings_from, shipped_file
 
 STOP_S = 25.0  # for all nodes; then they are killed
 FIRST_LEADER_S = 30.0
@@ -84,7 +84,10 @@ def run(options: argparse.Namespace) -> int:
     Raises ConfigError.
     """
     signals = StopSignal(also=[signal.SIGHUP])
-    base = load_settings(options.config, check_security=False)  # its `security` is of another cluster
+    config = options.config
+    if config == Path("config.yaml") and not config.exists():  # installed, in an empty folder
+        config = shipped_file()
+    base = load_settings(config, check_security=False)  # its `security` is of another cluster
     demo = Demo(options, base, signals)
     signal.signal(signal.SIGUSR1, lambda *_: demo.ask_for_restart())
     try:

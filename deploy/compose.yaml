@@ -30,7 +30,7 @@ services:
     volumes: ["./machine-3:/etc/super-node:ro,z", "node-3:/data"]
     ports: ["127.0.0.1:7203:7201", "127.0.0.1:7303:7301"]
   mongodb:
-    image: docker.io/library/mongo:8.0
+    image: mongo:8.0
     environment:
       MONGO_INITDB_ROOT_USERNAME: super-node
       MONGO_INITDB_ROOT_PASSWORD: ${MONGODB_PASSWORD:?write it into .env}

@@ -8,6 +8,7 @@ In a checkout the folders are top-level packages: `raft`. Installed, they are pa
 
 from __future__ import annotations
 
+import re
 import shlex
 import shutil
 import sys
@@ -30,7 +31,7 @@ def own_module(name: str) -> str:
 def _as_typed() -> str:
     first = sys.argv[0] if sys.argv else ""
     before = sys.orig_argv[: len(sys.orig_argv) - len(sys.argv) + 1]  # Python's own words
-    if before[-2:] == ["-m", "super_node"] or before[-1:] == ["-msuper_node"]:
+    if re.search(r" -\w*m ?super_node$", " ".join(before)):
         return f"{_shortest(before[0])} -m super_node"
     if Path(first).name == "super-node":
         return _shortest(first)

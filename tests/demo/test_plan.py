@@ -20,7 +20,6 @@ from demo.plan import (
     prepare_directory,
 )
 from settings import Settings, settings_from
-from tests.support.cluster import ROOT
 from tests.support.ports import free_port
 
 
@@ -80,15 +79,16 @@ def test_a_directory_with_other_files_is_refused_and_left_alone(tmp_path: Path, 
 
 
 def test_the_demo_refuses_taken_ports_before_it_touches_anything(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.chdir(tmp_path)  # it needs no config.yaml
     taken = free_port()
     data_dir = tmp_path / "demo"
     before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
     try:
         with socket.create_server(("127.0.0.1", taken)):
-            arguments = ["demo", "--ports", str(taken - 101), "--data-dir", str(data_dir), "--config"]
-            assert super_node.main([*arguments, str(ROOT / "config.yaml")]) == 1
+            arguments = ["demo", "--ports", str(taken - 101), "--data-dir", str(data_dir)]
+            assert super_node.main(arguments) == 1
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import subprocess
 import zipfile
 from pathlib import Path
 
@@ -11,7 +12,8 @@ import pytest
 from runtime.program import VERSION
 from tests.proof.release.environment import Environment, built
 from tests.support.cluster import ROOT
-from tests.support.ports import absent_mongodb, free_ports
+from tests.support.ports import DEMOS, absent_mongodb, free_ports
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 
@@ -163,6 +165,17 @@ def test_usage_and_errors_name_the_command_as_it_was_typed(installed: Environmen
         failed = installed.run(*typed.split(), "--id", "1")
         assert failed.returncode == 2 and failed.stderr.startswith(f"{typed}: config.yaml")
         assert f"`{typed} init`" in failed.stderr
+
+
+def test_the_demo_runs_in_an_empty_folder(installed: Environment) -> None:
+    command = ["super-node", "demo", "--ports", str(DEMOS[-1])]
+    with subprocess.Popen(command, cwd=installed.folder, env=installed.variables) as demo:
+        try:
+            status = ("super-node", "status", "--config", "demo-data/config.yaml")
+            eventually(lambda: installed.run(*status).returncode == 0, "a good status")
+        finally:
+            demo.terminate()
+        assert demo.wait(60) == 0
 
 
 def test_without_a_c_compiler_it_is_installed_as_python(

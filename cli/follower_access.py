@@ -27,6 +27,7 @@ from cli.certs import follower_user
 from cli.client import TRY_AGAIN, Link, LinkLost, client_address, client_settings, error_text, fields
 from cli.options import add_config, add_json, command_line
 from cli.output import failed, print_json
+from clients.connection import shown_address
 from commands import RefusedError
 from ledger.arguments import outside_id
 from runtime.program import PROGRAM
@@ -40,6 +41,8 @@ PAUSE_S = 0.2
 AT_ONCE = 500  # followers
 _COMMAND = "follower-access"
 _NOT_YET = "does not know a command yet"
+# A node that cannot catch up with the log takes its time to refuse each name, so it gets one first.
+_PROBE = ["ACL", "GETUSER", "follower-access.probe"]
 
 
 class AccessError(Exception):
@@ -90,30 +93,30 @@ class _Cluster:
             for address in dict.fromkeys([self.address, *map(client_address, self._settings.cluster.nodes)]):
                 try:
                     with Link(address, ANSWER_S, self._settings.security) as link:
-                        answers = link.ask_all(commands)
+                        answers = link.ask_all([_PROBE])
+                        if _unsettled(answers) is None:
+                            answers = link.ask_all(commands)
                 except LinkLost as reason:
-                    problems.append(f"{_host_and_port(*address)}: {reason}")
+                    problems.append(f"{shown_address(address)}: {reason}")
                     continue
-                errors = filter(None, map(error_text, answers))
-                again = next(
-                    (each for each in errors if each.startswith(TRY_AGAIN) or _NOT_YET in each), None
-                )
-                if again is None:
+                if (again := _unsettled(answers)) is None:
                     self.address = address
                     return answers
                 if _NOT_YET in again:
                     again = (
                         "not every node has joined with release 0.6.0 or later: start or update the others"
                     )
-                problems.append(f"{_host_and_port(*address)}: {again}")
+                problems.append(f"{shown_address(address)}: {again}")
                 answered = True
             if not answered or time.monotonic() > deadline:
                 raise AccessError("; ".join(problems))
             time.sleep(PAUSE_S)
 
 
-def _host_and_port(host: str, port: object) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+def _unsettled(answers: list[Any]) -> str | None:
+    """The first error after which another node, or a later try, may do better."""
+    errors = filter(None, map(error_text, answers))
+    return next((each for each in errors if each.startswith(TRY_AGAIN) or _NOT_YET in each), None)
 
 
 def _for_all(cluster: _Cluster, settings: Settings) -> Access:
@@ -122,7 +125,7 @@ def _for_all(cluster: _Cluster, settings: Settings) -> Access:
     if error := error_text(members) or error_text(default):
         raise AccessError(error)
     nodes = [fields(each) for each in members]
-    connect = [_host_and_port(each["host"], each["client_port"]) for each in nodes]
+    connect = [shown_address((each["host"], each["client_port"])) for each in nodes]
     if {"on", "nopass"} <= set(fields(default).get("flags", ())):
         if settings.security.users_file is None:
             raise AccessError(
@@ -139,7 +142,7 @@ def _for_all(cluster: _Cluster, settings: Settings) -> Access:
             cluster.address, ca_certs=for_openssl(file, "certificate"), timeout=ANSWER_S
         )
         fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(shown)).hexdigest()
-    page = f"{'https' if ca else 'http'}://{_host_and_port(asked['host'], asked['http_port'])}/f/"
+    page = f"{'https' if ca else 'http'}://{shown_address((asked['host'], asked['http_port']))}/f/"
     wanted = settings.rewards.follower_version
     version = wanted if isinstance(wanted, str) else wanted[-1]
     return Access(settings.cluster.name, "", "", "", connect, version, page, fingerprint, ca)
@@ -156,8 +159,9 @@ def _give(
         if problem := error_text(described) or _why_not(name, described, options):
             _tell(f"{name}: {problem}")
             continue
-        # A new user gets no `resetpass`: should two operators make it at once, neither locks the other out.
-        rules = follower_user(name).split()[2:] if described is None else ["on", "resetpass"]
+        rules = follower_user(name).split()[2:] if described is None else ["on"]
+        if options.new_secret:  # else not: should two operators make it at once, neither locks the other out
+            rules.append("resetpass")
         own = {"follower": name, "user": user, "secret": secret, "page": shared.page + name}
         wanted.append((replace(shared, **own), ["ACL", "SETUSER", user, *rules, f"#{hash_of(secret)}"]))
     try:

@@ -52,6 +52,7 @@ MAX_PUSH_BYTES = 8 * 1024 * 1024  # the same for a subscriber, to whom more keep
 STRANGER_WORDS, STRANGER_WORD_BYTES = 10, 16 * 1024  # in one request
 STRANGER_ANSWER_BYTES = 64 * 1024
 STRANGER_S = 10.0  # until it has logged in; as long a client may go on sending after it was refused
+STRANGER_LOOKUPS = 8  # of users of the cluster: for each the leader asks a majority
 MOST_WRONG_SECRETS = 3  # of one connection
 
 
@@ -71,6 +72,7 @@ class Connection:
         self.created_s = self.last_s = monotonic()
         self.last_command = b""  # its name in the command table, in any case; empty: none, or an unknown one
         self.wrong_secrets = 0
+        self.lookups = 0  # how often the node has caught up for it since it last had a user
         self.caught_up: Reply = None  # for the next command, the answer to ~VERSION: clients/logins.py
         self.forget_session()
 

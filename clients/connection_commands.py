@@ -192,6 +192,8 @@ def _quit(connection: Connection, _words: Words) -> Reply:
 )
 def _reset(connection: Connection, _words: Words) -> Reply:
     connection.server.subscriptions.remove(connection)
+    if connection.user.logged_in:
+        connection.lookups = 0
     connection.forget_session()
     return Simple("RESET")
 

@@ -12,12 +12,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from clients.connection import Connection
+from clients.connection import STRANGER_LOOKUPS, Connection
 from clients.request import Request
 from commands import CONNECTION, OK, READ, WRITE, Command, Error, Words
 
 _LOGINS = (b"AUTH", b"HELLO")
-_ABOUT_USERS = (b"ACL USERS", b"ACL LIST", b"ACL GETUSER", b"ACL DRYRUN")
+_ABOUT_ALL = (b"ACL USERS", b"ACL LIST")
+_ABOUT_ONE = (b"ACL GETUSER", b"ACL DRYRUN")
 
 
 def wants_latest_users(connection: Connection, found: Command, words: Words) -> bool:
@@ -35,7 +36,9 @@ def _wants(connection: Connection, found: Command, words: Words) -> bool:
         return any(map(connection.server.users.is_up_to_cluster, _names_in(words)))
     if connection.user.mark and (found.admin or found.kind is not CONNECTION):
         return True  # RAFT REMOVE, RAFT BACKUP, SLOWLOG: neither the log nor a read would stop these
-    return found.name in _ABOUT_USERS
+    if found.name in _ABOUT_ONE:
+        return connection.server.users.is_up_to_cluster(words[2].decode("latin-1"))
+    return found.name in _ABOUT_ALL
 
 
 def _names_in(words: Words) -> list[str]:
@@ -61,7 +64,7 @@ def why_not_now(connection: Connection, found: Command) -> Error | None:
     """The answer to a command for which the node could not catch up. A user of the file may still ask which
     users this node knows."""
     failure = connection.caught_up
-    if not isinstance(failure, Error) or (found.name in _ABOUT_USERS and not connection.user.mark):
+    if not isinstance(failure, Error) or (found.name in _ABOUT_ALL and not connection.user.mark):
         return None
     return failure
 
@@ -90,5 +93,9 @@ def _read_version(connection: Connection, then: Callable[[Error | None], None]) 
         connection.busy = False
         connection.poke()
 
+    if not connection.user.logged_in:
+        connection.lookups += 1
+        if connection.lookups > STRANGER_LOOKUPS:
+            connection.drop(f"it has not logged in after {STRANGER_LOOKUPS} tries")
     connection.busy = True
     return Request([[b"~VERSION"]], False, connection.protocol, done)

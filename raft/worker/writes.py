@@ -185,16 +185,14 @@ class Applier:
         self._digests = digests
         self._news: deque[tuple[str, str]] = deque()  # (channel, payload), to be published
         self._users = users
-        self._table = machine.users
-        users.follow(self._table.lines)
+        users.follow(machine.users.lines)
 
     def advance(self) -> bool:
         """Apply committed entries, answer their requests and tell their news, up to the turn's bounds.
         Returns whether more is left."""
         machine, inflight, commands = self._machine, self._proposals.inflight, 0
-        if machine.users is not self._table:  # a snapshot was installed
-            self._table = machine.users
-            self._users.follow(self._table.lines)
+        if self._users.of_cluster is not machine.users.lines:  # as after a snapshot was installed
+            self._users.follow(machine.users.lines)
         while machine.applied_index < self._state.commit_index and commands < COMMANDS_PER_TURN:
             if not inflight or inflight[0].index > machine.applied_index + 1:
                 commands += self._apply_stored()

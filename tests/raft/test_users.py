@@ -17,6 +17,7 @@ import clients.connection
 from machine.rules import NEWEST
 from raft import RaftNode
 from security.users import hash_of
+from settings.keys import LimitSettings
 from tests.support.asking import Words, connect, pack, read_replies, word
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
@@ -150,6 +151,53 @@ def test_a_node_that_is_behind_lets_no_deleted_user_do_anything(nodes: Nodes) ->
             assert sock.recv(100) == b""
     assert admin(leader, "GET", "kept") == b"value"
     assert word(say(node, "old")[0]) == "WRONGPASS"
+
+
+def test_a_node_that_is_behind_describes_only_the_files_users(nodes: Nodes) -> None:
+    node = nodes.others()[0]
+    with behind(node):
+        admin(nodes.leader(), "ACL", "SETUSER", "late", *EVERYTHING)
+        asked = [("ACL", "GETUSER", "late"), ("ACL", "DRYRUN", "late", "PING")]
+        asked += [("ACL", "GETUSER", "admin"), ("ACL", "DRYRUN", "admin", "PING")]
+        assert [*map(word, say(node, "admin", *asked))] == ["ok", "CLUSTERDOWN", "CLUSTERDOWN", "ok", "ok"]
+
+
+@pytest.mark.parametrize("login", [("HELLO", "9", "AUTH", "x", "y"), ("AUTH", "x", "y", "z")])
+def test_who_does_not_log_in_has_the_leader_asked_only_a_few_times(nodes: Nodes, login: Words) -> None:
+    with connect(nodes.others()[0].member.client_port) as sock:
+        sock.sendall(pack(*[login, ("RESET",)] * 50, ("QUIT",)))
+        assert 3 <= sock.makefile("rb").read().count(b"+RESET") <= 10
+
+
+def test_reset_ends_a_login_and_another_may_follow_any_number_of_times(nodes: Nodes) -> None:
+    node = nodes.others()[0]
+    admin(node, "ACL", "SETUSER", "pooled", *EVERYTHING)
+    again = [("RESET",), ("SET", "a", "1"), ("AUTH", "pooled", SECRET), ("SET", "a", "1")]
+    assert [*map(word, say(node, "pooled", *again * 20))] == ["ok", *["ok", "NOAUTH", "ok", "ok"] * 20]
+
+
+def test_once_counts_once_though_its_user_has_changed(nodes: Nodes) -> None:
+    leader, node = nodes.leader(), nodes.others()[0]
+    first, second = (("ONCE", "s", number, "INCR", "changed") for number in "12")
+    admin(leader, "ACL", "SETUSER", "eve", *EVERYTHING)
+    with logged_in(node, "eve") as sock:
+        assert ask(sock, first) == [1]
+        with behind(node):
+            admin(leader, "ACL", "SETUSER", "eve", "resetpass", f">{OTHER}")
+            assert [*map(word, ask(sock, first, second))] == ["NOAUTH"] * 2
+    assert say(node, "eve", first, second, second, secret=OTHER) == [b"OK", 1, 2, 2]
+
+
+def test_its_requests_may_be_as_large_as_those_of_a_user_of_the_file(nodes: Nodes) -> None:
+    name, most = "n" * 64, LimitSettings().max_request_bytes
+    admin(nodes.leader(), "ACL", "SETUSER", name, *EVERYTHING)
+    value = "x" * (most - len(pack(("SET", "large", "x" * 1_000_000))) + 1_000_000)
+    assert len(pack(("SET", "large", value))) == most
+    many = ("DEL", *[""] * (most // 6 - 5))
+    for node in (nodes.leader(), nodes.others()[0]):
+        replies = say(node, name, ("SET", "large", value), ("STRLEN", "large"), many)
+        assert replies == [b"OK", b"OK", len(value), 0]
+        assert word(say(node, name, ("SET", "large", value + "x"))[1]) == "ERR"
 
 
 def test_over_http_a_follower_sees_its_own_page_alone(nodes: Nodes) -> None:

@@ -20,9 +20,10 @@ from cli.cli_text import for_eyes, for_programs, harmless, in_one_line, words_of
 from cli.client import LinkLost, client_settings
 from cli.options import add_config, add_json, command_line
 from cli.output import failed
-from settings import Member, SecuritySettings
+from runtime.program import PROGRAM
+from settings import ConfigError, Member, SecuritySettings
 
-_OWN_OPTIONS = (b"--json", b"--node", b"--config")
+_OWN_OPTIONS = ("--json", "--node", "--config")
 
 
 class CliError(Exception):
@@ -109,13 +110,11 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Prints the replies; 0, or 1 after an error reply or without an answer. Raises ConfigError."""
+    words = [os.fsencode(word) for word in _command(options.words)]
     settings = client_settings(options.config)
     nodes = settings.cluster.nodes
     if options.node is not None:
         nodes = (settings.member(options.node, str(options.config)),)
-    words = [os.fsencode(word) for word in options.words]
-    if words[:1] == [b"--"]:
-        del words[0]
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")  # for a terminal that knows no UTF-8
     try:
@@ -125,17 +124,25 @@ def run(options: argparse.Namespace) -> int:
             if not words:
                 _script(client, options.json)
             elif not _say(client, words, options.json):
-                late = next((word for word in words if word in _OWN_OPTIONS), None)
-                return (
-                    failed("cli", f"{late.decode()} went to the node: write it before the command")
-                    if late
-                    else 1
-                )
+                return 1
             if client.in_transaction:
                 raise CliError("MULTI without EXEC executes nothing: give all its lines on standard input")
     except CliError as error:
         return failed("cli", harmless(str(error)))
     return 0
+
+
+def _command(words: list[str]) -> list[str]:
+    """The words to send. Raises ConfigError for what argparse would take for an option before them, also cut
+    short: the command would reach another cluster or node than was meant, and with more words."""
+    if words[:1] == ["--"]:
+        return words[1:]
+    for word in words:
+        name = word.partition("=")[0]
+        if len(name) > 2 and any(option.startswith(name) for option in _OWN_OPTIONS):
+            ways = f"Write the option before it, or `{PROGRAM} cli -- WORDS…` to send it as a word"
+            raise ConfigError(name, f"stands behind the command, so nothing was sent. {ways}", "cli")
+    return words
 
 
 def _say(client: Client, words: Sequence[bytes], as_json: bool) -> bool:

@@ -18,7 +18,8 @@ def config_file() -> Path:
 def command_line(config: Path, *words: str) -> str:
     """What a person types for this command, with --config where it is needed."""
     named = () if config == config_file() else ("--config", str(config))
-    return f"{PROGRAM} {shlex.join((*words, *named))}"
+    at = 1 if words[0] == "cli" else len(words)  # what follows its options goes to the node
+    return f"{PROGRAM} {shlex.join((*words[:at], *named, *words[at:]))}"
 
 
 def add_config(parser: argparse.ArgumentParser) -> None:

@@ -25,7 +25,7 @@ import msgspec
 from rich.markup import escape
 
 from cli.came_later import CameLater, LaterError, bring_up_to_date, later_lines, to_warning
-from cli.options import add_config, add_json
+from cli.options import add_config, add_json, command_line
 from cli.output import (
     Advance,
     DoneSoFar,
@@ -328,10 +328,10 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
         *(f"   {PROGRAM} --id {node.id} --config {file}" for node in restored.nodes),
     ]
     if restored.users:
+        users = escape(command_line(config, "cli", "ACL", "USERS"))
         lines.append(
             f"5. The cluster's {restored.users:,} users are as in the backup: who was deleted since, or got "
-            f"another secret, gets in with the old one. Repeat those changes; `{PROGRAM} cli ACL USERS` "
-            "lists the names."
+            f"another secret, gets in with the old one. Repeat those changes. The names:\n   {users}"
         )
     if restored.leftovers:
         lines += [

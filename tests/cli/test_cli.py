@@ -55,8 +55,17 @@ def dies(node: FakeNode, _words: tuple[str, ...]) -> None:
 
 
 def test_words_behind_the_first_are_the_commands_own(bench: Bench) -> None:
-    words = ("SET", "-5", "--x", "status", ">secret", "--", "--json", "-h", "--id", "", "a b", "--version")
+    words = ("SET", "-5", "--x", "status", ">secret", "--", "--jsons", "-h", "--id", "", "a b", "--version")
     assert bench.cli(*words) == (0, "OK\n", "")
+    assert bench.heard == [(1, *words)]
+
+
+@pytest.mark.parametrize("late", ["--config other.yaml", "--config=x", "--conf x", "--node=2", "--json"])
+def test_an_option_behind_the_command_is_sent_only_after_two_dashes(bench: Bench, late: str) -> None:
+    words = ("ACL", "DELUSER", "ann", *late.split())
+    code, _, errors = bench.cli(*words)
+    assert (code, "cli -- " in errors, bench.heard) == (2, True, [])
+    assert bench.cli("--", *words) == (0, "OK\n", "")
     assert bench.heard == [(1, *words)]
 
 

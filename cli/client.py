@@ -154,6 +154,8 @@ class Link:
                 return "wants a login: write the name of a user into security.login.user"
             unknown = f"refuses security.login: {user} is off, is no user there, or wants a secret"
             return wrong_certificate(self.address, self._timeout_s, self._security, trusted=True) or unknown
+        if isinstance(error, redis.ResponseError):  # the node's own answer to a login or to SUBSCRIBE
+            return str(error_text(error))
         if isinstance(error, redis.TimeoutError):
             return "no answer in time"
         cause = error.__cause__ or error.__context__

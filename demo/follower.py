@@ -130,16 +130,16 @@ class FollowerPool:
         time_of_day: Callable[[], float] = time.time,
     ) -> None:
         """nodes: their client ports. security: as whom all of them log in. leave: the followers leave the
-        cluster when the pool is stopped. shut_out: what to say as it gives up, once the nodes refuse its
-        secret; "": it tries for ever. time_of_day: in seconds. Raises ConfigError."""
+        cluster when the pool is stopped. shut_out: what to say as it gives up, once every node refuses its
+        secret or its user's rights; "": it tries for ever. time_of_day: in seconds. Raises ConfigError."""
         login_options(security)  # raises here, not on the thread
         self.followers = followers
         self._security = security
         self._nodes = itertools.cycle(nodes)
         self._leave = leave
         self._shut_out = shut_out
-        self._node_count = len(nodes)
-        self._wrong_secrets = 0  # since it last got in
+        self._node_count = len(set(nodes))
+        self._refused_by: set[Address] = set()  # since it last got in
         self._stopping = threading.Event()
         self._silent_until = 0.0  # time.monotonic()
         self._time_of_day = time_of_day
@@ -166,26 +166,28 @@ class FollowerPool:
         return all(follower.refused for follower in self.followers)
 
     def _run(self) -> None:
-        told = ""
+        told: dict[Address, str] = {}
         while not self._stopping.is_set() and not self.refused:
             node = next(self._nodes)
             try:
                 with Link(node, ANSWER_S, self._security) as link:
                     self._serve(link)
-            except (LinkLost, NodeUnfitError) as reason:
-                if self._shut_out and _WRONG_SECRET in str(reason.__cause__):
-                    self._note_wrong_secret()
-                elif str(reason) != told:  # not each time while the cluster is away
-                    log.warning("node %s:%d: %s; trying the next one", *node, reason)
-                told = str(reason)
+            except (LinkLost, NodeUnfitError, ConfigError) as reason:  # ConfigError: a file is away
+                text, cause = str(reason), error_text(reason.__cause__) or ""
+                if self._shut_out and (_WRONG_SECRET in cause or cause.startswith("NOPERM")):
+                    text = "refuses the secret" if _WRONG_SECRET in cause else text
+                    self._note_refusal(node)
+                if text != told.get(node) and not self.refused:  # not each time while the cluster is away
+                    log.warning("node %s:%d: %s; trying the next one", *node, text)
+                told[node] = text
                 self._stopping.wait(PAUSE_S)
         if self._leave:
             self._say_leave()
 
-    def _note_wrong_secret(self) -> None:
+    def _note_refusal(self, node: Address) -> None:
         """One node alone may have a wrong users file."""
-        self._wrong_secrets += 1
-        if self._wrong_secrets >= self._node_count:
+        self._refused_by.add(node)
+        if len(self._refused_by) == self._node_count:
             log.error("%s", self._shut_out)
             self._leave = False
             for follower in self.followers:
@@ -196,7 +198,7 @@ class FollowerPool:
         logged = self.followers if len(self.followers) <= MOST_LOGGED else []
         if logged:
             link.subscribe([f"rewards:{follower.name}" for follower in logged])
-            self._wrong_secrets = 0
+            self._refused_by.clear()
         log.info("connected to node %s:%d", *link.address)
         while not self._stopping.is_set() and not self.refused:
             now = time.monotonic()
@@ -242,7 +244,7 @@ class FollowerPool:
             try:
                 with Link(node, ANSWER_S, self._security) as link:
                     errors = [error for answer in link.ask_all(commands) if (error := error_text(answer))]
-            except LinkLost as reason:
+            except (LinkLost, ConfigError) as reason:
                 errors = [str(reason)]
             if not errors:
                 log.info("left the cluster")
@@ -287,8 +289,11 @@ def run(options: argparse.Namespace) -> int:
     name, version, nodes, shut_out = options.follower_id, "1.0", options.connect, ""
     if options.access is not None:
         its_name, version, its_nodes, security = access_file.read(options.access)
-        name, nodes = name or its_name, nodes or its_nodes
-        shut_out = f"the cluster refuses the secret in {options.access}: ask its operator for a new file"
+        if name not in (None, its_name):
+            problem = f"is {name}, but {options.access} is for {its_name} alone: leave --id out"
+            raise ConfigError("--id", problem, "follower")
+        name, nodes = its_name, nodes or its_nodes
+        shut_out = f"the cluster refuses the login in {options.access}: ask its operator for a new file"
     elif name is None or nodes is None:
         raise ConfigError(
             "", "wants the FILE that `follower-access` has made, or --id and --connect", "follower"

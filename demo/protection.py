@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import secrets
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -10,6 +9,7 @@ from typing import NamedTuple
 
 from cli.certs import certify_client, certify_node, follower_user, operator_user
 from security.authority import make_ca
+from security.users import hash_of
 from settings import LoginSettings, SecuritySettings, TlsSettings
 
 ADMIN, MONITOR = "admin", "monitor"
@@ -44,11 +44,10 @@ def protect(directory: Path, cluster: str, hosts: Mapping[int, str], followers: 
     for user in (ADMIN, *followers):
         if not (certs / f"client-{user}.pem").exists():
             certify_client(certs, cluster, user, for_browsers=False)
-    hashed = hashlib.sha256(secret.encode()).hexdigest()
     lines = [
         "user default off",
         operator_user(ADMIN),
-        f"user {MONITOR} on #{hashed} {_MONITOR_RIGHTS}",
+        f"user {MONITOR} on #{hash_of(secret)} {_MONITOR_RIGHTS}",
         *map(follower_user, followers),
     ]
     users_file.write_text("\n".join(lines) + "\n", encoding="utf-8")

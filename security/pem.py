@@ -58,6 +58,13 @@ def for_openssl(path: Path, what: str) -> str:
     return str(path) if pem == data else _in_memory(pem)
 
 
+def kept_in_memory(path: Path, data: bytes) -> Path:
+    """A file with the certificates in data, which stays whatever becomes of `path`. Raises OSError."""
+    kept = Path(_in_memory(_as_pem(path, data, "certificate")))
+    read_certificates(kept)
+    return kept
+
+
 @functools.cache
 def _in_memory(pem: bytes) -> str:
     """A file that is on no disk. It stays open, since redis-py reads it whenever it connects."""

@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 import json
+import os
+import shlex
+import ssl
+import textwrap
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 from msgspec.structs import replace
@@ -12,8 +17,11 @@ from msgspec.structs import replace
 import super_node
 from cli import access_file
 from cli.access_file import Access, to_text
+from cli.client import login_options
+from runtime.program import PROGRAM
 from security.authority import make_ca
 from settings import ConfigError
+from tests.cli.cli_fakes import FakeError, fake_cluster
 from tests.support.asking import word
 from tests.support.nodes import Nodes, through
 
@@ -67,6 +75,42 @@ def test_a_second_call_locks_nobody_out_unless_it_is_told_to(nodes: Nodes, run: 
     assert as_owner(nodes, first) == ["ok"]
     (second,) = json.loads(run("again", "--json", "--new-secret")[1])
     assert as_owner(nodes, first) + as_owner(nodes, second) == ["WRONGPASS", "ok"]
+
+
+def test_a_new_secret_ends_the_old_one_also_of_a_user_that_was_made_meanwhile(
+    nodes: Nodes, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (first,) = json.loads(run("raced", "--json")[1])
+    with monkeypatch.context() as patch:
+        patch.setattr("clients.acl_commands._named", lambda *_: None)
+        (second,) = json.loads(run("raced", "--json", "--new-secret")[1])
+    assert as_owner(nodes, first) + as_owner(nodes, second) == ["WRONGPASS", "ok"]
+
+
+def test_the_line_that_revokes_works_as_it_is_printed(nodes: Nodes, run: Run) -> None:
+    _, out, err = run("revoked")
+    words = shlex.split(err.partition(f"To revoke one: {PROGRAM} ")[2])
+    assert words[:3] == ["cli", "--config", str(nodes.cluster.config)]
+    assert super_node.main(words) == 0
+    secret = out.partition("secret: ")[2].split()[0]
+    assert as_owner(nodes, {"user": "revoked", "secret": secret}) == ["WRONGPASS"]
+
+
+def test_a_node_without_a_quorum_is_not_asked_for_each_name(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def answer(_node: object, words: tuple[str, ...]) -> Any:
+        if words == ("RAFT", "MEMBERS"):
+            return [["host", "127.0.0.1", "client_port", 1, "http_port", 2]]
+        return None if words[-1] in ("default", "admin") else FakeError("CLUSTERDOWN no leader")
+
+    monkeypatch.setattr("cli.follower_access.PATIENCE_S", 0.0)
+    with fake_cluster(nodes=1) as cluster:
+        cluster.script = answer
+        names = ["admin", *(f"w-{number}" for number in range(30))]
+        assert super_node.main(["follower-access", *names, "--config", str(cluster.config(tmp_path))]) == 1
+    assert "CLUSTERDOWN" in capsys.readouterr().err
+    assert len(cluster.received) < 5
 
 
 def test_no_other_user_is_taken_for_a_followers(run: Run) -> None:
@@ -139,3 +183,61 @@ def test_a_text_that_is_cut_short_or_holds_two_is_refused(access: Access, tmp_pa
         (tmp_path / "file").write_text(text)
         with pytest.raises(ConfigError, match="save"):
             access_file.read(tmp_path / "file")
+
+
+def read_whole(path: Path) -> tuple[Any, ...]:
+    """All that a follower takes from the file."""
+    *told, security = access_file.read(path)
+    cas = ssl.create_default_context(cafile=login_options(security)["ssl_ca_certs"]).get_ca_certs()
+    return *told, security.login.user, security.login.secret, cas
+
+
+MAILED: dict[str, Callable[[str], bytes]] = {
+    "quoted": lambda text: textwrap.indent(text, "> > ").encode(),
+    "wrapped": lambda text: "\n".join(textwrap.fill(line, 72) for line in text.splitlines()).encode(),
+    "notes": lambda text: text.replace(": secret", ": secret  # new").replace(": 1.0", ": 1.0 #x").encode(),
+    "quotes": lambda text: (
+        text.replace(": secret", ': "secret"').replace(": 1.0", ": \u201c1.0\u201d").encode()
+    ),
+    "zero width": lambda text: text.replace(": ", ": \u200b").encode(),
+    "cp1252": lambda text: text.replace(": ", ":\xa0").encode("cp1252"),
+    "one line of nodes": lambda text: text.replace("1\nconnect:", "1,").encode(),
+    "twice": lambda text: (text * 2).encode(),
+}
+
+
+@pytest.mark.parametrize("how", MAILED)
+def test_a_text_that_went_by_mail_reads_like_the_clean_one(access: Access, tmp_path: Path, how: str) -> None:
+    text = to_text(replace(access, connect=[f"node{n}.ledger.example.org:7001" for n in range(5)]))
+    (tmp_path / "clean").write_text(text)
+    (tmp_path / "mailed").write_bytes(MAILED[how](text))
+    assert read_whole(tmp_path / "mailed") == read_whole(tmp_path / "clean")
+
+
+@pytest.mark.parametrize(
+    ("clean", "damaged", "told"),
+    [
+        ("connect: a:1", "connect: a:1,\nb:2", "line 8: .* wrapped"),
+        ("secret: secret", "secret: sec\nret", "line 7: .* wrapped"),
+        ("secret: secret", "secret:\n\nsecret", "line 8: .* wrapped"),
+        ("secret: secret", "secret: secret (new)", "line 6: .* one word"),
+        ("secret: secret", "secret: s\xe9cret", "line 6: .* one word"),
+        ("connect: a:1", "connect: a", "line 7: .*HOST:PORT"),
+    ],
+)
+def test_a_damaged_line_is_named(access: Access, tmp_path: Path, clean: str, damaged: str, told: str) -> None:
+    (tmp_path / "file").write_text(to_text(access).replace(clean, damaged))
+    with pytest.raises(ConfigError, match=told):
+        access_file.read(tmp_path / "file")
+
+
+def test_the_file_is_read_once_so_it_may_be_a_pipe_or_be_moved(access: Access, tmp_path: Path) -> None:
+    (tmp_path / "file").write_text(to_text(access))
+    out, into = os.pipe()
+    with os.fdopen(out), os.fdopen(into, "w") as writer:
+        writer.write(to_text(access))
+        writer.close()
+        assert read_whole(Path(f"/dev/fd/{out}")) == read_whole(tmp_path / "file")
+    security = access_file.read(tmp_path / "file")[3]
+    (tmp_path / "file").unlink()
+    assert ssl.create_default_context(cafile=login_options(security)["ssl_ca_certs"]).get_ca_certs()

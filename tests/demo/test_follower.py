@@ -13,8 +13,11 @@ from typing import Any
 
 import pytest
 
+from cli.access_file import Access, to_text
 from demo.fleet import Flaky, Spammer
 from demo.follower import LISTEN_S, Follower, FollowerPool, readable_outcome
+from security.authority import make_ca
+from settings import LoginSettings, SecuritySettings, TlsSettings
 from tests.cli.cli_fakes import FakeCluster, FakeError, FakeNode, fake_cluster
 from tests.support.cluster import ROOT, running
 from tests.support.ledger import follower_info
@@ -120,6 +123,39 @@ def test_goes_on_when_the_first_nodes_are_dead_from_the_start(
     cluster.nodes[1].silent = True
     start(Follower("a"))
     assert cluster.nodes[2].subscribers == 1
+
+
+@pytest.mark.parametrize("refusal", ["WRONGPASS invalid username-password pair", "NOPERM no rights"])
+def test_gives_up_only_when_every_node_has_refused_it(
+    cluster: FakeCluster, start: Start, refusal: str
+) -> None:
+    refusing, asked = {1}, Counter[int]()
+
+    def script(node: FakeNode, _words: tuple[str, ...]) -> Any:
+        asked[node.node_id] += 1
+        return FakeError(refusal if node.node_id in refusing else "CLUSTERDOWN no leader")
+
+    cluster.script = script
+    security = SecuritySettings(login=LoginSettings(user="a", secret="secret"))
+    pool = start(Follower("a"), joins=False, security=security, shut_out="ask for a new file")
+    eventually(lambda: asked[1] > 6 or pool.refused, "several rounds")
+    assert not pool.refused
+    refusing.update((2, 3))
+    eventually(lambda: pool.refused, "its end")
+
+
+def test_goes_on_while_a_file_of_its_settings_is_away(
+    cluster: FakeCluster, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    ca = make_ca(tmp_path, "test")
+    security = SecuritySettings(tls=TlsSettings(ca=str(ca)), client_tls=True)
+    pool = FollowerPool([Follower("a")], [cluster.nodes[0].address], security)
+    ca.unlink()
+    pool.start()
+    try:
+        eventually(lambda: "security.tls.ca" in caplog.text, "a warning")
+    finally:
+        pool.stop()
 
 
 @pytest.mark.parametrize("error", ["CLUSTERDOWN no leader", "INDETERMINATE unknown", "BUSY too many"])
@@ -269,6 +305,16 @@ def test_the_program_runs_until_it_is_stopped(cluster: FakeCluster) -> None:
     assert cluster.left == ["a"]
     assert ("FOLLOWER", "JOIN", "a", "1.0", "here:1") in cluster.received
     assert "a: joined" in errors
+
+
+def test_the_program_takes_no_other_id_than_its_files(cluster: FakeCluster, tmp_path: Path) -> None:
+    (tmp_path / "file").write_text(to_text(Access("test", "b", "b", "secret", ["a:1"], "1.0", "", "", "")))
+    with program(cluster, str(tmp_path / "file")) as process:
+        try:
+            _, errors = process.communicate(timeout=10)
+        finally:
+            process.kill()
+    assert (process.returncode, "--id" in errors, cluster.received) == (2, True, [])
 
 
 def test_the_program_ends_with_1_if_it_is_not_admitted(cluster: FakeCluster) -> None:

@@ -11,7 +11,9 @@ import socket
 import ssl
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -19,10 +21,12 @@ import pytest
 from playwright.sync_api import expect, sync_playwright
 
 import super_node
+from cli import access_file
 from machine.rules import NEWEST
 from security.authority import make_certificate
 from security.tls import client_name
 from tests.conftest import require_tool
+from tests.proof.nodes.test_disk import FULL, fill, follow, small_disk
 from tests.proof.nodes.test_installs import STEADY, outrun
 from tests.support.asking import Words, pack, read_replies, word
 from tests.support.cluster import NAME, ROOT, Cluster, running
@@ -108,6 +112,70 @@ def test_a_node_that_has_missed_a_deletion_lets_only_the_files_users_in(cluster:
     assert login(cluster, 3, "bob") == "ok"
 
 
+def test_clients_go_on_from_a_node_whose_disk_is_full(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with (
+        small_disk(tmp_path / "data" / "node-1", "20m"),
+        running(tmp_path, secure=True, allowed=FULL, rewards={"interval_ms": 500}) as cluster,
+    ):
+        with_rules(cluster)
+        leader, config = follow(cluster, 1), ("--config", str(cluster.config))
+        give, file = ["follower-access", "w-9", "--dir", str(tmp_path), *config], tmp_path / "w-9.access"
+        make_certificate(tmp_path / "certs", "client-ann", client_name(NAME, "ann"))
+        cluster.execute(leader, "ACL", "SETUSER", "ann", *EVERYTHING)
+        fill(cluster, leader, 1)
+        assert super_node.main(give) == 0
+        old = access_file.read(file)[3].login.secret or ""
+        assert login(cluster, 1, "ann") == "CLUSTERDOWN"
+        assert super_node.main([*give, "--new-secret"]) == 0
+        assert word(say(cluster, leader, ("AUTH", "w-9", old))[0]) == "WRONGPASS"
+        with subprocess.Popen([sys.executable, str(ROOT / "super_node.py"), "follower", file]) as follower:
+            try:
+                for key, value in (("USER", "ann"), ("SECRET", SECRET)):  # by certificate, then by secret
+                    monkeypatch.setenv(f"SUPER_NODE_SECURITY__LOGIN__{key}", value)
+                    assert super_node.main(["cli", *config, "DBSIZE"]) == 0
+                eventually(lambda: cluster.execute(leader, "REWARD", "BALANCE", "w-9") > 0, "points", 30)
+            finally:
+                follower.kill()
+
+
+def test_each_write_of_a_user_counts_once_while_leaders_change(cluster: Cluster) -> None:
+    cluster.execute(1, "ACL", "SETUSER", "ann", *EVERYTHING)
+    counted, done = dict.fromkeys(cluster.ids, 0), threading.Event()
+
+    def count(node: int) -> None:
+        while not done.is_set():
+            once = ("ONCE", f"s{node}", counted[node] + 1, "INCR", f"n{node}")
+            replies = say(cluster, node, ("AUTH", "ann", SECRET), once, ("GET", f"n{node}"))
+            failures = [each for each in map(word, replies) if each != "ok"]
+            assert not failures or failures[0] in ("CLUSTERDOWN", "INDETERMINATE"), replies
+            if not failures:
+                counted[node] += 1
+                assert replies[1:] == [counted[node], b"%d" % counted[node]]
+
+    def all_go_on(nodes: list[int]) -> None:
+        before = dict(counted)
+        eventually(lambda: all(counted[n] > before[n] + 20 for n in nodes), "more writes", 20)
+
+    leader, others = cluster.leader(), cluster.followers()
+    with ThreadPoolExecutor() as pool:
+        counting = [pool.submit(count, node) for node in others]
+        try:
+            all_go_on(others)
+            cluster.kill(leader)
+            all_go_on(others)
+            cluster.start(leader)
+            cluster.ready(leader)
+            follow(cluster, cluster.leader())
+            all_go_on(others)
+        finally:
+            done.set()
+            for each in counting:
+                each.result()
+    cluster.agree()
+
+
 def test_an_installed_snapshot_brings_users_and_ends_deleted_ones(tmp_path: Path) -> None:
     with running(tmp_path, secure=True, **STEADY) as cluster:
         with_rules(cluster)
@@ -151,7 +219,7 @@ def test_a_restore_brings_the_users_of_the_backup_and_says_so(
     shutil.rmtree(cluster.directory / "data")
     capsys.readouterr()
     assert super_node.main(["restore", file, "--backup-only", *config]) == 0
-    assert "ACL USERS" in capsys.readouterr().out
+    assert f"cli --config {cluster.config} ACL USERS" in " ".join(capsys.readouterr().out.split())
     cluster.start()
     cluster.ready()
     eventually(lambda: login(cluster, 2, "ann") == "ok", "a login", 20)

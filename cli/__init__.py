@@ -1,1 +1,1 @@
-"""The commands of super_node.py: one module a command, and what they share."""
+"""The commands of the program: one module a command, and what they share."""

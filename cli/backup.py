@@ -1,4 +1,4 @@
-"""`super_node.py backup FILE`: one consistent, checksummed snapshot of a live cluster in one file.
+"""`super-node backup FILE`: one consistent, checksummed snapshot of a live cluster in one file.
 
 What was acknowledged before the command began is in it: a linearizable read through the node comes first, and
 the snapshot must be of an entry at or behind it. The file is one of raft/storage/snapshot_format.py, byte for
@@ -296,7 +296,7 @@ def _check_target(file: Path, force: bool) -> None:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super_node.py backup`."""
+    """The options of `super-node backup`."""
     add_config(parser)
     parser.usage = "%(prog)s [options] FILE\n       %(prog)s [options] --dir DIR [--keep N]"
     target = parser.add_mutually_exclusive_group(required=True)

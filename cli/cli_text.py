@@ -23,6 +23,8 @@ def words_of(line: bytes) -> list[bytes]:
         space, double, single, plain, stray = found.groups()
         if stray:
             raise ValueError(f"the quote {stray.decode()} is not closed")
+        if not space and plain is None and line[found.end() : found.end() + 1].strip():
+            raise ValueError("a closing quote wants a space behind it: put the whole word in other quotes")
         if space:
             words.append([])
         elif double is not None:

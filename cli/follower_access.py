@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import hashlib
 import os
+import re
 import secrets
 import ssl
 import sys
@@ -40,7 +41,7 @@ PATIENCE_S = 10.0  # for a leader, and for a new cluster to put its rules in for
 PAUSE_S = 0.2
 AT_ONCE = 500  # followers
 _COMMAND = "follower-access"
-_NOT_YET = "does not know a command yet"
+_NOT_YET = re.compile("does not know a command yet|unknown subcommand 'SETUSER'").search
 # A node that cannot catch up with the log takes its time to refuse each name, so it gets one first.
 _PROBE = ["ACL", "GETUSER", "follower-access.probe"]
 
@@ -102,7 +103,7 @@ class _Cluster:
                 if (again := _unsettled(answers)) is None:
                     self.address = address
                     return answers
-                if _NOT_YET in again:
+                if _NOT_YET(again):
                     again = (
                         "not every node has joined with release 0.6.0 or later: start or update the others"
                     )
@@ -116,7 +117,7 @@ class _Cluster:
 def _unsettled(answers: list[Any]) -> str | None:
     """The first error after which another node, or a later try, may do better."""
     errors = filter(None, map(error_text, answers))
-    return next((each for each in errors if each.startswith(TRY_AGAIN) or _NOT_YET in each), None)
+    return next((each for each in errors if each.startswith(TRY_AGAIN) or _NOT_YET(each)), None)
 
 
 def _for_all(cluster: _Cluster, settings: Settings) -> Access:

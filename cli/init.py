@@ -32,11 +32,13 @@ from cli.options import Between, add_json, config_file
 from cli.output import ended_by_sigterm, failed, print_json
 from cli.service import install_line, machine_folder
 from cli.status import database_is_local
-from runtime.program import PROGRAM
+from runtime.program import INSTALLED, PROGRAM, START
 from settings import ConfigError, Member, Settings, is_loopback, load_settings, meant_path, redact_uri
 
 _URI_VARIABLE = "SUPER_NODE_DATABASE__URI"
 _DEFAULTS = Settings()
+# For lines that are typed in another folder.
+_ANYWHERE = PROGRAM if INSTALLED and "/" not in PROGRAM else shlex.join(START)
 _Answer = TypeVar("_Answer")
 
 
@@ -77,6 +79,9 @@ def run(options: argparse.Namespace) -> int:
     if options.config != config_file():
         raise ConfigError("--config", f"does not go with init, which writes {CONFIG} into --dir", "init")
     directory = Path(options.dir)
+    if config_file() != Path(CONFIG) and config_file().resolve() != (directory / CONFIG).resolve():
+        problem = f"names {config_file()}, which commands would read instead of the new {CONFIG}: unset it"
+        raise ConfigError("SUPER_NODE_CONFIG", problem, "init")
     try:
         with ended_by_sigterm():
             if options.machine is None:
@@ -120,10 +125,10 @@ def _new_cluster(options: argparse.Namespace, directory: Path) -> None:
         _print_machines(nodes)
     else:
         print("\nStart the nodes, each in a terminal of its own:")
-        print(*(f"  {PROGRAM} --id {each.id}" for each in nodes), sep="\n")
+        print(*(f"  {_ANYWHERE} --id {each.id}" for each in nodes), sep="\n")
     print(
-        f"\nThen, here:\n  {PROGRAM} status      # says what is still missing\n"
-        f"  {PROGRAM} cli PING    # any command, as the user {ADMIN}\n"
+        f"\nThen, here:\n  {_ANYWHERE} status      # says what is still missing\n"
+        f"  {_ANYWHERE} cli PING    # any command, as the user {ADMIN}\n"
         f"The dashboard is https://{_in_url(nodes[0].host)}:{nodes[0].http_port}/. Have your browser trust "
         f"certs/ca.pem,\nand import certs/client-{ADMIN}.p12 with the password {ADMIN}."
     )
@@ -286,7 +291,7 @@ def _one_machine(options: argparse.Namespace, directory: Path) -> None:
         f"  {_copy_line(member)}\n"
         f"\nFor a node that is new to the cluster:\n"
         f"  {_start_line(member)}\n"
-        f"  {PROGRAM} cli RAFT ADD {number} {member.host} {ports} AUTO    # beside {config}\n"
+        f"  {_ANYWHERE} cli RAFT ADD {number} {member.host} {ports} AUTO    # beside {config}\n"
         f"Copy config.yaml to the other machines too, so that `status` shows the node there.\n"
         f"\nFor a machine that takes the place of a lost one:\n"
         f"  {install_line(number)} --no-start    # it says what to type next; by hand: "

@@ -75,7 +75,8 @@ def _place(word: str) -> tuple[str, int | None]:
     except ValueError:
         host = host.lower().removesuffix(".")
         labels = host.split(".")
-        fits = len(host) <= 253 and not labels[-1].isdigit() and all(re.fullmatch(_LABEL, x) for x in labels)
+        numbers = re.fullmatch("[0-9-]+", labels[-1])  # 10.0.0.256, 10.0.0.1-3
+        fits = len(host) <= 253 and not numbers and all(re.fullmatch(_LABEL, x) for x in labels)
     if not fits:
         shown = "a text with @" if "@" in word else repr(word[:80])  # it may hold a password
         raise ValueError(
@@ -103,6 +104,8 @@ def _checked(**cluster: object) -> ClusterSettings:
 def database_uri(typed: str) -> str:
     """MongoDB's URI, for which HOST[:PORT] is enough. No error shows a password."""
     uri = typed.strip()
+    if uri.lower() in ("no", "none", "none yet"):
+        return DatabaseSettings().uri
     scheme, separator, rest = uri.partition("://")
     uri = f"{scheme.lower()}://{rest}" if separator else f"mongodb://{uri}"
     try:

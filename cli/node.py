@@ -1,4 +1,4 @@
-"""`super_node.py --id N`: one node, from reading its settings to its exit code."""
+"""`super-node --id N`: one node, from reading its settings to its exit code."""
 
 from __future__ import annotations
 

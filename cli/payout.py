@@ -1,4 +1,4 @@
-"""`super_node.py payout NAME`: claims what every follower has, and prints the list to pay.
+"""`super-node payout NAME`: claims what every follower has, and prints the list to pay.
 
 The cluster itself knows how far a payout got. So it does not matter how often this runs, where it broke off,
 or whether two do it at the same time: every point is claimed once, and the list is the same. Each run says
@@ -120,7 +120,7 @@ def _sum(claims: Sequence[Claim]) -> str:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super_node.py payout`."""
+    """The options of `super-node payout`."""
     add_config(parser)
     add_json(parser)
     add_csv(parser)

@@ -1,4 +1,4 @@
-"""`super_node.py payouts` lists all payouts, the newest first, and tells what to do next for each."""
+"""`super-node payouts` lists all payouts, the newest first, and tells what to do next for each."""
 
 from __future__ import annotations
 
@@ -147,7 +147,7 @@ def shown(at_ms: int | None) -> str:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super_node.py payouts`."""
+    """The options of `super-node payouts`."""
     add_config(parser)
     add_json(parser)
 

@@ -35,6 +35,7 @@ from raft.storage.disk import Disk, ensure_directory
 from raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
 from raft.storage.identity import DirectoryLock
 from runtime.program import PROGRAM
+from runtime.sockets import try_port
 from settings import Member, SecuritySettings, Settings, load_settings
 
 ANSWER_S = 5.0  # for one answer
@@ -108,9 +109,26 @@ def _check_stopped(settings: Settings, node_id: int, directory: Path, config: Pa
     if ask_node(settings.member(node_id, str(config)), settings.security).problem is None:
         raise running
     check_address(settings, node_id, str(config))
+    there = f"run this on the machine of node {node_id}, in its folder"
     key = (settings.security.tls.key or "").replace("{id}", str(node_id))
     if key and not os.access(key, os.F_OK):  # with cluster.listen, its address fits any machine
-        raise ReplaceError(f"{key} is not here: run this on the machine of node {node_id}, in its folder")
+        raise ReplaceError(f"{key} is not here: {there}")
+    if any(config.parent.glob("machine-*/config.yaml")):
+        raise ReplaceError(f"this is the folder where `init` ran: {there}")
+    if _is_operators(settings, node_id, config):
+        raise ReplaceError(f"ca.key is here, and the node's address is not: {there}, without ca.key")
+
+
+def _is_operators(settings: Settings, node_id: int, config: Path) -> bool:
+    """Whether the CA's key is here, and neither the node's address nor its service."""
+    ca = settings.security.tls.ca
+    if not ca or not os.access(Path(ca).with_name("ca.key"), os.F_OK) or service_of(config, node_id):
+        return False
+    try:
+        try_port(settings.member(node_id).host, 0)
+    except OSError:
+        return True
+    return False
 
 
 def _find_others(settings: Settings, node_id: int) -> tuple[Member, ...]:

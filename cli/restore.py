@@ -1,4 +1,4 @@
-"""`super_node.py restore FILE`: the data directories of a new cluster from one snapshot file.
+"""`super-node restore FILE`: the data directories of a new cluster from one snapshot file.
 
 Every node of config.yaml gets a directory whose snapshot is that of FILE: a backup, or a node's own
 snapshot-….snap. The cluster is a new one though it may bear the old name: a new random cluster id and new
@@ -267,7 +267,7 @@ def _move(built: dict[int, Path], targets: dict[int, Path]) -> None:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super_node.py restore`."""
+    """The options of `super-node restore`."""
     add_config(parser)
     parser.add_argument("file", type=Path, metavar="FILE", help="a backup, or a snapshot-….snap of a node")
     add_json(parser)

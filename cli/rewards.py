@@ -1,4 +1,4 @@
-"""`super_node.py rewards`: who earned what, from the days that the cluster has written to MongoDB."""
+"""`super-node rewards`: who earned what, from the days that the cluster has written to MongoDB."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def since(text: str) -> datetime:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super_node.py rewards`."""
+    """The options of `super-node rewards`."""
     add_config(parser)
     add_json(parser)
     add_csv(parser)

@@ -113,9 +113,13 @@ class ClusterReport(msgspec.Struct, frozen=True):
 
     def _is_member(self, report: NodeReport) -> bool:
         """Whether the node answers, and belongs to the cluster as its leader knows it."""
+        return bool(report.info) and self.lists(report)
+
+    def lists(self, report: NodeReport) -> bool:
+        """Whether the leader has this node among the members; without a leader, the node itself."""
         leader = next((each.info for each in self.nodes if each.member.id == self.leader), report.info)
         listed = f"{leader.get('voters', '')},{leader.get('learners', '')}"
-        return bool(report.info) and str(report.member.id) in listed.replace(" ", "").split(",")
+        return str(report.member.id) in listed.replace(" ", "").split(",")
 
     @property
     def _rules(self) -> int:
@@ -223,7 +227,14 @@ def database_is_local(settings: Settings) -> bool:
 
 def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[str]:
     """What the cluster lacks to be whole and to pay followers, with what to type. Asks the leader."""
-    found = [step for report in cluster.nodes if (step := _how_to_start(report, config))]
+    found = []
+    for report in cluster.nodes:
+        if report.problem is not None and cluster.healthy and not cluster.lists(report):
+            found.append(
+                f"node {report.member.id} is no member: take it out of {config}, or start and RAFT ADD it"
+            )
+        elif step := _how_to_start(report, config):
+            found.append(step)
     running = [each for each in cluster.nodes if each.problem is None and each.info.get("role") != "removed"]
     needed = len(cluster.nodes) // 2 + 1
     if not cluster.healthy and len(running) < needed:

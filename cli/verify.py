@@ -1,4 +1,4 @@
-"""`super_node.py verify DATA_DIR`: is everything that a stopped node has on disk sound? Changes nothing.
+"""`super-node verify DATA_DIR`: is everything that a stopped node has on disk sound? Changes nothing.
 
 A file instead of a directory is taken for a backup (or a snapshot of a node's) and checked by itself.
 
@@ -284,7 +284,7 @@ def _check_segment(path: Path, advance: Advance) -> str:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super_node.py verify`."""
+    """The options of `super-node verify`."""
     parser.add_argument(
         "directory", type=Path, metavar="DATA_DIR", help="of one node: data/node-1; or a backup"
     )

@@ -1,4 +1,4 @@
-"""`super_node.py demo`: database, nodes and followers on this machine, and a line for each notable thing.
+"""`super-node demo`: database, nodes and followers on this machine, and a line for each notable thing.
 
 Each node and the database are processes of their own; the kernel ends them with the demo, however that ends.
 The followers are a thread of the demo. At the end it stops followers, nodes and database, in this order.
@@ -56,7 +56,7 @@ MOST_SECURE = 200  # followers with a login, and so a thread, of their own
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super_node.py demo`."""
+    """The options of `super-node demo`."""
     add_config(parser)
     parser.add_argument("--nodes", type=Between(1, 50), default=3, metavar="N", help="default: 3")
     parser.add_argument("--followers", type=Between(0, 5000), default=12, metavar="N", help="default: 12")

@@ -1,9 +1,8 @@
 """For programs that import `raft` or `settings` from the installed package, as releases before 0.6.0 had it.
 
 super_node.pth has Python ask here once nothing else has such a name, so the user's own modules always win.
-`raft` leads to `super_node.raft`. In a program that has imported it so, the other old names work too.
-Elsewhere they fail as any missing module does, and say what to import: `try: import settings` must not
-find ours.
+For a program that uses what those releases offered, `raft` leads to `super_node.raft`, and so on. Elsewhere an
+old name fails as any missing module does, and says what to import: `try: import settings` must not find ours.
 """
 
 from __future__ import annotations
@@ -14,10 +13,11 @@ from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
-from types import ModuleType
+from types import CodeType, ModuleType
 
 from runtime.program import own_module
 
+_OFFERED = {"raft", "database.client", "load_settings", "NodeStatus"}
 _MOVED = {"meter": "status.meter", "sockets": "runtime.sockets"}
 
 
@@ -45,14 +45,22 @@ def find(asking: MetaPathFinder, name: str, path: Sequence[str] | None) -> Modul
     if any(finder.find_spec(name, path) for finder in others):
         return None
     real_name = own_module(_MOVED.get(name, name))
-    if first == "raft" or _is_alias("raft"):
+    importer = _importer()
+    if first == "raft" or name != first or _is_alias("raft") or _OFFERED.intersection(importer.co_names):
         real = find_spec(real_name)
         is_package = real is not None and real.submodule_search_locations is not None
         return real and ModuleSpec(name, _Alias(real_name), is_package=is_package)
-    # Up: the finder, importlib's _find_spec, its caller. importlib.util.find_spec wants None, not an error.
-    if sys._getframe(3).f_code.co_name != "_find_and_load_unlocked":
+    if importer.co_name == "find_spec":  # that of importlib.util, which only asks
         return None
     raise ModuleNotFoundError(f"No module named {name!r}; that of super node is {real_name} now", name=name)
+
+
+def _importer() -> CodeType:
+    """The code that has asked find() for a module. Its co_names has the names in its import statements."""
+    frame = sys._getframe(3)  # above this function, find() and the finder
+    while "importlib._bootstrap" in frame.f_code.co_filename and frame.f_back is not None:
+        frame = frame.f_back
+    return frame.f_code
 
 
 def _is_alias(name: str) -> bool:

@@ -17,7 +17,7 @@ class StorageError(Exception):
 
 class DamageError(StorageError):
     """What this node once had safe on its disk is lost or cannot be read back. It must not go on, or it could
-    break its promises to the others. `super_node.py replace` has them give it everything again."""
+    break its promises to the others. `super-node replace` has them give it everything again."""
 
 
 class CorruptFileError(DamageError):

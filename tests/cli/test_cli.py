@@ -148,6 +148,12 @@ def test_no_reply_can_harm_a_terminal_and_what_is_quoted_can_be_typed_again(valu
         assert words_of(shown.encode()) == [value]
 
 
+@pytest.mark.parametrize("line", [b'SET k {"a":"b"}', b"SET n o'neil's"])
+def test_quotes_inside_a_word_are_not_silently_dropped(line: bytes) -> None:
+    with pytest.raises(ValueError, match="closing quote"):
+        words_of(line)
+
+
 def test_a_subscription_ends_when_its_node_answers_no_more(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -6,6 +6,7 @@ import errno
 import json
 import shutil
 import stat
+import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -15,6 +16,8 @@ import yaml
 
 import super_node
 from cli.init_answers import members
+from cli.replace import ReplaceError, replace
+from cli.status import NodeReport
 from security.authority import is_for_host
 from security.users import Users
 from settings import Settings, load_settings, shipped_file
@@ -52,6 +55,37 @@ def test_alone_it_needs_no_answers(init: Init) -> None:
     assert (settings.cluster, settings.database) == (Settings().cluster, Settings().database)
     assert settings.security.client_tls and settings.security.login.user == "admin"
     assert Users("users.acl").named("admin") is not None
+
+
+def test_what_it_says_to_type_works_in_the_new_folder(init: Init) -> None:
+    code, told = init("--dir", "new", "--database", "None")
+    assert code == 0 and written("new").database.uri == Settings().database.uri
+    (line,) = [each for each in told.splitlines() if each.endswith("--id 3")]
+    subprocess.run(f"{line} --version", shell=True, cwd="new", check=True, timeout=60)
+
+
+def test_it_refuses_while_commands_would_read_another_config(
+    init: Init, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SUPER_NODE_CONFIG", "my.yaml")
+    code, told = init()
+    assert (code, "SUPER_NODE_CONFIG" in told, files()) == (2, True, {})
+    monkeypatch.setenv("SUPER_NODE_CONFIG", "new/config.yaml")
+    assert init("--dir", "new")[0] == 0
+
+
+def test_replace_refuses_the_operators_computer(init: Init, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert init("--hosts", "192.0.2.1,192.0.2.2,192.0.2.3")[0] == 0
+    monkeypatch.setattr(
+        "cli.replace.ask_node", lambda member, _: NodeReport(member, {}, "connection refused")
+    )
+    monkeypatch.setattr("cli.replace.check_address", lambda *_: None)
+    monkeypatch.setattr("cli.replace._find_others", lambda *_: pytest.fail("it went on"))
+    for says in ("where `init` ran", "ca.key is here"):
+        with pytest.raises(ReplaceError, match=says):
+            replace(written(), 3, Path("config.yaml"), print)
+        for folder in Path().glob("machine-*"):
+            shutil.rmtree(folder)
 
 
 def test_the_config_has_the_shipped_comments_but_for_the_one_that_would_be_untrue(init: Init) -> None:
@@ -120,7 +154,7 @@ def test_hosts_as_people_type_them(typed: str, meant: str) -> None:
         ("--hosts", "0.0.0.0", "at which the others reach"),
         *(
             ("--hosts", odd, "is no host")
-            for odd in ("10.0.0.256", "u:hunter2@a", "http://a", "a:", "fe80::1%x", "ä")
+            for odd in ("10.0.0.256", "10.0.0.1-3", "u:hunter2@a", "http://a", "a:", "fe80::1%x", "ä")
         ),
         ("--name", "my cluster", "letters"),
         ("--name", "super-node-demo", "demo"),

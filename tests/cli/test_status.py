@@ -244,6 +244,13 @@ def test_it_says_what_to_type_on_which_machine(uri: str, local: bool) -> None:
     assert "7101" not in str(missing(judge((first, just_started, away)), settings, Path("config.yaml")))
 
 
+def test_it_does_not_ask_to_start_a_node_that_was_removed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("cli.status._has_no_follower", lambda *_: False)
+    cluster = judge(reports(info(1, "leader", voters="1,2"), info(2, voters="1,2"), None))
+    (step,) = missing(cluster, settings_from({}), Path("config.yaml"))
+    assert "node 3 is no member" in step
+
+
 @pytest.mark.parametrize(("names", "lacks"), [(["node-1"], True), (["node-1", "w-1"], False), (None, False)])
 def test_it_says_that_no_follower_has_come_yet(
     cluster: FakeCluster,

@@ -62,8 +62,10 @@ def test_the_examples_are_valid(tmp_path: Path) -> None:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Three nodes. Each test leaves them running."""
-    with running(tmp_path_factory.mktemp("refusals")) as started:
+    """Three nodes, with the users file that ACL SETUSER needs. Each test leaves them running."""
+    users = tmp_path_factory.mktemp("refusals") / "users.acl"
+    users.write_text("user default on nopass ~* &* +@all\n")
+    with running(users.parent, security={"users_file": str(users)}) as started:
         leader = started.leader()
         # Before that, commands of the newest rules have a refusal of their own.
         eventually(lambda: started.info(leader)["rules"] == str(NEWEST), "the newest rules in force", 20)

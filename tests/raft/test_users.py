@@ -143,8 +143,12 @@ def test_a_node_that_is_behind_lets_no_deleted_user_do_anything(nodes: Nodes) ->
         assert page(node, "/status", "old") == 503
         assert page(node, "/status", "admin") == 200
         assert b"admin" in admin(node, "ACL", "USERS"), "the file's users get in, and may ask"
-        socks[4].sendall(pack(("GET", "kept")))
-        eventually(lambda: len(node.router.reads.confirmed), "a read that waits for the machine")
+        socks[4].sendall(pack(("GET", "last")))
+
+        def waiting() -> list[Any]:
+            return [each.commands for _, reads in [*node.router.reads.confirmed] for each in [*reads]]
+
+        eventually(lambda: [[b"GET", b"last"]] in waiting(), "a read that waits for the machine")
     assert word(read_replies(socks[4], 1)[0]) in ("NOAUTH", "CLUSTERDOWN")
     for sock in socks:
         with sock:

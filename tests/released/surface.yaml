@@ -631,6 +631,11 @@ options:
   certs:
     --help: switch
     WHAT: argument
+  cli:
+    --config: takes a value
+    --help: switch
+    --json: switch
+    --node: takes a value
   demo:
     --config: takes a value
     --data-dir: takes a value
@@ -656,6 +661,15 @@ options:
     --json: switch
     --new-secret: switch
     NAME: argument
+  init:
+    --database: takes a value
+    --dir: takes a value
+    --help: switch
+    --hosts: takes a value
+    --json: switch
+    --machine: takes a value
+    --name: takes a value
+    --port: takes a value
   payout:
     --config: takes a value
     --csv: switch

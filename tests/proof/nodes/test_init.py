@@ -95,6 +95,8 @@ def test_three_machines_a_lost_one_and_a_fourth(site: Site) -> None:
     eventually(lambda: site.says("status")["healthy"], "a leader among the others")
     elsewhere = site.type_in(site.root / "host-2", "replace", "--id", "1")
     assert (elsewhere.returncode, "node-1.key is not here" in elsewhere.stderr) == (1, True)
+    elsewhere = site.type_in(site.office, "replace", "--id", "1")
+    assert (elsewhere.returncode, "where `init` ran" in elsewhere.stderr) == (1, True)
     assert site.type_in(site.copy(1), "replace", "--id", "1").returncode == 0
     site.start(1)
     site.whole("1,2,3")

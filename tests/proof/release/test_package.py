@@ -138,20 +138,22 @@ print(settings.OWNER)
     assert installed.python(program) == "the user\n"
 
 
-def test_a_program_that_imports_raft_keeps_working(installed: Environment) -> None:
+def test_a_program_that_imports_the_old_names_keeps_working(installed: Environment) -> None:
     old = """
-from raft import RaftNode, raft_node_worker
-from database.client import new_client
 from settings import ConfigError, load_settings
+from raft import RaftNode, raft_node_worker
 from status import NodeStatus
 import raft.core.core, sockets, super_node
 assert RaftNode is super_node.RaftNode and raft.core.core is super_node.raft.core.core
 """
     installed.python(old + A_NODE_LEADS + "assert isinstance(node.status(), NodeStatus)")
+    installed.python("from database.client import new_client")
+    installed.python("import database.client; database.client.new_client")
+    installed.python("import settings; settings.load_settings('one.yaml')")
 
 
 def test_elsewhere_an_old_name_is_missing_and_says_what_to_import(installed: Environment) -> None:
-    for old, new in (("database.client", "database"), ("settings", "settings"), ("meter", "status.meter")):
+    for old, new in (("web.server", "web"), ("settings", "settings"), ("meter", "status.meter")):
         last_line = installed.run("python", "-c", f"import {old}").stderr.splitlines()[-1]
         assert last_line.startswith("ModuleNotFoundError") and f"super_node.{new} " in last_line
     assert installed.python("import importlib.util as u; print(u.find_spec('settings'))") == "None\n"

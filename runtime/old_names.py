@@ -1,8 +1,9 @@
 """For programs that import `raft` or `settings` from the installed package, as releases before 0.6.0 had it.
 
 super_node.pth has Python ask here once nothing else has such a name, so the user's own modules always win.
-For a program that uses what those releases offered, `raft` leads to `super_node.raft`, and so on. Elsewhere an
-old name fails as any missing module does, and says what to import: `try: import settings` must not find ours.
+For a program that uses what those releases offered, `raft` leads to `super_node.raft`, and so on. Elsewhere
+an old name fails as any missing module does, and says what to import: `try: import settings` must not find
+ours.
 """
 
 from __future__ import annotations

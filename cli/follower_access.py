@@ -58,7 +58,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "--dir", type=Path, help="write a file NAME.access for each into it, not to the screen"
     )
     parser.add_argument(
-        "--new-secret", action="store_true", help="also for who has one: the old secret ends at once"
+        "--new-secret", action="store_true", help="also if a follower has one: the old secret ends at once"
     )
     add_json(parser)
 
@@ -70,7 +70,7 @@ def _names(text: str) -> list[str]:
     except RefusedError as refused:
         raise argparse.ArgumentTypeError(refused.error.removeprefix("ERR ")) from None
     if "default" in names:
-        raise argparse.ArgumentTypeError("`default` is the user of who has not logged in: take another id")
+        raise argparse.ArgumentTypeError("`default` is the user of clients without a login: take another id")
     return names
 
 
@@ -133,7 +133,8 @@ def _for_all(cluster: _Cluster, settings: Settings) -> Access:
                 "this cluster has no users (security.users_file), so a follower needs none: "
                 f"{PROGRAM} follower --id NAME --connect {','.join(connect)}"
             )
-        _tell("warning: whoever does not log in gets in too, until the users file says `user default off`")
+        warning = "clients without a login get in too, until the users file says `user default off`"
+        failed(_COMMAND, f"warning: {warning}")
     asked = next((each for each in nodes if (each["host"], each["client_port"]) == cluster.address), nodes[0])
     ca, fingerprint, security = "", "", settings.security
     if security.client_tls:
@@ -158,7 +159,7 @@ def _give(
     for name, described in zip(names, known, strict=True):
         user, secret = user_of(name), secrets.token_hex(24)
         if problem := error_text(described) or _why_not(name, described, options):
-            _tell(f"{name}: {problem}")
+            failed(_COMMAND, f"{name}: {problem}")
             continue
         rules = follower_user(name).split()[2:] if described is None else ["on"]
         if options.new_secret:  # else not: should two operators make it at once, neither locks the other out
@@ -171,7 +172,7 @@ def _give(
         raise AccessError(f"{error}. Should a user have been made all the same, use --new-secret") from None
     for (access, _), answer in zip(wanted, answers, strict=True):
         if problem := error_text(answer):
-            _tell(f"{access.follower}: {problem}")
+            failed(_COMMAND, f"{access.follower}: {problem}")
         else:
             yield access
 
@@ -202,10 +203,6 @@ def _write(directory: Path, access: Access) -> None:
             f"{file}: {error.strerror}. From {access.follower} on, users may have been made whose secrets "
             "nobody has: use --new-secret for them"
         ) from None
-
-
-def _tell(text: str) -> None:
-    print(f"{PROGRAM}: {_COMMAND}: {text}", file=sys.stderr)
 
 
 def run(options: argparse.Namespace) -> int:

@@ -330,8 +330,9 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
     if restored.users:
         users = escape(command_line(config, "cli", "ACL", "USERS"))
         lines.append(
-            f"5. The cluster's {restored.users:,} users are as in the backup: who was deleted since, or got "
-            f"another secret, gets in with the old one. Repeat those changes. The names:\n   {users}"
+            f"5. The cluster's {restored.users:,} users are as in the backup: a user that was deleted "
+            "since, or got another secret, gets in with the old one. Repeat those changes. "
+            f"The names:\n   {users}"
         )
     if restored.leftovers:
         lines += [

@@ -29,7 +29,7 @@ TOO_LONG = Error(f"ERR ACL SETUSER takes at most {MAX_WORDS} rules, ACL DELUSER 
 
 class UserTable:
     """lines: each user's rules, as Rights.line has them, by its name. changed: the names of those that were
-    changed or deleted; who applies empties it."""
+    changed or deleted; the Applier empties it."""
 
     __slots__ = ("changed", "lines")
 

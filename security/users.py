@@ -411,7 +411,7 @@ class Users:
             return user
 
     def is_up_to_cluster(self, name: str) -> bool:
-        """Whether the log says who has this name: the node has to catch up with it before a login."""
+        """Whether this name can only be one of the cluster's users: a login then waits for the log."""
         if self.of_cluster is None or name in self.by_name or name == "default":
             return False
         return NAME.fullmatch(name) is not None
@@ -421,7 +421,7 @@ class Users:
         return self.default.logged_in and self.named(certificate_user) is None
 
     def follow(self, lines: Mapping[str, str], changed: Iterable[str] | None = None) -> None:
-        """Takes over the cluster's users, of whom these have changed; None: any may have. The worker."""
+        """The worker hands over the cluster's users. changed: the names to check again; None: all."""
         if self._path is not None:
             self.of_cluster = lines
             if self._revoke_changed(changed):

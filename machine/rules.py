@@ -9,6 +9,8 @@
     4        the user `default` has the same sessions with a users file and without
     5        the turns of a large interval are dealt and judged in pieces, each an entry of its own
     6        the cluster has users of its own: ACL SETUSER, ACL DELUSER, ~AS
+    7        more of Redis' commands for values and keys; the scripts of machine/scripts.py; nodes pass
+             published messages on
 
 A cluster begins with version 1. The leader raises it with the entry `~RULES n` once every member has said
 that it knows n, so nodes of two releases never judge one entry differently. All entries before it are judged
@@ -20,7 +22,7 @@ state holds may change with the version too: see machine/snapshot.py.
 
 from __future__ import annotations
 
-FIRST, NEWEST = 1, 6
+FIRST, NEWEST = 1, 7
 
 
 class OtherReleaseError(Exception):

@@ -824,7 +824,7 @@ state in a snapshot 7:
   - mass bool
   - pinged list[str]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None]]
-state in a snapshot 8:
+state in a snapshot 8: &id003
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -1013,3 +1013,4 @@ state in a snapshot 8:
   - mass bool
   - pinged list[str]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None]]
+state in a snapshot 9: *id003

@@ -6,8 +6,7 @@ the client has said of itself, and calls deliver(). Any thread may call send(), 
 At most one batch is under way. While it is, nothing more is read from the socket: input stays in the
 kernel and TCP slows the client down. The same while output waits for a client that does not read.
 
-Behind Connection stand the queue of a transaction, the subscriptions, and ServerState, which all connections
-of the port share.
+Behind Connection stand the queue of a transaction, and ServerState, which all connections of the port share.
 """
 
 from __future__ import annotations
@@ -21,19 +20,9 @@ from time import monotonic
 from typing import Final, Protocol
 
 from clients.request import Request
-from clients.resp import OK_BYTES, RequestParser, encode_push
-from commands import (
-    LONGEST_PATTERN,
-    PLAIN,
-    Command,
-    Error,
-    Matcher,
-    RefusedError,
-    Reply,
-    Words,
-    glob_matcher,
-    lookup,
-)
+from clients.resp import OK_BYTES, RequestParser
+from clients.subscriptions import Subscriptions
+from commands import PLAIN, Command, Error, Reply, Words, lookup
 from runtime.sockets import Poller, Stream, send, send_waiting
 from security.quiet_log import QuietLog
 from security.tls import TlsSocket
@@ -240,111 +229,6 @@ class Queue:
     def length(self) -> int:
         """How many commands are queued."""
         return len(self.commands) + len(self.local)
-
-
-# --- Pub/sub ---
-
-MAX_SUBSCRIPTIONS = 10_000  # of one connection
-_MAX_NAME_BYTES = LONGEST_PATTERN  # of a channel or pattern: they are kept
-
-
-class Subscriptions:
-    """Channels and patterns with their subscribers. Owned by the handler thread."""
-
-    def __init__(self) -> None:
-        self._channels: dict[bytes, set[Connection]] = {}
-        self._patterns: dict[bytes, tuple[Matcher, set[Connection]]] = {}
-
-    def wants(self, channel: bytes) -> bool:
-        """Whether a message on this channel may have a listener. Any thread: it may be a moment old."""
-        return channel in self._channels or bool(self._patterns)
-
-    def subscribe(self, connection: Connection, names: list[bytes], pattern: bool) -> bytes:
-        """Adds channels (or patterns): the confirmations, encoded. Raises RefusedError: nothing was done."""
-        held = len(connection.channels) + len(connection.patterns)
-        if held + len(names) > MAX_SUBSCRIPTIONS:
-            raise RefusedError(f"ERR a client may have at most {MAX_SUBSCRIPTIONS} subscriptions")
-        if any(len(name) > _MAX_NAME_BYTES for name in names):
-            raise RefusedError(f"ERR a channel's name may have at most {_MAX_NAME_BYTES} bytes")
-        confirmations = []
-        for name in names:
-            if pattern:
-                connection.patterns.add(name)
-                if name not in self._patterns:
-                    self._patterns[name] = (glob_matcher(name), set())
-                self._patterns[name][1].add(connection)
-            else:
-                connection.channels.add(name)
-                self._channels.setdefault(name, set()).add(connection)
-            confirmations.append(_confirm(connection, b"psubscribe" if pattern else b"subscribe", name))
-        return b"".join(confirmations)
-
-    def unsubscribe(self, connection: Connection, names: list[bytes], pattern: bool) -> bytes:
-        """Removes channels (or patterns), all when none is named: the confirmations, encoded."""
-        word = b"punsubscribe" if pattern else b"unsubscribe"
-        held = connection.patterns if pattern else connection.channels
-        wanted: list[bytes | None] = [*(names or sorted(held))] or [None]
-        confirmations = []
-        for name in wanted:
-            if name is not None and name in held:
-                held.discard(name)
-                self._forget(connection, name, pattern)
-            confirmations.append(_confirm(connection, word, name))
-        return b"".join(confirmations)
-
-    def remove(self, connection: Connection) -> None:
-        """Ends all of a connection's subscriptions, without a word to it."""
-        for name in connection.channels:
-            self._forget(connection, name, pattern=False)
-        for name in connection.patterns:
-            self._forget(connection, name, pattern=True)
-        connection.channels.clear()
-        connection.patterns.clear()
-
-    def subscribers(self) -> set[Connection]:
-        """Every connection that listens to anything."""
-        found: set[Connection] = set()
-        return found.union(*self._channels.values(), *(members for _, members in self._patterns.values()))
-
-    def _forget(self, connection: Connection, name: bytes, pattern: bool) -> None:
-        members = self._patterns[name][1] if pattern else self._channels[name]
-        members.discard(connection)
-        if not members:
-            if pattern:
-                del self._patterns[name]
-            else:
-                del self._channels[name]
-
-    def deliver(self, channel: bytes, payload: bytes) -> int:
-        """Sends a message to all subscribers of the channel, once for each subscription that matches. Returns
-        how many bytes that were."""
-        size = 0
-        listeners = self._channels.get(channel)
-        if listeners:
-            size += _push(listeners, [b"message", channel, payload])
-        for pattern, (matches, members) in self._patterns.items():
-            if matches(channel):
-                size += _push(members, [b"pmessage", pattern, channel, payload])
-        return size
-
-
-def _confirm(connection: Connection, word: bytes, name: bytes | None) -> bytes:
-    count = len(connection.channels) + len(connection.patterns)
-    return encode_push([word, name, count], connection.protocol)
-
-
-def _push(listeners: set[Connection], message: list[Reply]) -> int:
-    encoded: dict[int, bytes] = {}
-    size = 0
-    for connection in listeners:
-        if connection.closing or connection.refused or connection.user.revoked:
-            continue  # the handler has yet to end its subscriptions
-        data = encoded.get(connection.protocol)
-        if data is None:
-            data = encoded[connection.protocol] = encode_push(message, connection.protocol)
-        connection.send(data)
-        size += len(data)
-    return size
 
 
 # --- What the threads of one ClientServer share, and what they want of the node behind it ---

@@ -1,4 +1,4 @@
-"""HELLO, AUTH, CLIENT, COMMAND, CONFIG, pub/sub: what a node answers without its log.
+"""HELLO, AUTH, CLIENT, COMMAND, CONFIG: what a node answers without its log.
 
 Each function takes the connection and the command's words.
 """
@@ -43,7 +43,6 @@ from status.meter import KEPT_COMMANDS, SLOW_S
 
 _connection = partial(command, kind=CONNECTION, group="connection")
 _server = partial(command, kind=CONNECTION, group="server")
-_pubsub = partial(command, kind=CONNECTION, group="pubsub", subscribed=True)
 _cluster = partial(command, kind=CONNECTION, group="cluster")
 
 # --- CLIENT: this node's connections, one line each, in Redis' fields ---
@@ -412,20 +411,3 @@ def _key_slot(_connection: Connection, words: Words) -> Reply:
 @_cluster("ASKING", words=1, help="Accepted for cluster clients")
 def _accepted(_connection: Connection, _words: Words) -> Reply:
     return OK
-
-
-# --- Pub/sub ---
-
-
-@_pubsub("SUBSCRIBE", words=(2, ANY), reach=Reach.CHANNELS, help="Listens to channels")
-@_pubsub("PSUBSCRIBE", words=(2, ANY), reach=Reach.PATTERNS, help="Listens to channels that match patterns")
-def _subscribe(connection: Connection, words: Words) -> Raw:
-    pattern = words[0][:1] in b"Pp"
-    return Raw(connection.server.subscriptions.subscribe(connection, words[1:], pattern))
-
-
-@_pubsub("UNSUBSCRIBE", words=(1, ANY), help="Stops listening to channels")
-@_pubsub("PUNSUBSCRIBE", words=(1, ANY), help="Stops listening to patterns")
-def _unsubscribe(connection: Connection, words: Words) -> Raw:
-    pattern = words[0][:1] in b"Pp"
-    return Raw(connection.server.subscriptions.unsubscribe(connection, words[1:], pattern))

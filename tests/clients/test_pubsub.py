@@ -9,6 +9,7 @@ import pytest
 
 from clients import connection as connection_module
 from clients import handler as handler_module
+from clients import subscriptions
 from tests.clients.clients_support import Harness, Wire, resp
 from tests.support.waiting import eventually
 
@@ -178,7 +179,7 @@ def test_what_nobody_hears_wakes_no_handler(
 def test_subscriptions_are_bounded(
     make_harness: Callable[..., Harness], monkeypatch: pytest.MonkeyPatch, command: bytes
 ) -> None:
-    monkeypatch.setattr(connection_module, "MAX_SUBSCRIPTIONS", 3)
+    monkeypatch.setattr(subscriptions, "MAX_SUBSCRIPTIONS", 3)
     wire = make_harness().connect()
     wire.send(resp(command, b"a", b"b") + resp(command, b"c", b"d") + resp(command, b"x" * 5000))
     for _ in range(12):  # two confirmations of six lines

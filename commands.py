@@ -92,7 +92,7 @@ class Reach(Enum):
 
 Words: TypeAlias = list[bytes]
 Keys: TypeAlias = tuple[int, int, int]  # first key, last key (-1: the last word), step: as in COMMAND INFO
-NO_KEY, ONE, ALL, KEY_VALUES = (0, 0, 0), (1, 1, 1), (1, -1, 1), (1, -1, 2)
+NO_KEY, ONE, TWO, ALL, KEY_VALUES = (0, 0, 0), (1, 1, 1), (1, 2, 1), (1, -1, 1), (1, -1, 2)
 ANY = sys.maxsize  # for the most words
 
 

@@ -96,6 +96,24 @@ def scan_options(words: list[bytes]) -> tuple[bytes, int, bytes]:
     return pattern, count, of_type
 
 
+def copy_replaces(words: list[bytes]) -> bool:
+    """Whether COPY's options let it replace a key."""
+    replaces = False
+    at = 0
+    while at < len(words):
+        option = words[at].upper()
+        if option == b"REPLACE":
+            replaces = True
+        elif option == b"DB":
+            at += 1
+            if integer(_argument(words, at)) != 0:
+                raise RefusedError("ERR DB index is out of range")
+        else:
+            raise RefusedError(SYNTAX_ERROR)
+        at += 1
+    return replaces
+
+
 def _argument(words: list[bytes], at: int) -> bytes:
     if at >= len(words):
         raise RefusedError(SYNTAX_ERROR)
@@ -103,7 +121,7 @@ def _argument(words: list[bytes], at: int) -> bytes:
 
 
 def expiry_ms(time: tuple[bytes, bytes], now_ms: int, command: str) -> int:
-    """The absolute time that an EX, PX, EXAT or PXAT option means. command: set or getex, for the error."""
+    """The absolute time that an EX, PX, EXAT or PXAT option means. command: its name, for the error."""
     unit, word = time
     number = integer(word)
     if number <= 0:

@@ -22,6 +22,7 @@ from commands import (
     OK,
     ONE,
     READ,
+    TWO,
     WRITE,
     Error,
     Reply,
@@ -35,6 +36,7 @@ from commands import (
 from machine.arguments import (
     SYNTAX_ERROR,
     SetOptions,
+    copy_replaces,
     expire_conditions,
     expiry_ms,
     getex_options,
@@ -51,6 +53,7 @@ _FEW_KEYS = 1024  # FLUSHALL tells them apart from keys that did not exist
 
 _STRING, _NONE = Simple("string"), Simple("none")
 _OVERFLOW = Error("ERR increment or decrement would overflow")
+_NO_SUCH_KEY = Error("ERR no such key")
 
 
 class KeyValue:
@@ -143,6 +146,12 @@ class KeyValue:
             self.expiry.set(key, at_ms)
             self.changed[key] = self.entry
 
+    def put_until(self, key: bytes, value: bytes, at_ms: int | None) -> None:
+        """Sets a value that expires at at_ms; None: never."""
+        self.put_for_good(key, value)
+        if at_ms is not None:
+            self.expire_at(key, at_ms)
+
     def keep_for_good(self, key: bytes) -> int:
         """Forgets when a key expires; 0 if it did not."""
         if self.expiries.pop(key, None) is None:
@@ -178,12 +187,14 @@ class KeyValue:
         """The value that a read sees."""
         return None if self.expiries and self.hides(key) else self.values.get(key)
 
+    def expires_at(self, key: bytes) -> int:
+        """When a key expires; -1 without expiry, -2 without key."""
+        return -2 if self.visible(key) is None else self.expiries.get(key, -1)
+
     def left_ms(self, key: bytes) -> int:
         """How long a key has to live, at least 1; -1 without expiry, -2 without key."""
-        if self.visible(key) is None:
-            return -2
-        expires_at = self.expiries.get(key)
-        return -1 if expires_at is None else expires_at - max(self.at_ms, self.reader_ms)
+        at_ms = self.expires_at(key)
+        return at_ms if at_ms < 0 else at_ms - max(self.at_ms, self.reader_ms)
 
 
 _string = partial(command, on=KeyValue, group="string")
@@ -226,10 +237,53 @@ def _set_with(kv: KeyValue, key: bytes, value: bytes, options: SetOptions) -> Re
     if options.keep_expiry:
         kv.put(key, value)
     else:
-        kv.put_for_good(key, value)
-    if expires_at is not None:
-        kv.expire_at(key, expires_at)
+        kv.put_until(key, value, expires_at)
     return before if options.get else OK
+
+
+@_string("SETNX", WRITE, words=3, keys=ONE, rules=7, help="Sets a key if it does not exist")
+def setnx(kv: KeyValue, words: Words) -> Reply:
+    """SETNX key value"""
+    return msetnx(kv, words)
+
+
+@_string("SETEX", WRITE, words=4, keys=ONE, rules=7, help="Sets a key for a number of seconds")
+def setex(kv: KeyValue, words: Words) -> Reply:
+    """SETEX key seconds value"""
+    kv.put_until(words[1], words[3], expiry_ms((b"EX", words[2]), kv.at_ms, "setex"))
+    return OK
+
+
+@_string("PSETEX", WRITE, words=4, keys=ONE, rules=7, help="Sets a key for a number of milliseconds")
+def psetex(kv: KeyValue, words: Words) -> Reply:
+    """PSETEX key milliseconds value"""
+    kv.put_until(words[1], words[3], expiry_ms((b"PX", words[2]), kv.at_ms, "psetex"))
+    return OK
+
+
+@_string("GETSET", WRITE, words=3, keys=ONE, rules=7, help="Sets a key and answers the value that it had")
+def getset(kv: KeyValue, words: Words) -> Reply:
+    """GETSET key value"""
+    before = kv.values.get(words[1])
+    kv.put_for_good(words[1], words[2])
+    return before
+
+
+@_string(
+    "DELEX", WRITE, words=(2, ANY), keys=ONE, rules=7, help="Removes a key if it has a value, or another"
+)
+def delex(kv: KeyValue, words: Words) -> Reply:
+    """DELEX key [IFEQ value | IFNE value]"""
+    key = words[1]
+    if len(words) > 2:
+        if len(words) != 4:
+            return wrong_arity("delex")
+        condition = words[2].upper()
+        if condition not in (b"IFEQ", b"IFNE"):
+            return Error("ERR Invalid condition. Use IFEQ or IFNE")
+        if (kv.values.get(key) == words[3]) != (condition == b"IFEQ"):
+            return 0
+    return int(kv.remove(key) is not None)
 
 
 @_string("GETDEL", WRITE, words=2, keys=ONE, help="Answers the value of a key and removes the key")
@@ -320,6 +374,7 @@ def append(kv: KeyValue, words: Words) -> Reply:
     return before + len(tail)
 
 
+@_generic("UNLINK", WRITE, words=(2, ANY), keys=ALL, rules=7, help="Removes keys, as DEL does")
 @_generic("DEL", WRITE, words=(2, ANY), keys=ALL, help="Removes keys and counts those that existed")
 def delete(kv: KeyValue, words: Words) -> Reply:
     """DEL key [key ...]"""
@@ -333,22 +388,36 @@ def delete(kv: KeyValue, words: Words) -> Reply:
 @_generic("EXPIRE", WRITE, words=(3, ANY), keys=ONE, help="Lets a key expire after a number of seconds")
 def expire(kv: KeyValue, words: Words) -> Reply:
     """EXPIRE key seconds [NX | XX | GT | LT]"""
-    return _expire_in(kv, words, 1000, "expire")
+    return _expire(kv, words, kv.at_ms, 1000)
 
 
 @_generic("PEXPIRE", WRITE, words=(3, ANY), keys=ONE, help="Lets a key expire after a number of milliseconds")
 def pexpire(kv: KeyValue, words: Words) -> Reply:
     """PEXPIRE key milliseconds [NX | XX | GT | LT]"""
-    return _expire_in(kv, words, 1, "pexpire")
+    return _expire(kv, words, kv.at_ms, 1)
 
 
-def _expire_in(kv: KeyValue, words: Words, unit_ms: int, name: str) -> Reply:
+@_generic("EXPIREAT", WRITE, words=(3, ANY), keys=ONE, rules=7, help="Lets a key expire at a Unix time")
+def expireat(kv: KeyValue, words: Words) -> Reply:
+    """EXPIREAT key unix-time-seconds [NX | XX | GT | LT]"""
+    return _expire(kv, words, 0, 1000)
+
+
+@_generic(
+    "PEXPIREAT", WRITE, words=(3, ANY), keys=ONE, rules=7, help="Lets a key expire at a Unix time in ms"
+)
+def pexpireat(kv: KeyValue, words: Words) -> Reply:
+    """PEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT]"""
+    return _expire(kv, words, 0, 1)
+
+
+def _expire(kv: KeyValue, words: Words, from_ms: int, unit_ms: int) -> Reply:
     key = words[1]
     conditions = expire_conditions(words[3:])
     duration_ms = integer(words[2]) * unit_ms
-    expires_at = kv.at_ms + duration_ms
+    expires_at = from_ms + duration_ms
     if duration_ms < LEAST or expires_at > MOST:
-        raise invalid_expire_time(name)
+        raise invalid_expire_time(words[0].decode().lower())
     if key not in kv.values or not conditions.hold(expires_at, kv.expiries.get(key)):
         return 0
     kv.expire_at(key, expires_at)
@@ -361,6 +430,46 @@ def persist(kv: KeyValue, words: Words) -> Reply:
     return kv.keep_for_good(words[1])
 
 
+@_generic("RENAME", WRITE, words=3, keys=TWO, rules=7, help="Gives a key another name, with its expiry")
+def rename(kv: KeyValue, words: Words) -> Reply:
+    """RENAME key newkey"""
+    _, key, new_key = words
+    if key not in kv.values:
+        return _NO_SUCH_KEY
+    if key != new_key:
+        _copy(kv, key, new_key)
+        kv.remove(key)
+    return OK
+
+
+@_generic("RENAMENX", WRITE, words=3, keys=TWO, rules=7, help="Gives a key another name, if no key has that")
+def renamenx(kv: KeyValue, words: Words) -> Reply:
+    """RENAMENX key newkey"""
+    if words[1] not in kv.values:
+        return _NO_SUCH_KEY
+    if words[2] in kv.values:
+        return 0
+    rename(kv, words)
+    return 1
+
+
+@_generic("COPY", WRITE, words=(3, ANY), keys=TWO, rules=7, help="Copies a value, with its expiry")
+def copy(kv: KeyValue, words: Words) -> Reply:
+    """COPY source destination [DB 0] [REPLACE]"""
+    source, destination, replaces = words[1], words[2], copy_replaces(words[3:])
+    if source == destination:
+        return Error("ERR source and destination objects are the same")
+    if source not in kv.values or (destination in kv.values and not replaces):
+        return 0
+    _copy(kv, source, destination)
+    return 1
+
+
+def _copy(kv: KeyValue, source: bytes, destination: bytes) -> None:
+    kv.put_until(destination, kv.values[source], kv.expiries.get(source))
+
+
+@_server("FLUSHDB", WRITE, words=(1, ANY), admin=True, rules=7, help="Removes all keys, as FLUSHALL does")
 @_server("FLUSHALL", WRITE, words=(1, ANY), admin=True, help="Removes all keys; followers and rewards stay")
 def flushall(kv: KeyValue, words: Words) -> Reply:
     """FLUSHALL [ASYNC | SYNC]"""
@@ -400,6 +509,17 @@ def strlen(kv: KeyValue, words: Words) -> Reply:
     return len(kv.visible(words[1]) or b"")
 
 
+@_string("GETRANGE", READ, words=4, keys=ONE, rules=7, help="Answers a part of a value")
+def getrange(kv: KeyValue, words: Words) -> Reply:
+    """GETRANGE key start end: both belong to the part; negative ones count from the value's end"""
+    start, end, value = integer(words[2]), integer(words[3]), kv.visible(words[1]) or b""
+    if end < start < 0:
+        return b""
+    first, last = [at if at >= 0 else max(0, len(value) + at) for at in (start, end)]
+    return value[first : min(last + 1, len(value))]
+
+
+@_generic("TOUCH", READ, words=(2, ANY), keys=ALL, rules=7, help="Counts the keys that exist, as EXISTS does")
 @_generic("EXISTS", READ, words=(2, ANY), keys=ALL, help="Counts the keys that exist")
 def exists(kv: KeyValue, words: Words) -> Reply:
     """EXISTS key [key ...]: a key named twice counts twice"""
@@ -415,14 +535,30 @@ def type_of(kv: KeyValue, words: Words) -> Reply:
 @_generic("TTL", READ, words=2, keys=ONE, help="Answers the seconds a key has left")
 def ttl(kv: KeyValue, words: Words) -> Reply:
     """TTL key: seconds, rounded; -1 without expiry, -2 without key"""
-    left = kv.left_ms(words[1])
-    return left if left < 0 else (left + 500) // 1000
+    return _seconds(kv.left_ms(words[1]))
 
 
 @_generic("PTTL", READ, words=2, keys=ONE, help="Answers the milliseconds a key has left")
 def pttl(kv: KeyValue, words: Words) -> Reply:
     """PTTL key"""
     return kv.left_ms(words[1])
+
+
+@_generic("EXPIRETIME", READ, words=2, keys=ONE, rules=7, help="Answers the Unix time at which a key expires")
+def expiretime(kv: KeyValue, words: Words) -> Reply:
+    """EXPIRETIME key"""
+    return _seconds(kv.expires_at(words[1]))
+
+
+@_generic("PEXPIRETIME", READ, words=2, keys=ONE, rules=7, help="Answers when a key expires, in Unix ms")
+def pexpiretime(kv: KeyValue, words: Words) -> Reply:
+    """PEXPIRETIME key"""
+    return kv.expires_at(words[1])
+
+
+def _seconds(ms: int) -> int:
+    """Rounded; -1 and -2 stay as they are."""
+    return ms if ms < 0 else (ms + 500) // 1000
 
 
 @_server("DBSIZE", READ, words=1, help="Counts the keys")

@@ -17,24 +17,24 @@ cluster|getkeysinslot cluster|getslotmigrations cluster|links cluster|meet clust
 cluster|migration cluster|myshardid cluster|replicas cluster|replicate cluster|reset cluster|saveconfig
 cluster|set-config-epoch cluster|setslot cluster|slaves cluster|slot-stats cluster|syncslots commandlog
 commandlog|get commandlog|help commandlog|len commandlog|reset command|getkeys command|getkeysandflags
-config|resetstat config|rewrite config|set copy debug delex delifeq digest dump eval eval_ro evalsha
-evalsha_ro expireat expiretime failover fcall fcall_ro flushdb function function|delete function|dump
+config|resetstat config|rewrite config|set debug delifeq digest dump eval eval_ro evalsha
+evalsha_ro failover fcall fcall_ro function function|delete function|dump
 function|flush function|help function|kill function|list function|load function|restore function|stats geoadd
 geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
-getbit getrange getset hdel hexists hexpire hexpireat hexpiretime hget hgetall hgetdel hgetex hincrby
+getbit hdel hexists hexpire hexpireat hexpiretime hget hgetall hgetdel hgetex hincrby
 hincrbyfloat hkeys hlen hmget hmset hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop
 hpersist hpexpire hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetex hsetnx hstrlen httl hvals
 incrbyfloat increx lastsave latency|doctor latency|graph latency|histogram lcs lindex linsert llen lmove lmpop
 lolwut lpop lpos lpush lpushx lrange lrem lset ltrim memory memory|doctor memory|help memory|malloc-stats
 memory|purge memory|stats memory|usage migrate module module|help module|list module|load module|loadex
 module|unload monitor move msetex object object|encoding object|freq object|help object|idletime
-object|refcount pexpireat pexpiretime pfadd pfcount pfdebug pfmerge pfselftest psetex psync publish pubsub
+object|refcount pfadd pfcount pfdebug pfmerge pfselftest psync publish pubsub
 pubsub|channels pubsub|help pubsub|numpat pubsub|numsub pubsub|shardchannels pubsub|shardnumsub randomkey
-rename renamenx replconf replicaof restore restore-asking role rpop rpoplpush rpush rpushx sadd save scard
+replconf replicaof restore restore-asking role rpop rpoplpush rpush rpushx sadd save scard
 script script|debug script|exists script|flush script|help script|kill script|load script|show sdiff
-sdiffstore setbit setex setnx setrange shutdown sinter sintercard sinterstore sismember slaveof smembers
+sdiffstore setbit setrange shutdown sinter sintercard sinterstore sismember slaveof smembers
 smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe substr sunion sunionstore
-sunsubscribe swapdb sync touch trimslots unlink vadd vcard vdim vemb vgetattr vinfo vismember vlinks
+sunsubscribe swapdb sync trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks
 vrandmember vrange vrem vsetattr vsim wait waitaof xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex
 xgroup xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy xgroup|help xgroup|setid
 xidmprecord xinfo xinfo|consumers xinfo|groups xinfo|help xinfo|stream xlen xnack xpending xrange xread

@@ -134,7 +134,8 @@ def test_long_words_are_cut_in_errors() -> None:
 
 
 def test_arity_and_keys_are_those_of_redis(real_redis: RealRedis) -> None:
-    ours = [spec for name, spec in COMMANDS.items() if spec.container is None and name != b"ONCE"]
+    not_there = (b"ONCE", b"DELEX")  # DELEX came with Redis 8.4
+    ours = [spec for name, spec in COMMANDS.items() if spec.container is None and name not in not_there]
     described: Any = real_redis("COMMAND", "INFO", *[spec.name for spec in ours])
     assert {spec.name: (spec.arity, *spec.keys) for spec in ours} == {
         row[0].upper(): (row[1], row[3], row[4], row[5]) for row in described

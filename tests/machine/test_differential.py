@@ -40,6 +40,10 @@ TIMES = st.one_of(
 SET_OPTIONS = st.lists(st.one_of(TIMES, option("NX", "XX", "GET", "KEEPTTL", "nx", "EX", "FOO")), max_size=3)
 GETEX_OPTIONS = st.lists(st.one_of(TIMES, option("PERSIST", "KEEPTTL", "FOO")), max_size=2)
 EXPIRE_OPTIONS = st.lists(option("NX", "XX", "GT", "LT", "gt", "FOO"), max_size=2)
+COPY_OPTIONS = st.lists(
+    st.sampled_from([("replace",), ("DB", "0"), ("DB", "99"), ("DB",), ("FOO",)]), max_size=2
+)
+PLACES = st.one_of(st.integers(-5, 5).map(str), NUMBERS)
 
 
 def flat(*parts: object) -> list[str]:
@@ -65,7 +69,7 @@ COMMANDS = st.one_of(
     command("GETEX", KEYS, GETEX_OPTIONS),
     command(st.sampled_from(["GET", "GETDEL", "INCR", "DECR", "STRLEN", "TYPE", "TTL", "PERSIST"]), KEYS),
     command(st.sampled_from(["PTTL", "INCR", "DECR"]), KEYS),
-    command(st.sampled_from(["DEL", "EXISTS", "MGET"]), MANY_KEYS),
+    command(st.sampled_from(["DEL", "UNLINK", "EXISTS", "TOUCH", "MGET"]), MANY_KEYS),
     command(st.sampled_from(["MSET", "MSETNX"]), PAIRS),
     command(st.sampled_from(["INCRBY", "DECRBY"]), KEYS, NUMBERS),
     command("APPEND", KEYS, VALUES),
@@ -79,7 +83,19 @@ COMMANDS = st.one_of(
         st.lists(st.sampled_from(["COUNT", "0", "TYPE", "x"]), max_size=3),
     ),
     command("DBSIZE"),
-    command("FLUSHALL", st.lists(st.sampled_from(["SYNC", "ASYNC", "FOO"]), max_size=2)),
+    command(
+        st.sampled_from(["FLUSHALL", "FLUSHDB"]),
+        st.lists(st.sampled_from(["SYNC", "ASYNC", "FOO"]), max_size=2),
+    ),
+    command(st.sampled_from(["SETNX", "GETSET"]), KEYS, VALUES),
+    command("SETEX", KEYS, SECONDS, VALUES),
+    command("PSETEX", KEYS, MILLISECONDS, VALUES),
+    command("GETRANGE", KEYS, PLACES, PLACES),
+    command("EXPIREAT", KEYS, SECOND_STAMPS, EXPIRE_OPTIONS),
+    command("PEXPIREAT", KEYS, STAMPS, EXPIRE_OPTIONS),
+    command(st.sampled_from(["EXPIRETIME", "PEXPIRETIME"]), KEYS),
+    command(st.sampled_from(["RENAME", "RENAMENX"]), KEYS, KEYS),
+    command("COPY", KEYS, KEYS, COPY_OPTIONS),
 )
 
 # One deliberate difference: a SET whose EXAT or PXAT has passed leaves nothing at once; Redis 7.0 counts
@@ -96,9 +112,14 @@ def comparable(words: list[str], reply: Reply) -> object:
 
 
 def same(words: list[str], ours: Reply, theirs: Reply) -> bool:
-    if words[0] == "PTTL" and isinstance(ours, int) and isinstance(theirs, int) and theirs > 0:
+    if (
+        words[0] in ("PTTL", "PEXPIRETIME")
+        and isinstance(ours, int)
+        and isinstance(theirs, int)
+        and theirs > 0
+    ):
         return abs(ours - theirs) < 60_000
-    if words[0] == "TTL" and isinstance(ours, int) and isinstance(theirs, int) and theirs > 0:
+    if words[0] in ("TTL", "EXPIRETIME") and isinstance(ours, int) and isinstance(theirs, int) and theirs > 0:
         return abs(ours - theirs) < 60
     if isinstance(ours, str) and isinstance(theirs, bytes):
         return ours == theirs.decode()

@@ -30,7 +30,8 @@ ARGUMENTS: dict[str, list[str | int]] = {
     "FOLLOWER PARDON": ["w", "why"], "SET": ["k", "v"], "GETEX": ["k"], "MSET": ["k", "v"],
     "MSETNX": ["k", "v"], "EXPIRE": ["k", 9], "PEXPIRE": ["k", 9], "SCAN": [0], "KEYS": ["*"],
     "INCRBY": ["n", 1], "DECRBY": ["n", 1], "INCR": ["n"], "DECR": ["n"], "APPEND": ["k", "v"],
-    "ONCE": ["session", 1, "INCR", "n"],
+    "ONCE": ["session", 1, "INCR", "n"], "SETEX": ["k", 9, "v"], "PSETEX": ["k", 9, "v"],
+    "EXPIREAT": ["k", 9], "PEXPIREAT": ["k", 9], "GETRANGE": ["k", 0, 1], "COPY": ["k", "n"],
 }  # fmt: skip
 
 

@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
 
 .DEFAULT_GOAL := help
-.PHONY: help setup installed release lock run test test-python released proof check bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
+.PHONY: help setup installed release lock run test test-python released proof libraries check bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' Makefile
@@ -48,9 +48,13 @@ released: setup  ## keep what this release stores and offers: every later one ha
 	$(BIN)/python -m tests.released.write
 
 proof: setup installed  ## the long evidence: broken clusters, simulation, model
-	$(BIN)/python -m pytest -n 2 --dist loadfile tests/proof --ignore tests/proof/release
+	$(BIN)/python -m pytest -n 2 --dist loadfile tests/proof --ignore tests/proof/release --ignore tests/proof/libraries
 	$(BIN)/python -m tests.proof.simulation --seeds 2000
 	$(BIN)/python -m tests.proof.model --jobs 2 --seconds 60
+
+libraries: setup  ## the newest release of each library for Redis from pip and npm, at work while the leader is killed
+	$(BIN)/python -m tests.proof.libraries.installed
+	$(BIN)/python -m pytest tests/proof/libraries
 
 check: setup  ## lint, format, types
 	$(BIN)/ruff check .

@@ -2,7 +2,7 @@
 
 A command is described once, where it is carried out:
 
-    @command("APPEND", WRITE, on=KeyValue, words=3, keys=ONE, group="string", help="Adds bytes to a value")
+    @command("APPEND key value", WRITE, on=KeyValue, words=3, keys=ONE, group="string", help="Adds bytes")
     def append(kv: KeyValue, words: list[bytes]) -> Reply: ...
 
 `command` notes the description in COMMANDS and gives the function back as it is. Whoever wants to know
@@ -179,7 +179,7 @@ def command(
 ) -> Callable[[_Function], _Function]:
     """Describes the command that the function below carries out.
 
-    use: the name and, of commands that Redis does not have, the arguments, which HELP and errors show.
+    use: the name and the arguments, as HELP shows them. clients/command_docs.py has the notation.
     on: the class of what the command works on: KeyValue, Ledger, a part of the worker.
     words: how many the command takes, its name included, or the fewest and the most.
     reach: what a user needs a right to. Left out: the keys, and EVERYTHING for what works on the data, or on
@@ -271,9 +271,13 @@ def lookup(words: Words) -> Command | Error:
     return found if found.fewest <= len(words) <= found.most else wrong_use(found)
 
 
+_NOT_IN_REDIS = (b"FOLLOWER", b"REWARD", b"INTERVAL", b"RAFT")
+
+
 def wrong_use(found: Command) -> Error:
-    """The error for words that a command does not take: how to use it, or what Redis says of its commands."""
-    says_how = len(found.use) > len(found.name)
+    """The error for words that a command does not take: how to use it, or what Redis says of its commands.
+    Sessions keep such errors, so those of a read or a write never change."""
+    says_how = found.container in _NOT_IN_REDIS and len(found.use) > len(found.name)
     return Error(f"ERR use {found.use}") if says_how else wrong_arity(found.shown_name)
 
 

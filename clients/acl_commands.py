@@ -48,7 +48,7 @@ def _who_am_i(connection: Connection, _words: Words) -> Reply:
     return connection.user.name
 
 
-@_acl("ACL CAT", words=(2, 3), help="Lists the categories, or the commands of one")
+@_acl("ACL CAT [category]", words=(2, 3), help="Lists the categories, or the commands of one")
 def _cat(_connection: Connection, words: Words) -> Reply:
     found = categories()
     if len(words) == 2:
@@ -57,7 +57,7 @@ def _cat(_connection: Connection, words: Words) -> Reply:
     return Error(f"ERR Unknown category '{shown(words[2])}'") if named is None else [*named]
 
 
-@_acl("ACL GENPASS", words=(2, 3), help="Makes a secret of 256 bits, or of as many as are asked for")
+@_acl("ACL GENPASS [bits]", words=(2, 3), help="Makes a secret of 256 bits, or of as many as are asked for")
 def _generate(_connection: Connection, words: Words) -> Reply:
     bits = integer(words[2]) if len(words) == 3 else 256
     if not 0 < bits <= _MOST_BITS:
@@ -82,7 +82,7 @@ def _list(connection: Connection, _words: Words) -> Reply:
     return [*lines]
 
 
-@_admin("ACL GETUSER", words=3, help="Describes a user")
+@_admin("ACL GETUSER username", words=3, help="Describes a user")
 def _get_user(connection: Connection, words: Words) -> Reply:
     user = _named(connection, words[2])
     return None if user is None else user.describe()
@@ -93,7 +93,9 @@ def _named(connection: Connection, name: bytes) -> User | None:
 
 
 @_admin(
-    "ACL DRYRUN", words=(4, ANY), help="Answers whether a user may say a command, which is not carried out"
+    "ACL DRYRUN username command [arg ...]",
+    words=(4, ANY),
+    help="Answers whether a user may say a command, which is not carried out",
 )
 def _dry_run(connection: Connection, words: Words) -> Reply:
     user = _named(connection, words[2])
@@ -106,7 +108,9 @@ def _dry_run(connection: Connection, words: Words) -> Reply:
 
 
 @_admin(
-    "ACL LOG", words=(2, 3), help="Lists the newest refused commands and logins, or with RESET forgets them"
+    "ACL LOG [count | RESET]",
+    words=(2, 3),
+    help="Lists the newest refused commands and logins, or with RESET forgets them",
 )
 def _log(connection: Connection, words: Words) -> Reply:
     log = connection.server.users.log

@@ -205,9 +205,15 @@ _SECTIONS: dict[str, Callable[[NodeStatus, ServerState], _Fields]] = {
 }
 
 
-@command("INFO", CONNECTION, words=(1, ANY), group="server", help="Describes this node as INFO sections")
+@command(
+    "INFO [section ...]",
+    CONNECTION,
+    words=(1, ANY),
+    group="server",
+    help="Describes this node as INFO sections",
+)
 def _info(connection: Connection, words: Words) -> Reply:
-    """INFO [section ...]: unknown sections are left out, as in Redis; Commandstats, too, unless asked for."""
+    """Unknown sections are left out, as in Redis; Commandstats, too, unless asked for."""
     wanted = {word.decode("utf-8", "replace").lower() for word in words[1:]}
     if not wanted or wanted & {"default", "all", "everything"}:
         long = set() if wanted & {"all", "everything"} else {"commandstats"}

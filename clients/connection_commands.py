@@ -1,4 +1,4 @@
-"""HELLO, AUTH, CLIENT, COMMAND, CONFIG: what a node answers without its log.
+"""HELLO, AUTH, CLIENT, CONFIG: what a node answers without its log.
 
 Each function takes the connection and the command's words.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import binascii
 import time
-from functools import cache, partial
+from functools import partial
 
 from clients.connection import (
     MOST_WRONG_SECRETS,
@@ -18,13 +18,8 @@ from clients.connection import (
 from clients.resp import encode_push
 from commands import (
     ANY,
-    COMMANDS,
     CONNECTION,
-    CONTAINERS,
     OK,
-    READ,
-    WRITE,
-    Command,
     Error,
     Reach,
     RefusedError,
@@ -81,9 +76,13 @@ def describe(connection: Connection) -> str:
     return " ".join(f"{key}={value}" for key, value in fields.items())
 
 
-@_connection("CLIENT LIST", words=(2, ANY), admin=True, help="Lists this node's connections")
+@_connection(
+    "CLIENT LIST [TYPE NORMAL|MASTER|REPLICA|PUBSUB | ID client-id [client-id ...]]",
+    words=(2, ANY),
+    admin=True,
+    help="Lists this node's connections",
+)
 def _client_list(connection: Connection, words: Words) -> Reply:
-    """CLIENT LIST [TYPE normal|pubsub|master|replica] [ID id ...]."""
     chosen = list(connection.server.connections.values())
     option = words[2].upper() if len(words) > 2 else None
     if option == b"TYPE" and len(words) == 4:
@@ -116,7 +115,7 @@ def _client_id(connection: Connection, _words: Words) -> Reply:
     return connection.number
 
 
-@_connection("CLIENT SETNAME", words=3, help="Names this connection")
+@_connection("CLIENT SETNAME connection-name", words=3, help="Names this connection")
 def _client_set_name(connection: Connection, words: Words) -> Reply:
     connection.name = _checked_name("Client names", words[2])
     return OK
@@ -127,7 +126,11 @@ def _client_get_name(connection: Connection, _words: Words) -> Reply:
     return connection.name or None
 
 
-@_connection("CLIENT SETINFO", words=4, help="Notes the client library's name or version")
+@_connection(
+    "CLIENT SETINFO LIB-NAME libname | LIB-VER libver",
+    words=4,
+    help="Notes the client library's name or version",
+)
 def _client_set_info(connection: Connection, words: Words) -> Reply:
     attribute = words[2].lower()
     if attribute == b"lib-name":
@@ -149,7 +152,9 @@ def _checked_name(what: str, name: bytes) -> bytes:
 # --- The connection itself ---
 
 
-@_connection("PING", words=(1, ANY), subscribed=True, quick=True, help="Answers PONG, or the message given")
+@_connection(
+    "PING [message]", words=(1, ANY), subscribed=True, quick=True, help="Answers PONG, or the message given"
+)
 def _ping(connection: Connection, words: Words) -> Reply | Raw:
     if len(words) > 2:
         return Error("ERR wrong number of arguments for 'ping' command")
@@ -158,12 +163,12 @@ def _ping(connection: Connection, words: Words) -> Reply | Raw:
     return words[1] if len(words) == 2 else Simple("PONG")
 
 
-@_connection("ECHO", words=2, quick=True, help="Answers the message given")
+@_connection("ECHO message", words=2, quick=True, help="Answers the message given")
 def _echo(_connection: Connection, words: Words) -> Reply:
     return words[1]
 
 
-@_connection("SELECT", words=2, help="Chooses the database; there is only database 0")
+@_connection("SELECT index", words=2, help="Chooses the database; there is only database 0")
 def _select(_connection: Connection, words: Words) -> Reply:
     return OK if integer(words[1]) == 0 else Error("ERR DB index is out of range")
 
@@ -204,9 +209,10 @@ def _become(connection: Connection, user: User) -> None:
     connection.user = user
 
 
-@_connection("AUTH", words=(2, ANY), reach=Reach.OPEN, help="Authenticates the connection")
+@_connection(
+    "AUTH [username] password", words=(2, ANY), reach=Reach.OPEN, help="Authenticates the connection"
+)
 def _auth(connection: Connection, words: Words) -> Reply:
-    """AUTH [user] secret"""
     default = connection.server.users.named("default")
     if len(words) > 3:
         return SYNTAX_ERROR
@@ -240,7 +246,7 @@ _HELLO_NEEDS_AUTH = Error("NOAUTH HELLO needs AUTH <user> <secret> behind the ve
 
 
 @_connection(
-    "HELLO",
+    "HELLO [protover [AUTH username password] [SETNAME clientname]]",
     words=(1, ANY),
     reach=Reach.OPEN,
     help="Chooses RESP2 or RESP3 and describes the server",
@@ -282,84 +288,6 @@ def _hello(connection: Connection, words: Words) -> Reply:
     }
 
 
-# --- COMMAND: what commands.py knows of the commands ---
-
-_FLAGS = {READ: "readonly", WRITE: "write"}
-
-
-@cache
-def _names() -> tuple[bytes, ...]:
-    """Commands of one word, and what commands of two begin with."""
-    return tuple(dict.fromkeys(each.container or name for name, each in COMMANDS.items()))
-
-
-@cache
-def _entry(name: bytes) -> Reply:
-    """What COMMAND INFO says of one of them: Redis 7's ten fields."""
-    subcommands: list[Reply] = [_fields(each, []) for each in CONTAINERS.get(name, {}).values()]
-    if name in COMMANDS:
-        return _fields(COMMANDS[name], subcommands)
-    return [name.decode().lower(), -2, [], 0, 0, 0, [], [], [], subcommands]
-
-
-def _fields(each: Command, subcommands: list[Reply]) -> Reply:
-    flags: list[Reply] = [Simple(_FLAGS[each.kind])] if each.kind in _FLAGS else []
-    if each.group == "pubsub":
-        flags.append(Simple("pubsub"))
-    return [each.shown_name, each.arity, flags, *each.keys, [], [], [], subcommands]
-
-
-@cache
-def _docs(name: bytes) -> dict[str, Reply]:
-    """What COMMAND DOCS says of one of them."""
-    subcommands = CONTAINERS.get(name, {})
-    if name in COMMANDS:
-        docs = _doc(COMMANDS[name])
-    else:
-        group = next(iter(subcommands.values())).group
-        docs = {"summary": f"The {name.decode()} commands", "since": "1.0.0", "group": group}
-    if subcommands:
-        docs["subcommands"] = {each.shown_name: _doc(each) for each in subcommands.values()}
-    return docs
-
-
-def _doc(each: Command) -> dict[str, Reply]:
-    return {"summary": each.help, "since": "1.0.0", "group": each.group}
-
-
-@_server("COMMAND", words=(1, ANY), help="Describes every command")
-def _command(_connection: Connection, _words: Words) -> Reply:
-    return [_entry(name) for name in _names()]
-
-
-@_server("COMMAND COUNT", words=2, help="Answers the number of commands")
-def _command_count(_connection: Connection, _words: Words) -> Reply:
-    return len(_names())
-
-
-@_server("COMMAND LIST", words=(2, ANY), help="Lists the names of the commands")
-def _command_list(_connection: Connection, words: Words) -> Reply:
-    """Filters are not supported."""
-    if len(words) > 2:
-        return SYNTAX_ERROR
-    return [name.decode().lower() for name in _names()]
-
-
-@_server("COMMAND INFO", words=(2, ANY), help="Describes the commands named, or all")
-def _command_info(_connection: Connection, words: Words) -> Reply:
-    """COMMAND INFO [name ...]: null for what does not exist."""
-    wanted = [word.upper() for word in words[2:]] or _names()
-    return [_entry(name) if name in _names() else None for name in wanted]
-
-
-@_server("COMMAND DOCS", words=(2, ANY), help="Documents commands")
-def _command_docs(_connection: Connection, words: Words) -> Reply:
-    """COMMAND DOCS [name ...]: a map that leaves out what does not exist."""
-    wanted = [word.upper() for word in words[2:]] or _names()
-    docs: dict[str, Reply] = {name.decode().lower(): _docs(name) for name in wanted if name in _names()}
-    return docs
-
-
 # --- The node, as Redis tools ask ---
 
 
@@ -369,7 +297,9 @@ def _time(_connection: Connection, _words: Words) -> Reply:
     return [b"%d" % seconds, b"%d" % (nanoseconds // 1000)]
 
 
-@_server("CONFIG GET", words=(3, ANY), help="Answers the settings whose names match")
+@_server(
+    "CONFIG GET parameter [parameter ...]", words=(3, ANY), help="Answers the settings whose names match"
+)
 def _config_get(connection: Connection, words: Words) -> Reply:
     server = connection.server
     limits, storage = server.settings.limits, server.settings.storage
@@ -397,7 +327,7 @@ def _config_get(connection: Connection, words: Words) -> Reply:
     return found
 
 
-@_cluster("CLUSTER KEYSLOT", words=3, help="Answers the hash slot of a key")
+@_cluster("CLUSTER KEYSLOT key-name", words=3, help="Answers the hash slot of a key")
 def _key_slot(_connection: Connection, words: Words) -> Reply:
     """CRC16 (XMODEM) of the key, or of what stands in its first braces if that is not empty."""
     key = words[2]

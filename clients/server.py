@@ -15,7 +15,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from clients import acl_commands, cluster_commands, pubsub, slow_log  # noqa: F401  # their commands
+from clients import acl_commands, cluster_commands, command_docs, pubsub, slow_log  # noqa: F401  # commands
 from clients.connection import Backend, Connection, ServerState, close_gently, shown_address
 from clients.handler import Handler
 from clients.handshakes import Handshakes

@@ -15,10 +15,12 @@ _server = partial(command, kind=CONNECTION, group="server", admin=True)  # other
 
 
 @_server(
-    "SLOWLOG GET", words=(2, 3), help="Lists the latest slow commands: 10, the number given, or with -1 all"
+    "SLOWLOG GET [count]",
+    words=(2, 3),
+    help="Lists the latest slow commands: 10, the number given, or with -1 all",
 )
 def _slowlog_get(connection: Connection, words: Words) -> Reply:
-    """SLOWLOG GET [count]: number, time, microseconds, words, client's address and name of each."""
+    """Number, time, microseconds, words, client's address and name of each."""
     refusal = Error("ERR count should be greater than or equal to -1")
     try:
         count = integer(words[2]) if len(words) == 3 else 10
@@ -46,22 +48,24 @@ def _slowlog_reset(connection: Connection, _words: Words) -> Reply:
 
 @_server("LATENCY LATEST", words=2, help="Answers the latest and the longest delay of each event")
 def _latency_latest(connection: Connection, _words: Words) -> Reply:
-    """LATENCY LATEST: event, time of the latest, its ms, ms of the longest ever."""
+    """Event, time of the latest, its ms, ms of the longest ever."""
     events = connection.server.meter.spikes.copy()
     return [[event, *spikes.latest[-1], spikes.longest_ms] for event, spikes in events.items()]
 
 
-@_server("LATENCY HISTORY", words=3, help="Lists the delays of an event: command, aof-fsync-always")
+@_server("LATENCY HISTORY event", words=3, help="Lists the delays of an event: command, aof-fsync-always")
 def _latency_history(connection: Connection, words: Words) -> Reply:
-    """LATENCY HISTORY event: time and ms of each."""
+    """Time and ms of each."""
     event = words[2].decode("utf-8", "replace").lower()
     spikes = connection.server.meter.spikes.get(event)
     return [] if spikes is None else [[at_s, took_ms] for at_s, took_ms in list(spikes.latest)]
 
 
-@_server("LATENCY RESET", words=(2, ANY), help="Forgets the delays of the events named, or of all")
+@_server(
+    "LATENCY RESET [event ...]", words=(2, ANY), help="Forgets the delays of the events named, or of all"
+)
 def _latency_reset(connection: Connection, words: Words) -> Reply:
-    """LATENCY RESET [event ...]: how many events had any."""
+    """Answers how many events had any."""
     meter = connection.server.meter
     events = [word.decode("utf-8", "replace").lower() for word in words[2:]] or list(meter.spikes)
     return sum(meter.spikes.pop(event, None) is not None for event in events)

@@ -97,7 +97,7 @@ def _discard(connection: Connection, _words: Words) -> Reply:
 
 
 @_transactions(
-    "WATCH",
+    "WATCH key [key ...]",
     words=(2, ANY),
     keys=ALL,
     alone=True,

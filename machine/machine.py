@@ -291,7 +291,7 @@ def _check_once(words: Words) -> Error | None:
 
 
 @command(
-    "ONCE",
+    "ONCE session seq command [arg ...]",
     WRITE,
     on=Machine,
     words=(4, ANY),
@@ -302,7 +302,6 @@ def _check_once(words: Words) -> Error | None:
     help="Runs a command at most once per session and sequence number",
 )
 def once(machine: Machine, words: Words) -> Reply:
-    """ONCE session seq COMMAND ..."""
     session, number = session_and_number(words)
     inner = words[3:]
     mark, now_ms = fingerprint(inner), machine.at_ms

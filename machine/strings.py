@@ -206,10 +206,14 @@ _server = partial(command, on=KeyValue, group="server")
 
 
 @_string(
-    "SET", WRITE, words=(3, ANY), keys=ONE, help="Sets a key, if need be only under a condition or for a time"
+    "SET key value [NX | XX | IFEQ ifeq-value] [GET] "
+    "[EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
+    WRITE,
+    words=(3, ANY),
+    keys=ONE,
+    help="Sets a key, if need be only under a condition or for a time",
 )
 def set_value(kv: KeyValue, words: Words) -> Reply:
-    """SET key value [NX | XX | IFEQ old] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]"""
     if len(words) > 3:
         return _set_with(kv, words[1], words[2], set_options(words[3:]))
     _, key, value = words
@@ -241,39 +245,50 @@ def _set_with(kv: KeyValue, key: bytes, value: bytes, options: SetOptions) -> Re
     return before if options.get else OK
 
 
-@_string("SETNX", WRITE, words=3, keys=ONE, rules=7, help="Sets a key if it does not exist")
+@_string("SETNX key value", WRITE, words=3, keys=ONE, rules=7, help="Sets a key if it does not exist")
 def setnx(kv: KeyValue, words: Words) -> Reply:
-    """SETNX key value"""
     return msetnx(kv, words)
 
 
-@_string("SETEX", WRITE, words=4, keys=ONE, rules=7, help="Sets a key for a number of seconds")
+@_string(
+    "SETEX key seconds value", WRITE, words=4, keys=ONE, rules=7, help="Sets a key for a number of seconds"
+)
 def setex(kv: KeyValue, words: Words) -> Reply:
-    """SETEX key seconds value"""
     kv.put_until(words[1], words[3], expiry_ms((b"EX", words[2]), kv.at_ms, "setex"))
     return OK
 
 
-@_string("PSETEX", WRITE, words=4, keys=ONE, rules=7, help="Sets a key for a number of milliseconds")
+@_string(
+    "PSETEX key milliseconds value",
+    WRITE,
+    words=4,
+    keys=ONE,
+    rules=7,
+    help="Sets a key for a number of milliseconds",
+)
 def psetex(kv: KeyValue, words: Words) -> Reply:
-    """PSETEX key milliseconds value"""
     kv.put_until(words[1], words[3], expiry_ms((b"PX", words[2]), kv.at_ms, "psetex"))
     return OK
 
 
-@_string("GETSET", WRITE, words=3, keys=ONE, rules=7, help="Sets a key and answers the value that it had")
+@_string(
+    "GETSET key value", WRITE, words=3, keys=ONE, rules=7, help="Sets a key and answers the value that it had"
+)
 def getset(kv: KeyValue, words: Words) -> Reply:
-    """GETSET key value"""
     before = kv.values.get(words[1])
     kv.put_for_good(words[1], words[2])
     return before
 
 
 @_string(
-    "DELEX", WRITE, words=(2, ANY), keys=ONE, rules=7, help="Removes a key if it has a value, or another"
+    "DELEX key [IFEQ ifeq-value | IFNE ifne-value]",
+    WRITE,
+    words=(2, ANY),
+    keys=ONE,
+    rules=7,
+    help="Removes a key if it has a value, or another",
 )
 def delex(kv: KeyValue, words: Words) -> Reply:
-    """DELEX key [IFEQ value | IFNE value]"""
     key = words[1]
     if len(words) > 2:
         if len(words) != 4:
@@ -286,15 +301,20 @@ def delex(kv: KeyValue, words: Words) -> Reply:
     return int(kv.remove(key) is not None)
 
 
-@_string("GETDEL", WRITE, words=2, keys=ONE, help="Answers the value of a key and removes the key")
+@_string("GETDEL key", WRITE, words=2, keys=ONE, help="Answers the value of a key and removes the key")
 def getdel(kv: KeyValue, words: Words) -> Reply:
-    """GETDEL key"""
     return kv.remove(words[1])
 
 
-@_string("GETEX", WRITE, words=(2, ANY), keys=ONE, help="Answers the value of a key and changes its expiry")
+@_string(
+    "GETEX key "
+    "[EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]",
+    WRITE,
+    words=(2, ANY),
+    keys=ONE,
+    help="Answers the value of a key and changes its expiry",
+)
 def getex(kv: KeyValue, words: Words) -> Reply:
-    """GETEX key [EX s | PX ms | EXAT s | PXAT ms | PERSIST]"""
     key = words[1]
     options = getex_options(words[2:])
     value = kv.values.get(key)
@@ -307,9 +327,10 @@ def getex(kv: KeyValue, words: Words) -> Reply:
     return value
 
 
-@_string("MSET", WRITE, words=(3, ANY), keys=KEY_VALUES, help="Sets several keys at once")
+@_string(
+    "MSET key value [key value ...]", WRITE, words=(3, ANY), keys=KEY_VALUES, help="Sets several keys at once"
+)
 def mset(kv: KeyValue, words: Words) -> Reply:
-    """MSET key value [key value ...]"""
     if len(words) % 2 == 0:
         return wrong_arity("mset")
     for at in range(1, len(words), 2):
@@ -318,10 +339,13 @@ def mset(kv: KeyValue, words: Words) -> Reply:
 
 
 @_string(
-    "MSETNX", WRITE, words=(3, ANY), keys=KEY_VALUES, help="Sets several keys at once if none of them exists"
+    "MSETNX key value [key value ...]",
+    WRITE,
+    words=(3, ANY),
+    keys=KEY_VALUES,
+    help="Sets several keys at once if none of them exists",
 )
 def msetnx(kv: KeyValue, words: Words) -> Reply:
-    """MSETNX key value [key value ...]"""
     if len(words) % 2 == 0:
         return wrong_arity("msetnx")
     if any(key in kv.values for key in words[1::2]):
@@ -330,36 +354,31 @@ def msetnx(kv: KeyValue, words: Words) -> Reply:
     return 1
 
 
-@_string("INCR", WRITE, words=2, keys=ONE, help="Adds one to a number")
+@_string("INCR key", WRITE, words=2, keys=ONE, help="Adds one to a number")
 def incr(kv: KeyValue, words: Words) -> Reply:
-    """INCR key"""
     return kv.add(words[1], 1)
 
 
-@_string("DECR", WRITE, words=2, keys=ONE, help="Takes one from a number")
+@_string("DECR key", WRITE, words=2, keys=ONE, help="Takes one from a number")
 def decr(kv: KeyValue, words: Words) -> Reply:
-    """DECR key"""
     return kv.add(words[1], -1)
 
 
-@_string("INCRBY", WRITE, words=3, keys=ONE, help="Adds to a number")
+@_string("INCRBY key increment", WRITE, words=3, keys=ONE, help="Adds to a number")
 def incrby(kv: KeyValue, words: Words) -> Reply:
-    """INCRBY key increment"""
     return kv.add(words[1], integer(words[2]))
 
 
-@_string("DECRBY", WRITE, words=3, keys=ONE, help="Takes from a number")
+@_string("DECRBY key decrement", WRITE, words=3, keys=ONE, help="Takes from a number")
 def decrby(kv: KeyValue, words: Words) -> Reply:
-    """DECRBY key decrement"""
     decrement = integer(words[2])
     if decrement == LEAST:
         return Error("ERR decrement would overflow")
     return kv.add(words[1], -decrement)
 
 
-@_string("APPEND", WRITE, words=3, keys=ONE, help="Adds bytes at the end of a value")
+@_string("APPEND key value", WRITE, words=3, keys=ONE, help="Adds bytes at the end of a value")
 def append(kv: KeyValue, words: Words) -> Reply:
-    """APPEND key bytes"""
     _, key, tail = words
     before = len(kv.values.get(key, b""))
     if before + len(tail) > LONGEST_VALUE:
@@ -374,10 +393,11 @@ def append(kv: KeyValue, words: Words) -> Reply:
     return before + len(tail)
 
 
-@_generic("UNLINK", WRITE, words=(2, ANY), keys=ALL, rules=7, help="Removes keys, as DEL does")
-@_generic("DEL", WRITE, words=(2, ANY), keys=ALL, help="Removes keys and counts those that existed")
+@_generic("UNLINK key [key ...]", WRITE, words=(2, ANY), keys=ALL, rules=7, help="Removes keys, as DEL does")
+@_generic(
+    "DEL key [key ...]", WRITE, words=(2, ANY), keys=ALL, help="Removes keys and counts those that existed"
+)
 def delete(kv: KeyValue, words: Words) -> Reply:
-    """DEL key [key ...]"""
     removed = 0
     for key in words[1:]:
         if kv.remove(key) is not None:
@@ -385,29 +405,49 @@ def delete(kv: KeyValue, words: Words) -> Reply:
     return removed
 
 
-@_generic("EXPIRE", WRITE, words=(3, ANY), keys=ONE, help="Lets a key expire after a number of seconds")
+@_generic(
+    "EXPIRE key seconds [NX|XX|GT|LT]",
+    WRITE,
+    words=(3, ANY),
+    keys=ONE,
+    help="Lets a key expire after a number of seconds",
+)
 def expire(kv: KeyValue, words: Words) -> Reply:
-    """EXPIRE key seconds [NX | XX | GT | LT]"""
     return _expire(kv, words, kv.at_ms, 1000)
 
 
-@_generic("PEXPIRE", WRITE, words=(3, ANY), keys=ONE, help="Lets a key expire after a number of milliseconds")
+@_generic(
+    "PEXPIRE key milliseconds [NX|XX|GT|LT]",
+    WRITE,
+    words=(3, ANY),
+    keys=ONE,
+    help="Lets a key expire after a number of milliseconds",
+)
 def pexpire(kv: KeyValue, words: Words) -> Reply:
-    """PEXPIRE key milliseconds [NX | XX | GT | LT]"""
     return _expire(kv, words, kv.at_ms, 1)
 
 
-@_generic("EXPIREAT", WRITE, words=(3, ANY), keys=ONE, rules=7, help="Lets a key expire at a Unix time")
+@_generic(
+    "EXPIREAT key unix-time-seconds [NX|XX|GT|LT]",
+    WRITE,
+    words=(3, ANY),
+    keys=ONE,
+    rules=7,
+    help="Lets a key expire at a Unix time",
+)
 def expireat(kv: KeyValue, words: Words) -> Reply:
-    """EXPIREAT key unix-time-seconds [NX | XX | GT | LT]"""
     return _expire(kv, words, 0, 1000)
 
 
 @_generic(
-    "PEXPIREAT", WRITE, words=(3, ANY), keys=ONE, rules=7, help="Lets a key expire at a Unix time in ms"
+    "PEXPIREAT key unix-time-milliseconds [NX|XX|GT|LT]",
+    WRITE,
+    words=(3, ANY),
+    keys=ONE,
+    rules=7,
+    help="Lets a key expire at a Unix time in ms",
 )
 def pexpireat(kv: KeyValue, words: Words) -> Reply:
-    """PEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT]"""
     return _expire(kv, words, 0, 1)
 
 
@@ -424,15 +464,15 @@ def _expire(kv: KeyValue, words: Words, from_ms: int, unit_ms: int) -> Reply:
     return 1
 
 
-@_generic("PERSIST", WRITE, words=2, keys=ONE, help="Removes the expiry of a key")
+@_generic("PERSIST key", WRITE, words=2, keys=ONE, help="Removes the expiry of a key")
 def persist(kv: KeyValue, words: Words) -> Reply:
-    """PERSIST key"""
     return kv.keep_for_good(words[1])
 
 
-@_generic("RENAME", WRITE, words=3, keys=TWO, rules=7, help="Gives a key another name, with its expiry")
+@_generic(
+    "RENAME key newkey", WRITE, words=3, keys=TWO, rules=7, help="Gives a key another name, with its expiry"
+)
 def rename(kv: KeyValue, words: Words) -> Reply:
-    """RENAME key newkey"""
     _, key, new_key = words
     if key not in kv.values:
         return _NO_SUCH_KEY
@@ -442,9 +482,15 @@ def rename(kv: KeyValue, words: Words) -> Reply:
     return OK
 
 
-@_generic("RENAMENX", WRITE, words=3, keys=TWO, rules=7, help="Gives a key another name, if no key has that")
+@_generic(
+    "RENAMENX key newkey",
+    WRITE,
+    words=3,
+    keys=TWO,
+    rules=7,
+    help="Gives a key another name, if no key has that",
+)
 def renamenx(kv: KeyValue, words: Words) -> Reply:
-    """RENAMENX key newkey"""
     if words[1] not in kv.values:
         return _NO_SUCH_KEY
     if words[2] in kv.values:
@@ -453,9 +499,15 @@ def renamenx(kv: KeyValue, words: Words) -> Reply:
     return 1
 
 
-@_generic("COPY", WRITE, words=(3, ANY), keys=TWO, rules=7, help="Copies a value, with its expiry")
+@_generic(
+    "COPY source destination [DB destination-db] [REPLACE]",
+    WRITE,
+    words=(3, ANY),
+    keys=TWO,
+    rules=7,
+    help="Copies a value, with its expiry",
+)
 def copy(kv: KeyValue, words: Words) -> Reply:
-    """COPY source destination [DB 0] [REPLACE]"""
     source, destination, replaces = words[1], words[2], copy_replaces(words[3:])
     if source == destination:
         return Error("ERR source and destination objects are the same")
@@ -469,10 +521,22 @@ def _copy(kv: KeyValue, source: bytes, destination: bytes) -> None:
     kv.put_until(destination, kv.values[source], kv.expiries.get(source))
 
 
-@_server("FLUSHDB", WRITE, words=(1, ANY), admin=True, rules=7, help="Removes all keys, as FLUSHALL does")
-@_server("FLUSHALL", WRITE, words=(1, ANY), admin=True, help="Removes all keys; followers and rewards stay")
+@_server(
+    "FLUSHDB [ASYNC|SYNC]",
+    WRITE,
+    words=(1, ANY),
+    admin=True,
+    rules=7,
+    help="Removes all keys, as FLUSHALL does",
+)
+@_server(
+    "FLUSHALL [ASYNC|SYNC]",
+    WRITE,
+    words=(1, ANY),
+    admin=True,
+    help="Removes all keys; followers and rewards stay",
+)
 def flushall(kv: KeyValue, words: Words) -> Reply:
-    """FLUSHALL [ASYNC | SYNC]"""
     if len(words) > 2 or (len(words) == 2 and words[1].upper() not in (b"ASYNC", b"SYNC")):
         return SYNTAX_ERROR
     if len(kv.values) <= _FEW_KEYS:
@@ -488,30 +552,27 @@ def flushall(kv: KeyValue, words: Words) -> Reply:
 # --- reads ---
 
 
-@_string("GET", READ, words=2, keys=ONE, help="Answers the value of a key")
+@_string("GET key", READ, words=2, keys=ONE, help="Answers the value of a key")
 def get(kv: KeyValue, words: Words) -> Reply:
-    """GET key"""
     return kv.visible(words[1])
 
 
-@_string("MGET", READ, words=(2, ANY), keys=ALL, help="Answers the values of several keys")
+@_string("MGET key [key ...]", READ, words=(2, ANY), keys=ALL, help="Answers the values of several keys")
 def mget(kv: KeyValue, words: Words) -> Reply:
-    """MGET key [key ...]"""
     found = [kv.visible(key) for key in words[1:]]
     if sum([len(value) for value in found if value is not None]) > LONGEST_VALUE:
         return ANSWER_TOO_LARGE
     return [*found]
 
 
-@_string("STRLEN", READ, words=2, keys=ONE, help="Answers the length of a value in bytes")
+@_string("STRLEN key", READ, words=2, keys=ONE, help="Answers the length of a value in bytes")
 def strlen(kv: KeyValue, words: Words) -> Reply:
-    """STRLEN key"""
     return len(kv.visible(words[1]) or b"")
 
 
-@_string("GETRANGE", READ, words=4, keys=ONE, rules=7, help="Answers a part of a value")
+@_string("GETRANGE key start end", READ, words=4, keys=ONE, rules=7, help="Answers a part of a value")
 def getrange(kv: KeyValue, words: Words) -> Reply:
-    """GETRANGE key start end: both belong to the part; negative ones count from the value's end"""
+    """Start and end belong to the part; negative ones count from the value's end."""
     start, end, value = integer(words[2]), integer(words[3]), kv.visible(words[1]) or b""
     if end < start < 0:
         return b""
@@ -519,40 +580,45 @@ def getrange(kv: KeyValue, words: Words) -> Reply:
     return value[first : min(last + 1, len(value))]
 
 
-@_generic("TOUCH", READ, words=(2, ANY), keys=ALL, rules=7, help="Counts the keys that exist, as EXISTS does")
-@_generic("EXISTS", READ, words=(2, ANY), keys=ALL, help="Counts the keys that exist")
+@_generic(
+    "TOUCH key [key ...]",
+    READ,
+    words=(2, ANY),
+    keys=ALL,
+    rules=7,
+    help="Counts the keys that exist, as EXISTS does",
+)
+@_generic("EXISTS key [key ...]", READ, words=(2, ANY), keys=ALL, help="Counts the keys that exist")
 def exists(kv: KeyValue, words: Words) -> Reply:
-    """EXISTS key [key ...]: a key named twice counts twice"""
+    """A key named twice counts twice."""
     return sum(kv.visible(key) is not None for key in words[1:])
 
 
-@_generic("TYPE", READ, words=2, keys=ONE, help="Answers the type of a key: string or none")
+@_generic("TYPE key", READ, words=2, keys=ONE, help="Answers the type of a key: string or none")
 def type_of(kv: KeyValue, words: Words) -> Reply:
-    """TYPE key"""
     return _NONE if kv.visible(words[1]) is None else _STRING
 
 
-@_generic("TTL", READ, words=2, keys=ONE, help="Answers the seconds a key has left")
+@_generic("TTL key", READ, words=2, keys=ONE, help="Answers the seconds a key has left")
 def ttl(kv: KeyValue, words: Words) -> Reply:
-    """TTL key: seconds, rounded; -1 without expiry, -2 without key"""
+    """Rounded; -1 without expiry, -2 without key."""
     return _seconds(kv.left_ms(words[1]))
 
 
-@_generic("PTTL", READ, words=2, keys=ONE, help="Answers the milliseconds a key has left")
+@_generic("PTTL key", READ, words=2, keys=ONE, help="Answers the milliseconds a key has left")
 def pttl(kv: KeyValue, words: Words) -> Reply:
-    """PTTL key"""
     return kv.left_ms(words[1])
 
 
-@_generic("EXPIRETIME", READ, words=2, keys=ONE, rules=7, help="Answers the Unix time at which a key expires")
+@_generic(
+    "EXPIRETIME key", READ, words=2, keys=ONE, rules=7, help="Answers the Unix time at which a key expires"
+)
 def expiretime(kv: KeyValue, words: Words) -> Reply:
-    """EXPIRETIME key"""
     return _seconds(kv.expires_at(words[1]))
 
 
-@_generic("PEXPIRETIME", READ, words=2, keys=ONE, rules=7, help="Answers when a key expires, in Unix ms")
+@_generic("PEXPIRETIME key", READ, words=2, keys=ONE, rules=7, help="Answers when a key expires, in Unix ms")
 def pexpiretime(kv: KeyValue, words: Words) -> Reply:
-    """PEXPIRETIME key"""
     return kv.expires_at(words[1])
 
 
@@ -567,9 +633,8 @@ def dbsize(kv: KeyValue, _words: Words) -> Reply:
     return len(kv.values) - hidden
 
 
-@_generic("KEYS", READ, words=2, slow=True, help="Answers all keys that match a pattern")
+@_generic("KEYS pattern", READ, words=2, slow=True, help="Answers all keys that match a pattern")
 def keys(kv: KeyValue, words: Words) -> Reply:
-    """KEYS pattern"""
     return _matching(kv, list(kv.values), words[1])
 
 
@@ -578,9 +643,15 @@ def _many_wanted(words: Words) -> bool:
     return any(len(word) > 3 and word.isdigit() for word in words[2:])
 
 
-@_generic("SCAN", READ, words=(2, ANY), slow=_many_wanted, help="Walks through the keys a page at a time")
+@_generic(
+    "SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]",
+    READ,
+    words=(2, ANY),
+    slow=_many_wanted,
+    help="Walks through the keys a page at a time",
+)
 def scan(kv: KeyValue, words: Words) -> Reply:
-    """SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]: see machine/keys.py"""
+    """See machine/keys.py for the cursor."""
     cursor = words[1]
     if not cursor.isdigit() or len(cursor) > 20 or int(cursor) > _LARGEST_CURSOR:
         return Error("ERR invalid cursor")

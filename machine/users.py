@@ -69,9 +69,11 @@ _acl = partial(
 )
 
 
-@_acl("ACL SETUSER", check=_check_set, help="Makes or changes a user of the whole cluster")
+@_acl(
+    "ACL SETUSER username [rule ...]", check=_check_set, help="Makes or changes a user of the whole cluster"
+)
 def set_user(table: UserTable, words: Words) -> Reply:
-    """ACL SETUSER name [rule ...]: all of the rules, or none."""
+    """Takes all of the rules, or none."""
     if error := _check_set(words):
         return error
     name = words[2].decode()
@@ -93,9 +95,13 @@ def set_user(table: UserTable, words: Words) -> Reply:
     return OK
 
 
-@_acl("ACL DELUSER", check=_check_delete, help="Deletes users of the cluster, and ends their connections")
+@_acl(
+    "ACL DELUSER username [username ...]",
+    check=_check_delete,
+    help="Deletes users of the cluster, and ends their connections",
+)
 def delete_users(table: UserTable, words: Words) -> Reply:
-    """ACL DELUSER name [name ...]: how many there were."""
+    """Answers how many there were."""
     if error := _check_delete(words):
         return error
     gone = [name for name in map(bytes.decode, words[2:]) if table.lines.pop(name, None) is not None]

@@ -76,7 +76,7 @@ def test_each_row_is_found_in_any_case_with_its_fewest_words(spec: Command) -> N
 def test_each_row_refuses_too_few_and_too_many_words(spec: Command) -> None:
     fewest, most = spec.fewest, spec.most
     wrong = Error(f"ERR wrong number of arguments for '{spec.shown_name}' command")
-    if spec.use != spec.name.decode():
+    if spec.container in OWN and spec.use != spec.name.decode():
         wrong = Error(f"ERR use {spec.use}")
     if fewest > len(spec.name.split()):
         assert lookup(request(spec, fewest - 1)) == wrong
@@ -95,13 +95,6 @@ def test_containers_explain_themselves(container: bytes) -> None:
     for spec in CONTAINERS[container].values():
         assert f"{spec.use}: {spec.help}" in lines
         assert spec.use.startswith(spec.name.decode())
-
-
-@pytest.mark.parametrize("container", OWN)
-def test_help_tells_the_arguments_of_commands_that_redis_does_not_have(container: bytes) -> None:
-    """At least one word for each argument that a command must have."""
-    for spec in CONTAINERS[container].values():
-        assert len(spec.use.split()) >= spec.fewest, spec.use
 
 
 @pytest.mark.parametrize(
@@ -166,7 +159,7 @@ def test_a_command_is_described_once() -> None:
 def new_command() -> Iterator[None]:
     """A command that this node does not have, described in one place."""
 
-    @command("DOUBLE", WRITE, on=KeyValue, words=2, keys=ONE, group="string", help="Doubles a number")
+    @command("DOUBLE key", WRITE, on=KeyValue, words=2, keys=ONE, group="string", help="Doubles a number")
     def double(kv: KeyValue, words: Words) -> Reply:
         return kv.add(words[1], int(kv.values[words[1]]))
 

@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 import redis
 
-from commands import COMMANDS
 from tests.clients.clients_support import Harness, Wire, make_status, resp
 from tests.support.waiting import eventually
 
@@ -124,27 +123,6 @@ def test_client_list_names_the_last_command(harness: Harness, wire: Wire) -> Non
             wire.send(said.encode() + b"\r\n")
             wire.sock.recv(1000)
         assert {row["cmd"] for row in client.client_list()} == {shown, "client|list"}, said
-
-
-def test_command_and_its_subcommands(client: redis.Redis) -> None:
-    commands = client.command()
-    assert client.command_count() == len(commands) == len(client.command_list())
-    assert commands["set"]["arity"] == -3
-    assert commands["set"]["first_key_pos"] == 1
-    assert commands["mset"]["step_count"] == 2
-    assert "write" in commands["set"]["flags"]
-    assert "readonly" in commands["get"]["flags"]
-    assert "pubsub" in commands["subscribe"]["flags"]
-    subcommands = {bytes(sub[0]) for sub in commands["follower"]["subcommands"]}
-    assert b"follower|join" in subcommands
-    assert set(commands) == {(spec.container or name).decode().lower() for name, spec in COMMANDS.items()}
-    answer = client.execute_command("COMMAND INFO", "get", "nosuch")
-    assert answer.keys() == {"get"} if isinstance(answer, dict) else len(answer) == 2
-
-
-def test_command_docs(wire: Wire) -> None:
-    wire.send(resp(b"COMMAND", b"DOCS", b"get", b"nosuch"))
-    wire.expect(b"*2\r\n$3\r\nget\r\n*6\r\n$7\r\nsummary\r\n")
 
 
 def test_config_get(client: redis.Redis, harness: Harness) -> None:

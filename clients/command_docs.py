@@ -1,0 +1,221 @@
+"""COMMAND and COMMAND DOCS: the descriptions of commands.py in the fields of Redis 7.
+
+Cluster clients find a command's keys by them, and redis-cli shows its syntax while one types. The arguments
+come from the description's `use`, which is written so:
+
+    NX                    a token: it is typed as it stands
+    seconds               a value; _TYPES has the names of those that are no plain strings, such as `key`
+    EX seconds            a token with its values, up to the next token
+    [GET]                 may be left out
+    NX|XX  all|outside    one of these tokens
+    NX | IFEQ value       one of these, as far as the brackets around them reach, or the whole
+    [channel ...]         any number of them
+    key [key ...]         one or more
+"""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from functools import cache, partial
+from typing import NamedTuple
+
+from clients.connection import Connection
+from commands import (
+    ANY,
+    COMMANDS,
+    CONNECTION,
+    CONTAINERS,
+    READ,
+    WRITE,
+    Command,
+    Reply,
+    Simple,
+    Words,
+    command,
+)
+from machine.arguments import SYNTAX_ERROR
+
+_server = partial(command, kind=CONNECTION, group="server")
+
+# --- A command's arguments ---
+
+_TYPES = {
+    **dict.fromkeys(("key", "newkey", "source", "destination"), "key"),
+    **dict.fromkeys(("unix-time-seconds", "unix-time-milliseconds"), "unix-time"),
+    **dict.fromkeys(("seconds", "milliseconds", "increment", "decrement", "start", "end"), "integer"),
+    **dict.fromkeys(("count", "cursor", "index", "numkeys", "protover", "bits", "client-id"), "integer"),
+    **dict.fromkeys(("n", "seq", "interval", "amount", "min", "from", "offset", "destination-db"), "integer"),
+    "pattern": "pattern",
+}
+
+
+class Argument(NamedTuple):
+    """One argument as COMMAND DOCS has it. parts: those of a "block" or a "oneof"."""
+
+    name: str
+    type: str
+    token: str = ""
+    optional: bool = False
+    multiple: bool = False
+    parts: tuple[Argument, ...] = ()
+
+
+def arguments(each: Command) -> tuple[Argument, ...]:
+    """The arguments that a command's `use` names. Raises ValueError if that is not in the notation."""
+    pieces = deque(re.findall(r"[\[\]]|[^\s\[\]]+", each.use[len(each.name) :]))
+    found = _choice(pieces) if pieces else ()
+    if pieces:
+        raise ValueError(f"{each.use}: {pieces[0]} stands where it cannot")
+    return found
+
+
+def _choice(pieces: deque[str]) -> tuple[Argument, ...]:
+    """Takes all up to the closing bracket."""
+    choices = [_sequence(pieces)]
+    while pieces and pieces[0] == "|":
+        pieces.popleft()
+        choices.append(_sequence(pieces))
+    return choices[0] if len(choices) == 1 else (_group("oneof", tuple(map(_as_one, choices))),)
+
+
+def _sequence(pieces: deque[str]) -> tuple[Argument, ...]:
+    """Takes arguments that follow each other."""
+    found: tuple[Argument, ...] = ()
+    while pieces and pieces[0] not in ("|", "]", "..."):
+        piece = pieces.popleft()
+        if piece == "[":
+            found = _with_brackets(found, pieces)
+        elif "|" in piece:
+            found += (_group("oneof", tuple(map(_token, piece.split("|")))),)
+        elif not piece.isupper():
+            found += (Argument(piece, _TYPES.get(piece, "string")),)
+        elif pieces and (pieces[0].islower() or "|" in pieces[0][1:]):
+            found += (_as_one(_sequence(pieces))._replace(token=piece),)
+        else:
+            found += (_token(piece),)
+    if not found:
+        raise ValueError(f"an argument is missing before {' '.join(pieces) or 'the end'}")
+    return found
+
+
+def _with_brackets(before: tuple[Argument, ...], pieces: deque[str]) -> tuple[Argument, ...]:
+    """Takes what stands in brackets, and adds it to the arguments before them."""
+    inside = _choice(pieces)
+    multiple = bool(pieces) and pieces[0] == "..."
+    if multiple:
+        pieces.popleft()
+    if not pieces or pieces.popleft() != "]":
+        raise ValueError("a closing bracket is missing")
+    if multiple and before[-len(inside) :] == inside:
+        return (*before[: -len(inside)], _as_one(inside)._replace(multiple=True))
+    return (*before, _as_one(inside)._replace(optional=True, multiple=multiple or _as_one(inside).multiple))
+
+
+def _token(word: str) -> Argument:
+    return Argument(word.lower(), "pure-token", word.upper())
+
+
+def _as_one(parts: tuple[Argument, ...]) -> Argument:
+    return parts[0] if len(parts) == 1 else _group("block", parts)
+
+
+def _group(kind: str, parts: tuple[Argument, ...]) -> Argument:
+    return Argument("-".join(part.token.lower() or part.name for part in parts), kind, parts=parts)
+
+
+# --- COMMAND DOCS ---
+
+
+@cache
+def _names() -> tuple[bytes, ...]:
+    """Commands of one word, and what commands of two begin with."""
+    return tuple(dict.fromkeys(each.container or name for name, each in COMMANDS.items()))
+
+
+@_server("COMMAND DOCS [command-name ...]", words=(2, ANY), help="Documents commands")
+def _command_docs(_connection: Connection, words: Words) -> Reply:
+    """A map that leaves out what does not exist."""
+    wanted = [word.upper() for word in words[2:]] or _names()
+    docs: dict[str, Reply] = {name.decode().lower(): _docs(name) for name in wanted if name in _names()}
+    return docs
+
+
+@cache
+def _docs(name: bytes) -> dict[str, Reply]:
+    subcommands = CONTAINERS.get(name, {})
+    if name in COMMANDS:
+        docs = _doc(COMMANDS[name])
+    else:
+        group = next(iter(subcommands.values())).group
+        docs = {"summary": f"The {name.decode()} commands", "since": "1.0.0", "group": group}
+    if subcommands:
+        docs["subcommands"] = {each.shown_name: _doc(each) for each in subcommands.values()}
+    return docs
+
+
+def _doc(each: Command) -> dict[str, Reply]:
+    doc: dict[str, Reply] = {"summary": each.help, "since": "1.0.0", "group": each.group}
+    if found := arguments(each):
+        doc["arguments"] = [_argument_doc(argument) for argument in found]
+    return doc
+
+
+def _argument_doc(argument: Argument) -> Reply:
+    doc: dict[str, Reply] = {"name": argument.name, "type": argument.type}
+    if argument.type == "key":
+        doc["key_spec_index"] = 0
+    if argument.token:
+        doc["token"] = argument.token
+    flags: list[Reply] = [Simple(flag) for flag in ("optional", "multiple") if getattr(argument, flag)]
+    if flags:
+        doc["flags"] = flags
+    if argument.parts:
+        doc["arguments"] = [_argument_doc(part) for part in argument.parts]
+    return doc
+
+
+# --- COMMAND ---
+
+_FLAGS = {READ: "readonly", WRITE: "write"}
+
+
+@_server("COMMAND", words=(1, ANY), help="Describes every command")
+def _command(_connection: Connection, _words: Words) -> Reply:
+    return [_entry(name) for name in _names()]
+
+
+@_server("COMMAND COUNT", words=2, help="Answers the number of commands")
+def _command_count(_connection: Connection, _words: Words) -> Reply:
+    return len(_names())
+
+
+@_server("COMMAND LIST", words=(2, ANY), help="Lists the names of the commands")
+def _command_list(_connection: Connection, words: Words) -> Reply:
+    """Filters are not supported."""
+    if len(words) > 2:
+        return SYNTAX_ERROR
+    return [name.decode().lower() for name in _names()]
+
+
+@_server("COMMAND INFO [command-name ...]", words=(2, ANY), help="Describes the commands named, or all")
+def _command_info(_connection: Connection, words: Words) -> Reply:
+    """Null for what does not exist."""
+    wanted = [word.upper() for word in words[2:]] or _names()
+    return [_entry(name) if name in _names() else None for name in wanted]
+
+
+@cache
+def _entry(name: bytes) -> Reply:
+    """What COMMAND INFO says of one of them: Redis 7's ten fields."""
+    subcommands: list[Reply] = [_fields(each, []) for each in CONTAINERS.get(name, {}).values()]
+    if name in COMMANDS:
+        return _fields(COMMANDS[name], subcommands)
+    return [name.decode().lower(), -2, [], 0, 0, 0, [], [], [], subcommands]
+
+
+def _fields(each: Command, subcommands: list[Reply]) -> Reply:
+    flags: list[Reply] = [Simple(_FLAGS[each.kind])] if each.kind in _FLAGS else []
+    if each.group == "pubsub":
+        flags.append(Simple("pubsub"))
+    return [each.shown_name, each.arity, flags, *each.keys, [], [], [], subcommands]

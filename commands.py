@@ -119,6 +119,7 @@ class Command(NamedTuple):
     at_once: bool
     subscribed: bool
     rules: int
+    calls: Callable[[Words], list[Words]] | None
 
     @property
     def container(self) -> bytes | None:
@@ -176,6 +177,7 @@ def command(
     at_once: bool = False,
     subscribed: bool = False,
     rules: int = 1,
+    calls: Callable[[Words], list[Words]] | None = None,
 ) -> Callable[[_Function], _Function]:
     """Describes the command that the function below carries out.
 
@@ -198,6 +200,8 @@ def command(
     subscribed: a RESP2 client may say it while it is subscribed.
     rules: the version that brought this read or write (machine/rules.py). Before all nodes know it, it is
     refused.
+    calls(words): the commands that a script carries out, each with a key. A user needs the right to these, in
+    the place of `reach`.
     """
     name = " ".join(
         [word for word in use.split()[:2] if word.strip("~").isalpha() and word.isupper()]
@@ -211,7 +215,7 @@ def command(
         _note(
             Command(
                 name, use, kind, function, on, fewest, most, keys, reach, admin, group, help, slow, check,
-                nested, alone, quick, at_once, subscribed, rules,
+                nested, alone, quick, at_once, subscribed, rules, calls,
             )
         )  # fmt: skip
         return function

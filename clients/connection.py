@@ -23,6 +23,7 @@ from clients.request import Request
 from clients.resp import OK_BYTES, RequestParser
 from clients.subscriptions import Subscriptions
 from commands import PLAIN, Command, Error, Reply, Words, lookup
+from machine.script_table import UNKNOWN
 from runtime.sockets import Poller, Stream, send, send_waiting
 from security.quiet_log import QuietLog
 from security.tls import TlsSocket
@@ -300,7 +301,7 @@ class ServerState:
         meter.bytes_out += connection.answered_bytes
         for answer in answers:
             if answer is not OK_BYTES:
-                self._note_kinds(answers, reads=request is not None and not request.writes)
+                self._note_kinds(connection, answers, reads=request is not None and not request.writes)
                 break
         if request is None:
             return
@@ -312,8 +313,9 @@ class ServerState:
         if took_s >= SLOW_S:
             self._note_slow(connection, request.commands[0], took_s)
 
-    def _note_kinds(self, answers: list[bytes], reads: bool) -> None:
-        """Counts errors, and of reads how many found something."""
+    def _note_kinds(self, connection: Connection, answers: list[bytes], reads: bool) -> None:
+        """Counts errors, and of reads how many found something. Logs an unknown script: some libraries hide
+        that error from their users."""
         meter = self.meter
         for answer in answers:
             if not answer:
@@ -321,6 +323,8 @@ class ServerState:
             kind = answer[0]
             if kind == _MINUS:
                 meter.failed(answer)
+                if answer.startswith(_UNKNOWN_SCRIPT):
+                    self.warn("script", connection.address, f"was answered: {answer[1:].decode().strip()}")
             elif reads and kind in (_DOLLAR, _UNDERSCORE):
                 if kind == _DOLLAR and answer[1] != _MINUS:
                     meter.hits += 1
@@ -346,6 +350,7 @@ class ServerState:
 _MINUS: Final = ord("-")
 _DOLLAR: Final = ord("$")
 _UNDERSCORE: Final = ord("_")
+_UNKNOWN_SCRIPT: Final = f"-{UNKNOWN} ".encode()
 
 
 def name_of(words: Words) -> bytes:

@@ -31,6 +31,7 @@ from commands import (
     integer,
     shown,
 )
+from machine import script_table
 from machine.arguments import SYNTAX_ERROR
 from security.ports import most_clients
 from security.users import WRONG_PASS, User
@@ -286,6 +287,27 @@ def _hello(connection: Connection, words: Words) -> Reply:
         "role": "master" if leads else "replica",
         "modules": [],
     }
+
+
+# --- SCRIPT: every node has all scripts of machine/script_table.py, and takes no others ---
+
+_scripting = partial(command, kind=CONNECTION, group="scripting")
+
+
+@_scripting("SCRIPT LOAD script", words=3, help="Answers the SHA-1 of a known script")
+def _script_load(_connection: Connection, words: Words) -> Reply:
+    sha = script_table.sha_of(words[2])
+    return sha if sha in script_table.KNOWN else script_table.unknown(sha)
+
+
+@_scripting("SCRIPT EXISTS sha1 [sha1 ...]", words=(3, ANY), help="Tells which scripts are known")
+def _script_exists(_connection: Connection, words: Words) -> Reply:
+    return [int(sha.lower() in script_table.KNOWN) for sha in words[2:]]
+
+
+@_scripting("SCRIPT FLUSH [ASYNC|SYNC]", words=(2, ANY), help="Accepted; the known scripts stay known")
+def _script_flush(_connection: Connection, words: Words) -> Reply:
+    return OK if b" ".join(words[2:]).upper() in (b"", b"ASYNC", b"SYNC") else SYNTAX_ERROR
 
 
 # --- The node, as Redis tools ask ---

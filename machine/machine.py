@@ -36,7 +36,7 @@ from commands import (
 )
 from ledger import pages, payouts, rewards  # noqa: F401  # they and what they import describe the ledger's commands
 from ledger.state import Context, Ledger
-from machine import snapshot
+from machine import script_table, snapshot
 from machine.rules import FIRST, NEWEST, OtherReleaseError
 from machine.sessions import (
     SessionTable,
@@ -315,6 +315,19 @@ def once(machine: Machine, words: Words) -> Reply:
     (reply,) = machine.run_inside([inner])
     machine.sessions.keep(session, number, mark, reply, now_ms)
     return reply
+
+
+_scripting = partial(
+    command, on=Machine, words=(3, ANY), calls=script_table.calls, group="scripting", rules=7
+)
+
+
+@_scripting("EVAL script numkeys [key ...] [arg ...]", WRITE, help="Does what a known script does")
+@_scripting(
+    "EVALSHA sha1 numkeys [key ...] [arg ...]", WRITE, help="Does what the script with this SHA-1 does"
+)
+def evaluate(machine: Machine, words: Words) -> Reply:
+    return script_table.run(machine.kv, machine.rules, words)
 
 
 _internal = partial(command, on=Machine, group="internal")

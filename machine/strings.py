@@ -25,6 +25,7 @@ from commands import (
     TWO,
     WRITE,
     Error,
+    RefusedError,
     Reply,
     Simple,
     Words,
@@ -159,8 +160,8 @@ class KeyValue:
         self.changed[key] = self.entry
         return 1
 
-    def add(self, key: bytes, amount: int) -> Reply:
-        """INCR and its like."""
+    def add(self, key: bytes, amount: int) -> int:
+        """INCR and its like. Raises RefusedError."""
         before = self.values.get(key)
         if before is None:
             self.index.add(key)
@@ -168,7 +169,7 @@ class KeyValue:
         else:
             after = integer(before) + amount
             if not LEAST <= after <= MOST:
-                return _OVERFLOW
+                raise RefusedError(_OVERFLOW)
         self.values[key] = b"%d" % after
         self.changed[key] = self.entry
         return after

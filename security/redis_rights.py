@@ -5,7 +5,7 @@ not leave a user with FLUSHALL. `ACL CAT` and `COMMAND LIST` of a newer server t
 """
 
 _NAMES = """
-@array @bitmap @blocking @geo @hash @hyperloglog @list @scripting @set @sortedset @stream acl|save
+@array @bitmap @blocking @geo @hash @hyperloglog @list @set @sortedset @stream acl|save
 arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset
 arnext arop arring arscan arseek arset bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove
 blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin client|caching client|capa client|getredir
@@ -17,7 +17,7 @@ cluster|getkeysinslot cluster|getslotmigrations cluster|links cluster|meet clust
 cluster|migration cluster|myshardid cluster|replicas cluster|replicate cluster|reset cluster|saveconfig
 cluster|set-config-epoch cluster|setslot cluster|slaves cluster|slot-stats cluster|syncslots commandlog
 commandlog|get commandlog|help commandlog|len commandlog|reset command|getkeys command|getkeysandflags
-config|resetstat config|rewrite config|set debug delifeq digest dump eval eval_ro evalsha
+config|resetstat config|rewrite config|set debug delifeq digest dump eval_ro
 evalsha_ro failover fcall fcall_ro function function|delete function|dump
 function|flush function|help function|kill function|list function|load function|restore function|stats geoadd
 geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
@@ -31,7 +31,7 @@ module|unload monitor move msetex object object|encoding object|freq object|help
 object|refcount pfadd pfcount pfdebug pfmerge pfselftest psync publish pubsub
 pubsub|channels pubsub|help pubsub|numpat pubsub|numsub pubsub|shardchannels pubsub|shardnumsub randomkey
 replconf replicaof restore restore-asking role rpop rpoplpush rpush rpushx sadd save scard
-script script|debug script|exists script|flush script|help script|kill script|load script|show sdiff
+script|debug script|kill script|show sdiff
 sdiffstore setbit setrange shutdown sinter sintercard sinterstore sismember slaveof smembers
 smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe substr sunion sunionstore
 sunsubscribe swapdb sync trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks

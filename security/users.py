@@ -113,7 +113,7 @@ def _categories(each: Command) -> set[str]:
             found.add("keyspace")
         elif each.name.startswith(b"COMMAND"):
             found.add("connection")
-    if each.kind in (READ, WRITE) and each.container != b"ACL":
+    if each.kind in (READ, WRITE) and each.container != b"ACL" and each.calls is None:
         found.add(each.kind.value)
     if each.admin:
         found |= {"admin", "dangerous"}
@@ -217,18 +217,23 @@ class User:
         elif reach is Reach.FOLLOWER:
             return self._refuse_keys([b"follower:" + words[2]])
         elif reach is Reach.COMMAND:
-            inner = lookup(words[3:])
-            if isinstance(inner, Error):
-                return inner
-            if inner.reach is not Reach.COMMAND:  # thousands could stand in each other
-                return self.refusal(inner, words[3:])
-            return Denied(f"run the '{inner.shown_name}' command inside another", "command", inner.shown_name)
+            return self._refuse_inner(words[3:])
+        elif found.calls is not None:
+            return next(filter(None, (self.refusal(COMMANDS[w[0]], w) for w in found.calls(words))), None)
         elif reach is Reach.EVERYTHING:
             if self._keys != ["*"]:
                 return Denied(f"reach all keys (~*), as '{found.shown_name}' does", "key", "*")
         elif reach is not Reach.NOTHING:
             return self._refuse_channels(words[1:], literally=reach is Reach.PATTERNS)
         return None
+
+    def _refuse_inner(self, words: Words) -> Error | None:
+        inner = lookup(words)
+        if isinstance(inner, Error):
+            return inner
+        if inner.reach is not Reach.COMMAND:  # thousands could stand in each other
+            return self.refusal(inner, words)
+        return Denied(f"run the '{inner.shown_name}' command inside another", "command", inner.shown_name)
 
     def _refuse_keys(self, keys: Words) -> Error | None:
         if self._key_matchers is None:
@@ -277,7 +282,8 @@ def _may_say(rules: Sequence[str], each: Command) -> bool:
 
 @lru_cache(maxsize=128)  # many users have the same rules
 def _plain(rules: tuple[str, ...]) -> _Plain:
-    return {name: row for name, row in PLAIN.items() if _may_say(rules, COMMANDS[name.upper()])}
+    found = {name: COMMANDS[name.upper()] for name in PLAIN}
+    return {name: PLAIN[name] for name, each in found.items() if each.calls is None and _may_say(rules, each)}
 
 
 def checked_rule(word: str, *, in_file: bool = False) -> str:

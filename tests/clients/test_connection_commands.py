@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 import redis
+from redis.lock import Lock
 
 from tests.clients.clients_support import Harness, Wire, make_status, resp
 from tests.support.waiting import eventually
@@ -144,3 +145,17 @@ def test_time(client: redis.Redis) -> None:
 def test_key_slots_are_those_of_redis_py(wire: Wire, key: bytes) -> None:
     wire.send(resp(b"CLUSTER", b"KEYSLOT", key))
     wire.expect(b":%d\r\n" % redis.crc.key_slot(key))
+
+
+def test_the_known_scripts_are_always_loaded_and_no_others(
+    client: redis.Redis, caplog: pytest.LogCaptureFixture
+) -> None:
+    known = client.script_load(Lock.LUA_RELEASE_SCRIPT)
+    unknown = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
+    with pytest.raises(redis.ResponseError, match=f"unknown script {unknown}"):
+        client.script_load("return 1")
+    eventually(lambda: unknown in caplog.text, "a warning in the node's log", 5)
+    assert client.script_flush("ASYNC")
+    assert client.script_exists(known, unknown, known.upper()) == [True, False, True]
+    with pytest.raises(redis.ResponseError, match="syntax"):
+        client.execute_command("SCRIPT FLUSH", "ALL")

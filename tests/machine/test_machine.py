@@ -45,7 +45,7 @@ def test_an_entry_out_of_order_is_refused(index: int) -> None:
 @pytest.mark.parametrize(
     "words",
     [
-        [b"RENAME", b"a", b"b"],
+        [b"LPUSH", b"a", b"b"],
         [b""],
         [b"PING"],
         [b"FOLLOWER", b"FOO"],

@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 import yaml
+from redis.lock import Lock
 
 import raft.node  # noqa: F401  # with it all commands are known
 from commands import COMMANDS, Kind
@@ -32,6 +33,8 @@ ARGUMENTS: dict[str, list[str | int]] = {
     "INCRBY": ["n", 1], "DECRBY": ["n", 1], "INCR": ["n"], "DECR": ["n"], "APPEND": ["k", "v"],
     "ONCE": ["session", 1, "INCR", "n"], "SETEX": ["k", 9, "v"], "PSETEX": ["k", 9, "v"],
     "EXPIREAT": ["k", 9], "PEXPIREAT": ["k", 9], "GETRANGE": ["k", 0, 1], "COPY": ["k", "n"],
+    "EVAL": [Lock.LUA_RELEASE_SCRIPT, 1, "k", "v"],
+    "EVALSHA": ["4d15273b16b10c15e1d9202cbe93c959ab7d250b", 1, "n", 1],
 }  # fmt: skip
 
 

@@ -9,9 +9,11 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from redis.lock import Lock
 
 import raft.node  # noqa: F401  # all commands are known
 from commands import COMMANDS, CONNECTION, PLAIN, Command, Error, Reach
+from machine.script_table import sha_of
 from security.users import NO_AUTH, Denied, Refusals, User, Users, categories, permitted, read_users
 from tests.machine.machine_support import RealRedis
 from tests.saved_files import SAVED
@@ -39,6 +41,9 @@ def may(who: User, said: str) -> bool:
 def words_of(spec: Command) -> list[bytes]:
     """The shortest way to say it."""
     name = spec.name.split()
+    if spec.calls is not None:
+        script = Lock.LUA_RELEASE_SCRIPT.encode()
+        return [spec.name, script if spec.name == b"EVAL" else sha_of(script), b"1", b"1", b"1"]
     return name + [b"1"] * (spec.fewest - len(name))
 
 
@@ -262,7 +267,8 @@ def test_plain_holds_what_needs_no_closer_look_and_nothing_else() -> None:
     assert reader.plain.keys() == {name for name in PLAIN if COMMANDS[name.upper()].kind.value == "read"}
     for who in (reader, user("~* +@all -get"), user("~* +get +set")):
         for name, (fewest, _, _) in PLAIN.items():
-            assert (name in who.plain) == isinstance(permitted(who, [name, *[b"1"] * (fewest - 1)]), Command)
+            found = permitted(who, [name, *[b"1"] * (fewest - 1)])
+            assert (name in who.plain) == (isinstance(found, Command) and found.calls is None)
 
 
 # --- As Redis ---
@@ -331,9 +337,36 @@ def test_rights_mean_what_they_mean_to_redis(real_redis: RealRedis, rights: str)
             assert answer == b"OK", said
 
 
+UNLOCK = "EVALSHA c3f8721cbb97f72bc19e972846bd7aaf91901658"  # GET, DEL
+UNLOCK_ALL = "EVALSHA e4612211c9f8f51c257e26e056b0a654b3187242"
+CLEAR = "EVALSHA f2994557f1daca13bfef97c2a31ca4b174e031ca"  # KEYS, DEL
+
+
+@pytest.mark.parametrize(
+    ("rights", "said", "allowed"),
+    [
+        ("~a:* +@scripting +@read +@write", f"{UNLOCK} 1 a:1 token", True),
+        ("~a:* +@scripting +@read +@write", f"{UNLOCK} 1 b:1 a:token", False),
+        ("~a:* +@scripting +@read +@write", f"{UNLOCK_ALL} 2 a:1 b:1 token", False),
+        ("~a:* +@all", f"ONCE session 1 {UNLOCK.upper()} 1 b:1 token", False),
+        ("~* +@read +@write", f"{UNLOCK} 1 a token", False),
+        ("~* +@scripting +@read", f"{UNLOCK} 1 a token", False),
+        ("~* +@all -del", f"{UNLOCK} 1 a token", False),
+        ("~* +evalsha +get +del", f"{UNLOCK} 1 a token", True),
+        ("~a? +@all", f"{CLEAR} 1 a*", False),
+        ("~* +@all -keys", f"{CLEAR} 1 a*", False),
+        ("~* +@scripting +@read +@write", f"{CLEAR} 1 a*", True),
+        ("~lock:* +@all", "EVALSHA b121d3548d693116c3851b63befe947e49f28c7c 0", False),
+    ],
+)
+def test_a_script_needs_the_rights_to_what_it_does(rights: str, said: str, allowed: bool) -> None:
+    assert may(user(rights), said) is allowed
+    assert b"EVALSHA" not in user(rights).plain
+
+
 def test_categories_are_those_of_redis(real_redis: RealRedis) -> None:
     """Of commands that both have: what is fast differs, and what is for admins here may be for all there."""
-    for name in ("read", "write", "string", "keyspace", "transaction", "pubsub"):
+    for name in ("read", "write", "string", "keyspace", "transaction", "pubsub", "scripting"):
         theirs: Any = real_redis("ACL", "CAT", name)
         known = {each.decode() for each in theirs}
         ours = {each for each in categories()[name] if real_redis("COMMAND", "INFO", each) != [None]}

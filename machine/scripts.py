@@ -1,0 +1,377 @@
+"""What the Lua scripts of popular libraries do, written in Python: a node runs no code that a client sends.
+
+Each function answers what Redis answers when it runs the scripts that machine/script_table.py maps to it.
+Its docstring names the arguments. A wrong one is refused before anything changes, where Lua would stop half
+way. A function that was released never changes: a script that does something else gets a new one.
+
+Owner: the thread that applies entries.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from commands import LEAST, MOST, RefusedError, Reply, Words, glob_matcher, integer
+from machine.arguments import expiry_ms, invalid_expire_time
+from machine.strings import KeyValue, rename, set_value
+
+MOST_KEYS_TO_SEARCH = 100_000  # every node goes through all of them while it applies one entry
+_LONGEST_BACKOFF_MS = 2**53 - 1
+
+_Function = Callable[[KeyValue, Words, Words], Reply]
+
+
+class Script(NamedTuple):
+    """function(kv, keys, arguments). keys, arguments: how many it needs at least. calls: the commands that a
+    user must be allowed to say of each key."""
+
+    function: _Function
+    keys: int
+    arguments: int
+    calls: Words
+
+
+def _script(calls: bytes, *, keys: int = 1, arguments: int = 0) -> Callable[[_Function], Script]:
+    return lambda function: Script(function, keys, arguments, calls.split())
+
+
+def _after(kv: KeyValue, ms: int) -> int:
+    """The time at which a key expires that PEXPIRE gives so many milliseconds."""
+    if ms < LEAST or kv.at_ms + ms > MOST:
+        raise invalid_expire_time("pexpire")
+    return kv.at_ms + ms
+
+
+def _number(kv: KeyValue, key: bytes) -> int:
+    """A counter; 0 without key."""
+    return integer(kv.values.get(key, b"0"))
+
+
+# --- Delete if mine. A lock's value is its holder's token ---
+
+
+@_script(b"GET DEL", arguments=1)
+def delete_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """token"""
+    return _delete_mine(kv, keys[:1], arguments[0])
+
+
+@_script(b"GET DEL", keys=0, arguments=1)
+def delete_all_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """token"""
+    return _delete_mine(kv, keys, arguments[0])
+
+
+@_script(b"GET DEL", arguments=1)
+def delete_or_say_why(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """token. 0: done; 1: not mine. The list by which the script wakes those who wait is not written."""
+    return 1 - _delete_mine(kv, keys[:1], arguments[0])
+
+
+def _delete_mine(kv: KeyValue, keys: Words, token: bytes) -> int:
+    deleted = 0
+    for key in keys:
+        if kv.values.get(key) == token:
+            kv.remove(key)
+            deleted += 1
+    return deleted
+
+
+@_script(b"DEL")
+def delete_anyway(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
+    return int(kv.remove(keys[0]) is not None)
+
+
+@_script(b"KEYS DEL")
+def delete_matching(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
+    """The key is a pattern."""
+    return _delete_matching(kv, keys[0])
+
+
+@_script(b"KEYS DEL", keys=0)
+def delete_all_locks(kv: KeyValue, _keys: Words, _arguments: Words) -> Reply:
+    return _delete_matching(kv, b"lock:*")
+
+
+def _delete_matching(kv: KeyValue, pattern: bytes) -> int:
+    if len(kv.values) > MOST_KEYS_TO_SEARCH:
+        raise RefusedError(
+            f"ERR this script searches all keys, and there are more than {MOST_KEYS_TO_SEARCH}: "
+            "delete with SCAN and UNLINK"
+        )
+    matches = glob_matcher(pattern)
+    found = [key for key in kv.values if matches(key)]
+    for key in found:
+        kv.remove(key)
+    return len(found)
+
+
+# --- Renew if mine ---
+
+
+@_script(b"GET PEXPIRE", arguments=2)
+def renew_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """token ms"""
+    if kv.values.get(keys[0]) != arguments[0]:
+        return 0
+    kv.expire_at(keys[0], _after(kv, integer(arguments[1])))
+    return 1
+
+
+@_script(b"GET PEXPIRE", arguments=2)
+def renew_but_never_end(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """token ms. A time of 0 or less leaves the lock as it is."""
+    if kv.values.get(keys[0]) != arguments[0]:
+        return 0
+    if (ms := integer(arguments[1])) > 0:
+        kv.expire_at(keys[0], _after(kv, ms))
+    return 1
+
+
+@_script(b"GET PTTL PEXPIRE", arguments=3)
+def extend_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """token ms replace"""
+    ms = _extended_ms(kv, keys[0], arguments)
+    if ms is not None:
+        kv.expire_at(keys[0], _after(kv, ms))
+    return int(ms is not None)
+
+
+@_script(b"GET PTTL PEXPIRE", arguments=3)
+def extend_but_never_end(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """token ms replace"""
+    ms = _extended_ms(kv, keys[0], arguments)
+    if ms is not None and ms > 0:
+        kv.expire_at(keys[0], _after(kv, ms))
+    return int(ms is not None)
+
+
+def _extended_ms(kv: KeyValue, key: bytes, arguments: Words) -> int | None:
+    """How long a lock is to last: with replace = 0, ms more than it has left. None: it is another's, or it
+    never expires."""
+    left = kv.left_ms(key)
+    if kv.values.get(key) != arguments[0] or left < 0:
+        return None
+    return integer(arguments[1]) + (left if arguments[2] == b"0" else 0)
+
+
+@_script(b"GET TTL EXPIRE", arguments=2)
+def renew_or_say_why(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """token seconds. 0: done; 1: not mine; 2: it never expires."""
+    if kv.values.get(keys[0]) != arguments[0]:
+        return 1
+    if keys[0] not in kv.expiries:
+        return 2
+    kv.expire_at(keys[0], _after(kv, 1000 * integer(arguments[1])))
+    return 0
+
+
+@_script(b"GET SET", keys=0, arguments=2)
+def renew_if_all_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """token ms"""
+    return _take(kv, keys, arguments) if all(kv.values.get(key) == arguments[0] for key in keys) else 0
+
+
+@_script(b"GET PTTL", arguments=1)
+def time_left_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """token"""
+    return max(0, kv.left_ms(keys[0])) if kv.values.get(keys[0]) == arguments[0] else 0
+
+
+# --- Take if all are free; set on a condition ---
+
+
+@_script(b"EXISTS SET", keys=0, arguments=2)
+def take_if_all_free(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """token ms"""
+    return 0 if any(key in kv.values for key in keys) else _take(kv, keys, arguments)
+
+
+def _take(kv: KeyValue, keys: Words, arguments: Words) -> int:
+    for key in keys:
+        kv.put_until(key, arguments[0], expiry_ms((b"PX", arguments[1]), kv.at_ms, "set"))
+    return len(keys)
+
+
+def in_any_database(script: Script) -> Script:
+    """The same with a database's number as the first argument, which a Redis Cluster ignores as well."""
+
+    def function(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+        return script.function(kv, keys, arguments[1:])
+
+    return Script(function, script.keys, script.arguments + 1, script.calls)
+
+
+@_script(b"GET SET", arguments=2)
+def set_if_unchanged(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """new old [EX seconds | PX ms]"""
+    if kv.values.get(keys[0]) != arguments[1]:
+        return 0
+    return set_value(kv, [b"SET", keys[0], arguments[0], *(arguments[2:] if len(arguments) == 4 else [])])
+
+
+@_script(b"GET SET", arguments=1)
+def set_if_higher(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """number"""
+    number = integer(arguments[0])
+    if keys[0] in kv.values and _number(kv, keys[0]) >= number:
+        return None
+    kv.put_for_good(keys[0], arguments[0])
+    return number
+
+
+# --- Count, mostly with an expiry ---
+
+
+@_script(b"INCRBY", arguments=1)
+def count(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """amount"""
+    return kv.add(keys[0], integer(arguments[0]))
+
+
+@_script(b"EXISTS INCRBY", arguments=1)
+def count_if_there(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """amount"""
+    return kv.add(keys[0], integer(arguments[0])) if keys[0] in kv.values else None
+
+
+@_script(b"INCRBY EXPIRE", arguments=2)
+def count_from_zero(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """seconds amount. The time begins when the counter was 0."""
+    until, amount = _after(kv, 1000 * integer(arguments[0])), integer(arguments[1])
+    total = kv.add(keys[0], amount)
+    if total == amount:
+        kv.expire_at(keys[0], until)
+    return total
+
+
+@_script(b"INCRBY PEXPIRE", arguments=2)
+def count_from_one(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """amount ms. The time begins when the counter becomes 1."""
+    until = _after(kv, integer(arguments[1]))
+    total = kv.add(keys[0], integer(arguments[0]))
+    if total == 1:
+        kv.expire_at(keys[0], until)
+    return total
+
+
+@_script(b"SET INCRBY PTTL EXPIRE", arguments=2)
+def count_points(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """amount seconds. Answers the counter and the milliseconds that it has left, as do those below."""
+    until = expiry_ms((b"EX", arguments[1]), kv.at_ms, "set")
+    total = kv.add(keys[0], integer(arguments[0]))
+    if keys[0] not in kv.expiries:
+        kv.expire_at(keys[0], until)
+    return [total, kv.left_ms(keys[0])]
+
+
+@_script(b"INCR PTTL PEXPIRE", arguments=2)
+def hit(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """renew ms. With renew = 1 the time begins with every hit."""
+    return _hit(kv, keys[0], integer(arguments[1]), arguments[0] == b"1" or keys[0] not in kv.expiries)
+
+
+@_script(b"SET INCR PTTL PEXPIRE", arguments=2)
+def hit_or_begin(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """renew ms. A counter that never expires begins anew."""
+    if keys[0] in kv.expiries:
+        return _hit(kv, keys[0], integer(arguments[1]), arguments[0] == b"1")
+    return _begin(kv, keys[0], arguments[1])
+
+
+@_script(b"SET INCR PTTL", arguments=1)
+def hit_in_window(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """ms"""
+    return _hit(kv, keys[0], 0, False) if keys[0] in kv.expiries else _begin(kv, keys[0], arguments[0])
+
+
+@_script(b"INCR PTTL PEXPIRE", arguments=4)
+def hit_with_backoff(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """ms limit renew doubling. Each hit past the limit may renew the time, or else double it."""
+    ms, total = integer(arguments[0]), _number(kv, keys[0]) + 1
+    excess = total - integer(arguments[1])
+    if total == 1 or (excess > 0 and arguments[2] == b"true"):
+        return _hit(kv, keys[0], ms, True)
+    if excess > 0 and arguments[3] == b"true":
+        return _hit(kv, keys[0], min(ms << min(excess - 1, 53), _LONGEST_BACKOFF_MS), True)
+    return _hit(kv, keys[0], 0, False)
+
+
+def _hit(kv: KeyValue, key: bytes, ms: int, renews: bool) -> Reply:
+    until = _after(kv, ms)
+    total = kv.add(key, 1)
+    if not renews:
+        return [total, kv.left_ms(key)]
+    kv.expire_at(key, until)
+    return [total, ms]
+
+
+def _begin(kv: KeyValue, key: bytes, ms: bytes) -> Reply:
+    kv.put_until(key, b"1", expiry_ms((b"PX", ms), kv.at_ms, "set"))
+    return [1, kv.left_ms(key)]
+
+
+@_script(b"GET SET PTTL PEXPIRE", arguments=1)
+def take_hit_back(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """ms"""
+    key, total, left = keys[0], _number(kv, keys[0]), kv.left_ms(keys[0])
+    if total <= 0:
+        return [total, max(0, left)]
+    ms = left if left > 0 else integer(arguments[0])
+    kv.put_until(key, b"%d" % (total - 1), _after(kv, ms))
+    return [total - 1, ms]
+
+
+@_script(b"GET PTTL")
+def show_hits(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
+    return [_number(kv, keys[0]), max(0, kv.left_ms(keys[0]))]
+
+
+@_script(b"GET PTTL")
+def show_value(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
+    return [kv.values.get(keys[0]), kv.left_ms(keys[0])]
+
+
+# --- A sliding window: the keys count the window before and the current one, and last two windows each ---
+
+
+@_script(b"GET SET INCRBY EXISTS PTTL RENAME", keys=2, arguments=3)
+def count_in_sliding_window(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """limit seconds amount. The window before counts for the part of it that the sliding one still covers."""
+    before, current = keys[0], keys[1]
+    limit, window_ms, amount = integer(arguments[0]), _window_ms(kv, arguments[1]), integer(arguments[2])
+    if amount > limit:
+        return None
+    _slide(kv, before, current, window_ms)
+    used = _number(kv, before) * max(0, kv.left_ms(before)) // window_ms + _number(kv, current)
+    if used + amount > limit:
+        return None
+    if current in kv.values:
+        kv.add(current, amount)
+    else:
+        kv.put_until(current, arguments[2], kv.at_ms + 2 * window_ms)
+    return 1
+
+
+@_script(b"GET SET PTTL RENAME", keys=2, arguments=1)
+def show_sliding_window(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    """seconds"""
+    before, current = keys[0], keys[1]
+    _slide(kv, before, current, _window_ms(kv, arguments[0]))
+    return [kv.values.get(before), kv.left_ms(before), kv.values.get(current), kv.left_ms(current)]
+
+
+def _window_ms(kv: KeyValue, seconds: bytes) -> int:
+    ms = 1000 * integer(seconds)
+    if ms <= 0 or kv.at_ms + 2 * ms > MOST:
+        raise invalid_expire_time("set")
+    return ms
+
+
+def _slide(kv: KeyValue, before: bytes, current: bytes, window_ms: int) -> None:
+    """Once the current window is over, it becomes the one before."""
+    left = kv.left_ms(current)
+    if 0 < left < window_ms:
+        rename(kv, [b"RENAME", current, before])
+        kv.put_until(current, b"0", kv.at_ms + left + window_ms)

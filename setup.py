@@ -42,8 +42,8 @@ OLD_NAMES = "runtime/super_node.pth"
 # the options of such a class.
 COMPILED = (
     "clients/connection.py", "clients/port.py", "clients/request.py", "clients/resp.py",
-    "machine/keys.py", "machine/machine.py", "machine/script_table.py", "machine/scripts.py",
-    "machine/strings.py", "status/meter.py",
+    "machine/keys.py", "machine/keyspace.py", "machine/machine.py", "machine/script_table.py",
+    "machine/scripts.py", "machine/strings.py", "status/meter.py",
     "raft/node.py",
     "raft/core/core.py", "raft/core/election.py", "raft/core/log.py", "raft/core/reads.py",
     "raft/core/replication.py", "raft/core/state.py",

@@ -36,7 +36,7 @@ from commands import (
 )
 from ledger import pages, payouts, rewards  # noqa: F401  # they and what they import describe the ledger's commands
 from ledger.state import Context, Ledger
-from machine import script_table, snapshot
+from machine import keyspace, script_table, snapshot  # noqa: F401  # keyspace describes commands
 from machine.rules import FIRST, NEWEST, OtherReleaseError
 from machine.sessions import (
     SessionTable,

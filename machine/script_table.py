@@ -97,8 +97,8 @@ def run(kv: KeyValue, rules: int, words: Words) -> Reply:
         # Libraries send the text once they hear NOSCRIPT.
         return unknown(sha) if _has_text(words) else Error(f"NOSCRIPT No matching script: {_INSTEAD}")
     script, keys, arguments = known[0], words[3:first_argument], words[first_argument:]
-    if len(keys) < script.keys or len(arguments) < script.arguments:
-        return Error(f"ERR this script takes at least {script.keys} keys and {script.arguments} arguments")
+    if len(keys) < script.keys or len(arguments) < len(script.takes):
+        return Error(f"ERR this script takes at least {script.keys} keys and {len(script.takes)} arguments")
     return script.function(kv, keys, arguments)
 
 

@@ -1,8 +1,8 @@
 """What the Lua scripts of popular libraries do, written in Python: a node runs no code that a client sends.
 
 Each function answers what Redis answers when it runs the scripts that machine/script_table.py maps to it.
-Its docstring names the arguments. A wrong one is refused before anything changes, where Lua would stop half
-way. A function that was released never changes: a script that does something else gets a new one.
+A wrong argument is refused before anything changes, where Lua would stop half way. A function that was
+released never changes: a script that does something else gets a new one.
 
 Owner: the thread that applies entries.
 """
@@ -14,7 +14,8 @@ from typing import NamedTuple
 
 from commands import LEAST, MOST, RefusedError, Reply, Words, glob_matcher, integer
 from machine.arguments import expiry_ms, invalid_expire_time
-from machine.strings import KeyValue, rename, set_value
+from machine.keyspace import rename
+from machine.strings import KeyValue, set_value
 
 MOST_KEYS_TO_SEARCH = 100_000  # every node goes through all of them while it applies one entry
 _LONGEST_BACKOFF_MS = 2**53 - 1
@@ -23,17 +24,17 @@ _Function = Callable[[KeyValue, Words, Words], Reply]
 
 
 class Script(NamedTuple):
-    """function(kv, keys, arguments). keys, arguments: how many it needs at least. calls: the commands that a
-    user must be allowed to say of each key."""
+    """function(kv, keys, arguments). keys: how many it needs at least. takes: the names of its arguments.
+    calls: the commands that a user must be allowed to say of each key."""
 
     function: _Function
     keys: int
-    arguments: int
+    takes: list[str]
     calls: Words
 
 
-def _script(calls: bytes, *, keys: int = 1, arguments: int = 0) -> Callable[[_Function], Script]:
-    return lambda function: Script(function, keys, arguments, calls.split())
+def _script(calls: bytes, *, keys: int = 1, takes: str = "") -> Callable[[_Function], Script]:
+    return lambda function: Script(function, keys, takes.split(), calls.split())
 
 
 def _after(kv: KeyValue, ms: int) -> int:
@@ -51,21 +52,19 @@ def _number(kv: KeyValue, key: bytes) -> int:
 # --- Delete if mine. A lock's value is its holder's token ---
 
 
-@_script(b"GET DEL", arguments=1)
+@_script(b"GET DEL", takes="token")
 def delete_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """token"""
     return _delete_mine(kv, keys[:1], arguments[0])
 
 
-@_script(b"GET DEL", keys=0, arguments=1)
+@_script(b"GET DEL", keys=0, takes="token")
 def delete_all_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """token"""
     return _delete_mine(kv, keys, arguments[0])
 
 
-@_script(b"GET DEL", arguments=1)
+@_script(b"GET DEL", takes="token")
 def delete_or_say_why(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """token. 0: done; 1: not mine. The list by which the script wakes those who wait is not written."""
+    """0: done; 1: not mine. The list by which the script wakes those who wait is not written."""
     return 1 - _delete_mine(kv, keys[:1], arguments[0])
 
 
@@ -110,18 +109,17 @@ def _delete_matching(kv: KeyValue, pattern: bytes) -> int:
 # --- Renew if mine ---
 
 
-@_script(b"GET PEXPIRE", arguments=2)
+@_script(b"GET PEXPIRE", takes="token ms")
 def renew_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """token ms"""
     if kv.values.get(keys[0]) != arguments[0]:
         return 0
     kv.expire_at(keys[0], _after(kv, integer(arguments[1])))
     return 1
 
 
-@_script(b"GET PEXPIRE", arguments=2)
+@_script(b"GET PEXPIRE", takes="token ms")
 def renew_but_never_end(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """token ms. A time of 0 or less leaves the lock as it is."""
+    """A time of 0 or less leaves the lock as it is."""
     if kv.values.get(keys[0]) != arguments[0]:
         return 0
     if (ms := integer(arguments[1])) > 0:
@@ -129,18 +127,16 @@ def renew_but_never_end(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
     return 1
 
 
-@_script(b"GET PTTL PEXPIRE", arguments=3)
+@_script(b"GET PTTL PEXPIRE", takes="token ms replace")
 def extend_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """token ms replace"""
     ms = _extended_ms(kv, keys[0], arguments)
     if ms is not None:
         kv.expire_at(keys[0], _after(kv, ms))
     return int(ms is not None)
 
 
-@_script(b"GET PTTL PEXPIRE", arguments=3)
+@_script(b"GET PTTL PEXPIRE", takes="token ms replace")
 def extend_but_never_end(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """token ms replace"""
     ms = _extended_ms(kv, keys[0], arguments)
     if ms is not None and ms > 0:
         kv.expire_at(keys[0], _after(kv, ms))
@@ -156,9 +152,9 @@ def _extended_ms(kv: KeyValue, key: bytes, arguments: Words) -> int | None:
     return integer(arguments[1]) + (left if arguments[2] == b"0" else 0)
 
 
-@_script(b"GET TTL EXPIRE", arguments=2)
+@_script(b"GET TTL EXPIRE", takes="token seconds")
 def renew_or_say_why(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """token seconds. 0: done; 1: not mine; 2: it never expires."""
+    """0: done; 1: not mine; 2: it never expires."""
     if kv.values.get(keys[0]) != arguments[0]:
         return 1
     if keys[0] not in kv.expiries:
@@ -167,24 +163,21 @@ def renew_or_say_why(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
     return 0
 
 
-@_script(b"GET SET", keys=0, arguments=2)
+@_script(b"GET SET", keys=0, takes="token ms")
 def renew_if_all_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """token ms"""
     return _take(kv, keys, arguments) if all(kv.values.get(key) == arguments[0] for key in keys) else 0
 
 
-@_script(b"GET PTTL", arguments=1)
+@_script(b"GET PTTL", takes="token")
 def time_left_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """token"""
     return max(0, kv.left_ms(keys[0])) if kv.values.get(keys[0]) == arguments[0] else 0
 
 
 # --- Take if all are free; set on a condition ---
 
 
-@_script(b"EXISTS SET", keys=0, arguments=2)
+@_script(b"EXISTS SET", keys=0, takes="token ms")
 def take_if_all_free(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """token ms"""
     return 0 if any(key in kv.values for key in keys) else _take(kv, keys, arguments)
 
 
@@ -200,20 +193,19 @@ def in_any_database(script: Script) -> Script:
     def function(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
         return script.function(kv, keys, arguments[1:])
 
-    return Script(function, script.keys, script.arguments + 1, script.calls)
+    return Script(function, script.keys, ["database", *script.takes], script.calls)
 
 
-@_script(b"GET SET", arguments=2)
+@_script(b"GET SET", takes="new old")
 def set_if_unchanged(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """new old [EX seconds | PX ms]"""
+    """EX seconds or PX ms may follow."""
     if kv.values.get(keys[0]) != arguments[1]:
         return 0
     return set_value(kv, [b"SET", keys[0], arguments[0], *(arguments[2:] if len(arguments) == 4 else [])])
 
 
-@_script(b"GET SET", arguments=1)
+@_script(b"GET SET", takes="number")
 def set_if_higher(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """number"""
     number = integer(arguments[0])
     if keys[0] in kv.values and _number(kv, keys[0]) >= number:
         return None
@@ -224,21 +216,19 @@ def set_if_higher(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 # --- Count, mostly with an expiry ---
 
 
-@_script(b"INCRBY", arguments=1)
+@_script(b"INCRBY", takes="amount")
 def count(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """amount"""
     return kv.add(keys[0], integer(arguments[0]))
 
 
-@_script(b"EXISTS INCRBY", arguments=1)
+@_script(b"EXISTS INCRBY", takes="amount")
 def count_if_there(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """amount"""
     return kv.add(keys[0], integer(arguments[0])) if keys[0] in kv.values else None
 
 
-@_script(b"INCRBY EXPIRE", arguments=2)
+@_script(b"INCRBY EXPIRE", takes="seconds amount")
 def count_from_zero(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """seconds amount. The time begins when the counter was 0."""
+    """The time begins when the counter was 0."""
     until, amount = _after(kv, 1000 * integer(arguments[0])), integer(arguments[1])
     total = kv.add(keys[0], amount)
     if total == amount:
@@ -246,9 +236,9 @@ def count_from_zero(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
     return total
 
 
-@_script(b"INCRBY PEXPIRE", arguments=2)
+@_script(b"INCRBY PEXPIRE", takes="amount ms")
 def count_from_one(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """amount ms. The time begins when the counter becomes 1."""
+    """The time begins when the counter becomes 1."""
     until = _after(kv, integer(arguments[1]))
     total = kv.add(keys[0], integer(arguments[0]))
     if total == 1:
@@ -256,9 +246,9 @@ def count_from_one(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
     return total
 
 
-@_script(b"SET INCRBY PTTL EXPIRE", arguments=2)
+@_script(b"SET INCRBY PTTL EXPIRE", takes="amount seconds")
 def count_points(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """amount seconds. Answers the counter and the milliseconds that it has left, as do those below."""
+    """Answers the counter and the milliseconds that it has left, as do those below."""
     until = expiry_ms((b"EX", arguments[1]), kv.at_ms, "set")
     total = kv.add(keys[0], integer(arguments[0]))
     if keys[0] not in kv.expiries:
@@ -266,29 +256,28 @@ def count_points(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
     return [total, kv.left_ms(keys[0])]
 
 
-@_script(b"INCR PTTL PEXPIRE", arguments=2)
+@_script(b"INCR PTTL PEXPIRE", takes="renew ms")
 def hit(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """renew ms. With renew = 1 the time begins with every hit."""
+    """With renew = 1 the time begins with every hit."""
     return _hit(kv, keys[0], integer(arguments[1]), arguments[0] == b"1" or keys[0] not in kv.expiries)
 
 
-@_script(b"SET INCR PTTL PEXPIRE", arguments=2)
+@_script(b"SET INCR PTTL PEXPIRE", takes="renew ms")
 def hit_or_begin(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """renew ms. A counter that never expires begins anew."""
+    """A counter that never expires begins anew."""
     if keys[0] in kv.expiries:
         return _hit(kv, keys[0], integer(arguments[1]), arguments[0] == b"1")
     return _begin(kv, keys[0], arguments[1])
 
 
-@_script(b"SET INCR PTTL", arguments=1)
+@_script(b"SET INCR PTTL", takes="ms")
 def hit_in_window(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """ms"""
     return _hit(kv, keys[0], 0, False) if keys[0] in kv.expiries else _begin(kv, keys[0], arguments[0])
 
 
-@_script(b"INCR PTTL PEXPIRE", arguments=4)
+@_script(b"INCR PTTL PEXPIRE", takes="ms limit renew doubling")
 def hit_with_backoff(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """ms limit renew doubling. Each hit past the limit may renew the time, or else double it."""
+    """Each hit past the limit may renew the time, or else double it."""
     ms, total = integer(arguments[0]), _number(kv, keys[0]) + 1
     excess = total - integer(arguments[1])
     if total == 1 or (excess > 0 and arguments[2] == b"true"):
@@ -312,9 +301,8 @@ def _begin(kv: KeyValue, key: bytes, ms: bytes) -> Reply:
     return [1, kv.left_ms(key)]
 
 
-@_script(b"GET SET PTTL PEXPIRE", arguments=1)
+@_script(b"GET SET PTTL PEXPIRE", takes="ms")
 def take_hit_back(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """ms"""
     key, total, left = keys[0], _number(kv, keys[0]), kv.left_ms(keys[0])
     if total <= 0:
         return [total, max(0, left)]
@@ -336,9 +324,9 @@ def show_value(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
 # --- A sliding window: the keys count the window before and the current one, and last two windows each ---
 
 
-@_script(b"GET SET INCRBY EXISTS PTTL RENAME", keys=2, arguments=3)
+@_script(b"GET SET INCRBY EXISTS PTTL RENAME", keys=2, takes="limit seconds amount")
 def count_in_sliding_window(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """limit seconds amount. The window before counts for the part of it that the sliding one still covers."""
+    """The window before counts for the part of it that the sliding one still covers."""
     before, current = keys[0], keys[1]
     limit, window_ms, amount = integer(arguments[0]), _window_ms(kv, arguments[1]), integer(arguments[2])
     if amount > limit:
@@ -354,9 +342,8 @@ def count_in_sliding_window(kv: KeyValue, keys: Words, arguments: Words) -> Repl
     return 1
 
 
-@_script(b"GET SET PTTL RENAME", keys=2, arguments=1)
+@_script(b"GET SET PTTL RENAME", keys=2, takes="seconds")
 def show_sliding_window(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """seconds"""
     before, current = keys[0], keys[1]
     _slide(kv, before, current, _window_ms(kv, arguments[0]))
     return [kv.values.get(before), kv.left_ms(before), kv.values.get(current), kv.left_ms(current)]

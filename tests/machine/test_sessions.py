@@ -387,7 +387,7 @@ def test_what_changed_the_key_or_its_expiry_is_never_missed(
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(keys_module, "GENERATION_KEYS", generation)
         patch.setattr(keys_module, "_WEIGHED_AT_ONCE", 1)
-        patch.setattr("machine.strings._FEW_KEYS", few)
+        patch.setattr("machine.keyspace._FEW_KEYS", few)
         forgetful = Driver()
         check(forgetful, steps, watch_at, key, exact=False)
     check(Driver(), steps, watch_at, key, exact=True)

@@ -1,0 +1,293 @@
+"""Redis' commands for keys whatever their values: delete, expire, rename, look for. Deterministic.
+
+Owner: the thread that applies entries.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from commands import (
+    ALL,
+    ANY,
+    LEAST,
+    MOST,
+    OK,
+    ONE,
+    READ,
+    TWO,
+    WRITE,
+    Error,
+    Reply,
+    Simple,
+    Words,
+    command,
+    glob_matcher,
+    integer,
+)
+from machine.arguments import (
+    SYNTAX_ERROR,
+    copy_replaces,
+    expire_conditions,
+    invalid_expire_time,
+    scan_options,
+)
+from machine.strings import KeyValue
+
+_LARGEST_CURSOR = 2**64 - 1
+_FEW_KEYS = 1024  # FLUSHALL tells them apart from keys that did not exist
+
+_STRING, _NONE = Simple("string"), Simple("none")
+_NO_SUCH_KEY = Error("ERR no such key")
+
+_generic = partial(command, on=KeyValue, group="generic")
+_server = partial(command, on=KeyValue, group="server")
+
+
+# --- writes ---
+
+
+@_generic("UNLINK key [key ...]", WRITE, words=(2, ANY), keys=ALL, rules=7, help="Removes keys, as DEL does")
+@_generic(
+    "DEL key [key ...]", WRITE, words=(2, ANY), keys=ALL, help="Removes keys and counts those that existed"
+)
+def delete(kv: KeyValue, words: Words) -> Reply:
+    removed = 0
+    for key in words[1:]:
+        if kv.remove(key) is not None:
+            removed += 1
+    return removed
+
+
+@_generic(
+    "EXPIRE key seconds [NX|XX|GT|LT]",
+    WRITE,
+    words=(3, ANY),
+    keys=ONE,
+    help="Lets a key expire after a number of seconds",
+)
+def expire(kv: KeyValue, words: Words) -> Reply:
+    return _expire(kv, words, kv.at_ms, 1000)
+
+
+@_generic(
+    "PEXPIRE key milliseconds [NX|XX|GT|LT]",
+    WRITE,
+    words=(3, ANY),
+    keys=ONE,
+    help="Lets a key expire after a number of milliseconds",
+)
+def pexpire(kv: KeyValue, words: Words) -> Reply:
+    return _expire(kv, words, kv.at_ms, 1)
+
+
+@_generic(
+    "EXPIREAT key unix-time-seconds [NX|XX|GT|LT]",
+    WRITE,
+    words=(3, ANY),
+    keys=ONE,
+    rules=7,
+    help="Lets a key expire at a Unix time",
+)
+def expireat(kv: KeyValue, words: Words) -> Reply:
+    return _expire(kv, words, 0, 1000)
+
+
+@_generic(
+    "PEXPIREAT key unix-time-milliseconds [NX|XX|GT|LT]",
+    WRITE,
+    words=(3, ANY),
+    keys=ONE,
+    rules=7,
+    help="Lets a key expire at a Unix time in ms",
+)
+def pexpireat(kv: KeyValue, words: Words) -> Reply:
+    return _expire(kv, words, 0, 1)
+
+
+def _expire(kv: KeyValue, words: Words, from_ms: int, unit_ms: int) -> Reply:
+    key = words[1]
+    conditions = expire_conditions(words[3:])
+    duration_ms = integer(words[2]) * unit_ms
+    expires_at = from_ms + duration_ms
+    if duration_ms < LEAST or expires_at > MOST:
+        raise invalid_expire_time(words[0].decode().lower())
+    if key not in kv.values or not conditions.hold(expires_at, kv.expiries.get(key)):
+        return 0
+    kv.expire_at(key, expires_at)
+    return 1
+
+
+@_generic("PERSIST key", WRITE, words=2, keys=ONE, help="Removes the expiry of a key")
+def persist(kv: KeyValue, words: Words) -> Reply:
+    return kv.keep_for_good(words[1])
+
+
+@_generic(
+    "RENAME key newkey", WRITE, words=3, keys=TWO, rules=7, help="Gives a key another name, with its expiry"
+)
+def rename(kv: KeyValue, words: Words) -> Reply:
+    _, key, new_key = words
+    if key not in kv.values:
+        return _NO_SUCH_KEY
+    if key != new_key:
+        _copy(kv, key, new_key)
+        kv.remove(key)
+    return OK
+
+
+@_generic(
+    "RENAMENX key newkey",
+    WRITE,
+    words=3,
+    keys=TWO,
+    rules=7,
+    help="Gives a key another name, if no key has that",
+)
+def renamenx(kv: KeyValue, words: Words) -> Reply:
+    if words[1] not in kv.values:
+        return _NO_SUCH_KEY
+    if words[2] in kv.values:
+        return 0
+    rename(kv, words)
+    return 1
+
+
+@_generic(
+    "COPY source destination [DB destination-db] [REPLACE]",
+    WRITE,
+    words=(3, ANY),
+    keys=TWO,
+    rules=7,
+    help="Copies a value, with its expiry",
+)
+def copy(kv: KeyValue, words: Words) -> Reply:
+    source, destination, replaces = words[1], words[2], copy_replaces(words[3:])
+    if source == destination:
+        return Error("ERR source and destination objects are the same")
+    if source not in kv.values or (destination in kv.values and not replaces):
+        return 0
+    _copy(kv, source, destination)
+    return 1
+
+
+def _copy(kv: KeyValue, source: bytes, destination: bytes) -> None:
+    kv.put_until(destination, kv.values[source], kv.expiries.get(source))
+
+
+@_server(
+    "FLUSHDB [ASYNC|SYNC]",
+    WRITE,
+    words=(1, ANY),
+    admin=True,
+    rules=7,
+    help="Removes all keys, as FLUSHALL does",
+)
+@_server(
+    "FLUSHALL [ASYNC|SYNC]",
+    WRITE,
+    words=(1, ANY),
+    admin=True,
+    help="Removes all keys; followers and rewards stay",
+)
+def flushall(kv: KeyValue, words: Words) -> Reply:
+    if len(words) > 2 or (len(words) == 2 and words[1].upper() not in (b"ASYNC", b"SYNC")):
+        return SYNTAX_ERROR
+    if len(kv.values) <= _FEW_KEYS:
+        kv.changed.update(dict.fromkeys(kv.values, kv.entry))
+    else:
+        kv.changed = kv.versions.change_all(kv.entry)
+    kv.values.clear()
+    kv.expiry.clear()
+    kv.index.clear()
+    return OK
+
+
+# --- reads ---
+
+
+@_generic(
+    "TOUCH key [key ...]",
+    READ,
+    words=(2, ANY),
+    keys=ALL,
+    rules=7,
+    help="Counts the keys that exist, as EXISTS does",
+)
+@_generic("EXISTS key [key ...]", READ, words=(2, ANY), keys=ALL, help="Counts the keys that exist")
+def exists(kv: KeyValue, words: Words) -> Reply:
+    """A key named twice counts twice."""
+    return sum(kv.visible(key) is not None for key in words[1:])
+
+
+@_generic("TYPE key", READ, words=2, keys=ONE, help="Answers the type of a key: string or none")
+def type_of(kv: KeyValue, words: Words) -> Reply:
+    return _NONE if kv.visible(words[1]) is None else _STRING
+
+
+@_generic("TTL key", READ, words=2, keys=ONE, help="Answers the seconds a key has left")
+def ttl(kv: KeyValue, words: Words) -> Reply:
+    """Rounded; -1 without expiry, -2 without key."""
+    return _seconds(kv.left_ms(words[1]))
+
+
+@_generic("PTTL key", READ, words=2, keys=ONE, help="Answers the milliseconds a key has left")
+def pttl(kv: KeyValue, words: Words) -> Reply:
+    return kv.left_ms(words[1])
+
+
+@_generic(
+    "EXPIRETIME key", READ, words=2, keys=ONE, rules=7, help="Answers the Unix time at which a key expires"
+)
+def expiretime(kv: KeyValue, words: Words) -> Reply:
+    return _seconds(kv.expires_at(words[1]))
+
+
+@_generic("PEXPIRETIME key", READ, words=2, keys=ONE, rules=7, help="Answers when a key expires, in Unix ms")
+def pexpiretime(kv: KeyValue, words: Words) -> Reply:
+    return kv.expires_at(words[1])
+
+
+def _seconds(ms: int) -> int:
+    """Rounded; -1 and -2 stay as they are."""
+    return ms if ms < 0 else (ms + 500) // 1000
+
+
+@_server("DBSIZE", READ, words=1, help="Counts the keys")
+def dbsize(kv: KeyValue, _words: Words) -> Reply:
+    hidden = sum(at_ms <= kv.reader_ms for at_ms in kv.expiries.values()) if kv.hides_any() else 0
+    return len(kv.values) - hidden
+
+
+@_generic("KEYS pattern", READ, words=2, slow=True, help="Answers all keys that match a pattern")
+def keys(kv: KeyValue, words: Words) -> Reply:
+    return _matching(kv, list(kv.values), words[1])
+
+
+def _many_wanted(words: Words) -> bool:
+    """Whether SCAN is asked for 1,000 keys or more at once."""
+    return any(len(word) > 3 and word.isdigit() for word in words[2:])
+
+
+@_generic(
+    "SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]",
+    READ,
+    words=(2, ANY),
+    slow=_many_wanted,
+    help="Walks through the keys a page at a time",
+)
+def scan(kv: KeyValue, words: Words) -> Reply:
+    """See machine/keys.py for the cursor."""
+    cursor = words[1]
+    if not cursor.isdigit() or len(cursor) > 20 or int(cursor) > _LARGEST_CURSOR:
+        return Error("ERR invalid cursor")
+    pattern, count, of_type = scan_options(words[2:])
+    following, found = kv.index.page(int(cursor), count)
+    return [b"%d" % following, _matching(kv, found, pattern) if of_type == b"string" else []]
+
+
+def _matching(kv: KeyValue, keys: list[bytes], pattern: bytes) -> list[Reply]:
+    """Those of the keys that a read sees and that match a glob pattern."""
+    if kv.hides_any():
+        keys = [key for key in keys if not kv.hides(key)]
+    return [*keys] if pattern == b"*" else [*filter(glob_matcher(pattern), keys)]

@@ -84,6 +84,7 @@ class Reach(Enum):
     FOLLOWER = auto()  # the follower whose id is the third word
     CHANNELS = auto()  # the channels behind the name
     PATTERNS = auto()  # the same as patterns
+    MESSAGE = auto()  # the channel behind the name, on which it publishes the next word
     COMMAND = auto()  # what the command from the fourth word on needs
     EVERYTHING = auto()  # all keys: it tells of, or changes, what it does not name
     NOTHING = auto()

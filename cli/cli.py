@@ -75,9 +75,9 @@ class Client:
         if not isinstance(reply, list):
             return
         try:
-            if name in (b"UNSUBSCRIBE", b"PUNSUBSCRIBE"):  # a reply for each channel
+            if name in (b"UNSUBSCRIBE", b"PUNSUBSCRIBE", b"SUNSUBSCRIBE"):  # a reply for each channel
                 yield from (self.session.receive() for _ in words[2:])
-            while name in (b"SUBSCRIBE", b"PSUBSCRIBE"):
+            while name in (b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE"):
                 yield self.session.next_message()
         except LinkLost as error:
             raise CliError(f"node {self.session.member.id}: {error}. No more messages come") from error

@@ -109,6 +109,10 @@ def _stats(status: NodeStatus, server: ServerState) -> _Fields:
         "evicted_keys": 0,
         "keyspace_hits": meter.hits,
         "keyspace_misses": meter.misses,
+        "pubsub_channels": len(server.subscriptions.channels),
+        "pubsub_patterns": len(server.subscriptions.patterns),
+        "pubsubshard_channels": len(server.subscriptions.shards),
+        "pubsub_lost_messages": server.backend.mailbox.lost,
         "total_error_replies": sum(meter.errors.copy().values()),
     }
 

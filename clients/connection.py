@@ -19,6 +19,7 @@ from collections import deque
 from time import monotonic
 from typing import Final, Protocol
 
+from clients.mailbox import Mailbox
 from clients.request import Request
 from clients.resp import OK_BYTES, RequestParser
 from clients.subscriptions import Subscriptions
@@ -99,13 +100,14 @@ class Connection:
         self.library_version = b""
         self.channels: set[bytes] = set()
         self.patterns: set[bytes] = set()
+        self.shards: set[bytes] = set()  # sharded channels
         self.queue: Queue | None = None  # MULTI was said: see clients/transactions.py
         self.watched: dict[bytes, int] = {}  # keys with the index after which they must not change
 
     @property
     def subscribed(self) -> bool:
         """Whether messages may be pushed to this client."""
-        return bool(self.channels or self.patterns)
+        return bool(self.channels or self.patterns or self.shards)
 
     def poke(self) -> None:
         """Has the worker serve this connection soon."""
@@ -238,8 +240,16 @@ class Queue:
 class Backend(Protocol):
     """The node, as commands about it see it."""
 
+    mailbox: Mailbox
+
     def status(self) -> NodeStatus:
         """The newest published snapshot."""
+
+    def rules(self) -> int:
+        """The version in force, as far as the node has applied the log."""
+
+    def is_member(self) -> bool:
+        """Whether the cluster has this node, as far as the node knows."""
 
 
 class Raw:

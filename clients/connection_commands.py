@@ -63,6 +63,7 @@ def describe(connection: Connection) -> str:
         "db": 0,
         "sub": len(connection.channels),
         "psub": len(connection.patterns),
+        "ssub": len(connection.shards),
         "multi": -1 if queue is None else queue.length,
         "qbuf": connection.parser.buffered,
         "obl": 0,

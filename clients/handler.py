@@ -3,6 +3,9 @@
 It carries out the commands about a connection or this node (HELLO, AUTH, INFO, CLIENT LIST, SUBSCRIBE …), and
 sends published messages to their subscribers. It owns the subscriptions. The worker gives it a connection
 with the batch under way; Connection.deliver gives it back.
+
+Commands and the program's own messages come first. Clients' messages, from this node's publishers and from
+other nodes, get a short time in each round; whoever publishes faster than that waits.
 """
 
 from __future__ import annotations
@@ -18,12 +21,14 @@ from functools import partial
 from clients.connection import MAX_ANSWER_BYTES, Connection, LocalCommands, Raw, ServerState
 from clients.resp import encode_reply
 from clients.transactions import AskWorker
-from commands import Command, Error, RefusedError, Reply, Words
+from commands import Command, Error, Reach, RefusedError, Reply, Words
 
 log = logging.getLogger(__name__)
 
-MAX_NEWS = 100_000  # published messages that wait for this thread
+MAX_NEWS = 100_000  # of the program's own messages that wait for this thread
 _NEWS_S = 0.005  # how long it delivers them before commands come between
+_MESSAGES_S = 0.0005  # the same for the other nodes' messages, and again for this node's publishers
+_PAUSE_S = 0.0001
 _TOO_MUCH = encode_reply(Error("ERR not carried out: the answers before it are too large"), 2)
 
 
@@ -34,7 +39,9 @@ class Handler:
         self._server = server
         self._jobs: deque[Callable[[], None]] = deque()  # a connection has one at most, and its last
         self._news: deque[tuple[bytes, bytes]] = deque(maxlen=MAX_NEWS + 1)  # channel, payload
-        self._work = threading.Event()
+        self._publishers: deque[_Batch] = deque()  # whose next command publishes; they take turns
+        self._mailbox = server.backend.mailbox
+        self._work = self._mailbox.work
         self._ends = False
 
     def finish(self, connection: Connection, answers: list[bytes], local: LocalCommands) -> None:
@@ -47,7 +54,7 @@ class Handler:
             self._post(partial(self._server.subscriptions.remove, connection))
 
     def publish(self, channel: str, payload: str) -> None:
-        """Sends a message to every subscriber of the channel on this node."""
+        """Sends one of the program's own messages to every subscriber of the channel on this node."""
         name = channel.encode()
         if self._server.subscriptions.wants(name):  # hardly ever: a close publishes 10,000 outcomes
             self._news.append((name, payload.encode()))
@@ -70,6 +77,12 @@ class Handler:
             self._jobs.popleft()()
         if self._news:
             self._deliver_news()
+        more_incoming = self._deliver_incoming()
+        if self._serve_publishers() or more_incoming:
+            self._work.set()
+            time.sleep(
+                _PAUSE_S
+            )  # else the worker waits 5 ms for the interpreter's lock after each system call
 
     def _post(self, job: Callable[[], None]) -> None:
         self._jobs.append(job)
@@ -77,6 +90,9 @@ class Handler:
 
     def _finish(self, batch: _Batch) -> None:
         while batch.local and not batch.connection.closed:
+            if batch.publishes:
+                self._publishers.append(batch)
+                return
             if batch.local[0][1][0].slow:
                 thread = threading.Thread(target=self._aside, args=(batch,), name="clients-job", daemon=True)
                 with suppress(RuntimeError):  # no thread can be had: then this one does it
@@ -99,10 +115,35 @@ class Handler:
                 connection.drop(f"more than {MAX_NEWS} messages wait to be published")
         until = time.monotonic() + _NEWS_S
         while self._news:
-            server.meter.bytes_out += server.subscriptions.deliver(*self._news.popleft())
+            server.meter.bytes_out += server.subscriptions.deliver(*self._news.popleft())[1]
             if time.monotonic() >= until:  # a client may have 10,000 patterns, a close as many messages
                 self._work.set()
                 return
+
+    def _deliver_incoming(self) -> bool:
+        """Delivers other nodes' messages for a while. Returns whether its time was too short."""
+        server, incoming = self._server, self._mailbox.incoming
+        until = time.monotonic() + _MESSAGES_S
+        while incoming:
+            if incoming[0].messages:
+                server.meter.bytes_out += server.subscriptions.deliver(*incoming[0].messages.popleft())[1]
+            if not incoming[0].messages:
+                self._mailbox.delivered.append(incoming.popleft())
+                server.poller.wake()
+            if time.monotonic() >= until:
+                return True
+        return False
+
+    def _serve_publishers(self) -> bool:
+        """Publishes for a while, as far as the mailbox has room. Returns whether its time was too short."""
+        until = time.monotonic() + _MESSAGES_S
+        while self._publishers and not self._mailbox.full:
+            batch = self._publishers.popleft()
+            batch.step()
+            self._finish(batch)
+            if time.monotonic() >= until:
+                return True
+        return False
 
 
 class _Batch:
@@ -113,6 +154,11 @@ class _Batch:
         self.answers = answers
         self.local = deque(local.items())
         self.room = MAX_ANSWER_BYTES
+
+    @property
+    def publishes(self) -> bool:
+        """Whether the next command does."""
+        return self.local[0][1][0].reach is Reach.MESSAGE
 
     def step(self) -> None:
         """Carries out the next command. An error ends this connection and no other."""

@@ -16,7 +16,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Final
 
-from clients import logins
+from clients import logins, pubsub
 from clients.acl_commands import make_fit_for_log
 from clients.connection import (
     LARGE_ANSWERS,
@@ -24,13 +24,14 @@ from clients.connection import (
     STRANGER_WORD_BYTES,
     STRANGER_WORDS,
     Connection,
+    LocalCommands,
     ServerState,
 )
 from clients.handler import Handler, carry_out
 from clients.request import Request
 from clients.resp import NULL_ARRAY, array_items, encode_reply
 from clients.transactions import AskWorker, queue_instead, refused, unfit
-from commands import CONNECTION, LEADER, NODE, PLAIN, READ, Command, Error, Reply, Words
+from commands import CONNECTION, LEADER, NODE, PLAIN, READ, Command, Error, Reach, Reply, Words
 from machine.users import CHANGED, UserTable
 from runtime.sockets import Buffer, receive_bytes
 from security.users import permitted
@@ -168,7 +169,7 @@ class ClientPort:
         """Begins a batch. Plain reads and writes need no closer look; anything else needs a plan."""
         connection.busy = True
         connection.backlog = []
-        if connection.queue is not None or connection.channels or connection.patterns:
+        if connection.queue is not None or connection.subscribed:
             return _Plan(connection, self._handler).make(commands)
         plain, writes = connection.user.plain, False
         for words in commands:
@@ -254,7 +255,8 @@ class _Plan:
     """A batch in which not every command is plain.
 
     answers: one for each command. The request fills the gaps: None as it answers, an AskWorker with what that
-    makes of the answer. asked: the request's commands. local: the last command, if it is the handler's.
+    makes of the answer. asked: the request's commands. local: what ends the batch and is the handler's: one
+    command, or several that publish.
     """
 
     def __init__(self, connection: Connection, handler: Handler) -> None:
@@ -265,16 +267,18 @@ class _Plan:
         self._asked: list[Words] = []
         self._writes = False
         self._past_the_log = False  # asked is a command for the worker itself
-        self._local: tuple[Command, Words] | None = None
+        self._local: LocalCommands = {}
 
     def make(self, commands: list[Words]) -> Request | None:
         """Takes commands up to the first that must see everything before it done; the others become the
         connection's backlog. Returns what the worker has to answer."""
         connection = self._connection
         for words in commands:
-            if not self._take(words) or len(self._asked) == MAX_PLANNED:
+            if self._local and words[0].upper() not in pubsub.PUBLISHING:
                 break
-        taken = len(self._answers) + (self._local is not None)
+            if not self._take(words) or len(self._asked) + len(self._local) == MAX_PLANNED:
+                break
+        taken = len(self._answers) + len(self._local)
         connection.backlog = commands[taken:]
         if not taken:
             return logins.catch_up(connection)
@@ -299,11 +303,13 @@ class _Plan:
         connection.last_command = b"" if isinstance(found, Error) else found.name
         if connection.not_looked_up is not None and logins.was_in_vain(connection, words):
             found, connection.closing = connection.not_looked_up, True
-        elif not isinstance(found, Error) and logins.wants_latest_users(connection, found, words):
+        elif not isinstance(found, Error) and self._has_to_catch_up(found, words):
             if connection.caught_up is None:
                 return False
             found = logins.why_not_now(connection, found) or found
         connection.caught_up = None
+        if not isinstance(found, Error) and found.reach is Reach.MESSAGE:
+            found = pubsub.why_not_published(connection, words) or found
         answer: Reply
         if isinstance(found, Error):
             answer = refused(connection, found, words)
@@ -318,6 +324,11 @@ class _Plan:
         self._answers.append(encode_reply(answer, connection.protocol))
         return True
 
+    def _has_to_catch_up(self, found: Command, words: Words) -> bool:
+        if found.reach is Reach.MESSAGE:  # once for all that publish in one batch
+            return not self._local and pubsub.has_to_catch_up(self._connection)
+        return logins.wants_latest_users(self._connection, found, words)
+
     def _begin(self, found: Command, words: Words) -> bool:
         """As _take, for a command that is to be carried out."""
         if found.kind is CONNECTION:
@@ -330,7 +341,8 @@ class _Plan:
             self._past_the_log = found.kind is LEADER or found.kind is NODE
             self._ask(words, found.kind is not READ, None)
         elif not found.quick:
-            self._local = (found, words)
+            self._local[len(self._answers) + len(self._local)] = (found, words)
+            return found.reach is Reach.MESSAGE
         elif isinstance(answer := carry_out(self._connection, found, words), AskWorker):
             self._ask(answer.words, answer.writes, answer)
             return not alone and not answer.local
@@ -358,8 +370,8 @@ class _Plan:
             else:
                 answers.append(each.finish(next(rest)) if isinstance(each, AskWorker) else each)
         last = self._answers[-1] if self._answers else None
-        if self._local is not None:
-            self._handler.finish(self._connection, answers, {len(answers): self._local})
+        if self._local:
+            self._handler.finish(self._connection, answers, self._local)
         elif isinstance(last, AskWorker) and last.local and _is_array(answers[-1]):  # EXEC was carried out
             items = array_items(answers.pop())
             answers.append(b"*%d\r\n" % (len(items) + len(last.local)))

@@ -1,29 +1,113 @@
-"""SUBSCRIBE and its kin. Each function takes the connection and the command's words."""
+"""PUBLISH, SUBSCRIBE, PUBSUB and their kin. Each function takes the connection and the command's words.
+
+As in a Redis Cluster, a message goes to all nodes, and counts are those of the node that is asked.
+"""
 
 from __future__ import annotations
 
 from functools import partial
 
 from clients.connection import Connection, Raw
-from commands import ANY, CONNECTION, Reach, Words, command
+from clients.mailbox import RULES, why_unfit
+from clients.subscriptions import Sort
+from commands import ALL, ANY, CONNECTION, ONE, Error, Reach, Reply, Words, command, glob_matcher
 
-_pubsub = partial(command, kind=CONNECTION, group="pubsub", subscribed=True)
+PUBLISHING = (b"PUBLISH", b"SPUBLISH")
+
+_NOT_YET = Error(
+    "ERR the cluster cannot pass messages on yet: update the nodes that run a release before 0.7.0. Nothing "
+    "was published"
+)
+_NOT_A_MEMBER = Error("CLUSTERDOWN this node is not a member of the cluster; nothing was published")
+
+_pubsub = partial(command, kind=CONNECTION, group="pubsub")
+_listen = partial(_pubsub, words=(2, ANY), subscribed=True)
+_stop = partial(_pubsub, words=(1, ANY), reach=Reach.NOTHING, subscribed=True)
+
+# --- Publishing ---
 
 
-@_pubsub("SUBSCRIBE channel [channel ...]", words=(2, ANY), reach=Reach.CHANNELS, help="Listens to channels")
+@_pubsub("PUBLISH channel message", words=3, reach=Reach.MESSAGE, help="Sends a message")
 @_pubsub(
-    "PSUBSCRIBE pattern [pattern ...]",
-    words=(2, ANY),
-    reach=Reach.PATTERNS,
-    help="Listens to channels that match patterns",
+    "SPUBLISH shardchannel message",
+    words=3,
+    keys=ONE,
+    reach=Reach.MESSAGE,
+    help="Sends a message on a sharded channel",
+)
+def _publish(connection: Connection, words: Words) -> Reply:
+    server, message = connection.server, (words[1], words[2], words[0].upper() == b"SPUBLISH")
+    server.backend.mailbox.post(message)
+    server.poller.wake()
+    count, size = server.subscriptions.deliver(*message)
+    server.meter.bytes_out += size
+    return count
+
+
+def has_to_catch_up(connection: Connection) -> bool:
+    """Whether the node has to catch up with the log before it judges a PUBLISH: it may have yet to apply the
+    rules that allow it, or a change of the user. In MULTI the log judges the user."""
+    return connection.server.backend.rules() < RULES or (
+        bool(connection.user.mark) and connection.queue is None
+    )
+
+
+def why_not_published(connection: Connection, words: Words) -> Error | None:
+    """Asked before a PUBLISH is queued, so that a transaction does not write without its message."""
+    backend = connection.server.backend
+    if backend.rules() < RULES:
+        return _NOT_YET
+    return why_unfit(words[1], words[2]) or (None if backend.is_member() else _NOT_A_MEMBER)
+
+
+# --- Listening ---
+
+
+@_listen("SUBSCRIBE channel [channel ...]", reach=Reach.CHANNELS, help="Listens to channels")
+@_listen("PSUBSCRIBE pattern [pattern ...]", reach=Reach.PATTERNS, help="Listens to channels that match")
+@_listen(
+    "SSUBSCRIBE shardchannel [shardchannel ...]",
+    keys=ALL,
+    reach=Reach.CHANNELS,
+    help="Listens to sharded channels",
 )
 def _subscribe(connection: Connection, words: Words) -> Raw:
-    pattern = words[0][:1] in b"Pp"
-    return Raw(connection.server.subscriptions.subscribe(connection, words[1:], pattern))
+    sort = Sort(words[0].lower().removesuffix(b"subscribe"))
+    return Raw(connection.server.subscriptions.subscribe(connection, words[1:], sort))
 
 
-@_pubsub("UNSUBSCRIBE [channel ...]", words=(1, ANY), help="Stops listening to channels")
-@_pubsub("PUNSUBSCRIBE [pattern ...]", words=(1, ANY), help="Stops listening to patterns")
+@_stop("UNSUBSCRIBE [channel ...]", help="Stops listening to channels")
+@_stop("PUNSUBSCRIBE [pattern ...]", help="Stops listening to patterns")
+@_stop("SUNSUBSCRIBE [shardchannel ...]", keys=ALL, help="Stops listening to sharded channels")
 def _unsubscribe(connection: Connection, words: Words) -> Raw:
-    pattern = words[0][:1] in b"Pp"
-    return Raw(connection.server.subscriptions.unsubscribe(connection, words[1:], pattern))
+    sort = Sort(words[0].lower().removesuffix(b"unsubscribe"))
+    return Raw(connection.server.subscriptions.unsubscribe(connection, words[1:], sort))
+
+
+# --- PUBSUB ---
+
+
+def _asked_about(words: Words) -> Sort:
+    return Sort.SHARD if words[1].upper().startswith(b"SHARD") else Sort.CHANNEL
+
+
+@_pubsub("PUBSUB CHANNELS [pattern]", words=(2, ANY), help="Lists the channels with subscribers here")
+@_pubsub("PUBSUB SHARDCHANNELS [pattern]", words=(2, ANY), help="Lists sharded channels in use here")
+def _channels(connection: Connection, words: Words) -> Reply:
+    if len(words) > 3:
+        name = words[1].decode("ascii")
+        return Error(f"ERR unknown subcommand or wrong number of arguments for '{name}'. Try PUBSUB HELP.")
+    matches = glob_matcher(words[2] if len(words) == 3 else b"*")
+    return [name for name in connection.server.subscriptions.of(_asked_about(words)) if matches(name)]
+
+
+@_pubsub("PUBSUB NUMSUB [channel ...]", words=(2, ANY), help="Counts channels' subscribers on this node")
+@_pubsub("PUBSUB SHARDNUMSUB [shardchannel ...]", words=(2, ANY), help="Counts sharded subscribers here")
+def _count_subscribers(connection: Connection, words: Words) -> Reply:
+    listeners = connection.server.subscriptions.of(_asked_about(words))
+    return [each for name in words[2:] for each in (name, len(listeners.get(name, ())))]
+
+
+@_pubsub("PUBSUB NUMPAT", words=2, help="Counts the patterns that have subscribers on this node")
+def _count_patterns(connection: Connection, _words: Words) -> Reply:
+    return len(connection.server.subscriptions.patterns)

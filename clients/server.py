@@ -3,7 +3,7 @@
 acceptor thread ──new socket──▶ ClientPort, on the worker ──Request──▶ the worker's turn, which answers it
                                      │ HELLO, INFO, SUBSCRIBE …
                                      ▼
-publish(channel, payload) ────▶ Handler, the client-handler thread
+publish(channel, payload) ────▶ Handler, the client-handler thread ◀──Mailbox──▶ the other nodes' messages
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from clients import acl_commands, cluster_commands, command_docs, pubsub, slow_log  # noqa: F401  # commands
+from clients import acl_commands, cluster_commands, command_docs, slow_log  # noqa: F401  # their commands
 from clients.connection import Backend, Connection, ServerState, close_gently, shown_address
 from clients.handler import Handler
 from clients.handshakes import Handshakes

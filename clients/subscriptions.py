@@ -1,7 +1,9 @@
-"""Who listens to what on this node."""
+"""Who listens to what on this node. As in Redis, sharded channels are apart from plain ones of the same name,
+and no pattern matches them."""
 
 from __future__ import annotations
 
+from enum import Enum
 from typing import Protocol
 
 from clients.resp import encode_push
@@ -9,7 +11,15 @@ from commands import LONGEST_PATTERN, Matcher, RefusedError, Reply, glob_matcher
 from security.users import User
 
 MAX_SUBSCRIPTIONS = 10_000  # of one connection
-_MAX_NAME_BYTES = LONGEST_PATTERN  # of a channel or pattern: they are kept
+MAX_NAME_BYTES = LONGEST_PATTERN  # of a channel or pattern: they are kept
+
+
+class Sort(Enum):
+    """What a client listens to. The value stands before `subscribe` and `message` in what it is sent."""
+
+    CHANNEL = b""
+    PATTERN = b"p"
+    SHARD = b"s"
 
 
 class Listener(Protocol):
@@ -21,6 +31,7 @@ class Listener(Protocol):
     refused: bool
     channels: set[bytes]
     patterns: set[bytes]
+    shards: set[bytes]
 
     def send(self, data: bytes) -> None: ...
 
@@ -28,88 +39,96 @@ class Listener(Protocol):
 
 
 class Subscriptions:
-    """Channels and patterns with their subscribers. Owned by the handler thread."""
+    """Owned by the handler thread. Channels, patterns and sharded channels, each with its subscribers."""
 
     def __init__(self) -> None:
-        self._channels: dict[bytes, set[Listener]] = {}
-        self._patterns: dict[bytes, tuple[Matcher, set[Listener]]] = {}
+        self.channels: dict[bytes, set[Listener]] = {}
+        self.patterns: dict[bytes, set[Listener]] = {}
+        self.shards: dict[bytes, set[Listener]] = {}
+        self._matchers: dict[bytes, Matcher] = {}
 
     def wants(self, channel: bytes) -> bool:
         """Whether a message on this channel may have a listener. Any thread: it may be a moment old."""
-        return channel in self._channels or bool(self._patterns)
+        return channel in self.channels or bool(self.patterns)
 
-    def subscribe(self, connection: Listener, names: list[bytes], pattern: bool) -> bytes:
-        """Adds channels (or patterns): the confirmations, encoded. Raises RefusedError: nothing was done."""
-        held = len(connection.channels) + len(connection.patterns)
-        if held + len(names) > MAX_SUBSCRIPTIONS:
+    def of(self, sort: Sort) -> dict[bytes, set[Listener]]:
+        """The names of one sort that have subscribers, with these."""
+        return {Sort.CHANNEL: self.channels, Sort.PATTERN: self.patterns, Sort.SHARD: self.shards}[sort]
+
+    def subscribe(self, connection: Listener, names: list[bytes], sort: Sort) -> bytes:
+        """Adds subscriptions: the confirmations, encoded. Raises RefusedError: nothing was done."""
+        if sum(len(_held(connection, each)) for each in Sort) + len(names) > MAX_SUBSCRIPTIONS:
             raise RefusedError(f"ERR a client may have at most {MAX_SUBSCRIPTIONS} subscriptions")
-        if any(len(name) > _MAX_NAME_BYTES for name in names):
-            raise RefusedError(f"ERR a channel's name may have at most {_MAX_NAME_BYTES} bytes")
-        confirmations = []
+        if any(len(name) > MAX_NAME_BYTES for name in names):
+            raise RefusedError(f"ERR a channel's name may have at most {MAX_NAME_BYTES} bytes")
+        held, listeners, confirmations = _held(connection, sort), self.of(sort), []
         for name in names:
-            if pattern:
-                connection.patterns.add(name)
-                if name not in self._patterns:
-                    self._patterns[name] = (glob_matcher(name), set())
-                self._patterns[name][1].add(connection)
-            else:
-                connection.channels.add(name)
-                self._channels.setdefault(name, set()).add(connection)
-            confirmations.append(_confirm(connection, b"psubscribe" if pattern else b"subscribe", name))
+            if sort is Sort.PATTERN and name not in self._matchers:
+                self._matchers[name] = glob_matcher(name)
+            held.add(name)
+            listeners.setdefault(name, set()).add(connection)
+            confirmations.append(_confirm(connection, sort, b"subscribe", name))
         return b"".join(confirmations)
 
-    def unsubscribe(self, connection: Listener, names: list[bytes], pattern: bool) -> bytes:
-        """Removes channels (or patterns), all when none is named: the confirmations, encoded."""
-        word = b"punsubscribe" if pattern else b"unsubscribe"
-        held = connection.patterns if pattern else connection.channels
+    def unsubscribe(self, connection: Listener, names: list[bytes], sort: Sort) -> bytes:
+        """Ends subscriptions, all of this sort when none is named: the confirmations, encoded."""
+        held = _held(connection, sort)
         wanted: list[bytes | None] = [*(names or sorted(held))] or [None]
         confirmations = []
         for name in wanted:
             if name is not None and name in held:
                 held.discard(name)
-                self._forget(connection, name, pattern)
-            confirmations.append(_confirm(connection, word, name))
+                self._forget(connection, name, sort)
+            confirmations.append(_confirm(connection, sort, b"unsubscribe", name))
         return b"".join(confirmations)
 
     def remove(self, connection: Listener) -> None:
         """Ends all of a connection's subscriptions, without a word to it."""
-        for name in connection.channels:
-            self._forget(connection, name, pattern=False)
-        for name in connection.patterns:
-            self._forget(connection, name, pattern=True)
-        connection.channels.clear()
-        connection.patterns.clear()
+        for sort in Sort:
+            held = _held(connection, sort)
+            for name in held:
+                self._forget(connection, name, sort)
+            held.clear()
 
     def subscribers(self) -> set[Listener]:
-        """Every connection that listens to anything."""
+        """Every connection that listens to a plain channel or a pattern."""
         found: set[Listener] = set()
-        return found.union(*self._channels.values(), *(members for _, members in self._patterns.values()))
+        return found.union(*self.channels.values(), *self.patterns.values())
 
-    def _forget(self, connection: Listener, name: bytes, pattern: bool) -> None:
-        members = self._patterns[name][1] if pattern else self._channels[name]
-        members.discard(connection)
-        if not members:
-            if pattern:
-                del self._patterns[name]
-            else:
-                del self._channels[name]
+    def _forget(self, connection: Listener, name: bytes, sort: Sort) -> None:
+        listeners = self.of(sort)
+        listeners[name].discard(connection)
+        if not listeners[name]:
+            del listeners[name]
+            if sort is Sort.PATTERN:
+                del self._matchers[name]
 
-    def deliver(self, channel: bytes, payload: bytes) -> int:
+    def deliver(self, channel: bytes, payload: bytes, sharded: bool = False) -> tuple[int, int]:
         """Sends a message to all subscribers of the channel, once for each subscription that matches. Returns
-        how many bytes that were."""
-        size = 0
-        listeners = self._channels.get(channel)
+        how many those are, and how many bytes were sent."""
+        count = size = 0
+        listeners = (self.shards if sharded else self.channels).get(channel)
         if listeners:
-            size += _push(listeners, [b"message", channel, payload])
-        for pattern, (matches, members) in self._patterns.items():
-            if matches(channel):
-                size += _push(members, [b"pmessage", pattern, channel, payload])
-        return size
+            count += len(listeners)
+            size += _push(listeners, [b"smessage" if sharded else b"message", channel, payload])
+        if not sharded:
+            for pattern, matches in self._matchers.items():
+                if matches(channel):
+                    count += len(self.patterns[pattern])
+                    size += _push(self.patterns[pattern], [b"pmessage", pattern, channel, payload])
+        return count, size
 
 
-def _confirm(connection: Listener, word: bytes, name: bytes | None) -> bytes:
-    count = len(connection.channels) + len(connection.patterns)
-    return encode_push([word, name, count], connection.protocol)
+def _held(connection: Listener, sort: Sort) -> set[bytes]:
+    if sort is Sort.SHARD:
+        return connection.shards
+    return connection.patterns if sort is Sort.PATTERN else connection.channels
+
+
+def _confirm(connection: Listener, sort: Sort, word: bytes, name: bytes | None) -> bytes:
+    plain = len(connection.channels) + len(connection.patterns)
+    count = len(connection.shards) if sort is Sort.SHARD else plain
+    return encode_push([sort.value + word, name, count], connection.protocol)
 
 
 def _push(listeners: set[Listener], message: list[Reply]) -> int:

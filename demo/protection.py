@@ -13,7 +13,7 @@ from security.users import hash_of
 from settings import LoginSettings, SecuritySettings, TlsSettings
 
 ADMIN, MONITOR = "admin", "monitor"
-_MONITOR_RIGHTS = "~* &* +@read +@pubsub +@connection +info +raft|info"
+_MONITOR_RIGHTS = "~* &* +@read +@pubsub -publish -spublish +@connection +info +raft|info"
 
 
 class Protection(NamedTuple):

@@ -281,6 +281,11 @@ def projected(ledger: Ledger, context: Context, words: Words) -> Reply:
     return OK
 
 
+def is_own_channel(channel: bytes) -> bool:
+    """Whether it is one of the channels of Events. Subscribers rely on them, so no client publishes there."""
+    return channel in (b"turns", b"cluster") or channel.startswith(b"rewards:")
+
+
 class Events:
     """What subscribers hear: (channel, payload) pairs, gathered until they are taken.
 

@@ -18,7 +18,8 @@
     snapshot-loader     SnapshotReceiver      the machine that it loads, until the worker takes it
 
 Threads hand over immutable values: requests (submit), events (post), a NodeStatus (status), rows for MongoDB
-(ProjectorFeed). Nothing but the worker changes term, vote, role, log or machine.
+(ProjectorFeed), published messages (Mailbox). Nothing but the worker changes term, vote, role, log or
+machine.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ from threading import get_ident
 
 from msgspec.structs import replace
 
+from clients.mailbox import Mailbox
 from clients.port import ClientPort
 from clients.request import NEVER, Request
 from clients.server import ClientServer
@@ -57,7 +59,16 @@ from raft.core.messages import (
 from raft.core.state import Role
 from raft.peers.confirmations import Confirmations
 from raft.peers.members import peer_addresses
-from raft.peers.messages import DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
+from raft.peers.messages import (
+    Delivered,
+    DigestReport,
+    Forward,
+    ForwardReply,
+    PeerMessage,
+    Ping,
+    Pong,
+    Published,
+)
 from raft.peers.network import PeerNetwork
 from raft.storage.confirmed import ConfirmedFile
 from raft.storage.disk import Disk
@@ -72,6 +83,7 @@ from raft.worker.intervals import IntervalKeeper
 from raft.worker.outside import Network, Storage
 from raft.worker.pings import PingBoard
 from raft.worker.projection import ProjectorFeed
+from raft.worker.relay import Relay
 from raft.worker.requests import STOPPING
 from raft.worker.router import RequestRouter
 from raft.worker.snapshot_receiver import SnapshotReceiver
@@ -150,6 +162,7 @@ class RaftNode:
         self._abandoned = False  # the disk hangs: nothing may wait for it
         self._watched_disk = Disk()
         self.meter = Meter()
+        self.mailbox = Mailbox()
         self.certificates: Certificates | None = None  # with TLS, from open() on
         self._tell_end_at_ms = 0.0  # when to tell again that the certificate ends soon
         self.confirmations = Confirmations()  # open() reads those of earlier runs
@@ -323,6 +336,7 @@ class RaftNode:
         self.disk = DiskWriter(storage, self.clock, self._answer_while_full, self.meter)
         self.full_disk = FullDisk(core, storage.log, self.router, self.meter)
         self.pings = PingBoard(self.meter)
+        self.relay = Relay(core.state, network, self.mailbox, int(self.run_id[:12], 16) << 14)
         self.feed = ProjectorFeed(network.poller.wake)
         self.digests = DigestComparison(core, machine, network, interval_s=settings.raft.digest_interval_s)
         self.applier = Applier(
@@ -624,6 +638,8 @@ class RaftNode:
         self._notice_role()  # a leader that has removed itself has no lease any more
         if router.reads.confirmed and router.reads.serve(self._stamp()):
             self._unfinished = True
+        if self.mailbox.outgoing or self.mailbox.delivered:
+            self.relay.advance(now)
         self._idle = housekeeping
         if housekeeping:
             self._keep_house_after_effects()
@@ -636,6 +652,8 @@ class RaftNode:
         now, until = self.clock.monotonic_ms(), self.housekeeping_ms
         if self._idle:
             until = max(until, min(now + LONGEST_WAIT_MS, self._next_deadline_ms()))
+        if self.mailbox.outgoing:
+            until = min(until, self.relay.next_deadline())
         if state.role is Role.LEADER:
             until = min(until, state.left_out_due_ms, now + 1 if router.proposals.gathered else NEVER)
         return max(until - now, 0.0) / 1000
@@ -679,6 +697,10 @@ class RaftNode:
                 self._take_pong(sender, message)
             elif isinstance(message, DigestReport):
                 self.digests.on_report(sender, message)
+            elif isinstance(message, Published):
+                self.relay.on_published(sender, message)
+            elif isinstance(message, Delivered):
+                self.relay.on_delivered(sender, message, self.now)
             else:
                 self.core.receive(sender, message, self.now)
                 if isinstance(message, InstallSnapshot):
@@ -700,6 +722,7 @@ class RaftNode:
         self.pings.answered(sender, pong.nonce, self.now, pong.figures, pong.wall_ms)
         self.confirmations.note(pong.identity, pong.confirmed)
         self.router.membership.moved(pong.moved_to)
+        self.relay.ask_again(sender)
         self._judge_clock()
 
     def _moved_to(self) -> Server | None:
@@ -716,6 +739,7 @@ class RaftNode:
         broken, refused, network.broken, network.refused = network.broken, network.refused, [], []
         for peer in broken:
             self.core.disconnected(peer, self.now)
+            self.relay.disconnected(peer)
             if peer == self.core.state.leader_id:
                 self.router.forwarding.leader_lost(peer)
         for peer in refused:
@@ -873,6 +897,7 @@ class RaftNode:
         """The worker waits for space on its disk, for so long now: clients shall not."""
         self.router.requests.now = now
         self.router.wait_out(self._read_clients(), waited_ms)
+        self.relay.advance(now)
 
     def _read_clients(self) -> list[Request]:
         """What clients ask while no turn can come. The peers' sockets keep what they have."""
@@ -1000,6 +1025,14 @@ class RaftNode:
     def status(self) -> NodeStatus:
         """This node as its worker last saw it."""
         return self._board.status()
+
+    def rules(self) -> int:
+        """The version in force, as far as this node has applied the log."""
+        return self.machine.rules
+
+    def is_member(self) -> bool:
+        """Whether the cluster has this node, as far as it knows."""
+        return self.core.state.configuration.has(self.node_id)
 
     def has_responded(self, raft_member: int) -> bool:
         """Whether the member answered one of the latest pings."""

@@ -28,13 +28,13 @@ incrbyfloat increx lastsave latency|doctor latency|graph latency|histogram lcs l
 lolwut lpop lpos lpush lpushx lrange lrem lset ltrim memory memory|doctor memory|help memory|malloc-stats
 memory|purge memory|stats memory|usage migrate module module|help module|list module|load module|loadex
 module|unload monitor move msetex object object|encoding object|freq object|help object|idletime
-object|refcount pfadd pfcount pfdebug pfmerge pfselftest psync publish pubsub
-pubsub|channels pubsub|help pubsub|numpat pubsub|numsub pubsub|shardchannels pubsub|shardnumsub randomkey
+object|refcount pfadd pfcount pfdebug pfmerge pfselftest psync
+randomkey
 replconf replicaof restore restore-asking role rpop rpoplpush rpush rpushx sadd save scard
 script|debug script|kill script|show sdiff
 sdiffstore setbit setrange shutdown sinter sintercard sinterstore sismember slaveof smembers
-smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe substr sunion sunionstore
-sunsubscribe swapdb sync trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks
+smismember smove sort sort_ro spop srandmember srem sscan substr sunion sunionstore
+swapdb sync trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks
 vrandmember vrange vrem vsetattr vsim wait waitaof xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex
 xgroup xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy xgroup|help xgroup|setid
 xidmprecord xinfo xinfo|consumers xinfo|groups xinfo|help xinfo|stream xlen xnack xpending xrange xread

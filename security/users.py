@@ -113,6 +113,8 @@ def _categories(each: Command) -> set[str]:
             found.add("keyspace")
         elif each.name.startswith(b"COMMAND"):
             found.add("connection")
+    if each.name == b"PUBSUB HELP":
+        found.remove("pubsub")
     if each.kind in (READ, WRITE) and each.container != b"ACL" and each.calls is None:
         found.add(each.kind.value)
     if each.admin:
@@ -224,7 +226,8 @@ class User:
             if self._keys != ["*"]:
                 return Denied(f"reach all keys (~*), as '{found.shown_name}' does", "key", "*")
         elif reach is not Reach.NOTHING:
-            return self._refuse_channels(words[1:], literally=reach is Reach.PATTERNS)
+            names = words[1:2] if reach is Reach.MESSAGE else words[1:]
+            return self._refuse_channels(names, literally=reach is Reach.PATTERNS)
         return None
 
     def _refuse_inner(self, words: Words) -> Error | None:

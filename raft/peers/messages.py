@@ -1,4 +1,5 @@
-"""What nodes say to each other beside Raft itself: pings, client commands forwarded to the leader, digests.
+"""What nodes say to each other beside Raft itself: pings, client commands forwarded to the leader, digests,
+published messages.
 
 The same rules as in raft/core/messages.py: one narrow type each, the sender is the connection's, the tag is
 the wire's name of the type, and a field is only ever added at the end, with a default. PeerMessage is the
@@ -78,5 +79,22 @@ class DigestReport(msgspec.Struct, frozen=True, array_like=True, tag="dr", gc=Fa
     wanted: bool = False
 
 
-NodeMessage: TypeAlias = Ping | Pong | Forward | ForwardReply | DigestReport
+class Published(msgspec.Struct, frozen=True, array_like=True, tag="pu"):
+    """What the sender's clients have published: raft/worker/relay.py. Only under version 7 of the rules or a
+    later one: earlier releases drop the connection for it.
+
+    messages: channel, payload, and whether the channel is a sharded one. position: for Delivered to name.
+    """
+
+    position: int
+    messages: list[tuple[bytes, bytes, bool]]
+
+
+class Delivered(msgspec.Struct, frozen=True, array_like=True, tag="pud", gc=False):
+    """Answer to Published: the sender's subscribers have been given all up to the one with this position."""
+
+    position: int
+
+
+NodeMessage: TypeAlias = Ping | Pong | Forward | ForwardReply | DigestReport | Published | Delivered
 PeerMessage: TypeAlias = Message | NodeMessage

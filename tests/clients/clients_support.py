@@ -10,10 +10,12 @@ from typing import Any
 
 import redis
 
+from clients.mailbox import Mailbox
 from clients.request import BUSY, Request
 from clients.server import ClientServer
 from commands import LEADER, NODE, Command, Error, Words, lookup
 from machine.machine import Machine
+from machine.rules import NEWEST
 from runtime.sockets import Poller, Stream
 from security.tls import Certificates
 from security.users import Users
@@ -62,6 +64,9 @@ class Backend:
         self._replica = Machine("test")  # applies the same without wanting replies
         self.now_ms = START_MS
         self.current = make_status()
+        self.mailbox = Mailbox()  # nobody empties it
+        self.rules_in_force = NEWEST
+        self.member = True
         self.full = False
         self.gate = threading.Event()
         self.gate.set()
@@ -85,6 +90,12 @@ class Backend:
 
     def status(self) -> NodeStatus:
         return self.current
+
+    def rules(self) -> int:
+        return self.rules_in_force
+
+    def is_member(self) -> bool:
+        return self.member
 
     def stop(self) -> None:
         self.gate.set()

@@ -48,11 +48,14 @@ def test_the_syntax_agrees_with_the_words_and_the_keys(spec: Command) -> None:
     assert min(counts) == spec.fewest
     assert spec.most in (max(counts), ANY)  # with ANY the command itself refuses the rest, as in Redis
     for way in all_ways:
-        places = [place for place, word in enumerate(way, named) if word.type == "key"]
+        # Cluster clients route a sharded channel as they do a key.
+        places = [
+            at for at, word in enumerate(way, named) if word.type == "key" or word.name == "shardchannel"
+        ]
         first, last, step = spec.keys
         if spec.keys != NO_KEY:
             assert places == list(range(named + len(way)))[first : last + 1 or None : step]
-        elif places:
+        elif places and spec.container != b"PUBSUB":
             assert way[places[0] - named - 1].name == "numkeys"
 
 

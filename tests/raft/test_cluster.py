@@ -8,6 +8,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,8 @@ from redis.cluster import RedisCluster
 
 from database.client import new_client
 from demo.mongodb import EmbeddedServer
+from machine.rules import NEWEST
+from tests.clients.clients_support import resp
 from tests.support.asking import connect, pack, read_replies
 from tests.support.cluster import ROOT, Cluster, running
 from tests.support.waiting import eventually
@@ -207,6 +210,27 @@ def test_a_key_expires_on_all_nodes_at_once(calm: Cluster) -> None:
         assert [calm.execute(n, "GET", key) for n in calm.ids] == [None] * 3
         assert [calm.execute(n, "PTTL", key) for n in calm.ids] == [-2] * 3
     calm.agree()
+
+
+def test_a_clients_messages_reach_every_node_once_and_in_order(calm: Cluster) -> None:
+    """From all nodes at once, and many times what may be under way."""
+    eventually(lambda: calm.info(calm.leader())["rules"] == str(NEWEST), "the newest rules in force", 20)
+    sent = [b"%d\r\n\x00\xff" % n + bytes(900_000 if n % 500 == 7 else 0) for n in range(1000)]
+    channels = [b"from:%d" % n for n in calm.ids]
+    with ExitStack() as stack:
+        socks = [stack.enter_context(connect(port)) for port in [*calm.client_ports.values()] * 2]
+        listeners, publishers = socks[:3], socks[3:]
+        for sock in listeners:
+            sock.sendall(pack(("PSUBSCRIBE", "from:*")))
+            read_replies(sock, 1)
+        for sock, channel in zip(publishers, channels, strict=True):
+            sock.sendall(b"".join(resp(b"PUBLISH", channel, payload) for payload in sent))
+        for sock in publishers:
+            assert read_replies(sock, len(sent), 20) == [1] * len(sent), "each counts its own node's"
+        for sock in listeners:
+            heard = read_replies(sock, 3 * len(sent), 20)
+            for channel in channels:
+                assert [payload for _, _, name, payload in heard if name == channel] == sent
 
 
 def test_every_node_publishes_the_same_events(calm: Cluster) -> None:

@@ -157,6 +157,19 @@ def test_a_node_that_is_behind_lets_no_deleted_user_do_anything(nodes: Nodes) ->
     assert word(say(node, "old")[0]) == "WRONGPASS"
 
 
+def test_a_node_that_is_behind_lets_no_deleted_user_publish(nodes: Nodes) -> None:
+    leader, node = nodes.leader(), nodes.others()[0]
+    admin(leader, "ACL", "SETUSER", "loud", *EVERYTHING)
+    with logged_in(node, "loud") as sock, logged_in(leader, "admin") as listener:
+        ask(listener, ("SUBSCRIBE", "news"))
+        assert ask(sock, ("PUBLISH", "news", "before")) == [0]
+        with behind(node):
+            admin(leader, "ACL", "DELUSER", "loud")
+            assert word(ask(sock, ("PUBLISH", "news", "after"))[0]) == "CLUSTERDOWN"
+            assert admin(node, "PUBLISH", "news", "of the file") == 0
+            assert [message[2] for message in read_replies(listener, 2)] == [b"before", b"of the file"]
+
+
 def test_a_node_that_is_behind_describes_only_the_files_users(nodes: Nodes) -> None:
     node = nodes.others()[0]
     with behind(node):

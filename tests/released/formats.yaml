@@ -281,6 +281,9 @@ messages between nodes 2:
   - conflict_index int = 0
   - conflict_term int = 0
   - full bool = False
+  Delivered:
+  - tag pud
+  - position int
   DigestReport:
   - tag dr
   - index int
@@ -355,6 +358,10 @@ messages between nodes 2:
   - identity str = ''
   - confirmed tuple[int, int] = (0, 0)
   - moved_to Server | None = None
+  Published:
+  - tag pu
+  - position int
+  - messages list[tuple[bytes, bytes, bool]]
   ReadIndexRequest:
   - tag ri
   - term int

@@ -21,7 +21,16 @@ from raft.core.messages import (
     RequestVoteResponse,
     TimeoutNow,
 )
-from raft.peers.messages import DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
+from raft.peers.messages import (
+    Delivered,
+    DigestReport,
+    Forward,
+    ForwardReply,
+    PeerMessage,
+    Ping,
+    Pong,
+    Published,
+)
 from tests.support.policy import START_MS
 
 POLICY = (
@@ -99,6 +108,7 @@ def messages() -> list[PeerMessage]:
         Ping(1, 2), Pong(1, 2), forward([[b"SET", b"a", b"1"], [b"GET", b"a"]]),
         Forward(8, 2, [[b"RAFT", b"TRANSFER"]]), ForwardReply(7, [b"+OK\r\n"]), ForwardReply(7, [], "BUSY"),
         DigestReport(5, "ab" * 32), DigestReport(5, "?", True),
+        Published(600, [(b"news", b"\x00\xff", False), (b"", b"", True)]), Delivered(600),
     ]  # fmt: skip
 
 

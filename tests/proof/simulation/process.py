@@ -517,6 +517,9 @@ class Connections:
     def keep_house(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
         """See Simulation._are_acquainted. Nobody is refused for its rules: it has to stop at the entry."""
 
+    def connected(self, peer: int) -> bool:
+        return self.newest_rules(peer) > 0
+
     def newest_rules(self, peer: int) -> int:
         return self.node.outside.newest_rules(peer)
 

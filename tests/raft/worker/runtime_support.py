@@ -169,6 +169,9 @@ class FakeNetwork:
         self.events.append(f"{type(message).__name__} to {peer}")
         return True
 
+    def connected(self, peer: int) -> bool:
+        return peer not in self.away
+
     def heard_identities(self) -> dict[int, str]:
         return self.heard
 

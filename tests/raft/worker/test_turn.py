@@ -19,7 +19,16 @@ from raft.core.messages import (
 )
 from raft.core.state import Role
 from raft.node import CLOCKS_TOLD_MS, HOUSEKEEPING_MS, MAX_POSTED, raft_node_worker
-from raft.peers.messages import DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
+from raft.peers.messages import (
+    Delivered,
+    DigestReport,
+    Forward,
+    ForwardReply,
+    PeerMessage,
+    Ping,
+    Pong,
+    Published,
+)
 from raft.storage.errors import DiskFullError, StorageError
 from raft.worker.disk_writer import RETRY_S as DISK_FULL_RETRY_S
 from raft.worker.forwarding import RETRY_MS
@@ -352,6 +361,8 @@ ODD: list[PeerMessage] = [
     Pong(-1, 2**63),
     Pong(10**15, 0),
     DigestReport(-1, "a" * 64, wanted=True),
+    Published(-1, [(b"turns", b"", False)]),
+    Delivered(2**63),
 ]
 
 

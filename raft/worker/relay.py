@@ -1,0 +1,136 @@
+"""Passes the messages that clients publish on to all other members, past the log and past the leader.
+
+They share a connection with Raft's messages, so little of them may be under way: a member confirms what it
+has given to its subscribers, and gets at most WINDOW more. While one has no room, messages stay in the
+mailbox, and once that is full publishers wait. A member that has confirmed nothing for PATIENCE_MS is not
+waited for. It loses what it has no room for, as does one that is not connected. Nothing is sent twice.
+
+Sizes are weights: clients/mailbox.py.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from dataclasses import dataclass
+
+from clients.mailbox import RULES, Mailbox, Parcel, weight, why_unfit
+from clients.request import NEVER
+from raft.core.invariants import ProtocolViolation
+from raft.core.state import CoreState
+from raft.peers.messages import Delivered, Published
+from raft.worker.outside import Network
+from security.quiet_log import QuietLog
+
+WINDOW = 256 * 1024
+PARCEL = 32 * 1024  # of one Published; the message that passes it is its last
+PATIENCE_MS = 1000.0
+MAX_INCOMING = 32 * 1024 * 1024  # windows keep it far below this, unless connections break again and again
+
+
+@dataclass(slots=True)
+class _Window:
+    """sent, confirmed: positions, which grow by the weight of each message. since_ms: when the member last
+    confirmed something, or got something after it had confirmed all."""
+
+    sent: int
+    confirmed: int
+    since_ms: float = 0.0
+
+    @property
+    def full(self) -> bool:
+        return self.sent - self.confirmed >= WINDOW
+
+
+class Relay:
+    """Owned by the worker. first_position: far from an earlier run's, which may yet be confirmed."""
+
+    def __init__(self, state: CoreState, network: Network, mailbox: Mailbox, first_position: int) -> None:
+        self._state = state
+        self._network = network
+        self._mailbox = mailbox
+        self._first_position = first_position
+        self._windows: dict[int, _Window] = {}
+        self._incoming = 0  # the weight of the parcels that the handler has
+        self._connected_by_ms = state.now + PATIENCE_MS  # a node that has just started still dials
+        self._quiet_log = QuietLog(logging.getLogger(__name__))
+
+    def advance(self, now: float) -> None:
+        """Confirms what the handler has delivered, and sends what it has posted, as far as there is room."""
+        mailbox = self._mailbox
+        while mailbox.delivered:
+            parcel = mailbox.delivered.popleft()
+            self._incoming -= parcel.weight
+            self._network.send(parcel.sender, Delivered(parcel.position))
+        for _ in range(WINDOW // PARCEL):
+            if self.next_deadline() > now:
+                return
+            self._send_parcel(now)
+
+    def next_deadline(self) -> float:
+        """Monotonic ms: when the next messages leave, unless a confirmation lets them go sooner."""
+        if not self._mailbox.outgoing:
+            return NEVER
+        due = 0.0
+        for peer in self._state.configuration.peers(self._state.node_id):
+            if not self._reaches(peer):
+                due = max(due, self._connected_by_ms)
+            elif (window := self._window(peer)).full:
+                due = max(due, window.since_ms + PATIENCE_MS)
+        return due
+
+    def _send_parcel(self, now: float) -> None:
+        messages, size = self._mailbox.take(PARCEL)
+        for peer in self._state.configuration.peers(self._state.node_id):
+            window = self._window(peer)
+            has_room = self._reaches(peer) and not window.full
+            if has_room and self._network.send(peer, Published(window.sent + size, messages)):
+                if window.sent == window.confirmed:
+                    window.since_ms = now
+                window.sent += size
+            else:
+                self._mailbox.lost += len(messages)
+                why = "does not take them in time" if self._reaches(peer) else "is not connected"
+                self._quiet_log.warning("lost", f"node {peer}", f"misses published messages: it {why}")
+
+    def _reaches(self, peer: int) -> bool:
+        """A node that was added as the rules came in force may run a release that cannot read Published."""
+        return self._network.connected(peer) and self._network.newest_rules(peer) >= RULES
+
+    def _window(self, peer: int) -> _Window:
+        if peer not in self._windows:
+            self._windows[peer] = _Window(self._first_position, self._first_position)
+        return self._windows[peer]
+
+    def on_delivered(self, sender: int, message: Delivered, now: float) -> None:
+        """A member has room again."""
+        window = self._windows.get(sender)
+        if window is not None and window.confirmed < message.position <= window.sent:
+            window.confirmed, window.since_ms = message.position, now
+
+    def disconnected(self, peer: int) -> None:
+        """What was under way will never be confirmed."""
+        if (window := self._windows.get(peer)) is not None:
+            window.confirmed = window.sent
+
+    def ask_again(self, peer: int) -> None:
+        """The member has answered a ping: its confirmations may have been lost while it was dialing."""
+        window = self._windows.get(peer)
+        if window is not None and window.confirmed < window.sent and self._reaches(peer):
+            self._network.send(peer, Published(window.sent, []))
+
+    def on_published(self, sender: int, message: Published) -> None:
+        """Gives another node's messages to the handler. Raises ProtocolViolation: none of them is taken."""
+        for channel, payload, _ in message.messages:
+            if (error := why_unfit(channel, payload)) is not None:
+                raise ProtocolViolation(f"it passes on what no client may publish ({error})")
+        if self._incoming >= MAX_INCOMING:
+            self._mailbox.lost += len(message.messages)
+            self._quiet_log.warning(
+                "behind", f"node {sender}", "its published messages are lost: too many wait"
+            )
+            return
+        size = max(sum(map(weight, message.messages)), weight((b"", b"", False)))
+        self._incoming += size
+        self._mailbox.incoming.append(Parcel(sender, message.position, size, deque(message.messages)))
+        self._mailbox.work.set()

@@ -1,0 +1,123 @@
+"""Published messages between nodes: who gets them, how many may be under way, and who is waited for."""
+
+from __future__ import annotations
+
+import pytest
+
+from clients.mailbox import RULES, Message
+from raft.peers.messages import Delivered, Pong, Published
+from raft.worker import relay
+from raft.worker.relay import PARCEL, PATIENCE_MS, WINDOW
+from tests.raft.worker.runtime_support import Bench, following
+
+FIT = WINDOW // PARCEL  # so many of post()'s messages fill a window
+
+
+@pytest.fixture
+def bench() -> Bench:
+    made = following()
+    made.network.releases = {2: RULES, 3: RULES}
+    return made
+
+
+def post(bench: Bench, count: int) -> list[Message]:
+    """Messages that fill a parcel each, and two turns."""
+    messages = [(b"%d" % n, bytes(PARCEL), False) for n in range(count)]
+    for message in messages:
+        bench.node.mailbox.post(message)
+    bench.turn()
+    bench.turn()
+    return messages
+
+
+def got(bench: Bench, peer: int, *, confirms: bool = False) -> list[Message]:
+    parcels = bench.network.take(Published, peer)
+    if confirms:
+        bench.turn((peer, Delivered(parcels[-1].position)))
+    return [message for parcel in parcels for message in parcel.messages]
+
+
+def test_a_slow_member_is_waited_for_as_long_as_it_confirms(bench: Bench) -> None:
+    messages, quick, slow = post(bench, 3 * FIT), [], []
+    for number in (1, 2, 3):
+        quick += got(bench, 2, confirms=True)
+        bench.turn(after_ms=PATIENCE_MS - 10)
+        slow += got(bench, 3, confirms=True)
+        assert quick == slow == messages[: number * FIT]
+    assert bench.node.mailbox.lost == 0
+
+
+def test_a_silent_member_holds_the_others_up_once_and_is_served_when_it_is_back(bench: Bench) -> None:
+    messages = post(bench, FIT + 3)
+    assert got(bench, 2, confirms=True) == got(bench, 3) == messages[:FIT]
+    assert got(bench, 2) == []
+    assert 0 < bench.node.relay.next_deadline() - bench.clock.now < PATIENCE_MS
+    bench.turn(after_ms=PATIENCE_MS)
+    assert got(bench, 2, confirms=True) == messages[FIT:]
+    assert post(bench, 1) == got(bench, 2)
+    assert (got(bench, 3), bench.node.mailbox.lost) == ([], 4)
+    bench.turn((3, Pong(1, 1)))
+    assert got(bench, 3, confirms=True) == [], "it is asked for the confirmation that was lost"
+    assert post(bench, 1) == got(bench, 3)
+
+
+def test_a_new_connection_begins_with_an_empty_window(bench: Bench) -> None:
+    post(bench, FIT)
+    got(bench, 2, confirms=True)
+    got(bench, 3)
+    bench.network.broken.append(3)
+    assert post(bench, 1) == got(bench, 3)
+
+
+def test_a_confirmation_of_what_was_not_sent_makes_no_room(bench: Bench) -> None:
+    post(bench, FIT + 1)
+    position = bench.network.take(Published)[-1].position
+    bench.turn((2, Delivered(position + 1)), (3, Delivered(position + 1)))
+    assert not bench.network.take(Published)
+
+
+@pytest.mark.parametrize("why", ["away", "older"])
+def test_who_cannot_be_reached_is_waited_for_only_after_the_start(bench: Bench, why: str) -> None:
+    if why == "away":
+        bench.network.away.add(3)
+    else:
+        bench.network.releases[3] = RULES - 1
+    messages = post(bench, 1)
+    assert got(bench, 2) == []
+    bench.turn(after_ms=PATIENCE_MS)
+    assert got(bench, 2) == messages
+    assert post(bench, 1) == got(bench, 2)
+    assert (got(bench, 3), bench.node.mailbox.lost) == ([], 2)
+
+
+def test_what_comes_is_confirmed_after_its_delivery_and_not_passed_on(bench: Bench) -> None:
+    mailbox = bench.node.mailbox
+    bench.turn((3, Published(5, [(b"c", b"x", True)])))
+    assert list(mailbox.incoming[0].messages) == [(b"c", b"x", True)]
+    assert not bench.network.take(Delivered)
+    mailbox.delivered.append(mailbox.incoming.popleft())
+    bench.turn()
+    assert bench.network.take(Delivered, 3) == [Delivered(5)]
+    assert not bench.network.take(Published)
+
+
+@pytest.mark.parametrize("channel", [b"turns", b"cluster", b"rewards:w"])
+def test_no_peer_speaks_on_the_own_channels(
+    bench: Bench, channel: bytes, caplog: pytest.LogCaptureFixture
+) -> None:
+    bench.turn((2, Published(5, [(b"c", b"x", False), (channel, b"x", False)])))
+    assert not bench.node.mailbox.incoming
+    assert "dropped a message of node 2" in caplog.text
+
+
+def test_a_peer_that_keeps_to_no_window_fills_no_memory(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(relay, "MAX_INCOMING", 3 * PARCEL)
+    mailbox, parcel = bench.node.mailbox, (2, Published(5, [(b"c", bytes(PARCEL), False)]))
+    bench.turn(*[parcel] * 10)
+    assert (len(mailbox.incoming), mailbox.lost) == (3, 7)
+    mailbox.delivered.append(mailbox.incoming.popleft())
+    bench.turn()
+    bench.turn(parcel)
+    assert len(mailbox.incoming) == 3

@@ -62,9 +62,10 @@ def delete_all_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
     return _delete_mine(kv, keys, arguments[0])
 
 
-@_script(b"GET DEL", takes="token")
+@_script(b"GET DEL", takes="token ms")
 def delete_or_say_why(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
-    """0: done; 1: not mine. The list by which the script wakes those who wait is not written."""
+    """0: done; 1: not mine. The script also writes a list that lasts ms, to wake those who wait: there are
+    no lists here."""
     return 1 - _delete_mine(kv, keys[:1], arguments[0])
 
 
@@ -77,8 +78,9 @@ def _delete_mine(kv: KeyValue, keys: Words, token: bytes) -> int:
     return deleted
 
 
-@_script(b"DEL")
+@_script(b"DEL", takes="token ms")
 def delete_anyway(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
+    """As delete_or_say_why, whoever holds the lock. Answers whether somebody did."""
     return int(kv.remove(keys[0]) is not None)
 
 

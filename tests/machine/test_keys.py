@@ -204,6 +204,7 @@ def test_a_key_is_there_until_an_entry_reaches_its_time(run: Driver) -> None:
 )
 def test_every_read_hides_an_expired_key_and_removes_nothing(run: Driver, name: bytes) -> None:
     arguments = {b"DBSIZE": b"", b"KEYS": b"*", b"SCAN": b"0", b"MGET": b"stays k", b"EXISTS": b"stays k"}
+    arguments[b"GETRANGE"] = b"k 0 -1"
     words, machine = [name, *arguments.get(name, b"k").split()], run.machine
     run("SET", "stays", "v", "PX", 101)
     without = machine.read(words, START_MS)

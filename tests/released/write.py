@@ -22,7 +22,9 @@ from typing import Any
 
 import hiredis
 
+from machine.script_table import KNOWN
 from runtime.program import VERSION
+from tests.machine.machine_support import SCRIPT_ARGUMENTS
 from tests.released.kept import CLUSTER, archive_of
 from tests.support.asking import Words, connect, pack, read_replies
 from tests.support.ports import free_ports
@@ -44,7 +46,25 @@ BEFORE: list[Words] = [
     *(["FOLLOWER", "JOIN", name, "1.0", "10.0.0.1:80"] for name in FOLLOWERS),
     *(["FOLLOWER", "JOIN", name, "1.0"] for name in CROWD),
 ]
+
+
+def _scripts() -> Iterator[Words]:
+    """Each known script on the same two keys. ONCE keeps what it answers, and what it leaves."""
+    for sha, (script, _) in KNOWN.items():
+        arguments = [SCRIPT_ARGUMENTS[name][0] for name in script.takes]
+        session = sha.decode()
+        yield from (["SETEX", key, 1234, 3] for key in ("s1", "s2"))
+        yield ["ONCE", session, 1, "EVALSHA", session, 2, "s1", "s2", *arguments]
+        yield ["ONCE", session, 2, "MGET", "s1", "s2"]
+        yield ["ONCE", session, 3, "PEXPIRETIME", "s1"]
+
+
+SCRIPTS = list(_scripts())
 AFTER: list[Words] = [
+    *SCRIPTS,
+    ["UNLINK", "s1", "s2"],
+    ["RENAME", "key:18", "renamed"],
+    ["COPY", "late", "copied"],
     ["REWARD", "CLAIM", "always", 10, "bill-1"],
     ["REWARD", "CLAIM", "always", 10**8, "bill-2"],
     ["REWARD", "ADJUST", "seldom", 77, "a dispute", "ticket-1"],
@@ -66,6 +86,8 @@ AFTER: list[Words] = [
 QUESTIONS: list[Words] = [
     ["DBSIZE"],
     *(["GET", key] for key in ("key:0", "key:19", "bytes", "late", "soon", "counter", "between")),
+    ["MGET", "key:18", "renamed"],
+    ["EXPIRETIME", "copied"],
     *(["FOLLOWER", "INFO", name] for name in FOLLOWERS),
     *(["REWARD", "BALANCE", name] for name in FOLLOWERS),
     *(["REWARD", "HISTORY", name, "COUNT", 32] for name in (*FOLLOWERS, CROWD[-1])),
@@ -73,6 +95,7 @@ QUESTIONS: list[Words] = [
     *(["REWARD", "DUE", name, 0] for name in ("typo", "bill-1", "begun")),
     ["FOLLOWER", "JOIN", "silent", "1.0"],
     # Sent again: the first answers.
+    *(words for words in SCRIPTS if words[0] == "ONCE"),
     ["ONCE", "session", 2, "INCRBY", "counter", 5],
     ["ONCE", "session", 2, "INCRBY", "counter", 6],
     ["REWARD", "CLAIM", "always", 10, "bill-1"],

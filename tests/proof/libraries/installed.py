@@ -24,7 +24,7 @@ VERSIONS = HOME / "versions.json"  # written last: the installation is whole
 # By environment. One that cannot live beside the others gets its own: both redlocks are the module `redlock`.
 PACKAGES = {
     "pip": """redis valkey django django-redis redlock-py python-redis-lock pottery cashews aiocache limits
-        slowapi fastapi httpx flask-limiter flask-caching flask-session dogpile.cache celery
+        slowapi fastapi uvicorn flask-limiter flask-caching flask-session dogpile.cache celery
         python-socketio requests""",
     "pip-redlock": "redlock",
     "npm": """redis ioredis keyv @keyv/redis cache-manager connect-redis express express-session

@@ -14,7 +14,7 @@ MISFITS = {
     "the moving window of limits": (
         "import limits; store = limits.storage.storage_from_string(url)\n"
         "limits.strategies.MovingWindowRateLimiter(store).hit(limits.parse('5/minute'))",
-        "redis.exceptions",
+        "unknown script",
     ),
     "waiting for python-redis-lock": (
         "import redis, redis_lock; client = redis.from_url(url)\n"

@@ -38,6 +38,7 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "speed": (loads.speed, 165),
     "etcd": (loads.beside_etcd, 40),
     "sizes": (loads.sizes, 80),
+    "scripts": (loads.scripts, 45),
     "keys": (loads.many_keys, 45),
     "steady": (loads.steady, 70),
     "failover": (failover.failover, 55),

@@ -1,4 +1,4 @@
-"""The cases that load servers with SET and GET.
+"""The cases that load servers with SET, GET and scripts.
 
 All servers of a case run all the time, and one is loaded at a time. A round gives each the same short load,
 in an order that changes from round to round, so that what disturbs the machine strikes them alike.
@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Any
 
 import redis
+from redis.lock import Lock
 
 from bench import etcd_client
 from bench.figures import percentile, rounded
@@ -23,16 +24,18 @@ from tests.support.usage import usage_of
 
 OURS, OTHER, REDIS, ETCD = "super node", "the other build", "redis-server", "etcd"
 SNAPSHOT_EVERY = 5_000  # log entries, in the steady load
+COUNT_SCRIPT = "628bd136a573a06b346879695681af12ccef300f"  # the fixed window of the library limits
 Series = dict[str, list[float]]  # by figure: its value in each round
 Compared = dict[str, dict[str, Series]]  # by load and system
 
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """keys: how many it draws from; size: bytes of a value."""
+    """command: the name of a test of redis-benchmark, or the very words. keys: how many it draws from; size:
+    bytes of a value."""
 
     name: str
-    command: str
+    command: str | tuple[str, ...]
     clients: int
     keys: int
     pipeline: int = 1
@@ -89,6 +92,20 @@ def sizes(run: Run) -> Compared:
             fill(nodes.server(), keys)
             writes = [Load("SET, 50 clients, 5 nodes", "set", 50, keys)]
             return found | in_turns(run, writes, {OURS: nodes.server, **beside})
+
+
+def scripts(run: Run) -> Compared:
+    """Scripts on one hot key, beside INCR."""
+    commands = {
+        "INCR": ("INCR", "n"),
+        "count, by EVALSHA": ("EVALSHA", COUNT_SCRIPT, "1", "n", "60", "1"),
+        "unlock, by EVAL": ("EVAL", Lock.LUA_RELEASE_SCRIPT, "1", "n", "token"),
+    }
+    loads = [
+        Load(f"{name}, pipeline {n}", words, 50, 1, n) for n in (1, 16) for name, words in commands.items()
+    ]
+    with cluster(run.directory, run.program) as nodes:
+        return in_turns(run, loads, {OURS: nodes.server})
 
 
 def many_keys(run: Run) -> dict[str, Any]:
@@ -172,11 +189,12 @@ def measure(system: str, server: Server, load: Load, about: float) -> dict[str, 
 
 def _redis_benchmark(port: int, load: Load, requests: int) -> dict[str, float]:
     options = f"-c {load.clients} -P {load.pipeline} -n {requests} -r {load.keys} -d {load.size}"
-    command = f"redis-benchmark -h {HOST} -p {port} -t {load.command} --csv {options}"
-    done = subprocess.run(command.split(), capture_output=True, text=True)
+    command = f"redis-benchmark -h {HOST} -p {port} --csv {options}"
+    words = ("-t", load.command) if isinstance(load.command, str) else load.command
+    done = subprocess.run([*command.split(), *words], capture_output=True, text=True)
     rows = list(csv.DictReader(done.stdout.splitlines()))
     if done.returncode or not rows or "rror" in done.stderr:
-        raise RuntimeError(f"{command}: {done.stderr.strip()}")
+        raise RuntimeError(f"{command} ({load.name}): {done.stderr.strip()}")
     times = {f"{name}_ms": float(rows[-1][f"{name}_latency_ms"]) for name in ("p50", "p99", "max")}
     # Its clock counts milliseconds: a load that took none has an infinite rate.
     return {"rate": min(float(rows[-1]["rps"]), 1000.0 * requests), **times}

@@ -105,6 +105,20 @@ def _sizes(found: Compared, _amounts: Found) -> list[str]:
     return ["Large values are written to 1,000 keys.", _compared(found)]
 
 
+def _scripts(found: Compared, _amounts: Found) -> list[str]:
+    rows = []
+    for load, systems in found.items():
+        ours, incr = systems[OURS], found[f"INCR,{load.rpartition(',')[2]}"][OURS]
+        rows.append(
+            [load, _number(median(ours["rate"])), "" if ours is incr else _spread(_ratios(ours, incr))]
+        )
+    return [
+        "50 clients and one key. The count is that of the library limits. The unlock is redis-py's, sent as "
+        "text, for a lock that is another's.",
+        _table(["load", "per second", "÷ INCR"], rows),
+    ]
+
+
 def _keys(found: Found, amounts: Found) -> list[str]:
     rows = [
         [system, f"{empty:,.0f}", f"{full:,.0f}", f"{(full - empty) * 2**20 / amounts['keys']:,.0f}"]
@@ -277,6 +291,7 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "speed": ("Beside redis-server", _speed),
     "etcd": ("Beside etcd", _etcd),
     "sizes": ("Reads through a follower, large values, five nodes", _sizes),
+    "scripts": ("Scripts", _scripts),
     "keys": ("Many keys", _keys),
     "steady": ("Steady load with snapshots", _steady),
     "failover": ("kill -9 of the leader", _failover),

@@ -28,7 +28,7 @@ log = logging.getLogger(__name__)
 MAX_NEWS = 100_000  # of the program's own messages that wait for this thread
 _NEWS_S = 0.005  # how long it delivers them before commands come between
 _MESSAGES_S = 0.0005  # the same for the other nodes' messages, and again for this node's publishers
-_PAUSE_S = 0.0001
+_PAUSE_S = 0.0001  # then; else the worker waits 5 ms for the interpreter's lock after each system call
 _TOO_MUCH = encode_reply(Error("ERR not carried out: the answers before it are too large"), 2)
 
 
@@ -80,9 +80,7 @@ class Handler:
         more_incoming = self._deliver_incoming()
         if self._serve_publishers() or more_incoming:
             self._work.set()
-            time.sleep(
-                _PAUSE_S
-            )  # else the worker waits 5 ms for the interpreter's lock after each system call
+            time.sleep(_PAUSE_S)
 
     def _post(self, job: Callable[[], None]) -> None:
         self._jobs.append(job)

@@ -304,6 +304,8 @@ SAID = (
         "TIME",
         "GET",
     ),
+    *("PUBLISH news:1 other", "PUBLISH other news:1", "SPUBLISH news:1 other", "SPUBLISH x news:1"),
+    *("SSUBSCRIBE news:1", "SSUBSCRIBE news:1 x", "SUNSUBSCRIBE y", "PUBSUB NUMSUB other", "PUBSUB HELP"),
     "NOSUCH",
 )
 

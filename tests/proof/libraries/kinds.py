@@ -59,6 +59,8 @@ class Lock(Contest):
 
     def prepare(self) -> None:
         """A holder whose lock has run out can neither renew nor release that of the next."""
+        self.taken: list[tuple[float, float]] = []  # from the call of take to the answer of release
+        self.refused: list[tuple[float, float]] = []
         late, holder = self.contenders[:2]
         assert late("take"), "a free lock was refused"
         self.server.delete(*self.keys())
@@ -74,6 +76,7 @@ class Lock(Contest):
     def step(self, me: Contender) -> bool:
         asked = time.monotonic()
         if not me("take"):
+            self.refused.append((asked, time.monotonic()))
             return False
         held = [time.monotonic(), asked + TTL_S - 0.1]  # who never gets to release it may rely on its time
         self.seen.append(held)
@@ -82,12 +85,21 @@ class Lock(Contest):
             me("renew")
         held[1] = time.monotonic()
         me("release")
+        self.taken.append((asked, time.monotonic()))
         return True
 
     def judge(self) -> None:
         for (_, end), (start, _) in itertools.pairwise(sorted(self.seen)):
             assert end <= start, f"the lock was held twice, for {end - start:.3f} s"
-        eventually(lambda: not self.keys(), "no lock left behind", TTL_S + 2 if self.unknown else 0)
+        if self.unknown:
+            eventually(
+                lambda: not self.keys(), "the end of a lock that a killed node's client had", TTL_S + 2
+            )
+            return
+        assert not self.keys(), "a lock was left behind"
+        for asked, answered in self.refused:
+            in_use = any(start <= answered and asked <= end for start, end in self.taken)
+            assert in_use, "the lock was refused while nobody had it"
 
 
 class Count(Contest):

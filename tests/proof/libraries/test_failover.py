@@ -25,7 +25,7 @@ def test_through_a_kill_of_the_leader(kind: str, tmp_path: Path) -> None:
         ports = [cluster.client_ports[node] for node in (*cluster.followers(), leader)]
 
         def kill() -> None:
-            assert cluster.leader() == leader
+            assert cluster.info(leader)["role"] == "leader"
             cluster.kill(leader)
 
         trial = Trial([use for use in uses if use.kind == kind], ports, kill)

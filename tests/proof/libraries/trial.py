@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 
 import redis
 
-from tests.proof.libraries.contenders import PATIENCE_S, Contender, LibraryError, Use
+from tests.proof.libraries.contenders import LIMIT, PATIENCE_S, Contender, LibraryError, Use
 from tests.proof.libraries.kinds import KINDS, Contest
 from tests.proof.libraries.tap import Tap
 from tests.support.waiting import eventually
@@ -32,7 +32,8 @@ class Trial:
         self._server = redis.Redis("127.0.0.1", ports[0], socket_timeout=PATIENCE_S)
         self._contests: dict[Contest, Use] = {}
         self._steps: dict[Contest, list[float]] = {}  # when each step began that has succeeded
-        self._go, self._end = threading.Event(), threading.Event()
+        self._most_steps: float = STEPS  # a contest waits here for the others
+        self._end = threading.Event()
         self._killed_at = math.inf
 
     def run(self) -> None:
@@ -52,8 +53,8 @@ class Trial:
             for each, thread in threads.items():
                 thread.join(0.05 if each.doomed else PATIENCE_S)  # many wait for their node to come back
             for check in "judge", "rest":
-                for contest, use in self._contests.items():
-                    with self._blaming(use):
+                for contest in sorted(self._contests, key=lambda it: it.unknown):  # the last may wait
+                    with self._blaming(self._contests[contest]):
                         getattr(contest, check)()
         finally:
             self._end.set()
@@ -77,12 +78,12 @@ class Trial:
 
     def _strike(self) -> None:
         self._await("work before the kill", lambda contest: len(self._steps[contest]) >= STEPS)
-        self._go.set()
-        time.sleep(random.uniform(0.05, 0.1))  # all are at work again, and no limit is used up
+        self._most_steps = LIMIT // 2
+        time.sleep(random.uniform(0.05, 0.2))  # the kill meets them in the middle of their work
         if self._kill:
             self._killed_at = time.monotonic()
             self._kill()
-        over = time.monotonic()
+        over, self._most_steps = time.monotonic(), math.inf
         self._await(
             "work after the kill",
             lambda contest: sum(began > over for began in self._steps[contest]) >= STEPS and contest.enough(),
@@ -94,7 +95,7 @@ class Trial:
             while not self._end.wait(random.uniform(0.01, 0.05)):
                 began = time.monotonic()
                 try:
-                    if (self._go.is_set() or len(steps) < STEPS) and contest.step(me):
+                    if len(steps) < self._most_steps and contest.step(me):
                         steps.append(began)
                 except (LibraryError, AssertionError):
                     if time.monotonic() < self._killed_at or not (me.doomed or use.part == ROAMS):

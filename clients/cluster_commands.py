@@ -217,17 +217,28 @@ _SECTIONS: dict[str, Callable[[NodeStatus, ServerState], _Fields]] = {
     help="Describes this node as INFO sections",
 )
 def _info(connection: Connection, words: Words) -> Reply:
-    """Unknown sections are left out, as in Redis; Commandstats, too, unless asked for."""
-    wanted = {word.decode("utf-8", "replace").lower() for word in words[1:]}
-    if not wanted or wanted & {"default", "all", "everything"}:
-        long = set() if wanted & {"all", "everything"} else {"commandstats"}
-        wanted |= {title.lower() for title in _SECTIONS} - long
+    wanted = _wanted_sections(words)
     status = connection.server.backend.status()
     sections = []
     for title, fields_of in _SECTIONS.items():
         if title.lower() in wanted:
             sections.append(f"# {title}\r\n" + lines(fields_of(status, connection.server)))
     return "\r\n".join(sections)
+
+
+def _wanted_sections(words: Words) -> set[str]:
+    """Unknown sections are left out, as in Redis; Commandstats, too, unless asked for."""
+    wanted = {word.decode("utf-8", "replace").lower() for word in words[1:]}
+    if not wanted or wanted & {"default", "all", "everything"}:
+        long = set() if wanted & {"all", "everything"} else {"commandstats"}
+        wanted |= {title.lower() for title in _SECTIONS} - long
+    return wanted
+
+
+def counts_keys(words: Words) -> bool:
+    """Whether this INFO may have the keyspace. Then the node first tries to catch up with the log: the leader
+    acknowledges a write before the others have applied it. The worker asks, so it reads only a few words."""
+    return len(words) > len(_SECTIONS) or "keyspace" in _wanted_sections(words)
 
 
 # --- RAFT ---

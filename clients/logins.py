@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from clients.connection import STRANGER_LOOKUPS, Connection
-from clients.request import Request
+from clients.request import BriefRead, Request
 from commands import CONNECTION, OK, READ, WRITE, Command, Error, Words
 
 _LOGINS = (b"AUTH", b"HELLO")
@@ -52,19 +52,21 @@ def _names_in(words: Words) -> list[str]:
 
 
 def catch_up(connection: Connection) -> Request:
-    """The request after which the connection's next command finds its answer in `caught_up`."""
+    """The request after which the connection's next command finds its answer in `caught_up`. INFO is answered
+    whatever that is, so it waits only briefly."""
 
     def note(failure: Error | None) -> None:
         connection.caught_up = failure or OK
 
-    return _read_version(connection, note)
+    return _read_version(connection, note, briefly=connection.last_command == b"INFO")
 
 
 def why_not_now(connection: Connection, found: Command) -> Error | None:
     """The answer to a command for which the node could not catch up. A user of the file may still ask which
-    users this node knows."""
+    users this node knows, and anybody for INFO."""
     failure = connection.caught_up
-    if not isinstance(failure, Error) or (found.name in _ABOUT_ALL and not connection.user.mark):
+    is_answered = found.name == b"INFO" or (found.name in _ABOUT_ALL and not connection.user.mark)
+    if is_answered or not isinstance(failure, Error):
         return None
     return failure
 
@@ -87,7 +89,9 @@ def was_in_vain(connection: Connection, words: Words) -> bool:
     return not connection.user.logged_in and not _names_in(words)
 
 
-def _read_version(connection: Connection, then: Callable[[Error | None], None]) -> Request:
+def _read_version(
+    connection: Connection, then: Callable[[Error | None], None], briefly: bool = False
+) -> Request:
     def done(answers: list[bytes]) -> None:
         then(Error(answers[0][1:-2].decode()) if answers[0].startswith(b"-") else None)
         connection.busy = False
@@ -98,4 +102,4 @@ def _read_version(connection: Connection, then: Callable[[Error | None], None]) 
         if connection.lookups > STRANGER_LOOKUPS:
             connection.drop(f"it has not logged in after {STRANGER_LOOKUPS} tries")
     connection.busy = True
-    return Request([[b"~VERSION"]], False, connection.protocol, done)
+    return (BriefRead if briefly else Request)([[b"~VERSION"]], False, connection.protocol, done)

@@ -18,6 +18,7 @@ from typing import Final
 
 from clients import logins, pubsub
 from clients.acl_commands import make_fit_for_log
+from clients.cluster_commands import counts_keys
 from clients.connection import (
     LARGE_ANSWERS,
     STRANGER_S,
@@ -327,6 +328,8 @@ class _Plan:
     def _has_to_catch_up(self, found: Command, words: Words) -> bool:
         if found.reach is Reach.MESSAGE:  # once for all that publish in one batch
             return not self._local and pubsub.has_to_catch_up(self._connection)
+        if found.name == b"INFO":
+            return self._connection.queue is None and counts_keys(words)
         return logins.wants_latest_users(self._connection, found, words)
 
     def _begin(self, found: Command, words: Words) -> bool:

@@ -86,3 +86,8 @@ class Request:
     def give_up(self, refusal: Error) -> None:
         """Answers with `refusal`, which says that nothing was executed, or else that nobody knows."""
         self.fail(UNKNOWN if self.may_have_run else refusal)
+
+
+class BriefRead(Request):
+    """A read that its client can do without: it waits for no leader, and for the others only a quarter of
+    an election timeout."""

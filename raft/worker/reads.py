@@ -15,7 +15,7 @@ import itertools
 from collections import deque
 from functools import partial
 
-from clients.request import ExpiryBy, Request
+from clients.request import BriefRead, ExpiryBy, Request
 from clients.resp import encode_reply
 from commands import INTERNAL, PLAIN, Command, Reply, lookup
 from machine.machine import Machine
@@ -64,6 +64,12 @@ class Reads:
         self._void = False  # a transfer has ended this leadership's lease
         self._met_expired: list[Request] = []
         self._asked: dict[int, deque[Request]] = {}  # by the id under which the core was asked
+
+    def gather(self, request: Request) -> None:
+        """Takes a client's reads for the next read index."""
+        if isinstance(request, BriefRead):
+            request.deadline = self._requests.now + self._requests.hold_ms / 4
+        self.gathered.append(request)
 
     def flush(self, now: float) -> None:
         """One read index for all that has gathered."""

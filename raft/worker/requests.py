@@ -10,7 +10,7 @@ from __future__ import annotations
 import threading
 from collections import deque
 
-from clients.request import BUSY, NEVER, Request
+from clients.request import BUSY, NEVER, BriefRead, Request
 from commands import Error
 from machine.machine import Machine
 from raft.core.state import CoreState
@@ -108,7 +108,7 @@ class Requests:
         """Lets the request wait for a leader that takes it, if it has time left."""
         if request.done:
             return
-        if request.held_until <= self.now or not self.belongs():
+        if request.held_until <= self.now or not self.belongs() or isinstance(request, BriefRead):
             request.give_up(self._refusal(request))
             return
         request.deadline = request.held_until

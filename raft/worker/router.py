@@ -74,7 +74,7 @@ class RequestRouter:
             self.takers[command.on](request, requests.now)
         elif state.role is Role.LEADER:
             if not request.writes:
-                self.reads.gathered.append(request)
+                self.reads.gather(request)
             elif command is not None:
                 self._lead(command, request)
             elif state.transfer_target is not None:
@@ -95,7 +95,7 @@ class RequestRouter:
             else:
                 self.forwarding.queue.append(request)
         else:
-            self.reads.gathered.append(request)
+            self.reads.gather(request)
 
     def _is_known_to_all(self, request: Request) -> bool:
         """Whether every member can apply what a client asks: new commands come with new rules."""

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from redis.cluster import LoadBalancingStrategy, RedisCluster
 
 from clients.cluster_commands import cluster_id
+from commands import Error
 from runtime.program import VERSION
 from settings import Member
 from status import Figures, Heard
@@ -262,3 +263,12 @@ def test_lag_is_the_seconds_since_a_member_has_answered(
     harness.backend.current = make_status(started_monotonic_s=100.0, heard=(Heard(2, 1.0, 152.5, Figures()),))
     info: Any = client.info("replication")
     assert (info["slave0"]["lag"], info["slave1"]["lag"]) == (7, 60)
+
+
+def test_info_is_answered_also_if_the_node_cannot_catch_up(harness: Harness) -> None:
+    client = harness.redis()
+    assert "redis_version" in client.info("server")
+    assert harness.backend.batches == []  # only the keyspace asks the others
+    harness.backend.fail = Error("CLUSTERDOWN no leader is known")
+    assert "redis_version" in client.info()
+    assert harness.backend.batches == [1]

@@ -212,6 +212,20 @@ def test_a_key_expires_on_all_nodes_at_once(calm: Cluster) -> None:
     calm.agree()
 
 
+def test_info_on_any_node_counts_the_keys_that_any_node_has_acknowledged(calm: Cluster) -> None:
+    def counted(node: int) -> tuple[int, int]:
+        keyspace = calm.client(node).info("keyspace").get("db0", {"keys": 0, "expires": 0})
+        return keyspace["keys"], keyspace["expires"]
+
+    calm.execute(1, "FLUSHALL")
+    for writer in calm.ids:
+        for reader in calm.ids:
+            calm.execute(writer, "SET", "counted", "1", "EX", 100)
+            assert counted(reader) == (1, 1)
+            calm.execute(writer, "DEL", "counted")
+            assert counted(reader) == (0, 0)
+
+
 def test_a_clients_messages_reach_every_node_once_and_in_order(calm: Cluster) -> None:
     """From all nodes at once, and many times what may be under way."""
     eventually(lambda: calm.info(calm.leader())["rules"] == str(NEWEST), "the newest rules in force", 20)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import pytest
 
-from clients.request import Request
+from clients.request import BriefRead, Request
 from commands import COMMANDS, LEADER, NODE
 from raft.core.messages import ReadIndexRequest, ReadIndexResponse
 from raft.core.state import Role
@@ -65,6 +67,27 @@ def test_a_follower_waits_until_it_has_applied_the_read_index() -> None:
     assert waiter.answer is None
     bench.replicate([b"SET", b"a", b"1"])
     assert waiter.answer == b"$1\r\n1\r\n"
+
+
+def brief_read(bench: Bench) -> Waiter:
+    waiter = Waiter(lambda done: BriefRead([[b"~VERSION"]], False, 2, done))
+    assert bench.router.requests.submit(waiter.request)
+    bench.turn()
+    return waiter
+
+
+@pytest.mark.parametrize("make", [leader, following])
+def test_a_brief_read_is_given_up_soon_if_the_others_are_silent(make: Callable[[], Bench]) -> None:
+    bench = make()
+    waiter = brief_read(bench)
+    bench.turn(after_ms=TIMEOUT_MAX / 4 - 1)
+    assert not waiter.times
+    bench.turn(after_ms=1)
+    assert is_error(waiter.answer, "CLUSTERDOWN")
+
+
+def test_a_brief_read_waits_for_no_leader() -> None:
+    assert is_error(brief_read(Bench()).answer, "CLUSTERDOWN")
 
 
 def far_behind(bench: Bench, *commands: list[bytes]) -> list[Waiter]:

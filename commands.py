@@ -137,6 +137,11 @@ class Command(NamedTuple):
         """Whether it would take long with these words."""
         return self.slow(words) if callable(self.slow) else self.slow
 
+    def keys_in(self, words: Words) -> Words:
+        """The words that `keys` names."""
+        first, last, step = self.keys
+        return words[first : last + 1 or None : step] if first else []
+
     @property
     def arity(self) -> int:
         """How many words it takes, as Redis says it: negative means "at least"."""

@@ -163,8 +163,6 @@ def _doc(each: Command) -> dict[str, Reply]:
 
 def _argument_doc(argument: Argument) -> Reply:
     doc: dict[str, Reply] = {"name": argument.name, "type": argument.type}
-    if argument.type == "key":
-        doc["key_spec_index"] = 0
     if argument.token:
         doc["token"] = argument.token
     flags: list[Reply] = [Simple(flag) for flag in ("optional", "multiple") if getattr(argument, flag)]

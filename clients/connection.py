@@ -33,7 +33,7 @@ from settings import Settings
 from status import NodeStatus
 from status.meter import SLOW_S, Meter
 
-REDIS_VERSION = "7.2.0"  # the Redis whose behaviour clients may rely on
+REDIS_VERSION = "7.4.0"  # whose behaviour clients may rely on; redis-py with a cache takes no older one
 
 LARGE_ANSWERS: Final = 4 * 1024 * 1024  # bytes that one batch's answers should about stay below
 MAX_ANSWER_BYTES = 64 * 1024 * 1024  # output waiting for a client that asks faster than it reads
@@ -101,6 +101,7 @@ class Connection:
         self.channels: set[bytes] = set()
         self.patterns: set[bytes] = set()
         self.shards: set[bytes] = set()  # sharded channels
+        self.tracking = False  # CLIENT TRACKING is on: see clients/tracking.py
         self.queue: Queue | None = None  # MULTI was said: see clients/transactions.py
         self.watched: dict[bytes, int] = {}  # keys with the index after which they must not change
 

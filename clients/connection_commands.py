@@ -277,6 +277,7 @@ def _hello(connection: Connection, words: Words) -> Reply:
     if not user.logged_in:
         return _HELLO_NEEDS_AUTH
     _become(connection, user)
+    connection.tracking = connection.tracking and protocol == 3  # RESP2 has no pushes
     connection.protocol, connection.name = protocol, name
     leads = connection.server.backend.status().role == "leader"
     return {

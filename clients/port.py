@@ -16,7 +16,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Final
 
-from clients import logins, pubsub
+from clients import logins, pubsub, tracking
 from clients.acl_commands import make_fit_for_log
 from clients.cluster_commands import counts_keys
 from clients.connection import (
@@ -58,6 +58,7 @@ class ClientPort:
         self._buffer = Buffer(READ_BYTES)
         # When to close the refused and those who have not logged in: time.monotonic(), the earliest first.
         self._until: dict[Connection, float] = {}
+        self._repeats = tracking.Repeats()
 
     def receive(self, events: list[tuple[int, int]]) -> list[Request]:
         """Serves the connections of which the poller tells, and the poked ones, for SERVE_S at most. Returns
@@ -74,6 +75,9 @@ class ClientPort:
                     ready.append(connection)
         if self._until:
             self._close_late()
+        if self._repeats.size:
+            now = monotonic()
+            self._repeats.send_due(now, until=now + SERVE_S)
         requests: list[Request] = []
         until = 0.0
         for _ in range(len(ready)):
@@ -170,13 +174,13 @@ class ClientPort:
         """Begins a batch. Plain reads and writes need no closer look; anything else needs a plan."""
         connection.busy = True
         connection.backlog = []
-        if connection.queue is not None or connection.subscribed:
-            return _Plan(connection, self._handler).make(commands)
+        if connection.queue is not None or connection.subscribed or connection.tracking:
+            return _Plan(connection, self._handler, self._repeats).make(commands)
         plain, writes = connection.user.plain, False
         for words in commands:
             row = plain.get(words[0])
             if row is None or not row[0] <= len(words) <= row[1]:
-                return _Plan(connection, self._handler).make(commands)
+                return _Plan(connection, self._handler, self._repeats).make(commands)
             writes = writes or row[2]
         self._server.note_commands(commands)
         connection.last_command = commands[-1][0]
@@ -260,15 +264,18 @@ class _Plan:
     command, or several that publish.
     """
 
-    def __init__(self, connection: Connection, handler: Handler) -> None:
+    def __init__(self, connection: Connection, handler: Handler, repeats: tracking.Repeats) -> None:
         self._connection = connection
         self._handler = handler
+        self._repeats = repeats
         self._user = connection.user
         self._answers: list[bytes | AskWorker | None] = []
         self._asked: list[Words] = []
         self._writes = False
         self._past_the_log = False  # asked is a command for the worker itself
         self._local: LocalCommands = {}
+        self._keys_read: Words = []  # by a client with CLIENT TRACKING
+        self._invalidation = b""  # of those
 
     def make(self, commands: list[Words]) -> Request | None:
         """Takes commands up to the first that must see everything before it done; the others become the
@@ -289,6 +296,8 @@ class _Plan:
         if not self._asked:
             self._answered([])
             return None
+        if self._keys_read:
+            self._invalidation = tracking.invalidate(connection, self._keys_read)
         request = connection.request = Request(self._asked, self._writes, connection.protocol, self._answered)
         if self._user.mark and not self._writes:
             request.stays, request.on_done = True, self._answered_unless_changed
@@ -340,6 +349,8 @@ class _Plan:
             alone = found.kind is LEADER or found.kind is NODE or found.is_slow(words)
         if alone and self._asked:
             return False
+        if self._connection.tracking:
+            self._keys_read += tracking.keys_read(self._connection, found, words)
         if found.kind is not CONNECTION:
             self._past_the_log = found.kind is LEADER or found.kind is NODE
             self._ask(words, found.kind is not READ, None)
@@ -372,6 +383,8 @@ class _Plan:
                 answers.append(next(rest))
             else:
                 answers.append(each.finish(next(rest)) if isinstance(each, AskWorker) else each)
+        if self._invalidation:
+            self._repeats.add(self._connection, self._invalidation, monotonic())
         last = self._answers[-1] if self._answers else None
         if self._local:
             self._handler.finish(self._connection, answers, self._local)

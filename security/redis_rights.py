@@ -8,8 +8,8 @@ _NAMES = """
 @array @bitmap @blocking @geo @hash @hyperloglog @list @set @sortedset @stream acl|save
 arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset
 arnext arop arring arscan arseek arset bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove
-blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin client|caching client|capa client|getredir
-client|import-source client|kill client|no-evict client|no-touch client|pause client|reply client|tracking
+blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin client|capa client|getredir
+client|import-source client|kill client|no-evict client|no-touch client|pause client|reply
 client|trackinginfo client|unblock client|unpause clusterscan cluster|addslots cluster|addslotsrange
 cluster|bumpepoch cluster|cancelslotmigrations cluster|count-failure-reports cluster|countkeysinslot
 cluster|delslots cluster|delslotsrange cluster|failover cluster|flushslot cluster|flushslots cluster|forget

@@ -18,7 +18,7 @@ from typing import Final
 
 from clients import logins, pubsub, tracking
 from clients.acl_commands import make_fit_for_log
-from clients.cluster_commands import counts_keys
+from clients.cluster_commands import counts_keys, waits_for_a_leader
 from clients.connection import (
     LARGE_ANSWERS,
     STRANGER_S,
@@ -317,6 +317,8 @@ class _Plan:
             if connection.caught_up is None:
                 return False
             found = logins.why_not_now(connection, found) or found
+        elif not isinstance(found, Error) and waits_for_a_leader(connection, found):
+            return False
         connection.caught_up = None
         if not isinstance(found, Error) and found.reach is Reach.MESSAGE:
             found = pubsub.why_not_published(connection, words) or found

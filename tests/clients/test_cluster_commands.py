@@ -19,6 +19,7 @@ from runtime.program import VERSION
 from settings import Member
 from status import Figures, Heard
 from tests.clients.clients_support import DEADLINE_S, Harness, Wire, make_status, resp
+from tests.support.waiting import eventually
 
 
 @pytest.fixture(params=[2, 3])
@@ -156,6 +157,39 @@ def test_without_a_leader_nobody_has_slots(wire: Wire, harness: Harness) -> None
     wire.send(resp(b"CLUSTER", b"SLOTS") + resp(b"CLUSTER", b"NODES"))
     wire.expect(b"*0\r\n")
     assert b"16383" not in wire.sock.recv(65536)
+
+
+@pytest.mark.parametrize("command", ["SLOTS", "SHARDS"])
+@pytest.mark.parametrize("known", [2, None], ids=["the leader has died", "an election runs"])
+def test_clients_are_sent_to_the_leader_that_a_majority_confirms(
+    wire: Wire, harness: Harness, command: str, known: int | None
+) -> None:
+    backend = harness.backend
+    backend.current = make_status(role="follower", leader_id=3, silent=(2,))
+    wire.send(f"CLUSTER {command}\r\nQUIT\r\n".encode())
+    afterwards = wire.until_closed()
+    backend.current = make_status(role="follower", leader_id=known)
+    backend.gate.clear()
+    backend.batches.clear()
+    early = harness.connect()
+    early.send(f"CLUSTER {command}\r\nQUIT\r\n".encode())
+    eventually(lambda: backend.batches, "the node asks who leads", 5)
+    backend.current = make_status(role="follower", leader_id=3, silent=(2,))
+    backend.gate.set()
+    assert early.until_closed() == afterwards and b"16383" in afterwards
+
+
+def test_a_node_that_is_cut_off_sends_clients_to_nobody(wire: Wire, harness: Harness) -> None:
+    harness.backend.current = make_status(role="candidate", leader_id=None)
+    harness.backend.fail = Error("CLUSTERDOWN no leader")
+    wire.talk(("CLUSTER SLOTS", b"*0\r\n"))
+    assert harness.backend.fail is None
+
+
+def test_what_monitors_ask_waits_for_no_majority(client: redis.Redis, harness: Harness) -> None:
+    harness.backend.gate.clear()
+    assert "myself" in asked(client, "CLUSTER", "NODES")
+    assert "cluster_state" in asked(client, "CLUSTER", "INFO")
 
 
 def test_info(client: redis.Redis, harness: Harness) -> None:

@@ -26,7 +26,7 @@ from typing import Any
 
 import yaml
 
-from bench import failover, followers, loads
+from bench import comeback, failover, followers, loads
 from bench.page import page, sections
 from bench.run import ROOT, SOURCES, Amounts, Run
 from cli.output import ended_by_sigterm, progress_bar
@@ -42,6 +42,7 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "keys": (loads.many_keys, 45),
     "steady": (loads.steady, 70),
     "failover": (failover.failover, 55),
+    "clients": (comeback.clients, 300),
     "followers": (followers.ten_thousand, 90),
     "million": (followers.million, 235),
 }
@@ -100,7 +101,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     add(
         "--minutes",
         type=float,
-        default=13.0,
+        default=18.0,
         metavar="N",
         help="for all cases together; default: %(default)s",
     )

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The peers of the benchmarks, from apt: redis-server with redis-benchmark, and etcd. Nothing is done where
-# they are there already. Debian starts both as services; `systemctl disable --now redis-server etcd` ends that.
+# The peers of the benchmarks, from apt: redis-server with redis-benchmark, etcd and HAProxy. Nothing is done where
+# they are there already. Debian starts them as services; `systemctl disable --now redis-server etcd haproxy` ends that.
 set -eu
 
 as_root() {
@@ -9,9 +9,11 @@ as_root() {
 
 have() { command -v "$1" >/dev/null 2>&1; }
 
+PATH=$PATH:/usr/sbin  # where haproxy is
 wanted=
 have redis-server || wanted="$wanted redis-server"
 have redis-benchmark || wanted="$wanted redis-tools"
+have haproxy || wanted="$wanted haproxy"
 have etcd || wanted="$wanted etcd-server"
 if [ -n "$wanted" ]; then
   as_root apt-get update -qq

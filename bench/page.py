@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from statistics import median
 from textwrap import fill
 from typing import Any
 
+from bench.comeback import PATIENCE_S
 from bench.figures import percentile
 from bench.followers import JOINING, LONG_STEP_MS, MONGODB_S, TURNS
 from bench.loads import OURS, REDIS, SNAPSHOT_EVERY, Compared, Series
@@ -42,10 +44,11 @@ AGAIN = """\
 ## Run it again
 
 ```
-make bench                                          # everything, and this page: 13 minutes at most
+make bench                                          # everything, and this page: 18 minutes at most
 make bench-quick                                    # the five ratios alone: 2 minutes
 make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # two builds in turns
 make bench BENCH="--only million --million 200000"  # some cases, other amounts; --help lists them
+make bench BENCH="--only clients"                   # the clients of a node that dies: 4 minutes
 .venv/bin/python -m bench --render                  # this page again, from bench/results.yaml
 ```"""
 
@@ -164,6 +167,22 @@ def _failover(found: Found, _amounts: Found) -> list[str]:
         "From SIGKILL of the leader until a write that began afterwards, through either of the other "
         "nodes, is answered OK. The killed node has caught up before the next kill. No other load.",
         _table(["kills", "best ms", "median ms", "p90 ms", "worst ms", "goal", ""], [row]),
+    ]
+
+
+def _clients(found: Found, _amounts: Found) -> list[str]:
+    rows = []
+    for client, failures in found["seconds"].items():
+        times = [[math.inf if took is None else took for took in each] for each in failures.values()]
+        figures = (pick(each) for each in times for pick in (median, max))
+        rows.append([*client.split("|"), *("–" if took == math.inf else f"{took:.2f}" for took in figures)])
+    return [
+        "Seconds from SIGKILL or SIGSTOP of the leader until a client of that node has the answer to a write "
+        f"that began afterwards; –: not within {PATIENCE_S:g} s. Of each there are {len(times[0])}. All "
+        "clients run at once and write every 20 ms, with the code and the proxy of "
+        f"[When a node dies](redis.md#when-a-node-dies). Measured {found['started']} with "
+        f"{found['versions']}; the load average before was {found['load']}.",
+        _table(["client", "settings", "killed, median", "worst", "silent, median", "worst"], rows),
     ]
 
 
@@ -295,6 +314,7 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "keys": ("Many keys", _keys),
     "steady": ("Steady load with snapshots", _steady),
     "failover": ("kill -9 of the leader", _failover),
+    "clients": ("Clients of a node that dies", _clients),
     "followers": ("Followers with MongoDB", _followers),
     "million": ("A million followers", _million),
 }

@@ -191,6 +191,47 @@ cases:
     elections: 0
   failover:
     gaps_ms: [45.67, 35.37, 65.59, 68.83, 32.9, 50.67, 46.84, 47.3, 75.61, 54.9, 61.49, 37.14, 55.24, 55.46, 27.88, 37.06, 22.04, 45.57, 43.77, 44.87, 52.23, 71.98, 47.95, 60.65, 86.1]
+  clients:
+    started: 2026-12-26 01:22 UTC
+    load: 17.28
+    versions: 'super-node 0.7.0, not compiled: a checkout runs from its sources; redis-py 8.2.1, ioredis 6.2.0, node-redis 6.4.0'
+    seconds:
+      redis-py `RedisCluster`|its defaults:
+        killed: [0.2812, 0.2767, 0.2215, 0.1177, 0.1673, 0.1817, 0.1889, 0.2777]
+        silent: [5.17, 5.079, 5.15, 5.119, 5.093, 5.104, 5.06, 5.133]
+      redis-py `RedisCluster`, asyncio|its defaults:
+        killed: [0.3308, 0.282, 0.2171, 0.1825, 0.2298, 0.2298, 0.2332, 0.2906]
+        silent: [5.184, 5.14, 5.183, 5.157, 5.132, 5.117, 5.083, 5.135]
+      ioredis `Cluster`|its defaults:
+        killed: [0.3298, 0.2753, 0.1917, 0.1756, 0.2483, 0.1539, 0.2122, 0.23]
+        silent: [null, null, null, null, null, null, null, null]
+      node-redis `createCluster`|its defaults:
+        killed: [5.861, 5.662, 5.739, 5.743, 5.99, 5.782, 6.125, 5.999]
+        silent: [null, null, null, null, null, null, null, null]
+      redis-py `RedisCluster`|as advised:
+        killed: [0.2776, 0.2762, 0.2122, 0.1649, 0.2048, 0.1637, 0.1889, 0.2313]
+        silent: [1.105, 1.04, 1.101, 1.067, 1.081, 1.055, 1.089, 1.075]
+      redis-py `RedisCluster`, asyncio|as advised:
+        killed: [0.3171, 0.2758, 0.1797, 0.1683, 0.2631, 0.2397, 0.2333, 0.2699]
+        silent: [1.173, 1.078, 1.116, 1.096, 1.057, 1.065, 1.071, 1.094]
+      ioredis `Cluster`|as advised:
+        killed: [0.2378, 0.2753, 0.1802, 0.1829, 0.2187, 0.2116, 0.1937, 0.2915]
+        silent: [1.229, 1.185, 1.136, 1.261, 1.156, 1.15, 1.173, 1.219]
+      node-redis `createCluster`|as advised:
+        killed: [0.3402, 0.312, 0.2057, 0.2924, 0.385, 0.2981, 0.3606, 0.2994]
+        silent: [null, null, null, null, null, null, null, null]
+      redis-py `Redis`|HAProxy:
+        killed: [0.2248, 0.1189, 0.1218, 0.1204, 0.1676, 0.1426, 0.1863, 0.2093]
+        silent: [1.311, 1.188, 1.223, 1.256, 1.208, 1.143, 1.077, 1.14]
+      redis-py `from_url`|HAProxy:
+        killed: [0.2478, 0.05153, 0.06726, 0.07764, 0.1057, 0.09544, 0.1121, 0.2091]
+        silent: [1.269, 1.205, 1.223, 1.195, 1.205, 1.155, 1.049, 1.18]
+      ioredis `Redis`|HAProxy:
+        killed: [0.3223, 0.2809, 0.1808, 0.2405, 0.1701, 0.3242, 0.2646, 0.2849]
+        silent: [1.318, 1.287, 1.392, 1.309, 1.294, 1.257, 1.131, 1.301]
+      node-redis `createClient`|HAProxy:
+        killed: [0.202, 0.05004, 0.09662, 0.08758, 0.1053, 0.2052, 0.2023, 0.2107]
+        silent: [1.269, 1.19, 1.221, 1.152, 1.195, 1.138, 1.042, 1.165]
   followers:
     followers: 10000
     phases:

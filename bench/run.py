@@ -18,7 +18,7 @@ class Amounts:
     rounds: int = 15  # of the five goals, and slices of the steady load; other loads get half as many
     seconds: float = 0.7  # of one load
     keys: int = 1_000_000  # of the case "keys"; other cases have a tenth
-    kills: int = 25
+    kills: int = 25  # the case "clients" has a third as many, and as many stops
     followers: int = 10_000
     interval_s: float = 10.0
     million: int = 999_997  # followers; with the three nodes the register is full

@@ -6,7 +6,7 @@ import http.client
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
@@ -20,6 +20,7 @@ from tests.support.cluster import Cluster
 from tests.support.ports import free_port, free_ports
 
 T = TypeVar("T")
+N = TypeVar("N", bound="Nodes")
 HOST = "127.0.0.1"
 
 
@@ -83,12 +84,18 @@ class Nodes(Cluster):
         until(level, f"node {node} has caught up", seconds)
 
 
-@contextmanager
-def cluster(path: Path, program: Sequence[str], count: int = 3, **settings: Any) -> Iterator[Nodes]:
+def cluster(
+    path: Path, program: Sequence[str], count: int = 3, **settings: Any
+) -> AbstractContextManager[Nodes]:
     """Nodes with the shipped settings but for the sections given; without MongoDB unless they name one."""
     path.mkdir(parents=True, exist_ok=True)
     settings["rewards"] = msgspec.to_builtins(RewardSettings()) | settings.get("rewards", {})
-    nodes = Nodes(path, count, **settings)
+    return founded(Nodes(path, count, **settings), program)
+
+
+@contextmanager
+def founded(nodes: N, program: Sequence[str]) -> Iterator[N]:
+    """These nodes, running."""
     try:
         nodes.start(program=program)
         nodes.ready()

@@ -1,0 +1,27 @@
+"""With the very settings of docs/redis.md, clients write again after their node has died or gone silent."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.proof.libraries import comeback
+
+
+@pytest.mark.needs_tool("haproxy")
+@pytest.mark.parametrize("silent", [False, True], ids=["killed", "silent"])
+def test_clients_come_back(tmp_path: Path, silent: bool) -> None:
+    clients = comeback.cluster_clients() | comeback.plain_clients()
+    if silent:
+        del clients[comeback.LEAVES_NO_SILENT_NODE]
+    cluster = comeback.Machines(tmp_path)
+    try:
+        cluster.start()
+        cluster.ready()
+        cluster.founded()
+        back = comeback.seconds_until_back(cluster, clients, silent=silent, patience_s=20)
+    finally:
+        cluster.stop()
+    assert [name for name in clients if back[name] is None] == []
+    assert cluster.troubles() == []

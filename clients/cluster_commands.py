@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 
 from clients.connection import REDIS_VERSION, Connection, ServerState
-from commands import ANY, CONNECTION, Command, Reply, Words, command
+from commands import ANY, CONNECTION, Command, Error, Reply, Words, command
 from security.ports import most_clients
 from settings import Member
 from status import NodeStatus
@@ -331,8 +331,7 @@ def waits_for_a_leader(connection: Connection, found: Command) -> bool:
     """Whether the node has to catch up as for a read before this command, which outlasts an election. If that
     fails, it answers what it knows.
 
-    Clients ask where to go the moment that their node fails, and keep the answer: redis-py for a second,
-    node-redis for good if it names nobody."""
+    Clients ask where to go the moment that their node fails, and keep the answer: redis-py for a second."""
     return found.name in _SEND_CLIENTS and connection.caught_up is None and connection.queue is None
 
 
@@ -358,6 +357,8 @@ def _cluster_slots(connection: Connection, _words: Words) -> Reply:
         for member in _shard(status)
         if member.id == status.leader_id or member.id not in status.silent
     ]
+    if not nodes and connection.library.startswith(b"node-redis"):  # told of nobody, it never asks again
+        return Error(f"CLUSTERDOWN node {status.node_id} knows of no leader; ask another node, or again")
     return [[0, _LAST_SLOT, *nodes]] if nodes else []
 
 

@@ -101,10 +101,15 @@ class Machines(Cluster):
 
 
 def seconds_until_back(
-    cluster: Machines, clients: Mapping[str, Client], *, silent: bool, patience_s: float
+    cluster: Machines,
+    clients: Mapping[str, Client],
+    *,
+    silent: bool,
+    patience_s: float,
+    outage_s: float = 0.0,
 ) -> dict[str, float | None]:
     """Kills VICTIM as the leader, or stops it, while the clients write. For each: the time until a write that
-    began afterwards was answered; None if none was."""
+    began afterwards was answered; None if none was. outage_s: for so long node 2 is dead as well."""
     with ExitStack() as stack:
         here = {f"db{n}": address["host"] for n, address in cluster.addresses.items()}
         here |= {"7201": cluster.client_ports[1], "7301": cluster.addresses[1]["http_port"]}
@@ -122,8 +127,11 @@ def seconds_until_back(
         for name, answered in writes.items():
             eventually(lambda answered=answered: len(answered) >= SETTLED, f"{name} writes")  # type: ignore[misc]
         assert cluster.leader() == VICTIM, "the leader has changed by itself"
-        (cluster.pause if silent else cluster.kill)(VICTIM)
+        (cluster.pause if silent else cluster.kill)(VICTIM, *([2] if outage_s else []))
         failed_at = time.time()
+        if outage_s:
+            time.sleep(outage_s)
+            cluster.start(2)
         while True:
             back = {
                 name: next((ended - failed_at for began, ended in answered if began > failed_at), None)

@@ -159,15 +159,26 @@ use("cache", "connect-redis", "", async (url, key) => {
 // --- messages
 
 for (const [name, maker] of [["ioredis", "createAdapter"], ["redis", "createShardedAdapter"]]) {
-  use("messages", "@socket.io/redis-adapter", maker, async (url, key) => {
+  const begin = async (url, key) => {
     const clients = [await CLIENTS[name](url), await CLIENTS[name](url)];
     const adapter = require("@socket.io/redis-adapter")[maker](...clients, { key, channelPrefix: key });
     const { server, address } = await served();
     const io = new (require("socket.io").Server)(server, { adapter });
     const heard = [], browser = require("socket.io-client").io(address).on("news", (text) => heard.push(text));
     await once(browser, "connect");
-    return { send: (text) => io.emit("news", text), heard: () => heard };
-  });
+    return {
+      send: (text) => io.emit("news", text),
+      heard: () => heard,
+      browsers: async () => (await io.fetchSockets()).length,
+      // fetchSockets waits for as many servers as its node counts subscribers, so all must use one node.
+      async rest() {
+        const servers = [await begin(url, `${key}-other`), await begin(url, `${key}-other`)];
+        const deadline = Date.now() + 10_000;  // servers subscribe in the background
+        while (await servers[1].browsers() !== 2) assert(Date.now() < deadline, "fetchSockets misses a browser");
+      },
+    };
+  };
+  use("messages", "@socket.io/redis-adapter", maker, begin);
 }
 
 // --- the other end of contenders.py

@@ -298,7 +298,7 @@ def django_redis(url):
 
 
 def cashews(url):
-    """Left to itself it swallows errors, and waits one second for an answer: less than an election."""
+    """Left to itself it swallows errors, and waits one second for an answer: an election may take longer."""
     import cashews
 
     store = cashews.Cache()

@@ -120,7 +120,7 @@ class Command(NamedTuple):
     at_once: bool
     subscribed: bool
     rules: int
-    calls: Callable[[Words], list[Words]] | None
+    calls: Callable[[Words], tuple[Words, Words]] | None
 
     @property
     def container(self) -> bytes | None:
@@ -183,7 +183,7 @@ def command(
     at_once: bool = False,
     subscribed: bool = False,
     rules: int = 1,
-    calls: Callable[[Words], list[Words]] | None = None,
+    calls: Callable[[Words], tuple[Words, Words]] | None = None,
 ) -> Callable[[_Function], _Function]:
     """Describes the command that the function below carries out.
 
@@ -206,8 +206,8 @@ def command(
     subscribed: a RESP2 client may say it while it is subscribed.
     rules: the version that brought this read or write (machine/rules.py). Before all nodes know it, it is
     refused.
-    calls(words): the commands that a script carries out, each with a key. A user needs the right to these, in
-    the place of `reach`.
+    calls(words): the names of the commands that a script carries out, and its keys. A user needs the right to
+    these, in the place of `reach`.
     """
     name = " ".join(
         [word for word in use.split()[:2] if word.strip("~").isalpha() and word.isupper()]

@@ -18,7 +18,7 @@ from functools import partial
 from pathlib import Path
 
 from clients.connection import REDIS_VERSION, Connection, ServerState
-from commands import ANY, CONNECTION, Command, Error, Reply, Words, command
+from commands import ANY, CONNECTION, Error, Reply, Words, command
 from security.ports import most_clients
 from settings import Member
 from status import NodeStatus
@@ -324,15 +324,6 @@ def _role(status: NodeStatus, member: Member) -> str:
 # --- CLUSTER ---
 
 _LAST_SLOT = 16383
-_SEND_CLIENTS = (b"CLUSTER SLOTS", b"CLUSTER SHARDS")
-
-
-def waits_for_a_leader(connection: Connection, found: Command) -> bool:
-    """Whether the node has to catch up as for a read before this command, which outlasts an election. If that
-    fails, it answers what it knows.
-
-    Clients ask where to go the moment that their node fails, and keep the answer: redis-py for a second."""
-    return found.name in _SEND_CLIENTS and connection.caught_up is None and connection.queue is None
 
 
 def cluster_id(cluster_name: str, node_id: int) -> str:

@@ -64,7 +64,7 @@ class Connection:
         self.last_command = b""  # its name in the command table, in any case; empty: none, or an unknown one
         self.wrong_secrets = 0
         self.lookups = 0  # how often the node has caught up for it since it last had a user
-        self.caught_up: Reply = None  # for the next command, the answer to ~VERSION: clients/logins.py
+        self.caught_up: Reply = None  # OK or an error: see clients/catching_up.py
         self.forget_session()
 
         self.backlog: list[Words] = []  # parsed commands that wait for the batch before them
@@ -213,15 +213,15 @@ LocalCommands = dict[int, tuple[Command, Words]]
 
 class Queue:
     """What was queued since MULTI. commands: for the log. local: those that the handler answers, by their
-    place among all. size: bytes. aborted: EXEC will refuse, so nothing more is kept."""
+    place among all. size: bytes. aborted: EXEC will refuse, so nothing more is kept. subscribes: one does."""
 
-    __slots__ = ("aborted", "commands", "local", "size")
+    __slots__ = ("aborted", "commands", "local", "size", "subscribes")
 
     def __init__(self, size: int) -> None:
         self.commands: list[list[bytes]] = []
         self.local: LocalCommands = {}
         self.size = size
-        self.aborted = False
+        self.aborted = self.subscribes = False
 
     def abort(self, error: Error) -> Error:
         """Something was refused."""
@@ -246,8 +246,8 @@ class Backend(Protocol):
     def status(self) -> NodeStatus:
         """The newest published snapshot."""
 
-    def rules(self) -> int:
-        """The version in force, as far as the node has applied the log."""
+    def known_rules(self) -> int:
+        """The newest version that the node and all members that are connected to it know."""
 
     def is_member(self) -> bool:
         """Whether the cluster has this node, as far as the node knows."""
@@ -334,7 +334,7 @@ class ServerState:
             kind = answer[0]
             if kind == _MINUS:
                 meter.failed(answer)
-                if answer.startswith(_UNKNOWN_SCRIPT):
+                if answer.startswith(_UNKNOWN_SCRIPT):  # a library that hears NOSCRIPT sends the text next
                     self.warn("script", connection.address, f"was answered: {answer[1:].decode().strip()}")
             elif reads and kind in (_DOLLAR, _UNDERSCORE):
                 if kind == _DOLLAR and answer[1] != _MINUS:

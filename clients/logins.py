@@ -1,9 +1,8 @@
 """What keeps a node that is behind the log from going by old users of the cluster.
 
-Before such a user logs in, the node catches up: it reads ~VERSION, which is answered once all that was
-committed before is applied. The user's later reads and writes need no such wait (clients/port.py): a read
-catches up by itself and is refused if that has revoked the user, a write is judged in the log (~AS). Users of
-the file never wait, so they get in without a quorum.
+Before such a user logs in, the node catches up (clients/catching_up.py). The user's later reads and writes
+need no such wait (clients/port.py): a read catches up by itself and is refused if that has revoked the user,
+a write is judged in the log (~AS). Users of the file never wait, so they get in without a quorum.
 
 Owner: the worker.
 """
@@ -14,10 +13,10 @@ from collections.abc import Callable
 
 from clients.connection import STRANGER_LOOKUPS, Connection
 from clients.request import BriefRead, Request
-from commands import CONNECTION, OK, READ, WRITE, Command, Error, Words
+from commands import CONNECTION, READ, WRITE, Command, Error, Words
 
 _LOGINS = (b"AUTH", b"HELLO")
-_ABOUT_ALL = (b"ACL USERS", b"ACL LIST")
+ABOUT_ALL = (b"ACL USERS", b"ACL LIST")
 _ABOUT_ONE = (b"ACL GETUSER", b"ACL DRYRUN")
 
 
@@ -38,7 +37,7 @@ def _wants(connection: Connection, found: Command, words: Words) -> bool:
         return True  # RAFT REMOVE, RAFT BACKUP, SLOWLOG: neither the log nor a read would stop these
     if found.name in _ABOUT_ONE:
         return connection.server.users.is_up_to_cluster(words[2].decode("latin-1"))
-    return found.name in _ABOUT_ALL
+    return found.name in ABOUT_ALL
 
 
 def _names_in(words: Words) -> list[str]:
@@ -51,26 +50,6 @@ def _names_in(words: Words) -> list[str]:
     return [words[at].decode("latin-1") for at in places]
 
 
-def catch_up(connection: Connection) -> Request:
-    """The request after which the connection's next command finds its answer in `caught_up`. INFO is answered
-    whatever that is, so it waits only briefly."""
-
-    def note(failure: Error | None) -> None:
-        connection.caught_up = failure or OK
-
-    return _read_version(connection, note, briefly=connection.last_command == b"INFO")
-
-
-def why_not_now(connection: Connection, found: Command) -> Error | None:
-    """The answer to a command for which the node could not catch up. A user of the file may still ask which
-    users this node knows, and anybody for INFO."""
-    failure = connection.caught_up
-    is_answered = found.name == b"INFO" or (found.name in _ABOUT_ALL and not connection.user.mark)
-    if is_answered or not isinstance(failure, Error):
-        return None
-    return failure
-
-
 def look_up_certificate(connection: Connection) -> Request:
     """The request after which a connection has the user that its certificate names."""
 
@@ -81,7 +60,7 @@ def look_up_certificate(connection: Connection) -> Request:
         elif not users.is_default_anyway(name):
             connection.user, connection.not_looked_up = users.stranger, failure
 
-    return _read_version(connection, log_in)
+    return read_version(connection, log_in)
 
 
 def was_in_vain(connection: Connection, words: Words) -> bool:
@@ -89,9 +68,11 @@ def was_in_vain(connection: Connection, words: Words) -> bool:
     return not connection.user.logged_in and not _names_in(words)
 
 
-def _read_version(
+def read_version(
     connection: Connection, then: Callable[[Error | None], None], briefly: bool = False
 ) -> Request:
+    """The request that catches up. then: gets the error, or None."""
+
     def done(answers: list[bytes]) -> None:
         then(Error(answers[0][1:-2].decode()) if answers[0].startswith(b"-") else None)
         connection.busy = False

@@ -16,9 +16,9 @@ from contextlib import suppress
 from time import monotonic
 from typing import Final
 
-from clients import logins, pubsub, tracking
+from clients import catching_up, logins, pubsub, tracking
 from clients.acl_commands import make_fit_for_log
-from clients.cluster_commands import counts_keys, waits_for_a_leader
+from clients.catching_up import Need
 from clients.connection import (
     LARGE_ANSWERS,
     STRANGER_S,
@@ -32,7 +32,7 @@ from clients.handler import Handler, carry_out
 from clients.request import Request
 from clients.resp import NULL_ARRAY, array_items, encode_reply
 from clients.transactions import AskWorker, queue_instead, refused, unfit
-from commands import CONNECTION, LEADER, NODE, PLAIN, READ, Command, Error, Reach, Reply, Words
+from commands import CONNECTION, LEADER, NODE, OK, PLAIN, READ, Command, Error, Reach, Reply, Words
 from machine.users import CHANGED, UserTable
 from runtime.sockets import Buffer, receive_bytes
 from security.users import permitted
@@ -133,7 +133,7 @@ class ClientPort:
     def _read(self, connection: Connection) -> list[Words]:
         """The next commands: more at a time while answers are small, fewer where values are large. Output is
         held back only between batches, so a client that does not read costs the answers of one batch."""
-        parser, data = connection.parser, b""
+        parser, data, connection.caught_up = connection.parser, b"", None
         if connection.waiting and not parser.ready and (parser.error is None or connection.refused):
             try:
                 data = receive_bytes(connection.sock, self._buffer)
@@ -274,6 +274,7 @@ class _Plan:
         self._writes = False
         self._past_the_log = False  # asked is a command for the worker itself
         self._local: LocalCommands = {}
+        self._need: Need | None = None  # of the command that was looked at last
         self._keys_read: Words = []  # by a client with CLIENT TRACKING
         self._invalidation = b""  # of those
 
@@ -289,7 +290,7 @@ class _Plan:
         taken = len(self._answers) + len(self._local)
         connection.backlog = commands[taken:]
         if not taken:
-            return logins.catch_up(connection)
+            return catching_up.request(connection, briefly=self._need is Need.BRIEFLY)
         if commands[taken - 1][0] in PLAIN:  # also with the wrong number of words, as in Redis
             connection.last_command = commands[taken - 1][0]
         connection.server.note_commands(commands[:taken])
@@ -313,13 +314,14 @@ class _Plan:
         connection.last_command = b"" if isinstance(found, Error) else found.name
         if connection.not_looked_up is not None and logins.was_in_vain(connection, words):
             found, connection.closing = connection.not_looked_up, True
-        elif not isinstance(found, Error) and self._has_to_catch_up(found, words):
-            if connection.caught_up is None:
+        elif not isinstance(found, Error) and not self._local:  # once for all that publish in one batch
+            self._need = catching_up.need_of(connection, found, words)
+            if self._need is not None and connection.caught_up is None:
                 return False
-            found = logins.why_not_now(connection, found) or found
-        elif not isinstance(found, Error) and waits_for_a_leader(connection, found):
-            return False
-        connection.caught_up = None
+            if self._need is Need.MUST and isinstance(connection.caught_up, Error):
+                found = connection.caught_up
+        if connection.caught_up is OK:
+            connection.caught_up = None
         if not isinstance(found, Error) and found.reach is Reach.MESSAGE:
             found = pubsub.why_not_published(connection, words) or found
         answer: Reply
@@ -335,13 +337,6 @@ class _Plan:
             return self._begin(found, words)
         self._answers.append(encode_reply(answer, connection.protocol))
         return True
-
-    def _has_to_catch_up(self, found: Command, words: Words) -> bool:
-        if found.reach is Reach.MESSAGE:  # once for all that publish in one batch
-            return not self._local and pubsub.has_to_catch_up(self._connection)
-        if found.name == b"INFO":
-            return self._connection.queue is None and counts_keys(words)
-        return logins.wants_latest_users(self._connection, found, words)
 
     def _begin(self, found: Command, words: Words) -> bool:
         """As _take, for a command that is to be carried out."""

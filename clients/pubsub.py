@@ -11,6 +11,7 @@ from clients.connection import Connection, Raw
 from clients.mailbox import RULES, why_unfit
 from clients.subscriptions import Sort
 from commands import ALL, ANY, CONNECTION, ONE, Error, Reach, Reply, Words, command, glob_matcher
+from machine.users import CHANGED
 
 PUBLISHING = (b"PUBLISH", b"SPUBLISH")
 
@@ -36,6 +37,8 @@ _stop = partial(_pubsub, words=(1, ANY), reach=Reach.NOTHING, subscribed=True)
     help="Sends a message on a sharded channel",
 )
 def _publish(connection: Connection, words: Words) -> Reply:
+    if connection.user.revoked:  # while the message waited for room in the mailbox
+        return CHANGED
     server, message = connection.server, (words[1], words[2], words[0].upper() == b"SPUBLISH")
     server.backend.mailbox.post(message)
     server.poller.wake()
@@ -44,18 +47,10 @@ def _publish(connection: Connection, words: Words) -> Reply:
     return count
 
 
-def has_to_catch_up(connection: Connection) -> bool:
-    """Whether the node has to catch up with the log before it judges a PUBLISH: it may have yet to apply the
-    rules that allow it, or a change of the user. In MULTI the log judges the user."""
-    return connection.server.backend.rules() < RULES or (
-        bool(connection.user.mark) and connection.queue is None
-    )
-
-
 def why_not_published(connection: Connection, words: Words) -> Error | None:
     """Asked before a PUBLISH is queued, so that a transaction does not write without its message."""
     backend = connection.server.backend
-    if backend.rules() < RULES:
+    if backend.known_rules() < RULES:
         return _NOT_YET
     return why_unfit(words[1], words[2]) or (None if backend.is_member() else _NOT_A_MEMBER)
 

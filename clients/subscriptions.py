@@ -29,6 +29,7 @@ class Listener(Protocol):
     user: User
     closing: bool
     refused: bool
+    failure: str | None
     channels: set[bytes]
     patterns: set[bytes]
     shards: set[bytes]
@@ -135,7 +136,7 @@ def _push(listeners: set[Listener], message: list[Reply]) -> int:
     encoded: dict[int, bytes] = {}
     size = 0
     for connection in listeners:
-        if connection.closing or connection.refused or connection.user.revoked:
+        if connection.closing or connection.refused or connection.failure or connection.user.revoked:
             continue  # the handler has yet to end its subscriptions
         data = encoded.get(connection.protocol)
         if data is None:

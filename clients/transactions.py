@@ -137,6 +137,9 @@ def queue_instead(queue: Queue, found: Command, words: Words) -> Reply:
     """Inside MULTI: queues a command, or refuses it."""
     if not found.nested or found.kind not in (READ, WRITE, CONNECTION):
         return queue.abort(_NOT_INSIDE)
+    if found.reach is Reach.MESSAGE and queue.subscribes:  # a message could overtake the confirmation
+        return queue.abort(Error("ERR in a transaction, publish before you subscribe"))
+    queue.subscribes = queue.subscribes or found.reach in (Reach.CHANNELS, Reach.PATTERNS)
     if not queue.aborted:
         queue.size += encoded_length(words)
         if queue.size > MAX_BYTES or queue.length == MAX_COMMANDS:

@@ -131,7 +131,7 @@ def rename(kv: KeyValue, words: Words) -> Reply:
     if key not in kv.values:
         return _NO_SUCH_KEY
     if key != new_key:
-        _copy(kv, key, new_key)
+        kv.put_until(new_key, kv.values[key], kv.expiries.get(key))
         kv.remove(key)
     return OK
 
@@ -167,12 +167,11 @@ def copy(kv: KeyValue, words: Words) -> Reply:
         return Error("ERR source and destination objects are the same")
     if source not in kv.values or (destination in kv.values and not replaces):
         return 0
-    _copy(kv, source, destination)
+    value = kv.values[source]
+    kv.copied.spend(kv.entry, len(value))
+    # A real copy: a node that shares it would need more memory after a restart than it shows now.
+    kv.put_until(destination, memoryview(value).tobytes(), kv.expiries.get(source))
     return 1
-
-
-def _copy(kv: KeyValue, source: bytes, destination: bytes) -> None:
-    kv.put_until(destination, kv.values[source], kv.expiries.get(source))
 
 
 @_server(

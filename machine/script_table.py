@@ -102,16 +102,14 @@ def run(kv: KeyValue, rules: int, words: Words) -> Reply:
     return script.function(kv, keys, arguments)
 
 
-def calls(words: Words) -> list[Words]:
-    """The commands, each with one key, that a user must be allowed to say for this EVAL or EVALSHA."""
+def calls(words: Words) -> tuple[Words, Words]:
+    """What a user needs the rights to for this EVAL or EVALSHA: the commands that it calls, and its keys."""
     known = KNOWN.get(_sha(words))
     try:
         keys = words[3 : _first_argument(words)]
     except RefusedError:
-        known = None
-    if known is None:
-        return []  # it will be refused
-    return [[name, key] for name in known[0].calls for key in keys or [b"*"]]
+        known, keys = None, []
+    return ([], []) if known is None else (known[0].calls, keys)  # else it will be refused
 
 
 def _has_text(words: Words) -> bool:

@@ -9,23 +9,26 @@ Owner: the thread that applies entries.
 
 from __future__ import annotations
 
+import math
+import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from commands import LEAST, MOST, RefusedError, Reply, Words, glob_matcher, integer
+from commands import LEAST, MOST, RefusedError, Reply, Words, integer
 from machine.arguments import expiry_ms, invalid_expire_time
 from machine.keyspace import rename
 from machine.strings import KeyValue, set_value
 
-MOST_KEYS_TO_SEARCH = 100_000  # every node goes through all of them while it applies one entry
+_LONGEST_SHARED_TOKEN = 256  # bytes; each key of a lock gets a copy
 _LONGEST_BACKOFF_MS = 2**53 - 1
+_FRACTION = re.compile(rb"\d{1,30}(\.\d{1,30})?(e[+-]?\d{1,3})?|inf|Infinity")
 
 _Function = Callable[[KeyValue, Words, Words], Reply]
 
 
 class Script(NamedTuple):
     """function(kv, keys, arguments). keys: how many it needs at least. takes: the names of its arguments.
-    calls: the commands that a user must be allowed to say of each key."""
+    calls: the commands that a user needs the right to."""
 
     function: _Function
     keys: int
@@ -42,6 +45,13 @@ def _after(kv: KeyValue, ms: int) -> int:
     if ms < LEAST or kv.at_ms + ms > MOST:
         raise invalid_expire_time("pexpire")
     return kv.at_ms + ms
+
+
+def _limit(word: bytes) -> int:
+    """The most hits that a limit allows. Programs give fractions too, and Infinity for none."""
+    if _FRACTION.fullmatch(word) is None:
+        return integer(word)
+    return math.floor(min(float(word), MOST))
 
 
 def _number(kv: KeyValue, key: bytes) -> int:
@@ -86,23 +96,21 @@ def delete_anyway(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
 
 @_script(b"KEYS DEL")
 def delete_matching(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
-    """The key is a pattern."""
-    return _delete_matching(kv, keys[0])
+    """The key is a pattern. Only the simplest kind is taken, since others can take seconds to match."""
+    prefix, star = keys[0][:-1], keys[0][-1:]
+    if star != b"*" or any(sign in prefix for sign in b"*?[\\"):
+        raise RefusedError("ERR this script takes only a pattern like prefix*: delete with SCAN and UNLINK")
+    return _delete_beginning(kv, prefix)
 
 
 @_script(b"KEYS DEL", keys=0)
 def delete_all_locks(kv: KeyValue, _keys: Words, _arguments: Words) -> Reply:
-    return _delete_matching(kv, b"lock:*")
+    return _delete_beginning(kv, b"lock:")
 
 
-def _delete_matching(kv: KeyValue, pattern: bytes) -> int:
-    if len(kv.values) > MOST_KEYS_TO_SEARCH:
-        raise RefusedError(
-            f"ERR this script searches all keys, and there are more than {MOST_KEYS_TO_SEARCH}: "
-            "delete with SCAN and UNLINK"
-        )
-    matches = glob_matcher(pattern)
-    found = [key for key in kv.values if matches(key)]
+def _delete_beginning(kv: KeyValue, prefix: bytes) -> int:
+    kv.searched.spend(kv.entry, len(kv.values))
+    found = [key for key in kv.values if key.startswith(prefix)]
     for key in found:
         kv.remove(key)
     return len(found)
@@ -184,6 +192,8 @@ def take_if_all_free(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 def _take(kv: KeyValue, keys: Words, arguments: Words) -> int:
+    if len(keys) > 1 and len(arguments[0]) > _LONGEST_SHARED_TOKEN:
+        raise RefusedError(f"ERR the token of several keys may have at most {_LONGEST_SHARED_TOKEN} bytes")
     for key in keys:
         kv.put_until(key, arguments[0], expiry_ms((b"PX", arguments[1]), kv.at_ms, "set"))
     return len(keys)
@@ -281,7 +291,7 @@ def hit_in_window(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 def hit_with_backoff(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
     """Each hit past the limit may renew the time, or else double it."""
     ms, total = integer(arguments[0]), _number(kv, keys[0]) + 1
-    excess = total - integer(arguments[1])
+    excess = total - _limit(arguments[1])
     if total == 1 or (excess > 0 and arguments[2] == b"true"):
         return _hit(kv, keys[0], ms, True)
     if excess > 0 and arguments[3] == b"true":
@@ -330,7 +340,7 @@ def show_value(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
 def count_in_sliding_window(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
     """The window before counts for the part of it that the sliding one still covers."""
     before, current = keys[0], keys[1]
-    limit, window_ms, amount = integer(arguments[0]), _window_ms(kv, arguments[1]), integer(arguments[2])
+    limit, window_ms, amount = _limit(arguments[0]), _window_ms(kv, arguments[1]), integer(arguments[2])
     if amount > limit:
         return None
     _slide(kv, before, current, window_ms)

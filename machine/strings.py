@@ -42,7 +42,31 @@ from machine.keys import ExpiryTimes, KeyIndex, KeyVersions
 LONGEST_VALUE = 64 * 1024 * 1024  # bytes, by APPEND; a SET is bounded by limits.max_request_bytes
 ANSWER_TOO_LARGE = Error(f"ERR the answer would have more than {LONGEST_VALUE} bytes: ask for less at a time")
 
+MOST_KEYS_TO_SEARCH = 100_000
+_TOO_MANY_TO_SEARCH = (
+    f"ERR this script searches all keys, and scripts may search {MOST_KEYS_TO_SEARCH} at a time: "
+    "delete with SCAN and UNLINK"
+)
+_TOO_MUCH_TO_COPY = f"ERR at most {LONGEST_VALUE} bytes may be copied at a time: send this COPY again, alone"
 _OVERFLOW = Error("ERR increment or decrement would overflow")
+
+
+class Budget:
+    """How much of some work one entry may ask for, where a few words can ask for much: every node does it,
+    and again after a restart. Not replicated, as an entry is applied in one piece."""
+
+    __slots__ = ("_entry", "_error", "_most", "_spent")
+
+    def __init__(self, most: int, error: str) -> None:
+        self._most, self._error = most, error
+        self._entry = self._spent = 0
+
+    def spend(self, entry: int, amount: int) -> None:
+        """Raises RefusedError: the entry with this index has not so much left."""
+        spent = amount + (self._spent if entry == self._entry else 0)
+        if spent > self._most:
+            raise RefusedError(self._error)
+        self._entry, self._spent = entry, spent
 
 
 class KeyValue:
@@ -50,18 +74,21 @@ class KeyValue:
 
     at_ms: the log's time; reader_ms: that of a read; entry: the index of the entry that is being applied.
     expiries: when keys expire, ms since the epoch. changed: the latest changes, see KeyVersions. index: for
-    SCAN. expired: how many keys have. The reader of a machine changes none of them.
+    SCAN. expired: how many keys have. copied: bytes; searched: keys. The reader of a machine changes
+    none of them.
     """
 
     __slots__ = (
         "at_ms",
         "changed",
+        "copied",
         "entry",
         "expired",
         "expiries",
         "expiry",
         "index",
         "reader_ms",
+        "searched",
         "values",
         "versions",
     )
@@ -77,6 +104,8 @@ class KeyValue:
         self.expiries = self.expiry.at_ms
         self.expired = 0
         self.index = KeyIndex()
+        self.copied = Budget(LONGEST_VALUE, _TOO_MUCH_TO_COPY)
+        self.searched = Budget(MOST_KEYS_TO_SEARCH, _TOO_MANY_TO_SEARCH)
 
     def advance(self, at_ms: int, entry: int) -> None:
         """A new entry begins: the log's time becomes at_ms (never earlier than it was) and due keys go."""

@@ -1026,9 +1026,10 @@ class RaftNode:
         """This node as its worker last saw it."""
         return self._board.status()
 
-    def rules(self) -> int:
-        """The version in force, as far as this node has applied the log."""
-        return self.machine.rules
+    def known_rules(self) -> int:
+        """The newest version that this node and all members that are connected to it know. Worker only."""
+        known = map(self.network.newest_rules, self.core.state.configuration.peers(self.node_id))
+        return min([self.machine.newest_rules, *filter(None, known)])
 
     def is_member(self) -> bool:
         """Whether the cluster has this node, as far as it knows."""

@@ -145,8 +145,9 @@ class User:
     """
 
     __slots__ = (
-        "__weakref__", "_allowed", "_channels", "_everything", "_flags", "_key_matchers", "_keys", "_rules",
-        "acl", "active", "hashes", "logged_in", "mark", "name", "open", "plain", "revoked", "session_prefix",
+        "__weakref__", "_allowed", "_channel_matchers", "_channels", "_everything", "_flags", "_key_matchers",
+        "_keys", "_rules", "acl", "active", "hashes", "logged_in", "mark", "name", "open", "plain", "revoked",
+        "session_prefix",
     )  # fmt: skip
 
     def __init__(self, words: list[str], session_prefix: bytes = b"", *, stored: str = "") -> None:
@@ -170,6 +171,7 @@ class User:
         self._keys, self._channels, self._rules = rights.keys, rights.channels, rights.commands
         self._flags = rights.flags()
         self._key_matchers: list[Matcher] | None = None  # compiled at first use, which takes long
+        self._channel_matchers: dict[bytes, Matcher] | None = None  # likewise
         self._allowed: dict[bytes, bool] = {}  # by the command's name, as was found out
         self._everything = self._keys == self._channels == ["*"] and self._rules == ["+@all"]
         self.acl = f"user {self.name} {rights.line()}"
@@ -213,16 +215,14 @@ class User:
         if not allowed:
             return Denied(f"run the '{found.shown_name}' command", "command", found.shown_name)
         if reach is _KEYS:
-            first, last, step = found.keys
-            if first:
-                return self._refuse_keys(words[first : last + 1 or None : step])
-        elif reach is Reach.FOLLOWER:
+            return self._refuse_keys(found.keys_in(words)) if found.keys[0] else None
+        if reach is Reach.FOLLOWER:
             return self._refuse_keys([b"follower:" + words[2]])
-        elif reach is Reach.COMMAND:
+        if reach is Reach.COMMAND:
             return self._refuse_inner(words[3:])
-        elif found.calls is not None:
-            return next(filter(None, (self.refusal(COMMANDS[w[0]], w) for w in found.calls(words))), None)
-        elif reach is Reach.EVERYTHING:
+        if found.calls is not None:
+            return self._refuse_script(*found.calls(words))
+        if reach is Reach.EVERYTHING:
             if self._keys != ["*"]:
                 return Denied(f"reach all keys (~*), as '{found.shown_name}' does", "key", "*")
         elif reach is not Reach.NOTHING:
@@ -238,6 +238,12 @@ class User:
             return self.refusal(inner, words)
         return Denied(f"run the '{inner.shown_name}' command inside another", "command", inner.shown_name)
 
+    def _refuse_script(self, names: Words, keys: Words) -> Error | None:
+        for name in names:
+            if error := self.refusal(COMMANDS[name], [name]):
+                return error
+        return self._refuse_keys(keys)
+
     def _refuse_keys(self, keys: Words) -> Error | None:
         if self._key_matchers is None:
             self._key_matchers = [glob_matcher(pattern.encode()) for pattern in self._keys]
@@ -251,13 +257,13 @@ class User:
 
     def _refuse_channels(self, names: Words, literally: bool) -> Error | None:
         """A pattern must stand in the file as it is: the right to news:1 must not open PSUBSCRIBE news:*."""
+        if self._channel_matchers is None:
+            self._channel_matchers = {each: glob_matcher(each) for each in map(str.encode, self._channels)}
+        matchers = self._channel_matchers
         for name in names:
-            for allowed in self._channels:
-                if allowed == "*" or name == allowed.encode():
-                    break
-                if not literally and glob_matcher(allowed.encode())(name):
-                    break
-            else:
+            if b"*" in matchers or name in matchers:
+                continue
+            if literally or not any(matches(name) for matches in matchers.values()):
                 return Denied("access one of the channels used as arguments", "channel", _shown(name))
         return None
 

@@ -80,8 +80,8 @@ class DigestReport(msgspec.Struct, frozen=True, array_like=True, tag="dr", gc=Fa
 
 
 class Published(msgspec.Struct, frozen=True, array_like=True, tag="pu"):
-    """What the sender's clients have published: raft/worker/relay.py. Only under version 7 of the rules or a
-    later one: earlier releases drop the connection for it.
+    """What the sender's clients have published: raft/worker/relay.py. Only to a node that knows version 7 of
+    the rules: earlier releases drop the connection for it.
 
     messages: channel, payload, and whether the channel is a sharded one. position: for Delivered to name.
     """

@@ -245,6 +245,8 @@ class Forwarding:
             self._hold_all(requests)  # a new leader may still come in time
         elif len(requests) > 1 and not error.startswith("BUSY"):
             self.alone.extend(requests)
+        elif error == UNKNOWN_COMMAND and requests:
+            self._requests.refuse_unknown(requests[0])
         else:
             for request in requests:
                 request.fail(Error(error))

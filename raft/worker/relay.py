@@ -94,7 +94,7 @@ class Relay:
                 self._quiet_log.warning("lost", f"node {peer}", f"misses published messages: it {why}")
 
     def _reaches(self, peer: int) -> bool:
-        """A node that was added as the rules came in force may run a release that cannot read Published."""
+        """A node that has connected since the message was taken may run a release that cannot read it."""
         return self._network.connected(peer) and self._network.newest_rules(peer) >= RULES
 
     def _window(self, peer: int) -> _Window:

@@ -28,8 +28,8 @@ NO_SPACE = Error(
 )
 STOPPING = Error("CLUSTERDOWN this node is shutting down; the command was not executed")
 UNKNOWN_COMMAND = Error(
-    "ERR the cluster does not know a command yet that this node knows: update the nodes that run an older "
-    "release. Nothing was executed"
+    "ERR the cluster does not know a command yet that this node knows: start all nodes, and update those "
+    "that run an older release. Nothing was executed"
 )
 RETRY_MS = 20.0  # before anything is offered to the same leader again
 
@@ -116,6 +116,17 @@ class Requests:
             self._retry_at = self.now + RETRY_MS
         self._held.append(request)
         self._held_under = (self._state.term, self._state.leader_id)
+
+    def refuse_unknown(self, request: Request) -> None:
+        """The rules in force lack one of its commands. It waits half an election timeout first: a leader that
+        has just begun may be about to raise them."""
+        if request.unknown_until == NEVER:
+            request.unknown_until = self.now + self.hold_ms / 2
+            request.held_until = max(request.held_until, self.now + self.hold_ms * 3 / 4)
+        if self.now < request.unknown_until:
+            self.hold(request)
+        else:
+            request.fail(UNKNOWN_COMMAND)
 
     def take_held(self) -> list[Request]:
         """What is to be tried again: at once with a new leader, after a moment with one that did not take

@@ -22,7 +22,7 @@ from raft.worker.clock import Clock
 from raft.worker.forwarding import Forwarding, accept, may_be_logged
 from raft.worker.outside import Network
 from raft.worker.reads import Reads, may_pass_on
-from raft.worker.requests import NOT_LEADER, UNKNOWN_COMMAND, Requests
+from raft.worker.requests import NOT_LEADER, Requests
 from raft.worker.writes import Proposals
 
 
@@ -82,7 +82,7 @@ class RequestRouter:
             elif self.refusal is not None:
                 request.fail(self.refusal)
             elif self._machine.rules != NEWEST and not self._is_known_to_all(request):
-                request.fail(UNKNOWN_COMMAND)
+                requests.refuse_unknown(request)
             else:
                 request.deadline = NEVER  # the log answers it, or the end of this leadership
                 self.proposals.gathered.append(request)

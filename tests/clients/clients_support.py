@@ -65,7 +65,7 @@ class Backend:
         self.now_ms = START_MS
         self.current = make_status()
         self.mailbox = Mailbox()  # nobody empties it
-        self.rules_in_force = NEWEST
+        self.newest_known = NEWEST
         self.member = True
         self.full = False
         self.gate = threading.Event()
@@ -91,8 +91,8 @@ class Backend:
     def status(self) -> NodeStatus:
         return self.current
 
-    def rules(self) -> int:
-        return self.rules_in_force
+    def known_rules(self) -> int:
+        return self.newest_known
 
     def is_member(self) -> bool:
         return self.member

@@ -186,6 +186,16 @@ def test_a_node_that_is_cut_off_sends_clients_to_nobody(wire: Wire, harness: Har
     assert harness.backend.fail is None
 
 
+def test_a_pipeline_waits_in_vain_only_once(wire: Wire, harness: Harness) -> None:
+    backend = harness.backend
+    backend.current, backend.fail = make_status(role="candidate", leader_id=None), Error("CLUSTERDOWN no")
+    wire.send(b"CLUSTER SLOTS\r\n" * 10)
+    wire.expect(b"*0\r\n" * 10)
+    assert backend.batches == [1]
+    wire.talk(("CLUSTER SLOTS", b"*0\r\n"))
+    assert backend.batches == [1, 1]
+
+
 def test_what_monitors_ask_waits_for_no_majority(client: redis.Redis, harness: Harness) -> None:
     harness.backend.gate.clear()
     assert "myself" in asked(client, "CLUSTER", "NODES")

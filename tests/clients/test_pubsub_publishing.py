@@ -118,7 +118,7 @@ def test_what_nobody_may_publish(make_harness: Callable[..., Harness], name: byt
     assert_refused(backend, wire, [name, b"c", bytes(MAX_PAYLOAD_BYTES + 1)], b"-ERR a message may")
     backend.member = False
     assert_refused(backend, wire, [name, b"c", b"x"], b"-CLUSTERDOWN")
-    backend.member, backend.rules_in_force = True, RULES - 1
+    backend.member, backend.newest_known = True, RULES - 1
     assert_refused(backend, wire, [name, b"c", b"x"], b"-ERR the cluster cannot pass messages on yet")
 
 
@@ -131,16 +131,12 @@ def test_every_channel_of_the_ledger_is_guarded() -> None:
     assert not any(map(is_own_channel, [b"Turns", b"clusters", b"rewards", b""]))
 
 
-def test_a_node_that_is_behind_catches_up_before_it_refuses(backend: Backend, wire: Wire) -> None:
-    backend.rules_in_force, backend.fail = 1, Error("CLUSTERDOWN behind")
-    wire.talk(("PUBLISH c x", b"-CLUSTERDOWN behind\r\n"))
-    backend.gate.clear()
-    wire.send(b"PUBLISH c y\r\n")
-    eventually(lambda: len(backend.batches) == 2)
-    backend.rules_in_force = RULES
-    backend.gate.set()
-    wire.expect(b":0\r\n")
-    assert list(backend.mailbox.outgoing) == [(b"c", b"y", False)]
+def test_nothing_is_published_while_an_older_node_would_miss_it(backend: Backend, wire: Wire) -> None:
+    backend.newest_known = RULES - 1
+    assert_refused(backend, wire, [b"PUBLISH", b"c", b"x"], b"-ERR the cluster cannot pass messages on yet")
+    backend.newest_known = RULES
+    wire.talk(("PUBLISH c y", b":0\r\n"))
+    assert not backend.batches
 
 
 def test_rights_are_to_the_channel_and_not_to_the_message(
@@ -169,6 +165,23 @@ def test_publishers_wait_for_room_and_nobody_else_does(
     assert size < MAX_OUTGOING + 1000
     wire.expect(b":0\r\n" * count)
     assert [int(payload) for _, payload, _ in (*taken, *mailbox.outgoing)] == list(range(count))
+
+
+def test_a_user_that_is_revoked_while_it_waits_publishes_nothing_more(harness: Harness, wire: Wire) -> None:
+    mailbox = harness.backend.mailbox
+    wire.send(resp(b"PUBLISH", b"c", bytes(MAX_OUTGOING)) + resp(b"PUBLISH", b"c", b"late"))
+    eventually(lambda: mailbox.full)
+    users = harness.server._state.users
+    users.default.revoke()
+    mailbox.take(MAX_OUTGOING)
+    wire.expect(b":0\r\n")
+    assert wire.line().startswith(b"-NOAUTH")
+    assert not mailbox.outgoing
+
+
+def test_a_transaction_cannot_hear_itself_before_it_is_answered(wire: Wire) -> None:
+    wire.send(b"MULTI\r\nSUBSCRIBE c\r\nPUBLISH c x\r\nEXEC\r\n")
+    assert [wire.line()[:4] for _ in range(4)] == [b"+OK\r", b"+QUE", b"-ERR", b"-EXE"]
 
 
 def test_a_parcel_is_confirmed_once_it_is_delivered(backend: Backend, wire: Wire) -> None:

@@ -14,7 +14,7 @@ from tests.support.waiting import eventually
 # What libraries give for each argument that a Script `takes`. Times are long, so that no clock decides.
 SCRIPT_ARGUMENTS: dict[str, list[str | int]] = {
     "token": [3, "other"], "old": [3, "other"], "new": ["new"], "ms": [3_000_000, 0], "seconds": [2000],
-    "amount": [1, 2, 3, -1], "number": [4, 3, 0], "limit": [5, 3, 1, 0], "database": [0],
+    "amount": [1, 2, 3, -1], "number": [4, 3, 0], "limit": [5, 3, 1, 0, "Infinity", "1e+21"], "database": [0],
     "replace": [0, 1], "renew": [0, 1, "false", "true"], "doubling": ["true", "false"],
 }  # fmt: skip
 

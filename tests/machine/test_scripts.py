@@ -15,7 +15,7 @@ from machine import scripts
 from machine.machine import Machine
 from machine.rules import NEWEST
 from machine.script_table import KNOWN, TABLE, sha_of
-from tests.machine.machine_support import Driver
+from tests.machine.machine_support import Driver, as_bytes
 
 RELEASE = sha_of(Lock.LUA_RELEASE_SCRIPT.encode())
 # Of each version's rows, so that none comes or goes once nodes run it.
@@ -111,13 +111,36 @@ def test_the_window_slides_with_the_time_of_the_log(run: Driver) -> None:
     assert admitted() == 10
 
 
-def test_a_search_of_all_keys_has_a_limit(run: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(scripts, "MOST_KEYS_TO_SEARCH", 2)
+def test_a_search_of_all_keys_has_a_limit_for_each_entry(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("machine.strings.MOST_KEYS_TO_SEARCH", 2)
+    run = newest()
     clear = ("EVALSHA", sha(scripts.delete_matching), 1, "a*")
     run("MSET", "a1", 1, "a2", 1, "b", 1)
     assert "SCAN and UNLINK" in str(run(*clear))
     run("DEL", "a2")
     assert (run(*clear), run("KEYS", "*")) == (1, [b"b"])
+    replies = run.batch(*[[as_bytes(word) for word in clear]] * 3)
+    assert [isinstance(reply, Error) for reply in replies] == [False, False, True]
+    assert run(*clear) == 0
+
+
+@pytest.mark.parametrize("pattern", ["*a*", "a?*", "[a]*", "\\a*", "a", ""])
+def test_a_search_takes_only_a_prefix(run: Driver, pattern: str) -> None:
+    run("SET", "a", 1)
+    assert "prefix*" in str(run("EVALSHA", sha(scripts.delete_matching), 1, pattern))
+    assert run("DBSIZE") == 1
+
+
+def test_a_long_token_is_for_one_key_only(run: Driver) -> None:
+    take = ("EVALSHA", sha(scripts.take_if_all_free))
+    assert "at most 256 bytes" in str(run(*take, 2, "a", "b", "t" * 257, 1000))
+    assert (run(*take, 1, "a", "t" * 257, 1000), run(*take, 2, "b", "c", "t" * 256, 1000)) == (1, 2)
+
+
+@pytest.mark.parametrize(("limit", "admitted"), [("2.5", 2), ("2.0", 2), ("inf", 5), ("1e+999", 5)])
+def test_a_limit_need_not_be_an_integer(run: Driver, limit: str, admitted: int) -> None:
+    hit = ("EVALSHA", sha(scripts.count_in_sliding_window), 2, "before", "now", limit, 60, 1)
+    assert [run(*hit) for _ in range(5)] == [1] * admitted + [None] * (5 - admitted)
 
 
 WORDS = st.sampled_from(

@@ -310,3 +310,11 @@ def test_append_changes_no_reply_given_before(run: Driver) -> None:
     machine = run.machine
     assert Machine.load("test", machine.dump()).digest() == machine.digest()
     assert run("GETDEL", "k") == old + b"tail"
+
+
+def test_one_entry_copies_no_more_than_the_longest_value(run: Driver) -> None:
+    run("SET", "a", bytes(33 * 2**20))
+    first, second = run.batch([b"COPY", b"a", b"b"], [b"COPY", b"a", b"c"])
+    assert first == 1 and "again" in str(second)
+    assert run("COPY", "a", "c") == 1
+    assert run("GET", "c") == run("GET", "a") and run("GET", "c") is not run("GET", "a")

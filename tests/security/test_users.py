@@ -12,7 +12,7 @@ import pytest
 from redis.lock import Lock
 
 import raft.node  # noqa: F401  # all commands are known
-from commands import COMMANDS, CONNECTION, PLAIN, Command, Error, Reach
+from commands import COMMANDS, CONNECTION, PLAIN, Command, Error, Reach, glob_matcher
 from machine.script_table import sha_of
 from security.users import NO_AUTH, Denied, Refusals, User, Users, categories, permitted, read_users
 from tests.machine.machine_support import RealRedis
@@ -337,6 +337,15 @@ def test_rights_mean_what_they_mean_to_redis(real_redis: RealRedis, rights: str)
             assert found.detail.encode() == answer, said
         else:
             assert answer == b"OK", said
+
+
+def test_a_users_channels_are_compiled_once() -> None:
+    """They may be more than glob_matcher keeps, and the worker asks for each PUBLISH."""
+    publisher = user(" ".join(["+publish", *(f"&tenant-{number}:*" for number in range(200))]))
+    assert may(publisher, "PUBLISH tenant-199:a x")
+    compiled = glob_matcher.cache_info().misses
+    assert may(publisher, "PUBLISH tenant-199:b x") and not may(publisher, "PUBLISH other x")
+    assert glob_matcher.cache_info().misses == compiled
 
 
 UNLOCK = "EVALSHA c3f8721cbb97f72bc19e972846bd7aaf91901658"  # GET, DEL

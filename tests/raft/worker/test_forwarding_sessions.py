@@ -257,7 +257,12 @@ def test_what_the_leader_does_not_know_takes_no_other_client_with_it() -> None:
         else:
             assert len(forward.commands) == 1
             refuse(bench, forward, str(UNKNOWN_COMMAND))
-    assert [is_error(waiter.answer, "ERR") for waiter in waiters] == [False, True, False]
+    assert [waiter.answer for waiter in waiters] == [b":1\r\n", None, b":1\r\n"]
+    while waiters[1].answer is None:  # it is offered again for a while: newer rules may be about to come
+        bench.turn((2, bench.heartbeat()), after_ms=RETRY_MS)
+        for forward in bench.network.take(Forward, 2):
+            refuse(bench, forward, str(UNKNOWN_COMMAND))
+    assert is_error(waiters[1].answer, "ERR")
 
 
 def test_an_expired_session_is_replaced_and_nothing_is_lost() -> None:

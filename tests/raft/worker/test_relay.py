@@ -121,3 +121,14 @@ def test_a_peer_that_keeps_to_no_window_fills_no_memory(
     bench.turn()
     bench.turn(parcel)
     assert len(mailbox.incoming) == 3
+
+
+@pytest.mark.parametrize(
+    ("releases", "known"), [({}, RULES), ({2: RULES}, RULES), ({3: RULES - 1}, RULES - 1)]
+)
+def test_only_an_older_member_that_is_connected_stops_publishers(
+    releases: dict[int, int], known: int
+) -> None:
+    bench = following(newest_rules=RULES)
+    bench.network.releases = releases
+    assert bench.node.known_rules() == known

@@ -255,6 +255,7 @@ def test_a_new_command_waits_for_the_rules_that_brought_it(
     bench.lead()
     client = bench.submit([b"SET", b"a", b"1"], words)
     bench.turn((2, passed_on(7, words)))
+    bench.turn(after_ms=TIMEOUT_MAX / 2)
     assert client.answers is not None
     assert all(is_error(answer, "ERR") and b"update the nodes" in answer for answer in client.answers)
     (reply,) = bench.network.take(ForwardReply)
@@ -267,6 +268,18 @@ def test_a_new_command_waits_for_the_rules_that_brought_it(
     bench.turn((2, passed_on(8, words)))
     bench.settle()
     assert bench.machine.kv.values == {b"a": b"1", b"k": b"v"}
+
+
+def test_a_new_command_is_taken_if_its_rules_come_soon(monkeypatch: pytest.MonkeyPatch) -> None:
+    """As in the first moments of a new cluster."""
+    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=2))
+    bench = Bench(newest_rules=2)
+    bench.lead()
+    client = bench.ask([b"APPEND", b"k", b"v"])
+    bench.machine.rules = 2
+    bench.turn(after_ms=RETRY_MS)
+    bench.settle()
+    assert client.answer == b":1\r\n"
 
 
 def test_a_new_command_that_was_passed_on_is_not_logged_by_the_next_leader(

@@ -16,6 +16,7 @@ commands:
   asking: arity 1
   auth: arity -2
   client: arity -2
+  client|caching: arity 3
   client|getname: arity 2
   client|help: arity 2
   client|id: arity 2
@@ -23,6 +24,7 @@ commands:
   client|list: arity -2
   client|setinfo: arity 4
   client|setname: arity 3
+  client|tracking: arity -3
   cluster: arity -2
   cluster|help: arity 2
   cluster|info: arity 2
@@ -40,16 +42,23 @@ commands:
   config: arity -2
   config|get: arity -3
   config|help: arity 2
+  copy: arity -3 write
   dbsize: arity 1 readonly
   decr: arity 2 write
   decrby: arity 3 write
   del: arity -2 write
+  delex: arity -2 write
   discard: arity 1
   echo: arity 2
+  eval: arity -3 write
+  evalsha: arity -3 write
   exec: arity 1
   exists: arity -2 readonly
   expire: arity -3 write
+  expireat: arity -3 write
+  expiretime: arity 2 readonly
   flushall: arity -1 write
+  flushdb: arity -1 write
   follower: arity -2
   follower|help: arity 2
   follower|info: arity 3 readonly
@@ -61,6 +70,8 @@ commands:
   get: arity 2 readonly
   getdel: arity 2 write
   getex: arity -2 write
+  getrange: arity 4 readonly
+  getset: arity 3 write
   hello: arity -1
   incr: arity 2 write
   incrby: arity 3 write
@@ -82,9 +93,20 @@ commands:
   once: arity -4 write
   persist: arity 2 write
   pexpire: arity -3 write
+  pexpireat: arity -3 write
+  pexpiretime: arity 2 readonly
   ping: arity -1
+  psetex: arity 4 write
   psubscribe: arity -2 pubsub
   pttl: arity 2 readonly
+  publish: arity 3 pubsub
+  pubsub: arity -2
+  pubsub|channels: arity -2 pubsub
+  pubsub|help: arity 2 pubsub
+  pubsub|numpat: arity 2 pubsub
+  pubsub|numsub: arity -2 pubsub
+  pubsub|shardchannels: arity -2 pubsub
+  pubsub|shardnumsub: arity -2 pubsub
   punsubscribe: arity -1 pubsub
   quit: arity -1
   raft: arity -2
@@ -101,6 +123,8 @@ commands:
   raft|transfer: arity -2
   readonly: arity 1
   readwrite: arity 1
+  rename: arity 3 write
+  renamenx: arity 3 write
   reset: arity 1
   reward: arity -2
   reward|adjust: arity 6 write
@@ -116,18 +140,30 @@ commands:
   reward|top: arity -2 readonly
   reward|undo: arity 4 write
   scan: arity -2 readonly
+  script: arity -2
+  script|exists: arity -3
+  script|flush: arity -2
+  script|help: arity 2
+  script|load: arity 3
   select: arity 2
   set: arity -3 write
+  setex: arity 4 write
+  setnx: arity 3 write
   slowlog: arity -2
   slowlog|get: arity -2
   slowlog|help: arity 2
   slowlog|len: arity 2
   slowlog|reset: arity 2
+  spublish: arity 3 pubsub
+  ssubscribe: arity -2 pubsub
   strlen: arity 2 readonly
   subscribe: arity -2 pubsub
+  sunsubscribe: arity -1 pubsub
   time: arity 1
+  touch: arity -2 readonly
   ttl: arity 2 readonly
   type: arity 2 readonly
+  unlink: arity -2 write
   unsubscribe: arity -1 pubsub
   unwatch: arity 1
   watch: arity -2
@@ -861,6 +897,7 @@ replies:
     psub: text
     qbuf: text
     resp: text
+    ssub: text
     sub: text
     user: text
   CLIENT LIST:
@@ -883,6 +920,7 @@ replies:
     psub: text
     qbuf: text
     resp: text
+    ssub: text
     sub: text
     user: text
   CLIENT SETNAME a: OK
@@ -922,17 +960,24 @@ replies:
       - []
   CONFIG GET port:
     port: text
+  COPY e f: number
   DBSIZE: number
   DECR a: number
   DECRBY a 2: number
   DEL c: number
+  DELEX e IFEQ 2: number
   DISCARD: OK
   ECHO a: text
+  EVAL no 0: error ERR
+  EVALSHA 4d15273b16b10c15e1d9202cbe93c959ab7d250b 1 e 5: number
   EXEC:
   - number
   EXISTS a b: number
   EXPIRE a 9: number
+  EXPIREAT e 4000000000: number
+  EXPIRETIME e: number
   FLUSHALL: OK
+  FLUSHDB: OK
   FOLLOWER INFO no: error NOFOLLOWER
   FOLLOWER INFO w:
     address: text
@@ -990,6 +1035,8 @@ replies:
   GET no: null
   GETDEL b: text
   GETEX a PERSIST: text
+  GETRANGE e 0 1: text
+  GETSET e 2: text
   HELLO 3:
     id: number
     mode: text
@@ -1027,7 +1074,11 @@ replies:
     os: text
     pending_requests: text
     process_id: text
+    pubsub_channels: text
     pubsub_clients: text
+    pubsub_lost_messages: text
+    pubsub_patterns: text
+    pubsubshard_channels: text
     python_version: text
     raft_applied_index: text
     raft_commit_index: text
@@ -1103,7 +1154,10 @@ replies:
   ONCE s 1 INCR b: error ERR
   PERSIST a: number
   PEXPIRE a 9999: number
+  PEXPIREAT e 4000000000000: number
+  PEXPIRETIME e: number
   PING: PONG
+  PSETEX e 9999 1: OK
   PTTL a: number
   RAFT BACKUP CLOSE 9: error ERR
   RAFT BACKUP OPEN:
@@ -1158,6 +1212,9 @@ replies:
   RAFT TRANSFER 9: error ERR
   READONLY: OK
   READWRITE: OK
+  RENAME f g: OK
+  RENAME no e: error ERR
+  RENAMENX g e: number
   REWARD ADJUST w 5 why a1: number
   REWARD BALANCE no: error NOFOLLOWER
   REWARD BALANCE w: number
@@ -1190,6 +1247,10 @@ replies:
   SCAN 0 MATCH a* COUNT 5:
   - text
   - - text
+  SCRIPT EXISTS no:
+  - number
+  SCRIPT FLUSH: OK
+  SCRIPT LOAD no: error ERR
   SELECT 0: OK
   SET a 1: OK
   SET a 1 EX 9: OK
@@ -1199,14 +1260,18 @@ replies:
   SET a 2 XX GET: text
   SET a 3 IFEQ 2: OK
   SET a 3 IFEQ 9: null
+  SETEX e 9 1: OK
+  SETNX e 1: number
   SLOWLOG GET: []
   SLOWLOG LEN: number
   STRLEN a: number
   TIME:
   - text
+  TOUCH e: number
   TTL a: number
   TYPE a: text
   TYPE no: text
+  UNLINK g: number
   UNWATCH: OK
   WATCH a: OK
 settings:

@@ -13,7 +13,7 @@ from machine.rules import NEWEST
 from machine.script_table import KNOWN, sha_of
 from tests.machine.machine_support import SCRIPT_ARGUMENTS, Driver, RealRedis
 
-KEYS = ("lock:a", "b")
+KEYS = ("lock:*", "lock:b")  # one script takes the first for a pattern
 VALUES = (None, "3", "0", "1", "other")
 TIMES = ((), ("PX", 1_234_567), ("PX", 3_456_789))
 CASES = 300  # of each script

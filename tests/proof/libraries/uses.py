@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 import traceback
 from functools import cache, partial
 from pathlib import Path
@@ -453,6 +454,11 @@ def _(url, key):
 
     def work(name, value):
         result = app.send_task("echo", [value])
+        # Celery does not wait for its subscription, so a worker that is quicker would publish to nobody.
+        channel, deadline = app.backend.get_key_for_task(result.id), time.monotonic() + 30
+        while not app.backend.client.pubsub_numsub(channel)[0][1]:
+            assert time.monotonic() < deadline, "the subscription does not begin"
+            time.sleep(0.005)
         for message in outbox.iterdir():  # the worker would read one that is half written
             message.rename(folder / message.name)
         assert result.get(timeout=30) == value

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-from datetime import UTC, datetime
 from typing import Any
 
 from bench.figures import rounded
@@ -32,7 +29,6 @@ def clients(run: Run) -> dict[str, Any]:
     everyone = {f"{name}|{group}": each for group in groups for name, each in groups[group].items()}
     seconds: dict[str, dict[str, list[float | None]]] = {name: {} for name in everyone}
     failures = ["killed", "silent"] * max(1, run.amounts.kills // 3)
-    began, load = datetime.now(UTC), os.getloadavg()[0]
     with founded(_Nodes(run.directory), run.program) as nodes:
         for done, failure in enumerate(failures):
             run.tell(f"failure {done + 1}", done, len(failures))
@@ -46,10 +42,7 @@ def clients(run: Run) -> dict[str, Any]:
                 nodes.start(comeback.VICTIM, program=run.program)
             nodes.catch_up(comeback.VICTIM)
     pip, npm = (installed.versions()[each] for each in ("pip", "npm"))
-    ours = subprocess.check_output([*run.program, "--version"], text=True).strip()
     return {
-        "started": f"{began:%Y-%m-%d %H:%M} UTC",
-        "load": round(load, 2),
-        "versions": f"{ours}; redis-py {pip['redis']}, ioredis {npm['ioredis']}, node-redis {npm['redis']}",
+        "versions": f"redis-py {pip['redis']}, ioredis {npm['ioredis']}, node-redis {npm['redis']}",
         "seconds": seconds,
     }

@@ -28,8 +28,8 @@ NO_SPACE = Error(
 )
 STOPPING = Error("CLUSTERDOWN this node is shutting down; the command was not executed")
 UNKNOWN_COMMAND = Error(
-    "ERR the cluster does not know a command yet that this node knows: start all nodes, and update those "
-    "that run an older release. Nothing was executed"
+    "ERR the cluster does not know a command yet that this node knows: update the nodes that run an older "
+    "release, and start those that are down. Nothing was executed"
 )
 RETRY_MS = 20.0  # before anything is offered to the same leader again
 

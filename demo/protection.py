@@ -13,7 +13,9 @@ from security.users import hash_of
 from settings import LoginSettings, SecuritySettings, TlsSettings
 
 ADMIN, MONITOR = "admin", "monitor"
-_MONITOR_RIGHTS = "~* &* +@read +@pubsub -publish -spublish +@connection +info +raft|info"
+_MONITOR_RIGHTS = (
+    "~* &* +@read +subscribe +psubscribe +unsubscribe +punsubscribe +@connection +info +raft|info"
+)
 
 
 class Protection(NamedTuple):

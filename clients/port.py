@@ -133,7 +133,8 @@ class ClientPort:
     def _read(self, connection: Connection) -> list[Words]:
         """The next commands: more at a time while answers are small, fewer where values are large. Output is
         held back only between batches, so a client that does not read costs the answers of one batch."""
-        parser, data, connection.caught_up = connection.parser, b"", None
+        connection.caught_up = None  # a failure counted for the commands that were read before
+        parser, data = connection.parser, b""
         if connection.waiting and not parser.ready and (parser.error is None or connection.refused):
             try:
                 data = receive_bytes(connection.sock, self._buffer)

@@ -261,11 +261,6 @@ def _set_with(kv: KeyValue, key: bytes, value: bytes, options: SetOptions) -> Re
     return before if options.get else OK
 
 
-@_string("SETNX key value", WRITE, words=3, keys=ONE, rules=7, help="Sets a key if it does not exist")
-def setnx(kv: KeyValue, words: Words) -> Reply:
-    return msetnx(kv, words)
-
-
 @_string(
     "SETEX key seconds value", WRITE, words=4, keys=ONE, rules=7, help="Sets a key for a number of seconds"
 )
@@ -354,6 +349,7 @@ def mset(kv: KeyValue, words: Words) -> Reply:
     return OK
 
 
+@_string("SETNX key value", WRITE, words=3, keys=ONE, rules=7, help="Sets a key if it does not exist")
 @_string(
     "MSETNX key value [key value ...]",
     WRITE,

@@ -109,7 +109,7 @@ class Relay:
             window.confirmed, window.since_ms = message.position, now
 
     def disconnected(self, peer: int) -> None:
-        """What was under way will never be confirmed."""
+        """The peer will not confirm the messages that were under way, so its window is free again."""
         if (window := self._windows.get(peer)) is not None:
             window.confirmed = window.sent
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import socket
 import threading
 from collections.abc import Callable
@@ -11,9 +10,7 @@ from typing import Any
 
 import hiredis
 
-
-def sha1(script: str) -> str:
-    return hashlib.sha1(script.encode()).hexdigest()
+from machine.script_table import sha_of
 
 
 class Tap:
@@ -45,8 +42,8 @@ class Tap:
         if name == b"EVALSHA":
             self.scripts.setdefault(words[1].decode(), None)
         elif name == b"EVAL" or (name == b"SCRIPT" and words[1].upper() == b"LOAD"):
-            script = words[1 if name == b"EVAL" else 2].decode()
-            self.scripts[sha1(script)] = script
+            script = words[1 if name == b"EVAL" else 2]
+            self.scripts[sha_of(script).decode()] = script.decode()
 
     def _reply(self, reply: Any) -> None:
         for each in reply if isinstance(reply, list) else [reply]:

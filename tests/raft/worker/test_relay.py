@@ -1,4 +1,4 @@
-"""Published messages between nodes: who gets them, how many may be under way, and who is waited for."""
+"""The relay sends published messages to all members, keeps few under way, and waits for a slow member."""
 
 from __future__ import annotations
 

@@ -87,6 +87,12 @@ rewards:
   # Each follower has a turn once in so many intervals; JOIN and REPORT tell it which. 1: in each. More for very
   # many followers: an interval can have 10,000 turns.
   turn_every: 1
+  # So much maintenance (seconds) a follower may announce with FOLLOWER AWAY, in each month or year. 0: none.
+  away_budget_s: 28800
+  # month or year, by the calendar in UTC.
+  away_budget_per: month
+  # So long ahead (seconds) it has to be announced.
+  away_notice_s: 0
 
 # Who may talk to the nodes. Nothing is needed as long as they listen on this machine alone. Any other address wants
 # tls, client_tls and users_file, or insecure: true. `super-node init` makes all that for a new cluster;

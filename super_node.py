@@ -57,6 +57,8 @@ OLD_COMMANDS = {
 }
 # What `import` calls the packages of requirements.txt. Any other module that is missing is a mistake of ours.
 PACKAGES = {
+    "aiohttp",
+    "apprise",
     "bson",
     "cryptography",
     "google_crc32c",

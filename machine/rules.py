@@ -11,6 +11,8 @@
     6        the cluster has users of its own: ACL SETUSER, ACL DELUSER, ~AS
     7        more of Redis' commands for values and keys; the scripts of machine/scripts.py; nodes pass
              published messages on
+    8        a follower can have a check, a weight and announced maintenance; a majority of the nodes judges
+             checks and members
 
 A cluster begins with version 1. The leader raises it with the entry `~RULES n` once every member has said
 that it knows n, so nodes of two releases never judge one entry differently. All entries before it are judged
@@ -22,7 +24,7 @@ state holds may change with the version too: see machine/snapshot.py.
 
 from __future__ import annotations
 
-FIRST, NEWEST = 1, 7
+FIRST, NEWEST = 1, 8
 
 
 class OtherReleaseError(Exception):

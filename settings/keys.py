@@ -127,6 +127,9 @@ class RewardSettings(Section, frozen=True):
     follower_version: Version | Annotated[tuple[Version, ...], Meta(min_length=1)] = "1.0"
     excuse_above_percent: Annotated[int, Meta(ge=0, le=100)] = 30
     turn_every: Annotated[int, Meta(ge=1, le=10_000)] = 1
+    away_budget_s: NotNegative = 28_800
+    away_budget_per: Literal["month", "year"] = "month"
+    away_notice_s: Annotated[int, Meta(ge=0, le=30 * 86_400)] = 0
 
 
 class TlsSettings(Section, frozen=True):

@@ -11,6 +11,7 @@ import msgspec
 from database.client import new_client
 from database.projector import Projector
 from ledger.policy import Policy
+from ledger.terms import AwayRules
 from machine.machine import Machine
 from machine.rules import OtherReleaseError
 from machine.snapshot import SnapshotFormatError
@@ -45,7 +46,13 @@ def core_options(raft: RaftSettings) -> CoreOptions:
 
 def policy(settings: Settings) -> Policy:
     """The `rewards` section as it travels in the log, with database.outcomes."""
-    return Policy(**msgspec.structs.asdict(settings.rewards), outcomes=settings.database.outcomes)
+    keys = msgspec.structs.asdict(settings.rewards)
+    return msgspec.convert(keys | {"outcomes": settings.database.outcomes}, Policy)
+
+
+def away_rules(settings: Settings) -> AwayRules:
+    """The keys of that section which Policy does not have: its fields are those of the first release."""
+    return msgspec.convert(settings.rewards, AwayRules, from_attributes=True)
 
 
 def new_projector(

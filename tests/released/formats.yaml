@@ -1021,3 +1021,4 @@ state in a snapshot 8: &id003
   - pinged list[str]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None]]
 state in a snapshot 9: *id003
+state in a snapshot 10: *id003

@@ -1315,6 +1315,9 @@ settings:
     lease_reads: false
     ping_interval_ms: 1000
   rewards:
+    away_budget_per: month
+    away_budget_s: 28800
+    away_notice_s: 0
     ban_cooldown_s: 600
     ban_threshold: 60
     excuse_above_percent: 30

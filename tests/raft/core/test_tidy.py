@@ -155,7 +155,7 @@ LAYERS = (
     ("commands", "settings"),
     ("status", "security"),
     ("ledger",),
-    ("machine", "database"),
+    ("machine", "database", "checks"),
     ("clients", "raft.core"),
     ("raft.storage", "raft.peers", "web"),
     ("raft.worker",),

@@ -1,0 +1,1 @@
+"""Tests followers' services, in a process beside the node."""

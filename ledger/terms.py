@@ -1,0 +1,129 @@
+"""The terms on which a follower is judged: its check, its weight, its announced maintenance.
+
+A change counts from the next interval on, so all nodes test and judge a turn by the same terms.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated, Literal, NamedTuple
+
+import msgspec
+from msgspec import Meta
+
+from ledger.policy import Amount, Long, Time
+
+MAX_CHECKS = 20_000  # what all nodes find in one interval has to fit into one log entry
+MOST_POINTS = 10**9  # of one turn, as without a weight: with it no sum outgrows 64 bits
+
+URL = re.compile(
+    r"(?P<scheme>https?|tcp)://(?:\[(?P<ipv6>[0-9a-f:.]{2,45})\]|(?P<host>[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})*\.?))"
+    r"(?::(?P<port>[0-9]{1,5}))?(?P<path>[/?][!\"$-~]*)?",
+    re.ASCII | re.IGNORECASE,
+)
+
+
+class Target(NamedTuple):
+    """The parts of a check's URL. port: 0 if tcp names none. path: with the query, as it is to be sent."""
+
+    scheme: str
+    host: str
+    port: int
+    path: str
+
+
+class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """What the nodes test. None: not asked for; any status from 200 to 299 will do."""
+
+    url: str  # matches URL
+    status: int | None = None
+    text: str | None = None  # that the first 64 KiB of the answer hold
+    within_ms: int | None = None
+    certificate_days: int | None = None  # that are left at least
+
+    @property
+    def target(self) -> Target:
+        """Where to go."""
+        parts = URL.fullmatch(self.url)
+        assert parts is not None
+        scheme, path = parts["scheme"].lower(), parts["path"] or ""
+        port = int(parts["port"] or {"http": 80, "https": 443}.get(scheme, 0))
+        return Target(scheme, (parts["host"] or parts["ipv6"]).lower(), port, "/" + path.removeprefix("/"))
+
+
+class Away(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """One announced maintenance."""
+
+    begins_at: Time = msgspec.field(name="from")
+    until: Time
+    reason: str
+
+
+class AwayRules(msgspec.Struct, frozen=True, gc=False):
+    """The `rewards.away_…` keys of config.yaml, as the leader has put them into the log."""
+
+    away_budget_s: Amount
+    away_budget_per: Literal["month", "year"]
+    away_notice_s: Annotated[int, Meta(ge=0, le=86_400 * 30)]
+
+
+class Terms(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="terms"):
+    """One follower's: a document of `terms`. away: in order; what is over stays while it counts for a
+    budget."""
+
+    node: str
+    check: Check | None = None
+    weight: int = 1
+    away: tuple[Away, ...] = ()
+    applied_index: Long = 0
+
+    def away_between(self, begin_ms: int, end_ms: int) -> Away | None:
+        """The maintenance that touches this time."""
+        return next((each for each in self.away if each.begins_at < end_ms and begin_ms < each.until), None)
+
+    def points(self, amount: int) -> int:
+        """A turn's reward or penalty for this follower."""
+        return min(amount * self.weight, MOST_POINTS)
+
+
+USUAL = Terms("")
+
+
+class AllTerms:
+    """latest: by follower, of those for which any were ever set. at_open: of those that have changed since
+    the newest interval opened, what they were then.
+
+    Made anew after a snapshot: checked, the followers whose latest terms have a check."""
+
+    def __init__(self) -> None:
+        self.latest: dict[str, Terms] = {}
+        self.at_open: dict[str, Terms] = {}
+        self.away_rules: AwayRules | None = None
+        self.checked: set[str] = set()
+
+    def of(self, name: str) -> Terms:
+        """A follower's latest."""
+        return self.latest.get(name, USUAL)
+
+    def in_force(self, name: str) -> Terms:
+        """Those by which its turn in the open interval is judged."""
+        return self.at_open.get(name) or self.latest.get(name, USUAL)
+
+    def put(self, terms: Terms) -> None:
+        """These count from the next interval on."""
+        self.at_open.setdefault(terms.node, self.of(terms.node))
+        self.latest[terms.node] = terms
+        if terms.check is None:
+            self.checked.discard(terms.node)
+        else:
+            self.checked.add(terms.node)
+
+    def forget(self, name: str) -> None:
+        """The ledger forgets a follower that has no open turn."""
+        self.latest.pop(name, None)
+        self.at_open.pop(name, None)
+        self.checked.discard(name)
+
+    def restored(self) -> None:
+        """Make what a snapshot leaves out."""
+        self.checked = {name for name, terms in self.latest.items() if terms.check is not None}

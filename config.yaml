@@ -94,6 +94,18 @@ rewards:
   # So long ahead (seconds) it has to be announced.
   away_notice_s: 0
 
+# How a node tests the services that FOLLOWER CHECK names. Each node goes by its own file.
+checks:
+  # The addresses that it may dial; a name counts as the address that it leads to. public: all that the internet
+  # routes. Add your own networks or single addresses, those of IPv6 in quotes: [public, 10.0.0.0/8, "fd12::/64"].
+  # Loopback, link-local and the clouds' metadata addresses have to be listed themselves, such as 127.0.0.1:
+  # 0.0.0.0/0 does not include them.
+  networks: [public]
+  # Tests under way at the same time. Others wait; those that find no time count as not tested by this node.
+  at_once: 1000
+  # A PEM file with CAs that https trusts besides those of the system. A node reads it when it starts.
+  ca: null
+
 # Who may talk to the nodes. Nothing is needed as long as they listen on this machine alone. Any other address wants
 # tls, client_tls and users_file, or insecure: true. `super-node init` makes all that for a new cluster;
 # for one that exists, `super-node certs init` is the first step, and says the next.

@@ -11,6 +11,8 @@ from settings.conflicts import is_loopback
 from settings.files import NOT_UTF_8, SERVICE_CONFIG, decode_text, is_misread, parse_yaml, shipped_file
 from settings.keys import (
     DEMO_CLUSTER,
+    PUBLIC,
+    CheckSettings,
     ClusterSettings,
     ConfigError,
     DatabaseSettings,
@@ -39,7 +41,9 @@ __all__ = [
     "DEMO_CLUSTER",
     "NOT_UTF_8",
     "PREFIX",
+    "PUBLIC",
     "SERVICE_CONFIG",
+    "CheckSettings",
     "ClusterSettings",
     "ConfigError",
     "DatabaseSettings",

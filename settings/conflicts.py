@@ -6,7 +6,7 @@ import ipaddress
 from collections.abc import Iterator, Sequence
 
 from runtime.program import PROGRAM
-from settings.keys import ConfigError, Settings
+from settings.keys import A_NETWORK, PUBLIC, ConfigError, Settings
 
 _MAKE_CERTS = (
     f"`{PROGRAM} init` writes all files of a new cluster; for this one, `{PROGRAM} certs init`, "
@@ -23,6 +23,7 @@ def conflicts(settings: Settings, wrong: Sequence[str], check_security: bool) ->
         check_security = False  # what it needs depends on the hosts
     if not any(key.startswith(("raft.election", "raft.heartbeat")) for key in wrong):
         yield from _check_timing(settings)
+    yield from _check_networks(settings)
     if check_security and not any(key.startswith("security") for key in wrong):
         yield from _check_security(settings)
 
@@ -82,6 +83,21 @@ def _check_timing(settings: Settings) -> Iterator[ConfigError]:
             "raft.heartbeat_interval_ms",
             f"wants less than half of the shortest election timeout ({low} ms), got {heartbeat}",
         )
+
+
+def _check_networks(settings: Settings) -> Iterator[ConfigError]:
+    """10.1.2.3/8 may mean one machine or millions, so it is refused."""
+    for position, text in enumerate(settings.checks.networks):
+        if text.lower() == PUBLIC:
+            continue
+        key = f"checks.networks[{position}]"
+        try:
+            typed = ipaddress.ip_interface(text)
+        except ValueError:
+            yield ConfigError(key, f"wants {A_NETWORK}, got {text!r}")
+            continue
+        if typed.ip != typed.network.network_address:
+            yield ConfigError(key, f"wants the network {typed.network} or the address {typed.ip}, got {text}")
 
 
 def _check_security(settings: Settings) -> Iterator[ConfigError]:

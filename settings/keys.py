@@ -11,6 +11,8 @@ import msgspec
 from msgspec import Meta
 
 DEMO_CLUSTER = "super-node-demo"
+PUBLIC = "public"  # in checks.networks: all addresses that the internet routes
+A_NETWORK = f"the word {PUBLIC}, an IP address, or a network such as 10.0.0.0/8"
 
 _DAY_MS = 86_400_000
 _HOST = r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(:[0-9]{1,5})?"  # of a URI
@@ -23,6 +25,7 @@ Version = Annotated[
     str, Meta(pattern=r"^[!-~]{1,64}\Z", description="a version of 1 to 64 ASCII characters without spaces")
 ]
 Host = Annotated[str, Meta(pattern=r"^[A-Za-z0-9._:-]{1,253}\Z", description="a host name or an IP address")]
+Network = Annotated[str, Meta(pattern=rf"^((?i:{PUBLIC})|[0-9A-Fa-f:./]{{2,49}})\Z", description=A_NETWORK)]
 
 
 class ConfigError(Exception):
@@ -132,6 +135,14 @@ class RewardSettings(Section, frozen=True):
     away_notice_s: Annotated[int, Meta(ge=0, le=30 * 86_400)] = 0
 
 
+class CheckSettings(Section, frozen=True):
+    """`checks`: where and how this node tests followers' services."""
+
+    networks: tuple[Network, ...] = (PUBLIC,)
+    at_once: Annotated[int, Meta(ge=1, le=20_000)] = 1000
+    ca: str | None = None
+
+
 class TlsSettings(Section, frozen=True):
     """`security.tls`: file names, in which {id} stands for the node's id."""
 
@@ -185,6 +196,7 @@ class Settings(Section, frozen=True):
     storage: StorageSettings = StorageSettings()
     database: DatabaseSettings = DatabaseSettings()
     rewards: RewardSettings = RewardSettings()
+    checks: CheckSettings = CheckSettings()
     security: SecuritySettings = SecuritySettings()
     limits: LimitSettings = LimitSettings()
     logging: LoggingSettings = LoggingSettings()

@@ -26,6 +26,7 @@ WRONG: Any = msgspec.UNSET  # in place of a value that does not fit
 _SECRETS = ("database.uri", "security.login.secret")
 _PATHS = (
     "storage.data_dir",
+    "checks.ca",
     "security.users_file",
     "security.tls.cert",
     "security.tls.key",

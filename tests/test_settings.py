@@ -130,6 +130,11 @@ BAD = [
     ("rewards: {reward:5}", "rewards.reward", "a colon and a space"),
     ("cluster: {name: Zähler}", "cluster.name", "English letters, digits and . _ -, got 'Zähler'"),
     ("storage: {data_dir: ~}", "storage.data_dir", "the home directory is ~/"),
+    ("checks: {networks: [private]}", "checks.networks[0]", "the word public, an IP address, or a network"),
+    ("checks: {networks: [public, 10.0.0/8]}", "checks.networks[1]", "got '10.0.0/8'"),
+    ("checks: {networks: [10.1.2.3/8]}", "checks.networks[0]", "10.0.0.0/8 or the address 10.1.2.3"),
+    ("checks: {networks: []}", "checks.networks", "a list of one or more"),
+    ("checks: {at_once: 0}", "checks.at_once", "from 1 to"),
     ("storage:\nfsync: false", "fsync", "indented below storage"),
 ]
 
@@ -214,6 +219,7 @@ def test_files_that_cannot_be_read(tmp_path: Path) -> None:
         ("SUPER_NODE_RAFT__ELECTION_TIMEOUT_MS", "[500, 900]", "raft.election_timeout_ms", (500, 900)),
         ("SUPER_NODE_RAFT__LEASE_READS", "true", "raft.lease_reads", True),
         ("SUPER_NODE_REWARDS__FOLLOWER_VERSION", "1.0", "rewards.follower_version", "1.0"),
+        ("SUPER_NODE_CHECKS__NETWORKS", '[Public, "::1"]', "checks.networks", ("Public", "::1")),
         ("SUPER_NODE_LOGGING__LEVEL", "DEBUG", "logging.level", "DEBUG"),
         ("SUPER_NODE_SECURITY__USERS_FILE", "null", "security.users_file", None),
         ("SUPER_NODE_SECURITY__TLS", "{cert: null}", "security.tls.cert", None),
@@ -241,6 +247,7 @@ def test_the_environment_overrides_the_file(
             "ping_interval_ms: wants UTF-8 text",
         ),
         ("SUPER_NODE_RAFT__PING_INTERVAL_MS", "", "raft.ping_interval_ms: wants"),
+        ("SUPER_NODE_CHECKS__NETWORKS", "[10.0.0.0/33]", "checks.networks[0]: wants the word public"),
         ("SUPER_NODE_CLUSTER__NODES", "[{id: 1}]", "cluster.nodes[0].host: is missing"),
         (
             "SUPER_NODE_RAFT__HEARTBEAT_INTERVAL_MS",

@@ -21,8 +21,9 @@ from pymongo.errors import OperationFailure
 from ledger.claims import Adjustment, AdjustmentRow, Claim, ClaimRow, PayoutClaim, PayoutRecord, PayoutRow
 from ledger.followers import FollowerRow
 from ledger.intervals import ClosedInterval
-from ledger.outbox import BanRow, DayRow, IntervalRow, Row
+from ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, Row
 from ledger.policy import Long, Time
+from ledger.terms import Terms
 
 Document = dict[str, Any]
 
@@ -93,7 +94,11 @@ def reward_document(row: FollowerRow) -> Document:
 def interval_document(row: IntervalRow) -> Document:
     """A document of `intervals`: one follower's outcome in one interval, for ever the same."""
     # The order of the two keys is part of the identity in MongoDB.
-    return _document({"interval": row.interval, "node": row.node}, IntervalRow, row)
+    document = _document({"interval": row.interval, "node": row.node}, IntervalRow, row)
+    if isinstance(row, ExplainedRow):
+        seen = [each | {"at": to_date(each["at"])} for each in row.why.seen()]
+        document |= {"excuse": row.why.excuse, "why": row.why.sentence(), "seen": seen}
+    return document
 
 
 def summary_document(closed: ClosedInterval) -> Document:
@@ -102,7 +107,7 @@ def summary_document(closed: ClosedInterval) -> Document:
 
 
 def row_document(row: Row) -> tuple[str, Document]:
-    """(collection, document) of a claim, a payout, an adjustment, a ban or a day."""
+    """(collection, document) of a claim, a payout, an adjustment, a ban, a day or terms."""
     if isinstance(row, Claim):
         claim = _document({"node": row.node, "claim": row.id}, ClaimRow, row)
         return "claims", claim | {"payout": row.payout if isinstance(row, PayoutClaim) else ""}
@@ -110,6 +115,13 @@ def row_document(row: Row) -> tuple[str, Document]:
         return "payouts", _document(row.name, PayoutRow, row)
     if isinstance(row, Adjustment):
         return "adjustments", _document({"node": row.node, "adjust": row.id}, AdjustmentRow, row)
+    if isinstance(row, Terms):
+        check = row.check and msgspec.structs.asdict(row.check)
+        away = [
+            each.shown() | {"from": to_date(each.begins_at), "until": to_date(each.until)}
+            for each in row.away
+        ]
+        return "terms", _document(row.node, Terms, row) | {"check": check, "away": away}
     if isinstance(row, BanRow):
         return "bans", _document({"node": row.node, "from": to_date(row.begun_at)}, BanRow, row)
     return "days", _document({"node": row.node, "day": to_date(row.day)}, DayRow, row)

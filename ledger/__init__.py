@@ -6,6 +6,10 @@ applied the same log entries holds the same ledger, byte for byte.
     state.py       Ledger: all of the state
     admission.py   JOIN, LEAVE, bans, PARDON
     rewards.py     an interval opens, followers REPORT, it closes and pays them
+    services.py    CHECK and WEIGHT; the turns that no report decides
+    findings.py    what the nodes saw, and what their majority makes of it
+    away.py        announced maintenance and its budget
+    why.py         why a turn ended as it did, in words; response times
     balances.py    one balance changes: CLAIM and ADJUST
     payouts.py     all are paid out, or get it back
     queries.py     the commands that only read

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from functools import partial
+from operator import attrgetter
 
 import msgspec
 
 from commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
 from ledger import arguments
 from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, OUTSIDE, Follower
+from ledger.intervals import PIECE
 from ledger.outbox import BanRow
 from ledger.state import Context, Ledger
 
@@ -69,11 +72,7 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
             f"VERSION {follower_id} has version '{arguments.shown(version)}' but {wanted} is wanted"
         )
     if follower is None:
-        place = ledger.free_place()
-        if place is None:
-            raise RefusedError(f"ERR the ledger is full: it holds {MAX_FOLLOWERS} followers")
-        follower = _admit_new(ledger, context, place, follower_id, OUTSIDE, address or "")
-        return ledger.turn_told(follower, context)
+        return ledger.turn_told(_admit_outside(ledger, context, follower_id, address or ""), context)
     new_address = follower.address if address is None else address
     if follower.state == ACTIVE:
         if new_address != follower.address:
@@ -210,13 +209,41 @@ def _member_returns(ledger: Ledger, context: Context, follower: Follower) -> Non
     _admit_again(ledger, context, follower)
 
 
-def readmit_members(ledger: Ledger, context: Context) -> None:
-    """Members cannot JOIN: a ban that is over ends by itself, at the next ~OPEN."""
-    for member_id in ledger.followers.members:
-        follower = ledger.followers.by_id[member_id]
-        if follower.state == BANNED and not follower.seconds_left(context.at_ms):
-            end_ban(ledger, context, follower)
-            _admit_again(ledger, context, follower)
+def readmit(ledger: Ledger, context: Context) -> None:
+    """Members and followers that have a check do not JOIN: a ban that is over ends at the next ~OPEN. Of a
+    crowd only a piece comes back at a time."""
+    followers = ledger.followers
+    if not followers.counts[BANNED]:
+        return
+
+    def served(names: Iterable[str]) -> list[Follower]:
+        banned = [each for each in map(followers.by_id.__getitem__, names) if each.state == BANNED]
+        return [each for each in banned if not each.seconds_left(context.at_ms)]
+
+    checked = [each for each in served(ledger.terms.checked) if not each.departed]
+    checked.sort(key=attrgetter("banned_until", "ordinal"))
+    for follower in (*served(followers.members), *checked[:PIECE]):
+        end_ban(ledger, context, follower)
+        _admit_again(ledger, context, follower)
+
+
+def admit_checked(ledger: Ledger, context: Context, follower_id: str) -> Follower:
+    """An admin's word stands for the JOIN of a follower that has no program. A ban goes on to its end.
+    Raises RefusedError."""
+    follower = ledger.followers.by_id.get(follower_id)
+    if follower is None:
+        return _admit_outside(ledger, context, follower_id, "")
+    if follower.state == LEFT:
+        _admit_again(ledger, context, follower)
+    follower.departed = False
+    return follower
+
+
+def _admit_outside(ledger: Ledger, context: Context, follower_id: str, address: str) -> Follower:
+    place = ledger.free_place()
+    if place is None:
+        raise RefusedError(f"ERR the ledger is full: it holds {MAX_FOLLOWERS} followers")
+    return _admit_new(ledger, context, place, follower_id, OUTSIDE, address)
 
 
 def _admit_new(

@@ -34,6 +34,11 @@ def follower_id(raw: bytes) -> str:
     return raw.decode("ascii")
 
 
+def member_name(node_id: int) -> str:
+    """The follower id under which the ledger knows a cluster member."""
+    return f"{MEMBER_PREFIX}{node_id}"
+
+
 def outside_id(raw: bytes) -> str:
     """The id of an outside follower: `node-…` belongs to the cluster's members. Raises RefusedError."""
     name = follower_id(raw)

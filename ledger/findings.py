@@ -7,7 +7,13 @@ says gets into the log.
 from __future__ import annotations
 
 import struct
+from collections.abc import Mapping, Sequence
 from enum import IntEnum
+from itertools import repeat
+
+import msgspec
+
+from ledger.followers import EXCUSED, HIT, MISSED
 
 FINDING = struct.Struct("<BHIH")  # Saw; its number; ms from the interval's opening to the test; ms it took
 
@@ -43,3 +49,74 @@ def pack(saw: Saw, number: int, after_ms: float, took_ms: float) -> bytes:
     """One finding. A number that does not fit becomes the nearest that does."""
     number, after, took = max(number, 0), max(round(after_ms), 0), max(round(took_ms), 0)
     return FINDING.pack(saw, min(number, 0xFFFF), min(after, 0xFFFF_FFFF), min(took, 0xFFFF))
+
+
+PASSED = frozenset(each for each in Saw if Saw.STATUS <= each < Saw.WRONG_STATUS)
+FAILED = frozenset(each for each in Saw if each >= Saw.WRONG_STATUS)
+_ANSWERED = frozenset(each for each in Saw if Saw.STATUS <= each < Saw.REFUSED)
+_NO_SERVICE_TESTED = bytes(set(range(256)) - PASSED - FAILED | {Saw.PONG, Saw.NO_PONG})
+_NOTHING = pack(Saw.NOTHING, 0, 0, 0)
+
+
+class Findings(msgspec.Struct, frozen=True, array_like=True):
+    """Those of one interval, as ~CLOSE has them. by_node: of every voting node a finding for each name."""
+
+    names: list[str]
+    by_node: dict[int, bytes]
+
+    @classmethod
+    def of(cls, names: Sequence[str], found: Mapping[int, Mapping[str, bytes]]) -> Findings:
+        """found: by voting node and follower, as far as the leader has word."""
+        by_node = {node: b"".join(map(found[node].get, names, repeat(_NOTHING))) for node in sorted(found)}
+        return cls(list(names), by_node)
+
+    @classmethod
+    def decode(cls, data: bytes) -> Findings:
+        """Raises ValueError."""
+        findings = msgspec.msgpack.decode(data, type=Findings)
+        if any(len(each) != len(findings.names) * FINDING.size for each in findings.by_node.values()):
+            raise ValueError("each node needs one finding for each name")
+        return findings
+
+    def at(self, place: int) -> dict[int, bytes]:
+        """Those of the follower at this place in names, by node."""
+        begin = place * FINDING.size
+        return {node: each[begin : begin + FINDING.size] for node, each in self.by_node.items()}
+
+    def cut_off(self) -> list[int]:
+        """The nodes that have tested services and reached none: the fault is theirs.
+
+        But where no node has reached any, a refusal shows that the network works, and a lone service that is
+        silent is rather down than every node cut off."""
+        tests = {
+            node: each[:: FINDING.size].translate(None, _NO_SERVICE_TESTED)
+            for node, each in self.by_node.items()
+        }
+        in_vain = [node for node, codes in tests.items() if codes and _ANSWERED.isdisjoint(codes)]
+        if any(codes and node not in in_vain for node, codes in tests.items()):
+            return in_vain
+        return [node for node in in_vain if len(tests[node]) > 1 and Saw.REFUSED not in tests[node]]
+
+    def outcomes(self, cut_off: Sequence[int]) -> dict[str, int]:
+        """What the nodes make of each turn."""
+        rows = list(zip(*(each[:: FINDING.size] for each in self.by_node.values()), strict=True))
+        counts = [node not in cut_off for node in self.by_node]
+        decided = {codes: _majority(codes, counts) for codes in set(rows)}
+        return dict(zip(self.names, map(decided.__getitem__, rows), strict=False))
+
+
+def _majority(codes: Sequence[int], counts: Sequence[bool]) -> int:
+    """The outcome of a turn in which the voting nodes saw this. counts: which of them are not cut off.
+
+    A member that some node has reached has a voice too, its own: so one broken link costs nobody its pay.
+    A tie is excused: so the word of one node alone never costs points."""
+    if Saw.PONG in codes or Saw.NO_PONG in codes:
+        passed, failed = codes.count(Saw.PONG) + (Saw.PONG in codes), codes.count(Saw.NO_PONG)
+        if passed > failed:
+            return HIT
+    else:
+        counted = [code for code, does in zip(codes, counts, strict=True) if does]
+        passed, failed = sum(code in PASSED for code in counted), sum(code in FAILED for code in counted)
+    if passed == failed or passed + failed <= len(codes) // 2:
+        return EXCUSED
+    return HIT if passed > failed else MISSED

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from ledger.findings import Findings
 from ledger.followers import ACTIVE, Follower, Followers
 from ledger.policy import Long, Policy, Time
 
@@ -72,8 +73,18 @@ class Verdict(msgspec.Struct, frozen=True, array_like=True):
     pinged: list[str]  # members that have answered their turns
 
 
+class Decided(msgspec.Struct, frozen=True, array_like=True):
+    """What ~CLOSE has decided of the turns that the nodes have tested, or whose followers have terms.
+
+    outcomes: a miss may yet be excused by the Verdict, like any other."""
+
+    outcomes: dict[str, int]
+    findings: Findings
+    cut_off: list[int]
+
+
 class Intervals:
-    """last: number of the newest interval ever opened. verdict: of the open one, from its ~CLOSE on.
+    """last: number of the newest interval ever opened. verdict, decided: of the open one, from its ~CLOSE on.
 
     Made anew after a snapshot: coming, interval -> ordinals of the followers that have their next turn in it,
     in order (of the open interval: those not dealt yet); silent_and_gone, how many of the open interval's
@@ -82,6 +93,7 @@ class Intervals:
     def __init__(self) -> None:
         self.open: OpenInterval | None = None
         self.verdict: Verdict | None = None
+        self.decided: Decided | None = None
         self.closed: dict[int, ClosedInterval] = {}  # the last KEPT_CLOSED, in order
         self.last = 0
         self.coming: dict[int, array[int]] = {}

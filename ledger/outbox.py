@@ -1,10 +1,10 @@
 """The outbox: what MongoDB may not have yet, trimmed by ~PROJECTED.
 
-Outcomes wait as one packed record per piece of an interval; claims, adjustments, bans and the ends of days
-are rows of their own. A follower's applied_index tells whether it has changed; only the order is kept here.
+Outcomes wait as one packed record per piece of an interval; claims, adjustments, bans, terms and the ends of
+days are rows of their own. A follower's applied_index tells whether it has changed; only the order is kept.
 
-When full, the outbox drops the oldest outcomes, and does not take new days, bans and refused claims. All
-of these are counted. Totals stay right: what was earned on a day without a row counts for the next one.
+When full, the outbox drops the oldest outcomes, and does not take new days, bans, terms and refused claims.
+All of these are counted. Totals stay right: what was earned on a day without a row counts for the next one.
 Accepted claims, adjustments and payouts are always kept: the ledger, too, keeps them for ever.
 """
 
@@ -21,6 +21,8 @@ from ledger.claims import Adjustment, Claim, PayoutClaim, PayoutRecord
 from ledger.followers import OUTCOME_NAMES, Follower
 from ledger.intervals import ClosedInterval
 from ledger.policy import Long, Time
+from ledger.terms import Terms
+from ledger.why import Why
 
 DEFAULT_BYTES = 256 * 2**20
 MOST_ROWS = 2_000_000  # waiting ones; a payout alone can make a million
@@ -31,6 +33,7 @@ ENTRIES_A_DICT = 16  # in Outbox.touched
 DAY_MS = 86_400_000
 
 PackedOutcome = tuple[str, int, int, int, bytes | None]  # follower id, outcome, delta, balance after, data
+ExplainedOutcome = tuple[str, int, int, int, bytes | None, bytes]  # the same, and a packed Why
 
 
 class IntervalRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -48,6 +51,12 @@ class IntervalRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     leader: int
     term: Long
     applied_index: Long
+
+
+class ExplainedRow(IntervalRow, frozen=True, array_like=True, gc=False):
+    """The same of a turn that the nodes have tested, or that fell into a maintenance."""
+
+    why: Why
 
 
 class BanRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="ban"):
@@ -87,11 +96,12 @@ class DayRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="day"):
         )
 
 
-Row = Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow
+Row = Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow | Terms
 
 
 class IntervalRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """An interval with the outcomes that one entry gave it: msgpack of a list of PackedOutcome."""
+    """An interval with the outcomes that one entry gave it: msgpack of a list of PackedOutcome, and from
+    version 8 of the rules on of ExplainedOutcome too."""
 
     applied_index: int
     interval: ClosedInterval
@@ -101,8 +111,8 @@ class IntervalRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
     def rows(self) -> Iterator[IntervalRow]:
         """The outcomes as documents of `intervals`."""
         closed = self.interval
-        for node, outcome, delta, amount, data in _decoder.decode(self.outcomes):
-            yield IntervalRow(
+        for node, outcome, delta, amount, data, *why in msgspec.msgpack.decode(self.outcomes):
+            row = IntervalRow(
                 interval=closed.number,
                 node=node,
                 opened_at=closed.opened_at,
@@ -116,14 +126,14 @@ class IntervalRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
                 term=closed.term,
                 applied_index=self.applied_index,
             )
+            if why:
+                row = ExplainedRow(**msgspec.structs.asdict(row), why=Why.decode(why[0]))
+            yield row
 
     @property
     def size(self) -> int:
         """How many documents it makes: its outcomes and the summary."""
         return self.outcome_count + 1
-
-
-_decoder: msgspec.msgpack.Decoder[list[PackedOutcome]] = msgspec.msgpack.Decoder(list[PackedOutcome])
 
 
 class ProjectionBatch(msgspec.Struct, frozen=True, gc=False):
@@ -194,7 +204,9 @@ class Outbox:
             return False
         return self._dropped(1)
 
-    def add_outcomes(self, index: int, interval: ClosedInterval, outcomes: list[PackedOutcome]) -> bool:
+    def add_outcomes(
+        self, index: int, interval: ClosedInterval, outcomes: Sequence[PackedOutcome | ExplainedOutcome]
+    ) -> bool:
         """Keep a closed interval and these of its outcomes; drop the oldest past the bound.
 
         Returns True when the outbox began to drop something now: told once, until the projection moves on.

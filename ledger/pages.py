@@ -14,6 +14,7 @@ from commands import READ, Reply, Words, command
 from ledger.arguments import integer
 from ledger.queries import follower_info, list_followers
 from ledger.state import Context, Ledger
+from ledger.why import Trail
 
 _MOST = 1000  # of anything on a page
 _page = partial(command, kind=READ, on=Ledger, group="internal")
@@ -43,12 +44,16 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     next_turn = info["next_turn"]
     info["next_turn_at"] = None if next_turn is None else context.at_ms + ledger.ms_until(next_turn, context)
     del info["outcomes"]
-    history = []
+    history, trail = [], ledger.trails.get(follower.id) or Trail()
+    whys = trail.whys()
     for each in follower.latest_outcomes():
         interval = closed.get(each.interval)
         excuse = interval.excuse if interval is not None and each.outcome == "excused" else None
-        history.append({**each._asdict(), "excuse": excuse})
-    return _json(id=follower.id, **info, history=history)
+        told: dict[str, Any] = {"excuse": excuse, "why": None, "seen": []}
+        if why := whys.get(each.interval):
+            told = {"excuse": why.excuse, "why": why.sentence(), "seen": why.seen()}
+        history.append(each._asdict() | told)
+    return _json(id=follower.id, **info, history=history, response_times=trail.last_day(context.at_ms))
 
 
 @_page("~INTERVALS before count", words=3, help="Closed intervals before this one, the newest first")

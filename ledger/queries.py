@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from commands import COMMANDS, READ, Reach, RefusedError, Reply, Words, command, wrong_use
+from ledger import away
 from ledger.arguments import follower_id, integer
 from ledger.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
 from ledger.intervals import ClosedInterval, OpenInterval
 from ledger.state import Context, Ledger
+from ledger.why import Trail
 
 _follower = partial(command, kind=READ, on=Ledger, group="followers")
 _reward = partial(command, kind=READ, on=Ledger, group="rewards")
@@ -30,10 +32,10 @@ _MAX_EXAMINED = 10_000  # followers looked at in one FOLLOWER LIST, however few 
     reach=Reach.FOLLOWER,
     help="Describes a follower; turn: the interval that waits for its answer",
 )
-def follower_info(ledger: Ledger, _context: Context, words: Words) -> Reply:
+def follower_info(ledger: Ledger, context: Context, words: Words) -> Reply:
     """The fields of the `rewards` document, with balance for amount, and what concerns it now: how many more
     misses in a row bring a ban, the turn that waits for its answer and the next one, its last outcomes (as in
-    REWARD HISTORY), the rules in force."""
+    REWARD HISTORY), the rules in force; its terms, and why its last turn and its last miss were so."""
     follower, policy = ledger.known(follower_id(words[2])), ledger.policy_in_force()
     names = FollowerRow.__struct_fields__
     fields: dict[str, Reply] = {name: getattr(follower, name) for name in names if name != "id"}
@@ -45,6 +47,21 @@ def follower_info(ledger: Ledger, _context: Context, words: Words) -> Reply:
         "next_turn": follower.next_turn if follower.state == ACTIVE else None,
         "outcomes": [list(outcome) for outcome in follower.latest_outcomes(_INFO_OUTCOMES)],
         "policy": msgspec.json.decode(policy.encode()),
+        **(_terms_and_why(ledger, context, follower) if context.rules >= 8 else {}),
+    }
+
+
+def _terms_and_why(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any]:
+    terms, trail = ledger.terms.of(follower.id), ledger.trails.get(follower.id) or Trail()
+    last, miss = trail.whys().get(follower.judged_interval), trail.miss()
+    return {
+        "check": terms.check and msgspec.structs.asdict(terms.check),
+        "weight": terms.weight,
+        "away": [each.shown() for each in terms.away if each.until > context.at_ms],
+        "away_left_s": away.seconds_left(ledger, terms.away, context.at_ms),
+        "why": last and last.sentence(),
+        "seen": last.seen() if last else [],
+        "last_miss": miss and {"interval": miss.interval, "at": miss.opened_at, "why": miss.sentence()},
     }
 
 

@@ -5,13 +5,14 @@ Amounts are integers. Balance = earned − penalties − claimed + adjusted, for
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from functools import partial
 from itertools import islice
 
 from commands import ANY, OK, WRITE, Error, Reach, RefusedError, Reply, Words, command
-from ledger import admission, arguments
+from ledger import admission, arguments, services
 from ledger.arguments import integer
+from ledger.findings import Findings
 from ledger.followers import (
     ACTIVE,
     BANNED,
@@ -25,11 +26,12 @@ from ledger.followers import (
     Follower,
 )
 from ledger.intervals import PIECE, ClosedInterval, OpenInterval, Verdict
-from ledger.outbox import DAY_MS, PackedOutcome
+from ledger.outbox import DAY_MS, ExplainedOutcome, PackedOutcome
 from ledger.policy import Policy
 from ledger.state import OUTBOX_FULL, Context, Ledger
 
 LEADER_CHANGED, NO_QUORUM = "the leader changed", "there was no quorum"
+FOUND = b"FOUND"
 FEWEST_TURNS = 10  # in an interval of fewer, nobody is excused because others missed it
 
 _internal = partial(command, kind=WRITE, on=Ledger, group="internal")  # the leader writes them into the log
@@ -70,6 +72,13 @@ def _policy(data: bytes) -> Policy:
         raise RefusedError(f"ERR invalid policy: {arguments.shown(str(error).encode())}") from None
 
 
+def _findings(data: bytes) -> Findings:
+    try:
+        return Findings.decode(data)
+    except (ValueError, RecursionError):
+        raise RefusedError("ERR invalid findings") from None
+
+
 @_internal(
     "~TERM leader_id policy_json members_json",
     words=4,
@@ -98,7 +107,8 @@ def open_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     if number != intervals.last + 1:
         raise RefusedError(f"ERR interval {number} cannot follow interval {intervals.last}")
     ledger.policy = policy
-    admission.readmit_members(ledger, context)
+    admission.readmit(ledger, context)
+    ledger.terms.at_open = {}
     intervals.last = number
     intervals.open = OpenInterval(
         number=number,
@@ -124,7 +134,8 @@ def open_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     help="Answers the follower's turn; OK: it counts. Then its next one, as after JOIN",
 )
 def report(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """An answer counts once if it stands in the log between its ~OPEN and its ~CLOSE.
+    """An answer counts once if it stands in the log between its ~OPEN and its ~CLOSE. Where a check or a
+    maintenance decides the turn, only its data are kept.
 
     A retry is OK again and changes nothing. Any other answer is out of turn (NOTURN) and counts as spam,
     unless it comes too late or too early to the follower's own turn, or to the interval in which it joined.
@@ -174,16 +185,24 @@ def report(ledger: Ledger, context: Context, words: Words) -> Reply:
     return Error(refusal)
 
 
-@_internal("~CLOSE n leader_id excused [member_id ...]", words=(4, ANY), help="An interval ends")
+@_internal(
+    "~CLOSE n leader_id excused [member_id ...] [FOUND findings]", words=(4, ANY), help="An interval ends"
+)
 def close_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """The members named have answered the leader's pings."""
+    """The members named have answered. From version 8 of the rules on the leader names only itself, and
+    adds what all voting nodes have found."""
     number, leader = integer(words[1], "interval", low=1), integer(words[2], "leader", low=1)
     excused = bool(integer(words[3], "excused", low=0, high=1))
+    findings = Findings([], {})
+    if context.rules >= 8 and words[-2] == FOUND:
+        findings, words = _findings(words[-1]), words[:-2]
     answered = frozenset(arguments.follower_id(word) for word in words[4:])
     intervals, interval = ledger.intervals, ledger.intervals.open
     if interval is None or interval.number != number or intervals.verdict is not None:
         raise RefusedError(f"ERR interval {number} is not open")
     intervals.deal(ledger.followers, intervals.undealt)  # none, if a leader has waited for its pieces
+    if context.rules >= 8:
+        intervals.decided = services.decide(ledger, interval, findings, answered)
     verdict = _decide(ledger, context, interval, leader, NO_QUORUM if excused else interval.excuse, answered)
     intervals.verdict, intervals.silent_and_gone = verdict, 0
     _judge(ledger, context, interval, verdict)
@@ -222,20 +241,30 @@ def _decide(
 ) -> Verdict:
     """excuse: why nobody is to blame for silence. Nobody is either where too many are silent at once."""
     by_id, policy, turns = ledger.followers.by_id, interval.policy, interval.turns
+    decided = ledger.intervals.decided.outcomes if ledger.intervals.decided else {}
     pinged = sorted(
-        name for name in answered_members if turns.get(name, b"") is None and by_id[name].kind == MEMBER
+        name
+        for name in answered_members
+        if turns.get(name, b"") is None and by_id[name].kind == MEMBER and name not in decided
     )
-    hit = interval.answered + len(pinged)
-    silent = len(turns) - hit
+    hit, silent, gone = _count(ledger, interval, decided | dict.fromkeys(pinged, HIT))
     blamed = silent if excuse is None else 0
     mass = False
     if excuse is None:
-        gone = ledger.intervals.silent_and_gone - sum(interval.is_gone(by_id[name]) for name in pinged)
-        missed, counted = silent - gone, len(turns) - gone
+        missed, counted = silent - gone, hit + silent - gone
         mass = counted >= FEWEST_TURNS and missed * 100 > policy.excuse_above_percent * counted
         if mass:
             excuse, blamed = f"{missed} of {counted} missed it", gone
             ledger.events.cluster(f"excused interval {interval.number}: {excuse}")
+    earned, penalties = hit * policy.reward, blamed * policy.penalty
+    for name, outcome in decided.items():
+        terms = ledger.terms.in_force(name)
+        if terms.weight == 1:
+            continue
+        if outcome == HIT:
+            earned += terms.points(policy.reward) - policy.reward
+        elif outcome == MISSED and (excuse is None or (mass and interval.is_gone(by_id[name]))):
+            penalties += terms.points(policy.penalty) - policy.penalty
     closed = ClosedInterval(
         number=interval.number,
         opened_at=interval.opened_at,
@@ -246,12 +275,28 @@ def _decide(
         expected=len(turns),
         answered=hit,
         missed=blamed,
-        excused=silent - blamed,
-        earned=hit * policy.reward,
-        penalties=blamed * policy.penalty,
+        excused=len(turns) - hit - blamed,
+        earned=earned,
+        penalties=penalties,
         excuse=excuse if silent > blamed else None,
     )
     return Verdict(closed, mass, pinged)
+
+
+def _count(ledger: Ledger, interval: OpenInterval, decided: Mapping[str, int]) -> tuple[int, int, int]:
+    """How many turns are answered, how many are not, and of those how many are of followers that are gone.
+    decided: those that no report decides; the excused ones among them are not counted."""
+    by_id, turns = ledger.followers.by_id, interval.turns
+    hit, counted, gone = interval.answered, len(turns), ledger.intervals.silent_and_gone
+    for name, outcome in decided.items():
+        reported = turns[name] is not None
+        hit += (outcome == HIT) - reported
+        counted -= outcome == EXCUSED
+        if reported and outcome == MISSED:
+            gone += interval.is_gone(by_id[name])
+        elif gone and not reported and outcome != MISSED:
+            gone -= interval.is_gone(by_id[name])
+    return hit, counted - hit, gone
 
 
 def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Verdict) -> None:
@@ -262,7 +307,9 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
     by_id, policy, closed = ledger.followers.by_id, interval.policy, verdict.closed
     deltas = (-policy.penalty, policy.reward, 0)  # by outcome
     news = [f"{interval.number} {OUTCOME_NAMES[each]} {deltas[each]} " for each in range(3)]
-    outcomes: list[PackedOutcome] = []
+    decided = ledger.intervals.decided.outcomes if ledger.intervals.decided else {}
+    explainer = services.Explainer(ledger, interval, closed)
+    outcomes: list[PackedOutcome | ExplainedOutcome] = []
     keeps_all = policy.outcomes == "all"
     at_ms = context.at_ms
     midnight = at_ms - at_ms % DAY_MS
@@ -274,17 +321,22 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
         data = interval.turns.pop(name)
         if follower.updated_at < midnight:
             ledger.begin_day(follower, context)
-        if data is not None or name in verdict.pinged:
-            outcome = HIT
-        elif closed.excuse is None or (verdict.mass and interval.is_gone(follower)):
-            outcome = MISSED
-        else:
+        outcome = found = decided.get(name, HIT if data is not None or name in verdict.pinged else MISSED)
+        if (
+            found == MISSED
+            and closed.excuse is not None
+            and not (verdict.mass and interval.is_gone(follower))
+        ):
             outcome = EXCUSED
-        delta = deltas[outcome]
+        delta, told, why = deltas[outcome], news[outcome], None
+        if name in decided:
+            delta = ledger.terms.in_force(name).points(delta)
+            told = f"{interval.number} {OUTCOME_NAMES[outcome]} {delta} "
+            why = explainer.explain(name, found, outcome)
         balance = balances[follower.ordinal] = follower.balance = follower.balance + delta
         follower.remember(interval.number, closed.closed_at, outcome, delta)
         follower.updated_at = at_ms
-        tell(name, f"{news[outcome]}{balance}")
+        tell(name, f"{told}{balance}")
         if outcome == HIT:
             if not follower.answered:
                 ledger.followers.idle.pop(follower.ordinal, None)
@@ -298,9 +350,10 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
             _warn_or_ban(ledger, context, follower, policy)
         else:
             follower.excused += 1
-            follower.excused_in_row += verdict.mass
+            follower.excused_in_row += verdict.mass and found == MISSED
         if outcome != HIT or keeps_all:
-            outcomes.append((name, outcome, delta, balance, data))
+            packed = name, outcome, delta, balance, data
+            outcomes.append(packed if why is None else (*packed, why))
     ledger.events.worked_on += len(judged)
     ledger.outbox.touch(context.index, judged)
     # MongoDB gets the summary before any balance of this interval: by it a restore knows not to pay again.
@@ -309,7 +362,7 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
     if not interval.turns:
         ledger.events.turns_judged.update(missed=closed.missed, hit=closed.answered, excused=closed.excused)
         ledger.events.amounts.update(earned=closed.earned, penalty=closed.penalties)
-        ledger.intervals.open = ledger.intervals.verdict = None
+        ledger.intervals.open = ledger.intervals.verdict = ledger.intervals.decided = None
         ledger.intervals.keep_closed(closed)
 
 

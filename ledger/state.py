@@ -14,9 +14,11 @@ from commands import OK, WRITE, Error, RefusedError, Reply, Simple, Words, comma
 from ledger.arguments import integer
 from ledger.claims import Adjustment, Claim, Claims, Payout, PayoutClaim, PayoutRecord
 from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, Follower, Followers
-from ledger.intervals import PIECE, PIECE_MS, ClosedInterval, Intervals, OpenInterval, Verdict
+from ledger.intervals import PIECE, PIECE_MS, ClosedInterval, Decided, Intervals, OpenInterval, Verdict
 from ledger.outbox import DAY_MS, DEFAULT_BYTES, DayRow, IntervalRecord, Outbox, ProjectionBatch, Row
 from ledger.policy import Policy
+from ledger.terms import AllTerms, AwayRules, Terms
+from ledger.why import Trail
 
 # Everything that is replicated, by its path from a Ledger, with its type: a snapshot keeps it and the digest
 # covers it. A new field of the ledger needs a line here.
@@ -43,6 +45,11 @@ REPLICATED: dict[str, Any] = {
     "outbox.record_rows": int,
     "outbox.records": list[IntervalRecord],
     "outbox.rows": list[Row],
+    "intervals.decided": Decided | None,
+    "terms.latest": dict[str, Terms],
+    "terms.at_open": dict[str, Terms],
+    "terms.away_rules": AwayRules | None,
+    "trails": dict[str, Trail],
 }
 
 OUTBOX_FULL = "outbox full: MongoDB was away too long, and will lack some outcomes, days or bans"
@@ -81,6 +88,8 @@ class Ledger:
         self.adjustments: dict[str, Adjustment] = {}  # by claims.key, for ever
         self.payouts: dict[str, Payout] = {}  # by name, for ever
         self.payout_records: dict[str, PayoutRecord] = {}  # likewise, of those begun under rules 3 or newer
+        self.terms = AllTerms()
+        self.trails: dict[str, Trail] = {}  # by follower
         self.outbox = Outbox(outbox_bytes)
         self.events = Events()
 
@@ -129,6 +138,8 @@ class Ledger:
                 return None
             followers.forget(follower)
             self.refused_claims.pop(follower.id, None)
+            self.terms.forget(follower.id)
+            self.trails.pop(follower.id, None)
         return place
 
     def turn_told(self, follower: Follower, context: Context) -> Reply:
@@ -165,8 +176,16 @@ class Ledger:
                 self.for_mongodb(DayRow.of(follower, context.index))
             follower.updated_at = context.at_ms
 
+    def set_terms(self, follower: Follower, context: Context, **changes: Any) -> None:
+        """Change these fields of the follower's terms, from the next interval on."""
+        before = self.terms.of(follower.id)
+        if any(getattr(before, field) != value for field, value in changes.items()):
+            terms = msgspec.structs.replace(before, node=follower.id, applied_index=context.index, **changes)
+            self.terms.put(terms)
+            self.for_mongodb(terms)
+
     def for_mongodb(self, row: Row) -> None:
-        """Have MongoDB get a claim, an adjustment, a payout, a ban or a day."""
+        """Have MongoDB get a claim, an adjustment, a payout, a ban, a day or terms."""
         if self.outbox.add_row(row):
             self.events.cluster(OUTBOX_FULL)
 
@@ -200,13 +219,15 @@ class Ledger:
         )
 
     def _seldom_rows(self) -> Sequence[Row]:
-        """Each follower's last refused claim, which must come before an accepted one with its id; payouts and
-        adjustments."""
-        return [*self.refused_claims.values(), *self.payout_records.values(), *self.adjustments.values()]
+        """Each follower's last refused claim, which must come before an accepted one with its id; payouts,
+        adjustments and terms."""
+        kept = self.refused_claims, self.payout_records, self.adjustments, self.terms.latest
+        return [row for rows in kept for row in rows.values()]
 
     def restored(self) -> None:
         """Everything REPLICATED has been read from a snapshot: make the rest. Raises InvariantError."""
         self.followers.restored()
+        self.terms.restored()
         self.intervals.coming, self.intervals.silent_and_gone = self.intervals.derived(self.followers)
         self.outbox.restored(self.followers.in_order)
         self.check()

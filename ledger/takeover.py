@@ -75,9 +75,9 @@ def _take_intervals(ledger: Ledger, later: Later) -> None:
             interval.turns.pop(name, None)
         if not interval.turns:
             intervals.keep_closed(verdict.closed)
-            intervals.open = intervals.verdict = None
+            intervals.open = intervals.verdict = intervals.decided = None
     elif interval is not None and interval.number <= later.last_interval:
-        intervals.open = intervals.verdict = None
+        intervals.open = intervals.verdict = intervals.decided = None
     intervals.last = max(intervals.last, later.last_interval)
     closed = intervals.closed | {each.number: each for each in later.closed}
     if intervals.open is not None:

@@ -6,11 +6,13 @@ A change counts from the next interval on, so all nodes test and judge a turn by
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Annotated, Literal, NamedTuple
 
 import msgspec
 from msgspec import Meta
 
+from ledger.intervals import OpenInterval
 from ledger.policy import Amount, Long, Time
 
 MAX_CHECKS = 20_000  # what all nodes find in one interval has to fit into one log entry
@@ -58,6 +60,10 @@ class Away(msgspec.Struct, frozen=True, array_like=True, gc=False):
     until: Time
     reason: str
 
+    def shown(self) -> dict[str, int | str]:
+        """As FOLLOWER INFO has it."""
+        return {"from": self.begins_at, "until": self.until, "reason": self.reason}
+
 
 class AwayRules(msgspec.Struct, frozen=True, gc=False):
     """The `rewards.away_…` keys of config.yaml, as the leader has put them into the log."""
@@ -81,9 +87,13 @@ class Terms(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="terms")
         """The maintenance that touches this time."""
         return next((each for each in self.away if each.begins_at < end_ms and begin_ms < each.until), None)
 
+    def away_in(self, interval: OpenInterval) -> Away | None:
+        """The maintenance that excuses a turn in this interval."""
+        return self.away_between(interval.opened_at, interval.due_at) if self.away else None
+
     def points(self, amount: int) -> int:
-        """A turn's reward or penalty for this follower."""
-        return min(amount * self.weight, MOST_POINTS)
+        """What a turn brings or costs this follower, where it is amount for others."""
+        return max(-MOST_POINTS, min(amount * self.weight, MOST_POINTS))
 
 
 USUAL = Terms("")
@@ -108,6 +118,12 @@ class AllTerms:
     def in_force(self, name: str) -> Terms:
         """Those by which its turn in the open interval is judged."""
         return self.at_open.get(name) or self.latest.get(name, USUAL)
+
+    def in_force_for(self, names: Iterable[str]) -> list[Terms]:
+        """The same of those among these followers that have any."""
+        at_open, latest = self.at_open, self.latest
+        found = [at_open.get(name) or latest[name] for name in names if name in latest] if latest else []
+        return [each for each in found if each.node]
 
     def put(self, terms: Terms) -> None:
         """These count from the next interval on."""

@@ -73,7 +73,12 @@ REPLICATED: dict[str, Any] = {
     "users.lines": dict[str, str],
 }
 # Left out under older rules; an empty table always is.
-SINCE = {"ledger.intervals.verdict": 5, "users.lines": 6}
+SINCE = {
+    "ledger.intervals.verdict": 5,
+    "users.lines": 6,
+    "ledger.intervals.decided": 8,
+    "ledger.terms.away_rules": 8,
+}
 
 MAGIC = "super-node-machine"
 _BEFORE_FIRST = 2  # the format is so much more than the version of the rules

@@ -38,6 +38,7 @@ from threading import get_ident
 
 from msgspec.structs import replace
 
+from checks.rounds import Tester
 from clients.mailbox import Mailbox
 from clients.port import ClientPort
 from clients.request import NEVER, Request
@@ -54,6 +55,7 @@ from raft.core.messages import (
     Entry,
     InstallSnapshot,
     InstallSnapshotResponse,
+    Message,
     RequestVote,
 )
 from raft.core.state import Role
@@ -64,6 +66,7 @@ from raft.peers.messages import (
     DigestReport,
     Forward,
     ForwardReply,
+    Found,
     PeerMessage,
     Ping,
     Pong,
@@ -90,6 +93,7 @@ from raft.worker.snapshot_receiver import SnapshotReceiver
 from raft.worker.snapshot_sender import SnapshotSender
 from raft.worker.snapshots import Snapshots
 from raft.worker.startup import (
+    away_rules,
     core_options,
     founding_configuration,
     new_projector,
@@ -100,6 +104,7 @@ from raft.worker.startup import (
 )
 from raft.worker.status_board import StatusBoard
 from raft.worker.summary import LedgerSummary
+from raft.worker.testing import Testing
 from raft.worker.writes import Applier
 from runtime.program import PROGRAM
 from runtime.sockets import Stream
@@ -295,11 +300,12 @@ class RaftNode:
         network: Network,
         founding: Configuration,
         publish: Callable[[str, str], None],
+        tester: Tester | None = None,
     ) -> None:
         """Make the parts that the worker owns. The calling thread may take turns until raft_node_worker runs.
 
         founding: in force before the log's first entry. publish(channel, payload): tells this node's
-        subscribers.
+        subscribers. tester: tests followers' checks.
         """
         settings, node_id, rng = self.settings, self.node_id, self.rng
         machine, applied, snapshot_index = restore(storage.snapshots, settings.cluster.name, founding)
@@ -349,8 +355,10 @@ class RaftNode:
             self.digests,
             self.users,
         )
+        self.testing = Testing(core.state, machine, network, self.pings, tester, self.send_ping_request)
         self.intervals = IntervalKeeper(
-            core, machine, self.router.proposals, network, self.pings, policy(settings), self.ping_all
+            *(core, machine, self.router.proposals, network, self.pings, self.testing),
+            *(policy(settings), away_rules(settings), self.ping_all),
         )
         self.snapshot_sender = SnapshotSender(core.state, storage.snapshots, network)
         self.snapshot_receiver = SnapshotReceiver(core, machine, self.applier, storage, network)
@@ -662,7 +670,10 @@ class RaftNode:
         """When housekeeping has something to do if nothing arrives."""
         router = self.router
         due = min(
-            router.requests.next_deadline(), router.forwarding.next_deadline(), self.snapshots.next_deadline()
+            router.requests.next_deadline(),
+            router.forwarding.next_deadline(),
+            self.snapshots.next_deadline(),
+            self.testing.next_deadline(),
         )
         if self.core.state.role is Role.LEADER and self.intervals.established and not self.full_disk.blocked:
             return min(due, self.intervals.next_due_ms(self.now, self._stamp()))
@@ -701,15 +712,20 @@ class RaftNode:
                 self.relay.on_published(sender, message)
             elif isinstance(message, Delivered):
                 self.relay.on_delivered(sender, message, self.now)
+            elif isinstance(message, Found):
+                self.testing.on_found(sender, message)
             else:
-                self.core.receive(sender, message, self.now)
-                if isinstance(message, InstallSnapshot):
-                    self.snapshot_receiver.on_chunk(sender, message, self.now)
-                elif isinstance(message, InstallSnapshotResponse):
-                    self.snapshot_sender.on_response(sender, message, self.now)
+                self._receive_for_core(sender, message)
         except ProtocolViolation as violation:
             text = f"{violation} (is its version the same as ours?)"
             self._violations.write(logging.ERROR, "protocol", f"dropped a message of node {sender}", text)
+
+    def _receive_for_core(self, sender: int, message: Message) -> None:
+        self.core.receive(sender, message, self.now)
+        if isinstance(message, InstallSnapshot):
+            self.snapshot_receiver.on_chunk(sender, message, self.now)
+        elif isinstance(message, InstallSnapshotResponse):
+            self.snapshot_sender.on_response(sender, message, self.now)
 
     def _answer_ping(self, sender: int, ping: Ping) -> None:
         state = self.core.state
@@ -740,6 +756,7 @@ class RaftNode:
         for peer in broken:
             self.core.disconnected(peer, self.now)
             self.relay.disconnected(peer)
+            self.testing.disconnected(peer)
             if peer == self.core.state.leader_id:
                 self.router.forwarding.leader_lost(peer)
         for peer in refused:
@@ -826,6 +843,7 @@ class RaftNode:
         self.storage.log.check_alive()
         self.confirmations.note_replication(state)
         self.router.expire()
+        self.testing.advance(now)
         if self.snapshots.busy and not self.snapshot_receiver.loading:
             self.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()

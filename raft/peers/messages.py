@@ -1,5 +1,5 @@
 """What nodes say to each other beside Raft itself: pings, client commands forwarded to the leader, digests,
-published messages.
+published messages, findings.
 
 The same rules as in raft/core/messages.py: one narrow type each, the sender is the connection's, the tag is
 the wire's name of the type, and a field is only ever added at the end, with a default. PeerMessage is the
@@ -96,5 +96,13 @@ class Delivered(msgspec.Struct, frozen=True, array_like=True, tag="pud", gc=Fals
     position: int
 
 
-NodeMessage: TypeAlias = Ping | Pong | Forward | ForwardReply | DigestReport | Published | Delivered
+class Found(msgspec.Struct, frozen=True, array_like=True, tag="fo"):
+    """For the leader: more of the sender's findings in an interval, by follower (raft/worker/testing.py).
+    Only once version 8 of the rules is in force."""
+
+    interval: int
+    findings: dict[str, bytes]
+
+
+NodeMessage: TypeAlias = Ping | Pong | Forward | ForwardReply | DigestReport | Published | Delivered | Found
 PeerMessage: TypeAlias = Message | NodeMessage

@@ -13,22 +13,22 @@ import json
 import logging
 from collections.abc import Callable, Iterable
 
+import msgspec
+
+from ledger.arguments import member_name
 from ledger.intervals import MOST_TURNS, OpenInterval
 from ledger.policy import Policy
-from ledger.rewards import next_system_command
+from ledger.rewards import FOUND, next_system_command
+from ledger.terms import AwayRules
 from machine.machine import Machine
 from raft.core.configuration import Server
 from raft.core.core import RaftCore
 from raft.worker.outside import Network
 from raft.worker.pings import PingBoard
+from raft.worker.testing import RULES, Testing
 from raft.worker.writes import Proposals
 
 log = logging.getLogger(__name__)
-
-
-def member_name(node_id: int) -> str:
-    """The follower id under which the ledger knows a cluster member."""
-    return f"node-{node_id}"
 
 
 class IntervalKeeper:
@@ -41,7 +41,9 @@ class IntervalKeeper:
         proposals: Proposals,
         network: Network,
         pings: PingBoard,
+        testing: Testing,
         policy: Policy,
+        away_rules: AwayRules,
         ping_all: Callable[[], None],
     ) -> None:
         self._state = core.state
@@ -49,7 +51,9 @@ class IntervalKeeper:
         self._proposals = proposals
         self._network = network
         self._pings = pings
+        self._testing = testing
         self._policy = policy
+        self._away_rules = away_rules
         self._ping_all = ping_all
         self._pending_index: int | None = None  # of the system command that is not applied yet
         self._opened_ms = 0.0
@@ -92,12 +96,14 @@ class IntervalKeeper:
         if rules > self._machine.rules:
             log.info("all members know version %d of the rules: putting it in force", rules)
             self._proposals.add_system([b"~RULES", b"%d" % rules])
+            self._propose_budget(rules)
             self._flush(now, at_ms)
             return  # all else is decided by the rules in force
         expiry = self._machine.next_expiry_ms()
         proposed = expiry is not None and expiry <= at_ms
         if proposed:
             self._proposals.add_system([b"~EXPIRE"])
+        proposed |= self._propose_budget(self._machine.rules)
         if self._members != self._told_members:
             self._proposals.add_system([b"~MEMBERS", self._members])
             self._told_members = self._members
@@ -109,6 +115,13 @@ class IntervalKeeper:
             proposed = True
         if proposed:
             self._flush(now, at_ms)
+
+    def _propose_budget(self, rules: int) -> bool:
+        """Propose this leader's rules of maintenance, if the ledger has others."""
+        if rules < RULES or self._machine.ledger.terms.away_rules == self._away_rules:
+            return False
+        self._proposals.add_system([b"~BUDGET", msgspec.json.encode(self._away_rules)])
+        return True
 
     def _flush(self, now: float, at_ms: int) -> None:
         self._proposals.flush(now, at_ms)
@@ -128,13 +141,17 @@ class IntervalKeeper:
         return 0 if interval is None else min(max(interval.ends_at(length_ms) - at_ms, 0), length_ms)
 
     def _propose_interval(self, now: float, at_ms: int) -> None:
-        answered = {member_name(peer) for peer in self._pings.answered_since(self._opened_ms)}
-        answered.add(member_name(self._state.node_id))
+        interval, by_majority = self._machine.ledger.intervals.open, self._machine.rules >= RULES
+        answered = {member_name(self._state.node_id)}  # a majority answers it, or it commits nothing
+        if not by_majority:
+            answered |= {member_name(peer) for peer in self._pings.answered_since(self._opened_ms)}
         command = next_system_command(
             self._machine.ledger, at_ms, self._state.node_id, answered, self._excused, self._policy
         )
         if command[0] != b"~PIECE":
-            self._tell(self._machine.ledger.intervals.open)
+            self._tell(interval)
+        if command[0] == b"~CLOSE" and by_majority and interval is not None:
+            command += [FOUND, msgspec.msgpack.encode(self._testing.findings(interval, self._opened_ms))]
         self._proposals.add_system(command)
         if command[0] == b"~OPEN":
             self._opened_ms, self._due_ms = now, now + self._policy.interval_ms

@@ -95,6 +95,16 @@ class PingBoard:
         """Peers that answered a ping which was sent at or after since_ms."""
         return {peer for peer, pings in self._peers.items() if pings.answered_ping_sent_ms >= since_ms}
 
+    def last_answered(self, peer: int) -> tuple[float, float]:
+        """When the latest ping that this peer answered had been sent, and the latest round trip."""
+        pings = self._peers.get(peer) or PeerPings()
+        return pings.answered_ping_sent_ms, pings.round_trip_ms or 0.0
+
+    @property
+    def peers(self) -> list[int]:
+        """All that were ever pinged."""
+        return list(self._peers)
+
     def clocks(self, peers: Container[int]) -> dict[int, float]:
         """The wall clocks of those peers that answer, less this node's monotonic one."""
         return {

@@ -176,6 +176,8 @@ def test_a_reward_row_is_the_follower_as_it_stands(book: Driver) -> None:
     assert info.pop("node") == row.id
     for name in ("turn", "next_turn", "misses_to_ban", "outcomes", "policy"):
         info.pop(name)  # of the moment, not of the follower's document
+    for name in ("check", "weight", "away", "away_left_s", "why", "seen", "last_miss"):
+        info.pop(name)  # of `terms` and `intervals`
     assert {name: getattr(row, name) for name in info} == info
 
 

@@ -25,6 +25,7 @@ ALLOWED = {
     "operator",
     "commands",
     "copy",
+    "enum",
     "re",
     "struct",
     "typing",

@@ -26,8 +26,9 @@ from ledger.admission import Member
 from ledger.claims import AdjustmentRow, ClaimRow, PayoutRow
 from ledger.followers import FollowerRow
 from ledger.intervals import ClosedInterval
-from ledger.outbox import BanRow, DayRow, IntervalRow, PackedOutcome
+from ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, PackedOutcome
 from ledger.policy import Long, Policy, Time
+from ledger.why import Why
 from machine import snapshot
 from machine.rules import FIRST, NEWEST
 from machine.sessions import CommandBatch, Transaction
@@ -40,7 +41,13 @@ FILE = Path(__file__).with_name("formats.yaml")
 IN_MONGODB = {Time: "date", Long: "int64"}
 Fields = dict[str, Any]
 # Structs and paths that came with a version of the rules.
-SINCE = {"PayoutClaim": 3, "PayoutRecord": 3, "Verdict": 5, "users.lines": 6}
+SINCE = {
+    "PayoutClaim": 3,
+    "PayoutRecord": 3,
+    "Verdict": 5,
+    "users.lines": 6,
+    **dict.fromkeys(("Decided", "Findings", "Terms", "Check", "Away", "AwayRules", "Trail", "Why"), 8),
+}
 
 
 def stored() -> dict[str, Fields]:
@@ -89,8 +96,10 @@ def state(*newer: str) -> Fields:
     for name in newer:
         known = {path: its.replace(f" | {name}", "") for path, its in known.items()}
     known = {path: its for path, its in known.items() if not any(name in its for name in newer)}
-    parts = {name: its for name, its in structs(snapshot.REPLICATED.values()).items() if name not in newer}
-    return known | parts | {"IntervalRecord.outcomes": text(list[PackedOutcome])}
+    kinds = [*snapshot.REPLICATED.values(), Why]
+    parts = {name: its for name, its in structs(kinds).items() if name not in newer}
+    outcome = PackedOutcome if "Why" in newer else PackedOutcome | ExplainedOutcome
+    return known | parts | {"IntervalRecord.outcomes": text(list[outcome])}
 
 
 def grows() -> dict[str, Fields]:

@@ -1,0 +1,157 @@
+"""Pay for a service: FOLLOWER CHECK and WEIGHT, and the turns that no report alone decides."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from functools import partial
+from typing import Any
+
+from commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
+from ledger import admission, arguments
+from ledger.findings import Findings
+from ledger.followers import EXCUSED, HIT, MISSED
+from ledger.intervals import ClosedInterval, Decided, OpenInterval
+from ledger.state import Context, Ledger
+from ledger.terms import MAX_CHECKS, MOST_POINTS, URL, Check
+from ledger.why import Trail, Why
+
+MAX_URL_BYTES, MAX_TEXT_BYTES = 1024, 256
+MAX_WEIGHT = 1_000_000
+NO_MAJORITY = "too few nodes could test it, or they were split"
+# The options of a check that are numbers: their field, lowest and highest value.
+_NUMBERS = {
+    b"STATUS": ("status", 200, 599),
+    b"WITHIN": ("within_ms", 1, 30_000),
+    b"CERT": ("certificate_days", 1, 3650),
+}
+_OPTIONS = {"tcp": (b"WITHIN",), "http": (b"STATUS", b"TEXT", b"WITHIN"), "https": (b"TEXT", *_NUMBERS)}
+
+_admin = partial(command, kind=WRITE, on=Ledger, reach=Reach.FOLLOWER, admin=True, group="followers", rules=8)
+
+
+@_admin(
+    "FOLLOWER CHECK name url [STATUS n] [TEXT text] [WITHIN ms] [CERT days]",
+    words=(4, 12),
+    help="Admits a follower, whose http, https or tcp service the nodes then test; url OFF ends that",
+)
+def set_check(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """It replaces the check before. With OFF the follower has to report."""
+    name, checked = arguments.outside_id(words[2]), ledger.terms.checked
+    if len(words) == 4 and words[3].upper() == b"OFF":
+        ledger.set_terms(ledger.known(name), context, check=None)
+        return OK
+    check = _check(words[3], words[4:])
+    ledger.policy_in_force()
+    if name not in checked and len(checked) >= MAX_CHECKS:
+        raise RefusedError(f"ERR {MAX_CHECKS} followers have a check: end one with FOLLOWER CHECK name OFF")
+    ledger.set_terms(admission.admit_checked(ledger, context, name), context, check=check)
+    return OK
+
+
+def _check(raw_url: bytes, options: Words) -> Check:
+    """Raises RefusedError. The URL is not repeated: it may hold a secret."""
+    url = raw_url.decode("latin-1")
+    if len(url) > MAX_URL_BYTES:
+        raise RefusedError(f"ERR the URL is longer than {MAX_URL_BYTES} bytes")
+    parts = URL.fullmatch(url)
+    if parts is None:
+        wanted = "http://host/path, https://host/path or tcp://host:port"
+        raise RefusedError(f"ERR invalid URL: {wanted} wanted, in ASCII, without user, spaces or #")
+    scheme, _, port, path = Check(url).target
+    if not 1 <= port <= 65535 or (scheme == "tcp" and path != "/"):
+        raise RefusedError("ERR invalid URL: a port is 1 to 65535; tcp:// wants one, and no path")
+    fields: dict[str, Any] = {}
+    for at in range(0, len(options), 2):
+        option = options[at].upper()
+        if option not in _OPTIONS[scheme] or at + 1 == len(options):
+            known = ", ".join(sorted(each.decode() for each in _OPTIONS[scheme]))
+            shown = arguments.shown(options[at])
+            raise RefusedError(f"ERR invalid option '{shown}': {scheme} takes {known}, each with a value")
+        if option == b"TEXT":
+            fields["text"] = arguments.line(options[at + 1], "TEXT", MAX_TEXT_BYTES) or None
+        else:
+            field, low, high = _NUMBERS[option]
+            fields[field] = arguments.integer(
+                options[at + 1], f"{option.decode()} ({low} to {high})", low, high
+            )
+    return Check(url, **fields)
+
+
+@_admin(
+    "FOLLOWER WEIGHT name n",
+    words=4,
+    help="Multiplies a follower's reward and penalty for a turn, from the next interval on",
+)
+def set_weight(ledger: Ledger, context: Context, words: Words) -> Reply:
+    weight = arguments.integer(words[3], f"weight (1 to {MAX_WEIGHT})", 1, MAX_WEIGHT)
+    follower, policy = ledger.known(arguments.follower_id(words[2])), ledger.policy_in_force()
+    amount = max(policy.reward, policy.penalty)
+    if weight * amount > MOST_POINTS:
+        raise RefusedError(
+            f"ERR a turn is worth {MOST_POINTS} points at most: the highest weight is {MOST_POINTS // amount}"
+        )
+    ledger.set_terms(follower, context, weight=weight)
+    return OK
+
+
+def to_test(ledger: Ledger, interval: OpenInterval) -> dict[str, Check]:
+    """The checks of the open interval's turns, but for those in a maintenance."""
+    if not ledger.terms.checked and not ledger.terms.at_open:
+        return {}
+    return {
+        terms.node: terms.check
+        for terms in ledger.terms.in_force_for(interval.turns)
+        if terms.check is not None and not terms.away_in(interval)
+    }
+
+
+def decide(ledger: Ledger, interval: OpenInterval, findings: Findings, answered: Collection[str]) -> Decided:
+    """The turns of members that the nodes have pinged, and of followers with terms. answered: members that
+    need no findings."""
+    cut_off, turns = findings.cut_off(), interval.turns
+    tested = findings.outcomes(cut_off)
+    outcomes = {
+        name: HIT if name in answered else outcome
+        for name, outcome in tested.items()
+        if name.startswith(arguments.MEMBER_PREFIX) and name in turns
+    }
+    for terms in ledger.terms.in_force_for(turns):
+        name = terms.node
+        if terms.away_in(interval):
+            outcomes[name] = EXCUSED
+        elif terms.check is not None:
+            outcomes[name] = tested.get(name, EXCUSED)
+        elif name not in outcomes:
+            is_member = name in answered and name.startswith(arguments.MEMBER_PREFIX)
+            outcomes[name] = HIT if is_member or turns[name] is not None else MISSED
+    return Decided(outcomes, findings, cut_off)
+
+
+class Explainer:
+    """Keeps why the decided turns of one piece ended as they did."""
+
+    def __init__(self, ledger: Ledger, interval: OpenInterval, closed: ClosedInterval) -> None:
+        self._ledger, self._interval, self._excuse = ledger, interval, closed.excuse
+        self._decided = ledger.intervals.decided or Decided({}, Findings([], {}), [])
+        self._places = {name: place for place, name in enumerate(self._decided.findings.names)}
+
+    def explain(self, name: str, found: int, outcome: int) -> bytes | None:
+        """found: the outcome before the interval's excuse. Returns the packed Why; None: a report decided."""
+        terms, interval, place = self._ledger.terms.in_force(name), self._interval, self._places.get(name)
+        excuse = None if outcome != EXCUSED else NO_MAJORITY if found == EXCUSED else self._excuse
+        seen, cut_off = {}, self._decided.cut_off
+        if away := terms.away_in(interval):
+            excuse = f"maintenance: {away.reason}"
+        elif place is not None:
+            seen = self._decided.findings.at(place)
+        elif terms.check is None:
+            return None
+        if name.startswith(arguments.MEMBER_PREFIX):  # it does not ping itself
+            seen, cut_off = (
+                {node: each for node, each in seen.items() if arguments.member_name(node) != name},
+                [],
+            )
+        if name not in self._ledger.trails:
+            self._ledger.trails[name] = Trail()
+        why = Why(interval.number, interval.opened_at, excuse, seen, cut_off)
+        return self._ledger.trails[name].add(why, missed=outcome == MISSED)

@@ -1,0 +1,165 @@
+"""Why a turn ended as it did: which node saw what and when, in words; and a follower's response times."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from ledger.findings import FINDING, PASSED, Saw
+
+KEPT_TURNS = 10  # of each follower; MongoDB has the earlier ones
+_DAY_MS, _QUARTER_MS = 86_400_000, 900_000
+# Some turns: when the first opened; how many they are, were missed, and have a time; its sum; the longest.
+_POINT = struct.Struct("<qHHHIH")
+_MOST_TURNS = 0xFFFF  # in a point
+_TIMED = PASSED | {Saw.SLOW}
+
+_WORDS: dict[int, str] = {
+    Saw.NOTHING: "no word",
+    Saw.FORBIDDEN: "not tested, as checks.networks does not allow the address",
+    Saw.BUSY: "too busy to test",
+    Saw.STATUS: "{}",
+    Saw.CONNECTED: "connected",
+    Saw.PONG: "ping answered",
+    Saw.WRONG_STATUS: "wrong status {}",
+    Saw.NO_TEXT: "{} without the text",
+    Saw.SLOW: "answered too slowly",
+    Saw.CERTIFICATE_ENDS: "the certificate ends in {} days",
+    Saw.BAD_CERTIFICATE: "the certificate is not trusted (OpenSSL's error {})",
+    Saw.GARBLED: "connected, but no proper answer",
+    Saw.STALLED: "connected, but no answer",
+    Saw.REFUSED: "connection refused",
+    Saw.TIMEOUT: "no answer",
+    Saw.NO_ROUTE: "no route to it",
+    Saw.NO_ADDRESS: "its name has no address",
+    Saw.NO_PONG: "no answer to pings",
+}
+# By X509_V_ERR of OpenSSL's x509_vfy.h.
+_CERTIFICATES = {
+    9: "the certificate is not valid yet",
+    10: "the certificate has expired",
+    **dict.fromkeys((18, 19), "the certificate is self-signed"),
+    20: "the certificate's issuer is unknown",
+    **dict.fromkeys((62, 64), "the certificate is for another name"),
+}
+_WITH_TIME = _TIMED | {Saw.WRONG_STATUS, Saw.NO_TEXT, Saw.STALLED, Saw.TIMEOUT}
+_encode = msgspec.msgpack.Encoder().encode
+
+
+class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Of one turn. found: each voting node's finding; none in a maintenance."""
+
+    interval: int
+    opened_at: int
+    excuse: str | None
+    found: dict[int, bytes]
+    cut_off: list[int]
+
+    @classmethod
+    def decode(cls, data: bytes) -> Why:
+        """The one that encode() has packed."""
+        return _decode(data)
+
+    def encode(self) -> bytes:
+        """Packed, as the ledger keeps it."""
+        return _encode(self)
+
+    def seen(self) -> list[dict[str, Any]]:
+        """Each node's finding for programs: node, at, code, saw (in words), ms. A member does not test
+        itself."""
+        rows = []
+        for node, finding in self.found.items():
+            code, number, after_ms, took_ms = FINDING.unpack(finding)
+            saw = Saw(code) if code in _WORDS else Saw.NOTHING
+            words = (saw is Saw.BAD_CERTIFICATE and _CERTIFICATES.get(number)) or _WORDS[saw].format(number)
+            if node in self.cut_off and saw >= Saw.REFUSED:
+                words += " (not counted: it reached nothing)"
+            at = None if saw is Saw.NOTHING else self.opened_at + after_ms
+            took = took_ms if saw in _WITH_TIME else None
+            rows.append({"node": node, "at": at, "code": saw.name.lower(), "saw": words, "ms": took})
+        return rows
+
+    def sentence(self) -> str:
+        """Such as "node 2: connection refused; 1 and 3: 200 in 84 to 91 ms"."""
+        groups: dict[str, list[dict[str, Any]]] = {}
+        for row in self.seen():
+            groups.setdefault(row["saw"], []).append(row)
+        parts = [_said_by(rows) for rows in sorted(groups.values(), key=len)]
+        if parts:
+            parts[0] = ("node " if min(map(len, groups.values())) == 1 else "nodes ") + parts[0]
+        if self.excuse is not None:
+            parts.append(f"excused: {self.excuse}")
+        return "; ".join(parts)
+
+
+_decode = msgspec.msgpack.Decoder(Why).decode
+
+
+def _said_by(rows: Sequence[dict[str, Any]]) -> str:
+    """What several nodes saw alike."""
+    *others, last = (str(row["node"]) for row in rows)
+    words, _, remark = rows[0]["saw"].partition(" (not counted")
+    times = sorted({row["ms"] for row in rows} - {None})
+    if times:
+        words += f" in {times[0]} ms" if len(times) == 1 else f" in {times[0]} to {times[-1]} ms"
+    return f"{', '.join(others)}{' and ' if others else ''}{last}: {words}{_}{remark}"
+
+
+class Trail(msgspec.Struct, array_like=True, gc=False):
+    """What the ledger keeps of one follower's explained turns. latest, last_miss: packed Whys, the newest
+    first. points: the last day, the oldest first."""
+
+    latest: tuple[bytes, ...] = ()
+    last_miss: bytes = b""
+    points: bytes = b""
+
+    def add(self, why: Why, *, missed: bool) -> bytes:
+        """Keep one more turn. Returns it packed."""
+        packed = why.encode()
+        self.latest = (packed, *self.latest[: KEPT_TURNS - 1])
+        if missed:
+            self.last_miss = packed
+        if why.found:
+            times = sorted([FINDING.unpack(each)[3] for each in why.found.values() if each[0] in _TIMED])
+            self._add_time(why.opened_at, missed, times[len(times) // 2 : len(times) // 2 + 1])
+        return packed
+
+    def _add_time(self, at_ms: int, missed: bool, median_ms: list[int]) -> None:
+        """A point takes in a quarter of an hour. While the trail is young it takes in less, so that the
+        picture shows something from the first turns on."""
+        points, size = self.points, _POINT.size
+        while points and _POINT.unpack_from(points)[0] <= at_ms - _DAY_MS:
+            points = points[size:]
+        begun, turns, misses, timed, sum_ms, longest_ms = at_ms, 0, 0, 0, 0, 0
+        if points:
+            last = _POINT.unpack_from(points, len(points) - size)
+            width_ms = min(_QUARTER_MS, (at_ms - _POINT.unpack_from(points)[0]) // 16)
+            if at_ms - last[0] <= width_ms and last[1] < _MOST_TURNS:
+                points, (begun, turns, misses, timed, sum_ms, longest_ms) = points[:-size], last
+        times = timed + len(median_ms), sum_ms + sum(median_ms), max([longest_ms, *median_ms])
+        self.points = points + _POINT.pack(begun, turns + 1, misses + missed, *times)
+
+    def whys(self) -> dict[int, Why]:
+        """The latest, by interval."""
+        return {why.interval: why for why in map(Why.decode, self.latest)}
+
+    def miss(self) -> Why | None:
+        """Of its last miss, however long ago."""
+        return Why.decode(self.last_miss) if self.last_miss else None
+
+    def last_day(self, now_ms: int) -> list[dict[str, int | None]]:
+        """Response times, the oldest first. A turn's is the median of the nodes that got the right answer."""
+        return [
+            {
+                "at": at_ms,
+                "turns": turns,
+                "missed": missed,
+                "mean_ms": (sum_ms + timed // 2) // timed if timed else None,
+                "longest_ms": longest_ms if timed else None,
+            }
+            for at_ms, turns, missed, timed, sum_ms, longest_ms in _POINT.iter_unpack(self.points)
+            if at_ms > now_ms - _DAY_MS
+        ]

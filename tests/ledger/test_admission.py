@@ -46,15 +46,13 @@ def test_join_admits_an_active_follower(book: Driver) -> None:
         "next_turn": 1,
         "outcomes": [],
         "policy": POLICY | {"excuse_above_percent": 30, "outcomes": "all"},
-        **{
-            "check": None,
-            "weight": 1,
-            "away": [],
-            "away_left_s": 0,
-            "why": None,
-            "seen": [],
-            "last_miss": None,
-        },
+        "check": None,
+        "weight": 1,
+        "away": [],
+        "away_left_s": 0,
+        "why": None,
+        "seen": [],
+        "last_miss": None,
     }
     assert book.events("cluster") == ["joined alice"]
 

@@ -243,6 +243,7 @@ class Bench:
         backups: Any = None,
         newest_rules: int = FIRST,
         leave_out_ms: float = 0,
+        tester: Any = None,
     ) -> None:
         """founding: other members than so many voters. identity: node 1's. directory: a real data directory
         instead of none, with its log, term and snapshots. newest_rules: that node 1 can apply."""
@@ -272,7 +273,9 @@ class Bench:
         )
         self.node = RaftNode(1, settings=settings, clock=self.clock, rng=random.Random(1))
         self.founding = founding or Configuration(tuple(range(1, voters + 1)), servers=servers_of(members))
-        self.node.build(self.storage, self.network, self.founding, lambda *news: self.published.append(news))
+        self.node.build(
+            self.storage, self.network, self.founding, lambda *news: self.published.append(news), tester
+        )
         self.node.core.state.options = replace(self.node.core.state.options, leave_out_ms=leave_out_ms)
         self.node.snapshots.fork = fork
         self.node.machine.newest_rules = newest_rules

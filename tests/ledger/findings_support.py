@@ -1,0 +1,55 @@
+"""Intervals that the nodes' findings decide."""
+
+from __future__ import annotations
+
+import msgspec
+
+from ledger.findings import Findings, Saw, pack
+from tests.ledger.ledger_driver import Driver
+
+# One letter for what each node saw, node 1 first.
+LETTERS = {
+    "+": (Saw.STATUS, 200),
+    "5": (Saw.WRONG_STATUS, 500),
+    "r": (Saw.REFUSED, 0),
+    "t": (Saw.TIMEOUT, 0),
+    "f": (Saw.FORBIDDEN, 0),
+    "b": (Saw.BUSY, 0),
+    "?": (Saw.NOTHING, 0),
+    "p": (Saw.PONG, 0),
+    "n": (Saw.NO_PONG, 0),
+}
+
+
+def findings(seen: dict[str, str], took_ms: int = 84) -> Findings:
+    """seen: by follower a letter for each node. Node n tests 100·n ms after the interval has opened."""
+    nodes = range(1, len(next(iter(seen.values()), "???")) + 1)
+    found = {
+        node: {name: pack(*LETTERS[letters[node - 1]], 100 * node, took_ms) for name, letters in seen.items()}
+        for node in nodes
+    }
+    return Findings.of(list(seen), found)
+
+
+def close(book: Driver, seen: dict[str, str], *named: str, took_ms: int = 84, excused: int = 0) -> None:
+    """Closes the open interval, with all its pieces."""
+    book.close(*named, b"FOUND", msgspec.msgpack.encode(findings(seen, took_ms)), excused=excused)
+    while book.ledger.intervals.unfinished:
+        book.ok("~PIECE", book.interval)
+
+
+def judge(book: Driver, took_ms: int = 84, **seen: str) -> None:
+    """One whole interval."""
+    book.open()
+    close(book, seen, took_ms=took_ms)
+
+
+def check(book: Driver, *names: str) -> None:
+    for name in names:
+        book.ok("FOLLOWER CHECK", name, f"https://{name}.example/health")
+
+
+def last(book: Driver, name: str) -> tuple[str, int]:
+    """The outcome and the points of its last turn."""
+    _, outcome, delta, *_ = book.info(name)["outcomes"][0]
+    return outcome, delta

@@ -1,0 +1,78 @@
+"""Which node saw what and when; response times."""
+
+from __future__ import annotations
+
+import pytest
+
+from ledger.findings import Saw, pack
+from ledger.why import KEPT_TURNS, Trail, Why
+from tests.ledger.findings_support import check, judge
+from tests.ledger.ledger_driver import Driver
+
+DAY_MS = 86_400_000
+
+
+def why(*found: tuple[Saw, int, int], at_ms: int = 0) -> Why:
+    return Why(
+        1, at_ms, None, {n: pack(saw, number, 0, ms) for n, (saw, number, ms) in enumerate(found, 1)}, []
+    )
+
+
+def test_follower_info_says_which_node_saw_what_and_when(book: Driver) -> None:
+    check(book, "a", "b")
+    opened_at = book.at_ms
+    judge(book, a="+r+", b="++?")
+    assert book.info("a")["why"] == "node 2: connection refused; 1 and 3: 200 in 84 ms"
+    assert book.info("b")["seen"][1:] == [
+        {"node": 2, "at": opened_at + 200, "code": "status", "saw": "200", "ms": 84},
+        {"node": 3, "at": None, "code": "nothing", "saw": "no word", "ms": None},
+    ]
+
+
+def test_it_says_who_was_not_counted(book: Driver) -> None:
+    check(book, "a")
+    judge(book, a="+tt")
+    assert book.info("a")["why"] == (
+        "node 1: 200 in 84 ms; 2 and 3: no answer in 84 ms (not counted: it reached nothing); "
+        "excused: too few nodes could test it, or they were split"
+    )
+
+
+def test_the_last_miss_stays_however_long_ago(book: Driver) -> None:
+    check(book, "a")
+    opened_at = book.at_ms
+    judge(book, a="555")
+    for _ in range(KEPT_TURNS + 1):
+        judge(book, a="+++")
+    miss = {"interval": 1, "at": opened_at, "why": "nodes 1, 2 and 3: wrong status 500 in 84 ms"}
+    assert (book.info("a")["last_miss"], len(book.ledger.trails["a"].latest)) == (miss, KEPT_TURNS)
+
+
+def test_every_code_has_words_of_its_own() -> None:
+    assert len({why((saw, 1, 1)).sentence() for saw in Saw}) == len(Saw)
+    assert why((Saw.BAD_CERTIFICATE, 10, 1)).sentence() == "node 1: the certificate has expired"
+    assert why((Saw.STATUS, 200, 91), (Saw.STATUS, 200, 84)).sentence() == "nodes 1 and 2: 200 in 84 to 91 ms"
+
+
+def test_a_turn_s_time_is_the_median_of_the_right_answers() -> None:
+    trail = Trail()
+    found = (Saw.STATUS, 200, 10), (Saw.SLOW, 200, 900), (Saw.STATUS, 200, 30), (Saw.TIMEOUT, 0, 5000)
+    trail.add(why(*found), missed=False)
+    trail.add(why((Saw.REFUSED, 0, 1), at_ms=60_000), missed=True)
+    assert trail.last_day(60_000) == [
+        {"at": 0, "turns": 1, "missed": 0, "mean_ms": 30, "longest_ms": 30},
+        {"at": 60_000, "turns": 1, "missed": 1, "mean_ms": None, "longest_ms": None},
+    ]
+
+
+@pytest.mark.parametrize("interval_ms", [10_000, 60_000])
+def test_a_day_is_kept_in_few_points(interval_ms: int) -> None:
+    trail, most = Trail(), 0
+    for at_ms in range(0, 2 * DAY_MS, interval_ms):
+        trail.add(why((Saw.STATUS, 200, 50), at_ms=at_ms), missed=False)
+        most = max(most, len(trail.points))
+    points = trail.last_day(2 * DAY_MS)
+    assert most <= 200 * 20 and len(points) <= 96
+    assert 0 <= DAY_MS - sum(each["turns"] for each in points) * interval_ms <= 1_000_000
+    assert {each["mean_ms"] for each in points} == {50}
+    assert trail.last_day(3 * DAY_MS) == []

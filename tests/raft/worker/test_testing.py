@@ -1,0 +1,158 @@
+"""A node's part in judging: what it tests and pings, what it tells the leader, and what the leader logs."""
+
+from __future__ import annotations
+
+import json
+from collections import deque
+
+import pytest
+
+from checks.rounds import Round
+from ledger.findings import Saw, pack
+from raft.core.configuration import Configuration
+from raft.peers.messages import Found, Ping, Pong
+from raft.worker.testing import MOST_FINDINGS, PATIENCE, RULES
+from tests.raft.worker.runtime_support import INTERVAL_MS, Bench, following
+from tests.raft.worker.test_intervals import open_interval, run_interval, system
+from tests.support.policy import members_json
+
+UP, DOWN = pack(Saw.STATUS, 200, 10, 84), pack(Saw.WRONG_STATUS, 500, 10, 84)
+CHECK = [b"FOLLOWER", b"CHECK", b"web", b"http://web.example/"]
+
+
+class Rounds:
+    """A Tester that finds what the test says."""
+
+    def __init__(self) -> None:
+        self.begun: list[Round] = []
+        self.found: deque[tuple[int, dict[str, bytes]]] = deque()
+
+    def begin(self, tests: Round) -> None:
+        self.begun.append(tests)
+
+
+def leader(rounds: Rounds) -> Bench:
+    """Its open interval has a turn for `web`."""
+    bench = Bench(newest_rules=RULES, tester=rounds)
+    bench.network.releases = {2: RULES, 3: RULES}
+    bench.lead()
+    bench.turn()
+    bench.settle()
+    bench.ask(CHECK)
+    run_interval(bench)
+    bench.turn()
+    bench.settle()
+    return bench
+
+
+def follower(rounds: Rounds, **options: object) -> Bench:
+    """Node 2 leads, and has opened interval 1 with a turn for `web`."""
+    bench = following(newest_rules=RULES, tester=rounds, **options)
+    policy, members = bench.policy.encode(), members_json("node-1", "node-2", "node-3")
+    bench.replicate([b"~RULES", b"%d" % RULES], [b"~TERM", b"2", policy, members], CHECK)
+    bench.replicate([b"~OPEN", b"1", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", policy])
+    return bench
+
+
+def told(bench: Bench, peer: int) -> dict[str, Saw]:
+    messages = bench.network.take(Found, peer)
+    return {name: Saw(finding[0]) for each in messages for name, finding in each.findings.items()}
+
+
+def outcome(bench: Bench, name: str) -> str:
+    return bench.machine.ledger.known(name).latest_outcomes(1)[0].outcome
+
+
+def test_a_node_tests_once_in_an_interval_and_tells_the_leader_once() -> None:
+    rounds = Rounds()
+    bench = follower(rounds)
+    rounds.found += [(0, {"old": UP}), (1, {"web": UP})]
+    for _ in range(3):
+        bench.follow()
+    assert [(each.interval, each.length_ms, list(each.checks)) for each in rounds.begun] == [
+        (1, INTERVAL_MS, ["web"])
+    ]
+    assert bench.network.take(Found) == [Found(1, {"web": UP})]
+
+
+def test_it_tells_all_again_over_a_new_connection_and_to_a_new_leader() -> None:
+    rounds = Rounds()
+    bench = follower(rounds)
+    bench.network.away.add(2)
+    rounds.found.append((1, {"web": UP}))
+    bench.follow()
+    bench.network.away.clear()
+    bench.follow()
+    assert told(bench, 2) == {"web": Saw.STATUS}
+    bench.network.broken.append(2)
+    bench.follow()
+    bench.follow()
+    assert told(bench, 2) == {"web": Saw.STATUS}
+    bench.follow(3)
+    assert (told(bench, 3), len(rounds.begun)) == ({"web": Saw.STATUS}, 1)
+
+
+def test_a_silent_member_is_told_of_after_a_while_and_again_when_it_answers() -> None:
+    bench = follower(Rounds())
+    (ping,) = bench.network.take(Ping, 3)
+    bench.follow()
+    assert told(bench, 2) == {}
+    bench.turn((2, bench.heartbeat()), after_ms=INTERVAL_MS * PATIENCE)
+    assert told(bench, 2) == {"node-3": Saw.NO_PONG}
+    bench.turn((3, Pong(ping.nonce, ping.sent_ms)))
+    assert told(bench, 2) == {"node-3": Saw.PONG}
+
+
+def test_a_learner_tests_nothing() -> None:
+    rounds = Rounds()
+    bench = follower(rounds, founding=Configuration((2, 3), (1,)))
+    assert (open_interval(bench), rounds.begun, bench.network.take(Ping)) == (1, [], [])
+
+
+@pytest.mark.parametrize(
+    ("own", "second", "wanted"), [(UP, UP, "hit"), (DOWN, DOWN, "missed"), (UP, DOWN, "excused")]
+)
+def test_the_leader_closes_with_what_the_voters_have_found(own: bytes, second: bytes, wanted: str) -> None:
+    rounds = Rounds()
+    bench = leader(rounds)
+    number = open_interval(bench)
+    rounds.found.append((number, {"web": own}))
+    bench.turn((2, Found(number, {"web": second})), (3, Found(number - 1, {"web": UP})))
+    bench.turn((4, Found(number, {"web": UP})))
+    run_interval(bench)
+    assert outcome(bench, "web") == wanted
+
+
+@pytest.mark.parametrize(("saw", "wanted"), [(Saw.PONG, "hit"), (Saw.NO_PONG, "missed")])
+def test_a_member_that_the_leader_does_not_reach_is_judged_by_the_others_too(saw: Saw, wanted: str) -> None:
+    bench = leader(Rounds())
+    bench.network.take(Ping, 3)
+    bench.turn((2, Found(open_interval(bench), {"node-3": pack(saw, 0, 0, 1)})))
+    run_interval(bench, pongs=(2,))
+    assert [outcome(bench, f"node-{n}") for n in (1, 2, 3)] == ["hit", "hit", wanted]
+
+
+@pytest.mark.parametrize("odd", [{"web": UP + b"x"}, dict.fromkeys(map(str, range(MOST_FINDINGS + 1)), UP)])
+def test_findings_that_no_node_makes_are_dropped(
+    odd: dict[str, bytes], caplog: pytest.LogCaptureFixture
+) -> None:
+    bench = leader(Rounds())
+    bench.turn((2, Found(open_interval(bench), odd)))
+    run_interval(bench)
+    assert outcome(bench, "web") == "excused" and "dropped a message of node 2" in caplog.text
+
+
+def test_the_leader_puts_its_budget_for_maintenance_into_the_log_with_the_rules_and_once() -> None:
+    bench = leader(Rounds())
+    (entry,) = [commands for commands in bench.logged() if commands[0][0] == b"~RULES"]
+    assert json.loads(entry[1][1])["away_budget_per"] == "month"
+    assert system(bench).count((b"~BUDGET",)) == 1
+
+
+def test_under_older_rules_no_node_sends_findings() -> None:
+    bench = following(newest_rules=RULES)
+    policy = bench.policy.encode()
+    bench.replicate([b"~RULES", b"7"], [b"~TERM", b"2", policy, members_json("node-1", "node-2", "node-3")])
+    bench.replicate([b"~OPEN", b"1", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", policy])
+    bench.turn((2, bench.heartbeat()), after_ms=INTERVAL_MS * PATIENCE)
+    assert (open_interval(bench), bench.network.take(Found)) == (1, [])

@@ -71,6 +71,7 @@ PACKAGES = {
     "redis",
     "rich",
     "yaml",
+    "yarl",
 }
 
 

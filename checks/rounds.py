@@ -1,13 +1,15 @@
-"""What a node asks of whatever does its tests."""
+"""What a node asks of whatever does its tests, and what it and its child tell each other."""
 
 from __future__ import annotations
 
+import struct
 from collections import deque
 from typing import Protocol
 
 import msgspec
 
 from ledger.terms import Check
+from settings import CheckSettings
 
 
 class Round(msgspec.Struct, frozen=True, array_like=True):
@@ -28,3 +30,37 @@ class Tester(Protocol):
     def begin(self, tests: Round) -> None:
         """Test each once, in time for the interval's end; give up what is left of the round before. Returns
         at once."""
+
+
+# Between a node and its child, in MessagePack, each behind its LENGTH: first a Setup, then Orders; back come
+# Reports.
+LENGTH = struct.Struct("<I")
+
+
+class Setup(msgspec.Struct, frozen=True):
+    """ca: the certificates of settings.ca as PEM, or empty."""
+
+    settings: CheckSettings
+    ca: str
+
+
+class Order(msgspec.Struct, frozen=True):
+    """opened: when the interval opened by time.monotonic(), which is the same in all processes."""
+
+    tests: Round
+    opened: float
+
+
+class Report(msgspec.Struct):
+    """notes: lines for the node's log, by their cause. last: the round is over."""
+
+    interval: int
+    findings: dict[str, bytes] = {}
+    notes: dict[str, str] = {}
+    last: bool = False
+
+
+def framed(message: Setup | Order | Report) -> bytes:
+    """As it is sent."""
+    body = msgspec.msgpack.encode(message)
+    return LENGTH.pack(len(body)) + body

@@ -7,6 +7,7 @@
     ping                ping_nodes            nothing: has the worker ping the members
     meter               measure               the node's figures and their history; confirmed.json
     disk-watch          watch_disk            nothing, until the worker hangs in its disk: then the requests
+    checks              ChildTester           the process that tests followers, from the first check on
     clients-acceptor    ClientServer          the listening socket; gives each client to handle_client
     client-handler      Handler               subscriptions; a connection during HELLO, INFO and the like
     clients-job         ACL LOAD              the users that it reads, until they are in force
@@ -18,8 +19,8 @@
     snapshot-loader     SnapshotReceiver      the machine that it loads, until the worker takes it
 
 Threads hand over immutable values: requests (submit), events (post), a NodeStatus (status), rows for MongoDB
-(ProjectorFeed), published messages (Mailbox). Nothing but the worker changes term, vote, role, log or
-machine.
+(ProjectorFeed), published messages (Mailbox), tests and findings (Tester). Nothing but the worker changes
+term, vote, role, log or machine.
 """
 
 from __future__ import annotations
@@ -38,6 +39,7 @@ from threading import get_ident
 
 from msgspec.structs import replace
 
+from checks.process import ChildTester
 from checks.rounds import Tester
 from clients.mailbox import Mailbox
 from clients.port import ClientPort
@@ -213,6 +215,7 @@ class RaftNode:
         self._run("disk-watch", self.watch_disk)
         self._run("ping", self.ping_nodes)
         self._run("meter", self.measure)
+        self._run("checks", self._tester.run)
         self._projector.start()
         self._check_address()
 
@@ -262,7 +265,11 @@ class RaftNode:
                 meter=self.meter,
             )
             self.client_port = self._clients.sockets
-            self.build(storage, network, founding_configuration(storage.identity), self._publish)
+            self._tester = ChildTester(settings.checks, network.poller.wake)
+            opened.callback(self._tester.close)
+            self.build(
+                storage, network, founding_configuration(storage.identity), self._publish, self._tester
+            )
             opened.callback(self.snapshots.close)
             if self._confirmed.cluster_id == self.core.state.configuration.cluster_id:  # so it is committed
                 network.peers.set_members(peer_addresses(self.core.state), self._confirmed.cluster_id)
@@ -428,6 +435,8 @@ class RaftNode:
             self._hand_over()
         self._stopping.set()
         running, self._running = self._running, False
+        if running:
+            self._tester.stop()
         if running and self._abandoned:
             # Let go of clients and peers, who would otherwise wait as long as the disk does; the end of the
             # process does the rest. A snapshot's child dies with its parent.

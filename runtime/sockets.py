@@ -18,6 +18,7 @@ import select
 import socket
 import sys
 import threading
+from contextlib import suppress
 from typing import Any, Protocol, TypeVar
 
 from runtime.program import own_module
@@ -241,3 +242,16 @@ def end_with_parent(parent_pid: int, signal_number: int) -> None:
         raise OSError(ctypes.get_errno(), "prctl(PR_SET_PDEATHSIG) failed")
     if os.getppid() != parent_pid:  # it ended before the line above
         os.kill(os.getpid(), signal_number)
+
+
+def give_way(nice: int) -> None:
+    """For a node's child: the node comes first, for the processor and for memory."""
+    with suppress(OSError):
+        os.nice(nice)
+    # When memory runs out the kernel ends the largest process, the node, unless another one offers itself.
+    with suppress(OSError):
+        score = os.open("/proc/self/oom_score_adj", os.O_WRONLY)
+        try:
+            os.write(score, b"1000")
+        finally:
+            os.close(score)

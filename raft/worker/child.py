@@ -30,7 +30,7 @@ from enum import Enum
 from machine.machine import Machine
 from raft.storage.errors import DiskFullError
 from raft.storage.snapshots import SnapshotStore
-from runtime.sockets import end_with_parent
+from runtime.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0
 NICE = 19
@@ -191,15 +191,7 @@ def _detach(pipe: int, parent: int) -> None:
     for standard in (0, 1, 2):
         os.dup2(nothing, standard)
     os.close(nothing)
-    with contextlib.suppress(OSError):
-        os.nice(NICE)
-    # When memory runs out the kernel ends the largest process, the node, unless another one offers itself.
-    with contextlib.suppress(OSError):
-        score = os.open("/proc/self/oom_score_adj", os.O_WRONLY)
-        try:
-            os.write(score, b"1000")
-        finally:
-            os.close(score)
+    give_way(NICE)
 
 
 def _tell_error(pipe: int, text: str) -> None:

@@ -30,3 +30,14 @@ def usage_of(pid: int) -> Usage:
         usage.threads = int(found.get("Threads", 0))
         usage.descriptors = len(list(Path(f"/proc/{pid}/fd").iterdir()))
     return usage
+
+
+def checkers_of(pid: int) -> list[int]:
+    """The children of this process that test followers."""
+    found = []
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            parent = int((process / "stat").read_text().rpartition(")")[2].split()[1])
+            if parent == pid and b"checks.child" in (process / "cmdline").read_bytes():
+                found.append(int(process.name))
+    return found

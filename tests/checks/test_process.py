@@ -1,0 +1,129 @@
+"""The node's side, with a real child."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from checks import process
+from checks.process import ChildTester
+from checks.rounds import Round
+from ledger.findings import Saw
+from ledger.terms import MAX_CHECKS, Check
+from runtime.program import ROOT
+from security.pem import UnfitFileError
+from settings import CheckSettings
+from tests.support.services import service
+from tests.support.usage import checkers_of
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.process
+INTERVALS = itertools.count(1)
+
+
+@contextmanager
+def running() -> Iterator[ChildTester]:
+    tester = ChildTester(CheckSettings(networks=("127.0.0.1",)), lambda: None)
+    thread = threading.Thread(target=tester.run)
+    thread.start()
+    try:
+        yield tester
+    finally:
+        tester.stop()
+        thread.join(20)
+        tester.close()
+    assert not thread.is_alive() and not checkers_of(os.getpid())
+
+
+def one_round(tester: ChildTester, checks: dict[str, Check], passed_ms: int = 0) -> set[Saw]:
+    interval, found = next(INTERVALS), {}
+    tester.begin(Round(interval, 300, passed_ms, checks))
+
+    def all_found() -> bool:
+        while tester.found:
+            number, findings = tester.found.popleft()
+            found.update(findings if number == interval else {})
+        return found.keys() == checks.keys()
+
+    eventually(all_found)
+    return {Saw(each[0]) for each in found.values()}
+
+
+def passes(tester: ChildTester, url: str) -> None:
+    """Rounds until one passes. While the child starts they may be untested, but never missed."""
+    for _ in range(100):
+        if (found := one_round(tester, {"a": Check(url)})) == {Saw.STATUS}:
+            return
+        assert found == {Saw.BUSY}
+    pytest.fail("never tested")
+
+
+def test_the_child_comes_with_the_first_round_and_has_nothing_of_the_node(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setenv("SUPER_NODE_DATABASE__URI", "mongodb://secret")
+    with running() as tester, service() as it, (tmp_path / "log").open("w") as file:
+        os.set_inheritable(file.fileno(), True)
+        assert not checkers_of(os.getpid())
+        passes(tester, it.url())
+        (pid,) = checkers_of(os.getpid())
+        assert b"secret" not in Path(f"/proc/{pid}/environ").read_bytes()
+        assert tmp_path / "log" not in [each.resolve() for each in Path(f"/proc/{pid}/fd").iterdir()]
+        assert os.getpriority(os.PRIO_PROCESS, pid) > os.getpriority(os.PRIO_PROCESS, 0)
+        most = dict.fromkeys(map(str, range(MAX_CHECKS)), Check(it.url()))
+        assert one_round(tester, most, passed_ms=300) == {Saw.BUSY}
+
+
+@pytest.mark.parametrize(
+    ("number", "words"), [(signal.SIGKILL, "it has ended"), (signal.SIGSTOP, "it hangs")]
+)
+def test_a_child_that_dies_or_hangs_is_replaced(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, number: int, words: str
+) -> None:
+    with running() as tester, service() as it:
+        passes(tester, it.url())
+        (pid,) = checkers_of(os.getpid())
+        os.kill(pid, number)
+        if number == signal.SIGSTOP:
+            with monkeypatch.context() as patch:
+                patch.setattr(process, "PATIENCE_S", 0)
+                tester.begin(Round(0, 100, 0, {"a": Check(it.url())}))
+                eventually(lambda: words in caplog.text)
+        eventually(lambda: words in caplog.text)
+        passes(tester, it.url())
+        assert not Path(f"/proc/{pid}").exists()
+
+
+@pytest.mark.parametrize(
+    ("command", "words"),
+    [
+        ((sys.executable, "-c", "import absent"), "No module named 'absent'"),
+        (("/absent",), "cannot be started"),
+    ],
+)
+def test_the_log_tells_why_a_child_does_not_start(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, command: tuple[str, ...], words: str
+) -> None:
+    monkeypatch.setattr(process, "COMMAND", command)
+    with running() as tester:
+        tester.begin(Round(1, 300, 0, {}))
+        eventually(lambda: words in caplog.text)
+
+
+def test_a_ca_that_cannot_be_read_is_refused_at_the_start(tmp_path: Path) -> None:
+    with pytest.raises(UnfitFileError, match=r"checks\.ca .*absent\.pem"):
+        ChildTester(CheckSettings(ca=str(tmp_path / "absent.pem")), lambda: None)
+
+
+def test_a_node_does_not_load_aiohttp() -> None:
+    code = "import sys, raft.node, checks.process; sys.exit('aiohttp' in sys.modules)"
+    subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)

@@ -35,6 +35,7 @@ COMMANDS = {
     "rewards": ("cli.rewards", "who earned what: turns, points and uptime of each follower, from MongoDB"),
     "payout": ("cli.payout", "claim what every follower has, once, and print the list to pay"),
     "payouts": ("cli.payouts", "which payouts there were, and which are still to be paid"),
+    "notify": ("cli.notify", "tell owners of warnings, bans and payouts, and the operator of troubles"),
     "backup": ("cli.backup", "one consistent, checksummed copy of a running cluster's data in one file"),
     "restore": (
         "cli.restore",

@@ -21,7 +21,7 @@ ANSWER_S = 5.0
 PATIENCE_S = 30.0  # without an answer from any node
 PAUSE_S = 0.2  # before the next node is asked
 # How a node refuses what only the next release's rules know: one of that release, an older one.
-_NOT_YET = ("the cluster does not know a command yet", "unknown subcommand")
+_NOT_YET = ("the cluster does not know a command yet", "unknown subcommand", "unknown command")
 
 Claim = tuple[str, int]  # follower, points
 Progress = Callable[[int, int], None]  # so many followers are done, of how many
@@ -67,9 +67,10 @@ class Payout(msgspec.Struct):
 
 class Cluster:
     """Asks the nodes one after the other until one answers. For commands that count once, however often said.
-    Raises ConfigError."""
+    patience_s: instead of PATIENCE_S. Raises ConfigError."""
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, patience_s: float | None = None) -> None:
+        self._patience_s = patience_s or PATIENCE_S
         self._security = settings.security
         self._nodes = cycle(client_addresses(settings))
         self._link: Link | None = None
@@ -87,7 +88,7 @@ class Cluster:
 
     def ask(self, *words: str) -> Any:
         """The answer to one command. Raises PayoutError for an error, or if no node answers in time."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + self._patience_s
         while True:
             if self._link is None:
                 self._link = Link(next(self._nodes), ANSWER_S, self._security)
@@ -104,9 +105,9 @@ class Cluster:
                     raise PayoutError(problem)
             except LinkLost as reason:
                 problem = str(reason)
+            self._hang_up()
             if time.monotonic() > deadline:
                 raise PayoutError(f"node {host}:{port}: {problem}. Run it again: it goes on where it was")
-            self._hang_up()
             time.sleep(PAUSE_S)
 
     def payouts(self, *name: str) -> list[Payout]:

@@ -130,6 +130,7 @@ def ban(ledger: Ledger, context: Context, follower: Follower, cause: str, cooldo
     follower.ban_reason = cause
     ledger.set_state(follower, BANNED)
     ledger.events.bans[cause] += 1
+    ledger.notices.banned(context, follower)
     _record_ban(ledger, context, follower, None)
     ledger.events.cluster(f"banned {follower.id} until {follower.banned_until} {cause}")
     # "warning", as before a ban: listeners take anything else for an outcome.
@@ -142,6 +143,7 @@ def end_ban(ledger: Ledger, context: Context, follower: Follower, by: str = "tim
     excused_in_row stays until the follower answers: a crowd that is silent for good would otherwise be
     excused again after each ban."""
     _record_ban(ledger, context, follower, by)
+    ledger.notices.ban_ends_now(context, follower, by)
     follower.misses_in_row = follower.spam = 0
     follower.banned_until = follower.ban_reason = None
     follower.departed = False

@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from commands import OK, READ, WRITE, RefusedError, Reply, Words, command
-from ledger import arguments
+from ledger import arguments, notices
 from ledger.arguments import integer
 from ledger.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, make_claim
 from ledger.claims import Claim, Payout, PayoutRecord, PayoutRow, key
@@ -93,7 +93,7 @@ def due(ledger: Ledger, _context: Context, words: Words) -> Reply:
     end = min(begin + PIECE, payout.total)
     found: list[Reply] = []
     for ordinal, follower in enumerate(ledger.followers.in_order[begin:end], begin):
-        claim = _claim_of(ledger, follower, name)
+        claim = claim_of(ledger, follower, name)
         if claim is not None:
             found.append([claim.node, claim.amount])
         elif ordinal >= payout.done and _takes_part(follower, payout.least, members=members):
@@ -118,7 +118,7 @@ def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
     _check_from(name, begin, undone, total)
     end = min(begin + PIECE, total)
     for follower in ledger.followers.in_order[undone:end]:
-        claim = _claim_of(ledger, follower, name)
+        claim = claim_of(ledger, follower, name)
         if claim is not None:
             claim_id = _free_id(ledger, follower, claim.id + UNDONE, UNDONE)
             if key(follower.id, claim_id) not in ledger.claims:  # takeover.py may begin an undo again
@@ -127,6 +127,8 @@ def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
     if record.undone is None or undone > record.undone:
         undone_at = context.at_ms if undone == total else None
         _keep(ledger, context, record, undone=undone, undone_at=undone_at)
+        if undone_at is not None and record.complete_at is not None:  # else no owner has heard of it
+            ledger.notices.add(context, notices.UNDONE, name)
     return [end, total, _claims(ledger, name, begin, end)]
 
 
@@ -144,6 +146,7 @@ def paid(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError(f"ERR payout '{name}' {'was undone' if record.complete_at else 'is not complete'}")
     if record.paid_at is None:
         _keep(ledger, context, record, paid_at=context.at_ms)
+        ledger.notices.add(context, notices.PAID, name)
     return OK
 
 
@@ -166,7 +169,7 @@ def _describe(ledger: Ledger, name: str) -> Reply:
     payout, record = ledger.payouts[name], ledger.payout_records.get(name)
     known: dict[str, Any] = dict.fromkeys(PayoutRow.__struct_encode_fields__)
     if record is None:
-        some = (_claim_of(ledger, each, name) for each in ledger.followers.in_order[:_DATED])
+        some = (claim_of(ledger, each, name) for each in ledger.followers.in_order[:_DATED])
         known |= {"begun_at": next((claim.at for claim in some if claim), None), "members": True}
     else:
         known |= {field: getattr(record, of) for field, of in _FIELDS.items()}
@@ -248,7 +251,7 @@ def _claim_until(ledger: Ledger, context: Context, name: str, payout: Payout, en
     record = ledger.payout_records.get(name)
     members, made = record is None or record.members, []
     for follower in ledger.followers.in_order[payout.done : end]:
-        if _takes_part(follower, payout.least, members=members) and not _claim_of(ledger, follower, name):
+        if _takes_part(follower, payout.least, members=members) and not claim_of(ledger, follower, name):
             claim_id, of = (name, None) if record is None else (_free_id(ledger, follower, name), name)
             made.append(make_claim(ledger, context, follower, claim_id, follower.balance, payout=of).amount)
     payout.done = max(payout.done, end)
@@ -256,16 +259,18 @@ def _claim_until(ledger: Ledger, context: Context, name: str, payout: Payout, en
         complete_at = context.at_ms if payout.done == payout.total else None
         followers, points = record.followers + len(made), record.points + sum(made)
         _keep(ledger, context, record, followers=followers, points=points, complete_at=complete_at)
+        if complete_at is not None:
+            ledger.notices.add(context, notices.PAYOUT, name)
 
 
 def _claims(ledger: Ledger, name: str, begin: int, end: int) -> list[Reply]:
     """Lists what the payout has claimed for the followers from begin to end: their names and points."""
     ledger.events.worked_on += end - begin
-    found = [_claim_of(ledger, each, name) for each in ledger.followers.in_order[begin:end]]
+    found = [claim_of(ledger, each, name) for each in ledger.followers.in_order[begin:end]]
     return [[claim.node, claim.amount] for claim in found if claim is not None]
 
 
-def _claim_of(ledger: Ledger, follower: Follower, name: str) -> Claim | None:
+def claim_of(ledger: Ledger, follower: Follower, name: str) -> Claim | None:
     """What a payout has claimed for a follower. Older rules do not tell it from the follower's own claim."""
     if name not in ledger.payouts:
         return None
@@ -303,7 +308,7 @@ def add_from_list(
         follower = by_id.get(follower_id)
         if follower is None:  # it joined after the backup
             follower = ledger.followers.add_later(follower_id, context.at_ms)
-        known = _claim_of(ledger, follower, name)
+        known = claim_of(ledger, follower, name)
         if known is not None:
             if known.amount != amount:
                 raise RefusedError(f"ERR payout '{name}' paid {known.amount} to {follower_id}, not {amount}")

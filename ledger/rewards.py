@@ -228,6 +228,7 @@ def _piece(ledger: Ledger, context: Context) -> int:
 
 
 def _deal(ledger: Ledger, context: Context) -> None:
+    ledger.notices.bans_run_out(context, PIECE)
     ledger.events.worked_on += ledger.intervals.deal(ledger.followers, _piece(ledger, context))
 
 
@@ -265,6 +266,7 @@ def _decide(
             earned += terms.points(policy.reward) - policy.reward
         elif outcome == MISSED and (excuse is None or (mass and interval.is_gone(by_id[name]))):
             penalties += terms.points(policy.penalty) - policy.penalty
+    ledger.notices.interval_decided(context, interval.number, excuse, mass=mass)
     closed = ClosedInterval(
         number=interval.number,
         opened_at=interval.opened_at,
@@ -359,6 +361,8 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
     # MongoDB gets the summary before any balance of this interval: by it a restore knows not to pay again.
     if (first or outcomes) and ledger.outbox.add_outcomes(context.index, closed, outcomes):
         ledger.events.cluster(OUTBOX_FULL)
+    if ledger.outbox.overflowing:
+        ledger.notices.outbox_full(context)
     if not interval.turns:
         ledger.events.turns_judged.update(missed=closed.missed, hit=closed.answered, excused=closed.excused)
         ledger.events.amounts.update(earned=closed.earned, penalty=closed.penalties)
@@ -377,3 +381,4 @@ def _warn_or_ban(ledger: Ledger, context: Context, follower: Follower, policy: P
             admission.ban(ledger, context, follower, "misses", policy.ban_cooldown_s)
         elif misses in ((threshold + 1) // 2, threshold - 1):
             ledger.events.follower(follower.id, f"warning misses {misses} of {threshold}")
+            ledger.notices.warned(context, follower, threshold)

@@ -15,6 +15,7 @@ from ledger.arguments import integer
 from ledger.claims import Adjustment, Claim, Claims, Payout, PayoutClaim, PayoutRecord
 from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, Follower, Followers
 from ledger.intervals import PIECE, PIECE_MS, ClosedInterval, Decided, Intervals, OpenInterval, Verdict
+from ledger.notices import Lease, Notice, Notices
 from ledger.outbox import DAY_MS, DEFAULT_BYTES, DayRow, IntervalRecord, Outbox, ProjectionBatch, Row
 from ledger.policy import Policy
 from ledger.terms import AllTerms, AwayRules, Terms
@@ -37,6 +38,13 @@ REPLICATED: dict[str, Any] = {
     "adjustments": dict[str, Adjustment],
     "payouts": dict[str, Payout],
     "payout_records": dict[str, PayoutRecord],
+    "notices.kept": list[Notice],
+    "notices.ban_ends": list[tuple[int, str]],
+    "notices.excused": int,
+    "notices.outbox_at": int,
+    "notices.addresses": dict[str, tuple[str, bool]],
+    "notices.lease": Lease | None,
+    "notices.marks": dict[str, str],
     "outbox.max_bytes": int,
     "outbox.projected_index": int,
     "outbox.dropped_rows": int,
@@ -90,6 +98,7 @@ class Ledger:
         self.payout_records: dict[str, PayoutRecord] = {}  # likewise, of those begun under rules 3 or newer
         self.terms = AllTerms()
         self.trails: dict[str, Trail] = {}  # by follower
+        self.notices = Notices()
         self.outbox = Outbox(outbox_bytes)
         self.events = Events()
 
@@ -137,6 +146,7 @@ class Ledger:
             if self.outbox.lacks(follower) or (interval and follower.id in interval.turns):
                 return None
             followers.forget(follower)
+            self.notices.forget(follower)
             self.refused_claims.pop(follower.id, None)
             self.terms.forget(follower.id)
             self.trails.pop(follower.id, None)

@@ -34,7 +34,7 @@ from commands import (
     lookup,
     size_of,
 )
-from ledger import away, pages, payouts, rewards, services  # noqa: F401  # they describe the ledger's commands
+from ledger import away, notice_commands, pages, payouts, rewards, services  # noqa: F401  # describe commands
 from ledger.state import Context, Ledger
 from machine import keyspace, script_table, snapshot  # noqa: F401  # keyspace describes commands
 from machine.rules import FIRST, NEWEST, OtherReleaseError

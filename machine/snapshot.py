@@ -78,6 +78,9 @@ SINCE = {
     "users.lines": 6,
     "ledger.intervals.decided": 8,
     "ledger.terms.away_rules": 8,
+    "ledger.notices.excused": 8,
+    "ledger.notices.outbox_at": 8,
+    "ledger.notices.lease": 8,
 }
 
 MAGIC = "super-node-machine"

@@ -34,7 +34,7 @@ ARGUMENTS: dict[str, list[str | int]] = {
     "ONCE": ["session", 1, "INCR", "n"], "SETEX": ["k", 9, "v"], "PSETEX": ["k", 9, "v"],
     "EXPIREAT": ["k", 9], "PEXPIREAT": ["k", 9], "GETRANGE": ["k", 0, 1], "COPY": ["k", "n"],
     "FOLLOWER CHECK": ["w", "OFF"], "FOLLOWER WEIGHT": ["w", 2], "FOLLOWER AWAY": ["w", "now", 9, "why"],
-    "FOLLOWER BACK": ["w"],
+    "FOLLOWER BACK": ["w"], "FOLLOWER NOTIFY": ["w", "OFF"],
     "EVAL": [Lock.LUA_RELEASE_SCRIPT, 1, "k", "v"],
     "EVALSHA": ["4d15273b16b10c15e1d9202cbe93c959ab7d250b", 1, "n", 1],
 }  # fmt: skip

@@ -47,6 +47,7 @@ SINCE = {
     "Verdict": 5,
     "users.lines": 6,
     **dict.fromkeys(("Decided", "Findings", "Terms", "Check", "Away", "AwayRules", "Trail", "Why"), 8),
+    **dict.fromkeys(("Notice", "Lease", *(each for each in snapshot.REPLICATED if ".notices." in each)), 8),
 }
 
 

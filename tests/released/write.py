@@ -78,6 +78,9 @@ AFTER: list[Words] = [
     ["REWARD", "PAYOUT", "bill-1", 0],
     ["REWARD", "PAID", "bill-1"],
     ["REWARD", "START", "begun", 1, "outside", "a run"],
+    ["FOLLOWER", "NOTIFY", "always", "jsons://example.org/hook", "DAILY"],
+    ["NOTICE", "LEASE", "a run", 0],
+    ["NOTICE", "MARK", 1, "place", 3],
     ["ACL", "SETUSER", "always", "on", f">{SECRET}", "~follower:always", "&turns", "+@connection"],
     ["ACL", "SETUSER", "always", "+@rewards", "-reward|top"],
     ["ACL", "SETUSER", "gone", "on", f">{SECRET}"],
@@ -92,6 +95,9 @@ QUESTIONS: list[Words] = [
     *(["REWARD", "BALANCE", name] for name in FOLLOWERS),
     *(["REWARD", "HISTORY", name, "COUNT", 32] for name in (*FOLLOWERS, CROWD[-1])),
     ["REWARD", "PAYOUTS"],
+    ["NOTICE", "LIST", 0],
+    ["NOTICE", "FOLLOWERS", 0, "bill-1"],
+    ["NOTICE", "MARKS", 0],
     *(["REWARD", "DUE", name, 0] for name in ("typo", "bill-1", "begun")),
     ["FOLLOWER", "JOIN", "silent", "1.0"],
     # Sent again: the first answers.
@@ -121,7 +127,7 @@ def with_users(directory: Path) -> dict[str, Any]:
 
 def answer(words: Words, reply: Any) -> Any:
     """A reply as answers.json has it: of an error its code, of FOLLOWER INFO the fields in INFO, of a history
-    the turns that changed the balance."""
+    the turns that changed the balance, of notices and addresses what no later turn changes."""
     if isinstance(reply, hiredis.ReplyError):
         return f"error {str(reply).split()[0]}"
     if isinstance(reply, bytes):
@@ -131,6 +137,10 @@ def answer(words: Words, reply: Any) -> Any:
     if words[:2] == ["FOLLOWER", "INFO"]:
         fields = dict(zip(reply[::2], reply[1::2], strict=True))
         return {name: fields[name] for name in INFO if name in fields}
+    if words[:2] == ["NOTICE", "LIST"]:
+        return [row[:7] for row in reply[1][:20]]
+    if words[:2] == ["NOTICE", "FOLLOWERS"]:
+        return [row[:3] for row in reply[1] if row[1]]
     if words[:2] == ["REWARD", "HISTORY"]:
         return [row for row in reply if row[1] != "excused"]
     return reply

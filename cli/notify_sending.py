@@ -1,0 +1,76 @@
+"""Sends one message to one address, through apprise. Any thread.
+
+Nothing here shows an address, or what apprise says of one: both can hold secrets.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+from typing import Any, NamedTuple
+
+from apprise import Apprise, AppriseAsset, NotifyBase, NotifyFormat, NotifyType
+from apprise.plugins import url_to_dict
+
+from ledger.notice_commands import MAIL
+
+SEND_S = 30  # for one message
+# Services that act on the machine that notify runs on, and parameters that name its files.
+_LOCAL = {"blink1", "dbus", "gio", "glib", "gnome", "kde", "macosx", "qt", "syslog", "windows"}
+_FILES = {"keyfile", "pgpprv", "pgppub", "subfile", "template"}
+_NAME = "super node"
+_ASSET = AppriseAsset(app_id=_NAME, app_desc=_NAME, http_redirects=False, service_timeout=SEND_S)
+
+logging.getLogger("apprise").addHandler(logging.NullHandler())
+logging.getLogger("apprise").propagate = False
+
+
+class AddressError(Exception):
+    """An address cannot be used, or took no message; the text says why."""
+
+
+class Message(NamedTuple):
+    """Plain text. alarming: chats show it in another colour."""
+
+    title: str
+    body: str
+    alarming: bool = False
+
+
+def service_for(address: str, mail_server: str | None) -> NotifyBase:
+    """What sends there. Opens no connection. Raises AddressError."""
+    by_mail = MAIL.fullmatch(address) is not None
+    url = mail_server if by_mail else address
+    if url is None:
+        raise AddressError("a mail address needs the row (mail server) in notify's file")
+    if url.partition(":")[0].lower() in _LOCAL:
+        raise AddressError("this kind of address acts on notify's own machine: take mail, chat or a webhook")
+    parts: Any = url_to_dict(url)  # type: ignore[no-untyped-call]
+    if not parts:
+        raise AddressError(
+            "the address is neither a mail address nor a URL that apprise knows; a webhook is jsons://HOST/PATH"
+        )
+    if named := _FILES.intersection(parts.get("qsd", ())):
+        raise AddressError(f"{min(named)}= would read a file of notify's own machine: leave it out")
+    if by_mail:
+        parts["targets"] = [address]
+    parts.setdefault("overflow", "truncate")  # a chat would refuse a long message again and again
+    service = Apprise.instantiate(parts, asset=_ASSET)
+    if service is None:
+        raise AddressError("apprise cannot use this URL: a part is wrong or missing, or it needs a package")
+    return service
+
+
+def send(address: str, mail_server: str | None, message: Message) -> None:
+    """Raises AddressError."""
+    services = Apprise(service_for(address, mail_server), asset=_ASSET)
+    kind = NotifyType.WARNING if message.alarming else NotifyType.INFO
+    with services.notify(message.body, message.title, kind, NotifyFormat.TEXT) as result:
+        if result:
+            return
+        said = " ".join(each.message for each in result.logs())
+        if status := re.search(r"error=(\d{3})\b", said):
+            raise AddressError(f"its server answers with status {status[1]}")
+        if result.timeout_count:
+            raise AddressError("its server does not answer in time")
+        raise AddressError("its server cannot be reached, or refuses the login or the message")

@@ -1,0 +1,165 @@
+"""What the messages of `super-node notify` say."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from cli.notify_sending import Message
+from cli.output import counted
+from cli.payouts import shown
+from ledger import notices
+from ledger.arguments import MEMBER_PREFIX
+from ledger.followers import ACTIVE, BANNED, LEFT
+
+DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how many
+IN_FULL, LISTED = 10, 200  # events of one message: with advice and link; in a line each
+Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
+_ALARMING = (notices.WARNING, notices.BAN, notices.EXCUSED, notices.OUTBOX, DROPPED)
+
+
+class Event(NamedTuple):
+    """A row of NOTICE LIST. For a payout there is one for each follower: `about` is the follower, `text` the
+    payout, `number` the points."""
+
+    serial: int
+    at: int
+    kind: str
+    about: str = ""
+    number: int = 0
+    of: int = 0
+    text: str = ""
+    address: str = ""
+    state: str = ""
+    checked: int = 0
+    why: str = ""
+
+
+class Standing(NamedTuple):
+    """A row of NOTICE FOLLOWERS."""
+
+    name: str
+    address: str
+    daily: int
+    state: str
+    balance: int
+    claimed: int
+    sums: Sums
+
+
+def of_events(cluster: str, pages: str, events: Sequence[Event]) -> Message:
+    """One message for all. pages: what stands before a follower's name in the address of its page."""
+    told = [(event, *_told(event)) for event in events[:LISTED]]
+    alarming = any(event.kind in _ALARMING for event in events)
+    if len(events) <= IN_FULL:
+        parts = [
+            "\n".join(filter(None, (f"{shown(each.at)}: {what}.", *more, each.about and pages + each.about)))
+            for each, what, more in told
+        ]
+    else:
+        lines = [f"{shown(each.at)}: {what}." for each, what, _ in told]
+        rest = [f"And {len(events) - LISTED:,} more."] * (len(events) > LISTED)
+        parts = [f"A follower's page tells why, and what to do: {pages}NAME", "\n".join(lines + rest)]
+    first = told[0][1] + (f", and {len(events) - 1:,} more" if len(events) > 1 else "")
+    return Message(f"{cluster}: {first}", "\n\n".join(parts), alarming)
+
+
+def _told(event: Event) -> tuple[str, list[str]]:
+    """What has happened; why, and what to do."""
+    name, points = event.about, counted(event.number, "point")
+    why = f"What the nodes saw: {event.why}." if event.why else ""
+    if event.checked:
+        cure = "See that its service runs, and that the nodes reach it."
+    elif name.startswith(MEMBER_PREFIX):
+        cure = "See that the node runs, and that the other nodes reach it."
+    else:
+        cure = "See that its program runs, and reaches the cluster."
+    by_itself = event.checked or name.startswith(MEMBER_PREFIX)
+    back = "it gets turns again by itself" if by_itself else "it gets turns again once its program says JOIN"
+    now = {ACTIVE: "It gets turns again.", LEFT: "It has left, and gets no turns."}.get(event.state)
+    match event.kind:
+        case notices.WARNING:
+            rule = f"Each missed turn costs points, and {event.of} in a row bring a ban."
+            return f"{name} has missed {event.number} turns in a row", [why, rule, cure]
+        case notices.BAN:
+            cause = "It has missed too many turns in a row."
+            if event.text == "spam":
+                cause, why = "It has answered out of turn too often.", ""
+                cure = "Have its program report only the interval that the last OK named."
+            effect = f"It earns nothing until then; afterwards {back}."
+            return f"{name} is banned until {shown(event.number)}", [cause, why, effect, cure]
+        case notices.BAN_OVER:
+            return f"the ban of {name} is over", [now or f"Now {back}."]
+        case notices.PARDON:
+            return f"the ban of {name} is lifted", [f"The operator's reason: {event.text}", now or ""]
+        case notices.PAYOUT:
+            what = f"payout {event.text} will pay {points} of {name}"
+            return what, ["They have left its balance. You hear again when the money is sent."]
+        case notices.PAID:
+            what = f"payout {event.text} has paid {points} of {name}"
+            return what, ["The money is sent. If none comes, ask who pays you."]
+        case notices.UNDONE:
+            what = f"payout {event.text} was undone: {name} has {points} back"
+            return what, ["A later payout will pay them."]
+    return _told_to_operator(event)
+
+
+def _told_to_operator(event: Event) -> tuple[str, list[str]]:
+    match event.kind:
+        case notices.EXCUSED:
+            return f"too many followers have missed {event.of} intervals in a row", [
+                f"Interval {event.number}: {event.text}. They are excused, and earn nothing.",
+                "See whether followers and nodes reach each other.",
+            ]
+        case notices.COUNTED:
+            return f"missed turns count again since interval {event.number}", [
+                "The followers answer again, or have been silent for so long that they count as gone."
+            ]
+        case notices.OUTBOX:
+            return "MongoDB will lack some outcomes, days or bans", [
+                "It was away or behind for too long. Balances, claims and payouts are whole.",
+                "See that it runs, and keeps up.",
+            ]
+        case "dropped":
+            return f"{counted(event.number, 'notice')} went unread, and nobody was told", [
+                f"The cluster keeps the last {notices.MOST_NOTICES:,}. See that notify runs all the time."
+            ]
+    return f"a notice of the kind {event.kind!r}", ["Update notify: it is older than the nodes."]
+
+
+def of_troubles(cluster: str, begun: Sequence[str], over: Sequence[str], left: int) -> Message:
+    """over: their names. left: how many others go on."""
+    lines = [*(f"{each}." for each in begun), *(f"Over: {each}." for each in over)]
+    title = lines[0].partition(": ")[0] if begun else lines[0]
+    title = title.removesuffix(".") + (f", and {len(lines) - 1} more" if len(lines) > 1 else "")
+    if left or not begun:
+        lines.append(f"Told before, and not over: {left}." if left else "All is well again.")
+    return Message(f"{cluster}: {title}", "\n".join(lines), bool(begun))
+
+
+def of_day(
+    cluster: str, pages: str, followers: Sequence[Standing], before: Mapping[str, Sums], since_ms: int | None
+) -> Message:
+    """before: the sums of the last summary, which was made at since_ms."""
+    rows = []
+    for each in followers[:LISTED]:
+        answered, missed, excused, points = (
+            now - then for now, then in zip(each.sums, before.get(each.name, (0, 0, 0, 0)), strict=True)
+        )
+        turns = f"{counted(answered, 'turn')} answered, {missed:,} missed, {excused:,} excused"
+        ever = " since it joined" if since_ms and each.name not in before else ""
+        state = "" if each.state == ACTIVE else f"; {each.state}"
+        rows.append(
+            (-missed, f"{each.name}: {turns}, {points:+,} points{ever}; balance {each.balance:,}{state}")
+        )
+    banned = sum(each.state == BANNED for each in followers)
+    title = f"daily summary of {counted(len(followers), 'follower')}" + f", {banned:,} banned" * bool(banned)
+    lines = [
+        f"Since {shown(since_ms)}." if since_ms else "Since they joined; the next summary is of one day.",
+        f"Balance: {sum(each.balance for each in followers):,} points.",
+        pages + (followers[0].name if len(followers) == 1 else "NAME"),
+        "",
+        *(line for _, line in sorted(rows)),
+        *[f"And {len(followers) - LISTED:,} more, which joined later."] * (len(followers) > LISTED),
+    ]
+    return Message(f"{cluster}: {title}", "\n".join(lines))

@@ -1,0 +1,165 @@
+"""FOLLOWER NOTIFY, and the NOTICE commands that `super-node notify` uses.
+
+An address can hold a secret: all of them are for admins, and no error repeats one.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from itertools import islice
+from typing import Any
+
+import msgspec
+
+from commands import ANY, COMMANDS, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command, wrong_use
+from ledger import arguments
+from ledger.arguments import integer
+from ledger.notices import OF_FOLLOWER, RULES, Lease
+from ledger.payouts import claim_of
+from ledger.queries import follower_info
+from ledger.state import Context, Ledger
+
+MAIL = re.compile(r"[A-Za-z0-9._%+'=-]+@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
+_URL = re.compile(r"[A-Za-z0-9]{1,32}://[!-~]*")
+LONGEST_ADDRESS = 1024
+MOST_ADDRESSES = 100_000
+MOST_MARKS, LONGEST_MARK = 500_000, 32 << 10
+LONGEST_LEASE_MS = 600_000
+NOTICES_A_PAGE, FOLLOWERS_A_PAGE, MARKS_A_PAGE = 200, 1000, 500
+
+_command = partial(command, on=Ledger, group="followers", admin=True, rules=RULES)
+
+
+@_command(
+    "FOLLOWER NOTIFY name address [DAILY]",
+    WRITE,
+    words=(4, 5),
+    reach=Reach.FOLLOWER,
+    help="Says where a follower's owner is told: a mail address, a URL of apprise, or OFF",
+)
+def notify(ledger: Ledger, _context: Context, words: Words) -> Reply:
+    address, daily, known = words[3].decode("latin-1"), len(words) == 5, ledger.notices.addresses
+    off = words[3].upper() == b"OFF"
+    if daily and (off or words[4].upper() != b"DAILY"):
+        raise RefusedError(wrong_use(COMMANDS[b"FOLLOWER NOTIFY"]))
+    if len(address) > LONGEST_ADDRESS or not (off or MAIL.fullmatch(address) or _URL.fullmatch(address)):
+        wanted = f"a mail address, a URL of at most {LONGEST_ADDRESS} ASCII characters, or OFF wanted"
+        raise RefusedError(f"ERR invalid address: {wanted}")
+    name = ledger.known(arguments.follower_id(words[2])).id
+    if off:
+        known.pop(name, None)
+    elif name in known or len(known) < MOST_ADDRESSES:
+        known[name] = (address, daily)
+    else:
+        raise RefusedError(f"ERR {MOST_ADDRESSES} followers have an address: write more into notify's file")
+    return OK
+
+
+@_command(
+    "NOTICE LIST after",
+    READ,
+    words=3,
+    slow=True,
+    help="Answers the newest notice's number, and the next 200 notices that are kept",
+)
+def list_notices(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """Of each: the fields of a Notice; then, as they are now, its follower's address, state, whether it has a
+    check, and why it has missed a turn lately."""
+    after, notices = integer(words[2], "after", low=0), ledger.notices
+    skipped = max(0, len(notices.kept) - (notices.newest - after)) if after < notices.newest else None
+    found: list[Reply] = []
+    for notice in () if skipped is None else islice(notices.kept, skipped, skipped + NOTICES_A_PAGE):
+        now: list[Reply] = ["", "", 0, ""]
+        if notice.kind in OF_FOLLOWER and notice.about in ledger.followers.by_id:
+            info: Any = follower_info(ledger, context, [b"FOLLOWER", b"INFO", notice.about.encode()])
+            address, _ = notices.addresses.get(notice.about, ("", False))
+            miss = info["last_miss"] or {}  # an earlier one was tested in another way, and tells nothing
+            why = miss["why"] if miss and miss["interval"] in [each[0] for each in info["outcomes"]] else ""
+            now = [address, info["state"], int(info["check"] is not None), why]
+        found.append([*msgspec.structs.astuple(notice), *now])
+    return [notices.newest, found]
+
+
+@_command(
+    "NOTICE FOLLOWERS cursor [payout]",
+    READ,
+    words=(3, 4),
+    slow=True,
+    help="Answers the next cursor, 0 at the end, and 1000 followers with their addresses and sums",
+)
+def list_followers(ledger: Ledger, _context: Context, words: Words) -> Reply:
+    """Of each: name, address, daily, state, balance, what the payout has claimed; and its sums: turns
+    answered, missed and excused, points."""
+    begin, in_order = integer(words[2], "cursor", low=0), ledger.followers.in_order
+    payout = arguments.claim_id(words[3], "payout") if len(words) > 3 else ""
+    end = begin + FOLLOWERS_A_PAGE
+    found: list[Reply] = []
+    for each in in_order[begin:end]:
+        address, daily = ledger.notices.addresses.get(each.id, ("", False))
+        claim = claim_of(ledger, each, payout)
+        sums: Reply = [each.answered, each.missed, each.excused, each.balance + each.claimed]
+        found.append(
+            [each.id, address, int(daily), each.state, each.balance, claim.amount if claim else 0, sums]
+        )
+    return [end if end < len(in_order) else 0, found]
+
+
+@_command(
+    "NOTICE LEASE run milliseconds",
+    WRITE,
+    words=4,
+    help="Takes or renews the right to send; answers its turn, or 0 while another run has it",
+)
+def lease(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """The turn stays the same as long as no other run has had the lease, also if it ran out meanwhile."""
+    run = arguments.claim_id(words[2], "run")
+    length = integer(words[3], "milliseconds", low=0, high=LONGEST_LEASE_MS)
+    last = ledger.notices.lease or Lease("", 0, 0)
+    if last.run != run and context.at_ms < last.until:
+        return 0
+    turn = last.turn + (last.run != run)
+    ledger.notices.lease = Lease(run, turn, context.at_ms + length)
+    return turn
+
+
+@_command(
+    "NOTICE MARK turn name value [name value ...]",
+    WRITE,
+    words=(5, ANY),
+    help="Keeps what was sent; an empty value deletes. Answers 1, or 0 if another run has taken the lease",
+)
+def mark(ledger: Ledger, _context: Context, words: Words) -> Reply:
+    if len(words) % 2 == 0:
+        raise RefusedError(wrong_use(COMMANDS[b"NOTICE MARK"]))
+    turn, notices = integer(words[2], "turn", low=1), ledger.notices
+    new = {
+        arguments.claim_id(name, "mark"): arguments.line(value, "a mark", LONGEST_MARK)
+        for name, value in zip(words[3::2], words[4::2], strict=True)
+    }
+    if notices.lease is None or notices.lease.turn != turn:
+        return 0
+    more = sum(bool(value) - (name in notices.marks) for name, value in new.items())
+    if len(notices.marks) + more > MOST_MARKS:
+        raise RefusedError(f"ERR the ledger keeps at most {MOST_MARKS} marks")
+    for name, value in new.items():
+        if value:
+            notices.marks[name] = value
+        else:
+            notices.marks.pop(name, None)
+    return 1
+
+
+@_command(
+    "NOTICE MARKS cursor",
+    READ,
+    words=3,
+    slow=True,
+    help="Answers the next cursor, 0 at the end, and 500 marks with their values",
+)
+def marks(ledger: Ledger, _context: Context, words: Words) -> Reply:
+    """The cursor holds as long as no mark is deleted: only the run that has the lease does that."""
+    known = ledger.notices.marks
+    begin = min(integer(words[2], "cursor", low=0), len(known))
+    end = begin + MARKS_A_PAGE
+    return [end if end < len(known) else 0, [list(each) for each in islice(known.items(), begin, end)]]

@@ -1,0 +1,149 @@
+"""What owners and the operator are to hear of, numbered, and how far `super-node notify` has told them.
+
+Channels lose messages when a node dies; these stand in the replicated state. Nothing is noted before version
+8 of the rules.
+
+    kind       about     number                  of               text
+    warning    follower  misses in a row         that bring a ban
+    ban        follower  when it ends                             misses or spam
+    ban over   follower
+    pardon     follower                                           the reason
+    payout     payout    (likewise `paid` and `undone`)
+    excused    -         the interval            intervals in a row   how many missed it
+    counted    -         the interval after them
+    outbox     -
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, insort
+from collections import deque
+from typing import Protocol
+
+import msgspec
+
+from ledger.followers import Follower
+from ledger.outbox import DAY_MS
+
+RULES = 8
+MOST_NOTICES = 50_000  # the oldest go
+EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator hears of it
+
+WARNING, BAN, BAN_OVER, PARDON = "warning", "ban", "ban over", "pardon"
+PAYOUT, PAID, UNDONE = "payout", "paid", "undone"
+EXCUSED, COUNTED, OUTBOX = "excused", "counted", "outbox"
+OF_FOLLOWER, OF_PAYOUT = (WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
+
+
+class When(Protocol):
+    """Of the entry being applied: a Context."""
+
+    @property
+    def at_ms(self) -> int: ...
+
+    @property
+    def rules(self) -> int: ...
+
+
+class Notice(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """One event: see the table above. serial: from 1, without gaps."""
+
+    serial: int
+    at: int
+    kind: str
+    about: str = ""
+    number: int = 0
+    of: int = 0
+    text: str = ""
+
+
+class Lease(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Which run of `notify` may send. turn: grows whenever another one takes over."""
+
+    run: str
+    turn: int
+    until: int
+
+
+class Notices:
+    """kept: the latest, in order. ban_ends: (end, follower) of bans whose end is not noted yet, sorted.
+    excused: intervals in a row that too many have missed. outbox_at: when a full outbox was last noted.
+    addresses: (address, whether it wants a daily summary) by follower. marks: what `notify` remembers."""
+
+    def __init__(self) -> None:
+        self.kept: deque[Notice] = deque(maxlen=MOST_NOTICES)
+        self.ban_ends: list[tuple[int, str]] = []
+        self.excused = 0
+        self.outbox_at = 0
+        self.addresses: dict[str, tuple[str, bool]] = {}
+        self.lease: Lease | None = None
+        self.marks: dict[str, str] = {}
+
+    @property
+    def newest(self) -> int:
+        """The last notice's serial; 0 before the first."""
+        return self.kept[-1].serial if self.kept else 0
+
+    def add(
+        self, when: When, kind: str, about: str = "", number: int = 0, of: int = 0, text: str = ""
+    ) -> None:
+        """One more."""
+        if when.rules >= RULES:
+            self.kept.append(Notice(self.newest + 1, when.at_ms, kind, about, number, of, text))
+
+    def warned(self, when: When, follower: Follower, threshold: int) -> None:
+        """A follower is close to a ban. One miss alarms nobody."""
+        if follower.misses_in_row > 1:
+            self.add(when, WARNING, follower.id, follower.misses_in_row, threshold)
+
+    def banned(self, when: When, follower: Follower) -> None:
+        """A ban has begun."""
+        if when.rules >= RULES:
+            until = follower.banned_until or 0
+            self.add(when, BAN, follower.id, until, text=follower.ban_reason or "")
+            insort(self.ban_ends, (until, follower.id))
+
+    def ban_ends_now(self, when: When, follower: Follower, by: str) -> None:
+        """The ledger is about to forget a ban. by: "time", or "pardon: " and the reason."""
+        waited_for = self._stop_waiting(follower)
+        if by != "time":
+            self.add(when, PARDON, follower.id, text=by.partition(": ")[2])
+        elif waited_for:
+            self.add(when, BAN_OVER, follower.id)
+
+    def bans_run_out(self, when: When, most: int) -> None:
+        """Note bans whose time is up. The ledger itself ends them only at a JOIN, which may never come."""
+        over = min(bisect_left(self.ban_ends, (when.at_ms + 1, "")), most)
+        for _, name in self.ban_ends[:over]:
+            self.add(when, BAN_OVER, name)
+        del self.ban_ends[:over]
+
+    def _stop_waiting(self, follower: Follower) -> bool:
+        """Whether the end of its ban was still to be noted."""
+        end = (follower.banned_until or 0, follower.id)
+        at = bisect_left(self.ban_ends, end)
+        found = self.ban_ends[at : at + 1] == [end]
+        del self.ban_ends[at : at + found]
+        return found
+
+    def interval_decided(self, when: When, number: int, excuse: str | None, *, mass: bool) -> None:
+        """mass: too many have missed it. An interval with another excuse tells nothing of the followers."""
+        if mass and when.rules >= RULES:
+            self.excused += 1
+            if self.excused == EXCUSED_IN_ROW:
+                self.add(when, EXCUSED, "", number, EXCUSED_IN_ROW, excuse or "")
+        elif excuse is None:
+            if self.excused >= EXCUSED_IN_ROW:
+                self.add(when, COUNTED, "", number)
+            self.excused = 0
+
+    def outbox_full(self, when: When) -> None:
+        """Once a day at most: beside a slow MongoDB the outbox overflows after each batch."""
+        if when.rules >= RULES and when.at_ms >= self.outbox_at + DAY_MS:
+            self.outbox_at = when.at_ms
+            self.add(when, OUTBOX)
+
+    def forget(self, follower: Follower) -> None:
+        """The ledger forgets a follower."""
+        self.addresses.pop(follower.id, None)
+        self._stop_waiting(follower)

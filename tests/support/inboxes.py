@@ -1,0 +1,84 @@
+"""A webhook and a mail server on loopback, which keep what they get."""
+
+from __future__ import annotations
+
+import email
+import email.policy
+import json
+import socketserver
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler
+from typing import Any, NamedTuple
+
+
+class Got(NamedTuple):
+    """to: a webhook's path, or a mail's recipient."""
+
+    to: str
+    title: str
+    body: str
+
+
+class Inbox(socketserver.ThreadingTCPServer):
+    """statuses: what a webhook answers instead of 200, by path."""
+
+    daemon_threads = True
+
+    def __init__(self, handler: Any) -> None:
+        super().__init__(("127.0.0.1", 0), handler)
+        self.at = f"127.0.0.1:{self.server_address[1]}"
+        self.got: list[Got] = []
+        self.statuses: dict[str, int] = {}
+
+    def text(self, to: str) -> str:
+        """The bodies of all messages to one."""
+        return "\n".join(each.body for each in self.got if each.to == to)
+
+
+class Webhook(BaseHTTPRequestHandler):
+    server: Inbox
+
+    def do_POST(self) -> None:
+        sent = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        status = self.server.statuses.get(self.path, 200)
+        if status == 200:
+            self.server.got.append(Got(self.path, sent["title"], sent["message"]))
+        self.send_response(status)
+        self.send_header("Location", "/elsewhere")
+        self.end_headers()
+
+    def log_message(self, *_: Any) -> None:
+        pass
+
+
+class MailServer(socketserver.StreamRequestHandler):
+    """The body is the part in HTML, if the mail has one."""
+
+    server: Inbox
+
+    def handle(self) -> None:
+        self.wfile.write(b"220 here\r\n")
+        recipients = []
+        for line in self.rfile:
+            if line.upper().startswith(b"RCPT"):
+                recipients.append(line.decode().partition("<")[2].partition(">")[0])
+            elif line.upper().startswith(b"DATA"):
+                self.wfile.write(b"354 go on\r\n")
+                data = b"".join(iter(self.rfile.readline, b".\r\n"))
+                mail: Any = email.message_from_bytes(data, policy=email.policy.default)
+                body = mail.get_body(("html", "plain")).get_content()
+                self.server.got += [Got(each, mail["Subject"], body) for each in recipients]
+                recipients = []
+            self.wfile.write(b"221 bye\r\n" if line.upper().startswith(b"QUIT") else b"250 ok\r\n")
+
+
+@contextmanager
+def inbox(handler: Any) -> Iterator[Inbox]:
+    with Inbox(handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield server
+        finally:
+            server.shutdown()

@@ -26,7 +26,7 @@ from typing import Any
 
 import yaml
 
-from bench import comeback, failover, followers, loads
+from bench import checks, comeback, failover, followers, loads
 from bench.page import page, sections
 from bench.run import ROOT, SOURCES, Amounts, Run
 from cli.output import ended_by_sigterm, progress_bar
@@ -44,6 +44,7 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "failover": (failover.failover, 55),
     "clients": (comeback.clients, 300),
     "followers": (followers.ten_thousand, 90),
+    "checks": (checks.beside_sets, 190),
     "million": (followers.million, 235),
 }
 

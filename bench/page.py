@@ -8,6 +8,7 @@ from statistics import median
 from textwrap import fill
 from typing import Any
 
+from bench.checks import A_MINUTE
 from bench.comeback import PATIENCE_S
 from bench.figures import percentile
 from bench.followers import JOINING, LONG_STEP_MS, MONGODB_S, TURNS
@@ -25,6 +26,7 @@ RATIOS = {
     "GET, 50 clients, quorum read": (0.52, 0.68, 0.75),
 }
 FAILOVER_MS = 100
+BESIDE_CHECKS = 0.95  # of the rate without them
 
 HEAD = """\
 # Benchmarks
@@ -208,6 +210,31 @@ def _followers(found: Found, amounts: Found) -> list[str]:
     ]
 
 
+def _checks(found: Found, amounts: Found) -> list[str]:
+    ratios, (made, due) = _ratios(found, {"rate": found["without"]}), found["tests"]
+    turns = " / ".join(f"{found['turns'][key]:,}" for key in ("answered", "excused", "missed"))
+    rows = [
+        ["SETs a second without checks", _number(median(found["without"])), "", ""],
+        [
+            f"with checks ÷ without, {len(ratios)} rounds",
+            _spread(ratios),
+            f"> {BESIDE_CHECKS}",
+            _verdict(median(ratios) > BESIDE_CHECKS and made >= 0.99 * due),
+        ],
+        ["tests that reached the server", f"{made:,} of {due:,}", "", ""],
+        ["turns answered / excused / missed", turns, "", ""],
+        *([f"CPU of an {name} test, µs", _number(us), "", ""] for name, us in found["cpu_us"].items()),
+    ]
+    return [
+        f"SETs of 50 clients without a pause. In every second interval of {amounts['checks_interval_s']:g} s "
+        f"each node tests {found['checks']:,} http checks, which is {A_MINUTE:,} a minute; in the two around "
+        "it the same followers have no check. The three nodes' tests and the web server share the cores with "
+        "the load. The goal counts only if 99 % of the tests are made. The turns include the members' own. "
+        "CPU is that of the process that tests; for https it is taken afterwards, without the load.",
+        _table(["", "measured", "goal", ""], rows),
+    ]
+
+
 def _million(found: Found, amounts: Found) -> list[str]:
     phases, count, (empty, full) = found["phases"], found["followers"], found["memory_mib"]
     serving = [phase for name, phase in phases.items() if name != JOINING]
@@ -315,5 +342,6 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "failover": ("kill -9 of the leader", _failover),
     "clients": ("Clients of a node that dies", _clients),
     "followers": ("Followers with MongoDB", _followers),
+    "checks": ("Checks beside SETs", _checks),
     "million": ("A million followers", _million),
 }

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
-import msgspec
 import redis
 
 from bench.run import SOURCES
@@ -89,7 +88,9 @@ def cluster(
 ) -> AbstractContextManager[Nodes]:
     """Nodes with the shipped settings but for the sections given; without MongoDB unless they name one."""
     path.mkdir(parents=True, exist_ok=True)
-    settings["rewards"] = msgspec.to_builtins(RewardSettings()) | settings.get("rewards", {})
+    # Only what the tests' cluster changes: an older build refuses keys that it does not know.
+    shipped = {key: getattr(RewardSettings(), key) for key in ("interval_ms", "ban_threshold")}
+    settings["rewards"] = shipped | settings.get("rewards", {})
     return founded(Nodes(path, count, **settings), program)
 
 
@@ -111,7 +112,7 @@ def redis_server(path: Path) -> Iterator[Server]:
     port = free_port()
     command = ["redis-server", "--bind", HOST, "--port", str(port), "--dir", str(path), "--save", ""]
     command += ["--appendonly", "yes", "--appendfsync", "always"]
-    with _running(command, path / "redis.log") as pid, redis.Redis(HOST, port) as client:
+    with running(command, path / "redis.log") as pid, redis.Redis(HOST, port) as client:
         until(client.ping, "redis-server answers")
         yield Server(port, (pid,))
 
@@ -130,7 +131,7 @@ def etcd(path: Path) -> Iterator[Server]:
             command += ["--listen-client-urls", url, "--advertise-client-urls", url]
             command += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
             command += ["--initial-cluster", everyone]
-            pids[port] = stack.enter_context(_running(command, path / f"etcd-{port}.log"))
+            pids[port] = stack.enter_context(running(command, path / f"etcd-{port}.log"))
         leaders = until(lambda: [p for p in pids if etcd_metric(p, "etcd_server_is_leader")], "etcd leads")
         yield Server(leaders[0], (pids.pop(leaders[0]), *pids.values()))
 
@@ -144,7 +145,8 @@ def etcd_metric(port: int, name: str) -> float:
 
 
 @contextmanager
-def _running(command: Sequence[str], log: Path) -> Iterator[int]:
+def running(command: Sequence[str], log: Path) -> Iterator[int]:
+    """The id of a process that is killed at the end."""
     with spawn(command, log) as process:
         try:
             yield process.pid

@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 
 SMALL = Amounts(
     rounds=1, seconds=0.05, keys=1000, kills=1, followers=40, interval_s=1.5, million=500,
-    million_interval_s=1.0, intervals=2,
+    million_interval_s=1.0, checks_interval_s=1.0, intervals=2,
 )  # fmt: skip
 
 
@@ -61,6 +61,7 @@ def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
         ("sizes", "| SET, 50 clients, 5 nodes |"),
         ("keys", "| SET, 50 clients, 1,000 keys |"),
         ("steady", "| per second |"),
+        ("checks", "| CPU of an https test, µs |"),
         ("failover", "| 1 |"),
     ],
 )

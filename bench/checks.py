@@ -1,0 +1,146 @@
+"""What 10,000 checks a minute on each node cost a full load of SETs.
+
+One cluster takes SETs without a pause. Its followers have their checks in every second interval.
+"""
+
+from __future__ import annotations
+
+import socket
+import ssl
+import threading
+import time
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from itertools import pairwise
+from typing import Any
+
+from bench.figures import rounded
+from bench.loads import fill
+from bench.run import Run
+from bench.servers import HOST, Server, cluster, running, until
+from cli.client import Link, fields
+from security.tls import Files, node_name
+from tests.support.certificates import Authority
+from tests.support.services import WELL
+from tests.support.usage import checkers_of
+
+A_MINUTE = 10_000
+HTTPS_SHARE = 10  # the one thread that serves https cannot take all checks
+
+
+class Served:
+    """A web server that costs little: one thread, which takes one connection after the other."""
+
+    def __init__(self, listener: socket.socket, tls: Files | None) -> None:
+        self.url = f"{'https' if tls else 'http'}://{HOST}:{listener.getsockname()[1]}/"
+        self.requests = 0
+        self._listener, self._tls = listener, tls and ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        if tls and self._tls:
+            self._tls.load_cert_chain(tls.cert, tls.key)
+
+    def run(self) -> None:
+        """Until the listener is shut down."""
+        with suppress(OSError):
+            while True:
+                plain, _ = self._listener.accept()
+                plain.settimeout(1)
+                with suppress(OSError), self._tls.wrap_socket(plain, True) if self._tls else plain as sock:
+                    self.requests += bool(sock.recv(4096))
+                    sock.sendall(WELL)
+
+
+@contextmanager
+def served(tls: Files | None = None) -> Iterator[Served]:
+    """On a port of loopback."""
+    with socket.create_server((HOST, 0), backlog=4096) as listener:
+        listener.setsockopt(
+            socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 5
+        )  # accept once the request is there
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        server = Served(listener, tls)
+        threading.Thread(target=server.run, daemon=True).start()
+        try:
+            yield server
+        finally:
+            listener.shutdown(socket.SHUT_RDWR)
+
+
+class Intervals:
+    """Follows the leader's intervals, and says what is checked in the next."""
+
+    def __init__(self, link: Link, count: int) -> None:
+        self._link, self._names = link, [f"web-{n}" for n in range(count)]
+        self.number = 1
+
+    def shown(self, number: int) -> dict[str, Any]:
+        """INTERVAL SHOW; empty if it has not opened yet."""
+        answer = self._link.ask("INTERVAL", "SHOW", str(number))
+        return {} if isinstance(answer, Exception) else fields(answer)
+
+    def check(self, url: str, share: int = 1) -> None:
+        """From the next interval on, for one in so many followers."""
+        for answer in self._link.ask_all([["FOLLOWER", "CHECK", name, url] for name in self._names[::share]]):
+            if isinstance(answer, Exception):
+                raise answer
+
+    def next(self) -> tuple[float, int]:
+        """Waits until the next one opens. Returns the time, and how many commands the leader has had."""
+        until(lambda: self.shown(self.number), "an interval")
+        while self.shown(self.number + 1):
+            self.number += 1
+        time.sleep(max(int(self.shown(self.number)["due_at"]) / 1000 - time.time(), 0))
+        self.number += 1
+        until(lambda: self.shown(self.number), "the next interval", pause_s=0.005)
+        return time.monotonic(), int(self._link.ask("INFO", "stats")["total_commands_processed"])
+
+
+def beside_sets(run: Run) -> dict[str, Any]:
+    """rate: SETs a second in each interval with checks; without: the mean of the two around it."""
+    interval_s, rounds, keys = run.amounts.checks_interval_s, run.amounts.rounds, run.amounts.keys // 10
+    count = round(A_MINUTE * interval_s / 60)
+    tls = Authority(run.directory / "ca").files("web", node_name("web", 1))
+    rewards = {"interval_ms": round(1000 * interval_s), "ban_threshold": 10**6}
+    checks = {"networks": [HOST], "ca": str(tls.ca)}
+    with (
+        served() as http,
+        served(tls) as https,
+        cluster(run.directory, run.program, rewards=rewards, checks=checks) as nodes,
+        Link((HOST, (leader := nodes.server()).port), 30) as link,
+    ):
+        fill(leader, keys)
+        intervals = Intervals(link, count)
+        intervals.next()
+        intervals.check(http.url)
+        intervals.next()  # in this one the nodes start their children
+        intervals.check("OFF")
+        load = f"redis-benchmark -h {HOST} -p {leader.port} -c 50 -n 2000000000 -r {keys} -d 64 -t set --csv"
+        with running(load.split(), run.directory / "load.log"):
+            marks = [intervals.next()]
+            children = Server(0, tuple(child for pid in leader.pids for child in checkers_of(pid)))
+            cpu_s, requests, first = sum(children.cpu_s()), http.requests, intervals.number
+            for done in range(2 * rounds + 1):
+                run.tell(f"round {done // 2 + 1}", done, 2 * rounds + 1)
+                intervals.check(http.url if done % 2 == 0 and done < 2 * rounds else "OFF")
+                marks.append(intervals.next())
+        if intervals.number != first + 2 * rounds + 1:
+            raise RuntimeError("the machine is too slow for intervals of this length")
+        tests = http.requests - requests
+        cpu_us = {"http": 1e6 * (sum(children.cpu_s()) - cpu_s) / tests}
+        intervals.check(https.url, HTTPS_SHARE)
+        cpu_s = sum(children.cpu_s())
+        intervals.next()
+        intervals.next()
+        cpu_us["https"] = 1e6 * (sum(children.cpu_s()) - cpu_s) / https.requests
+        turns: Counter[str] = Counter()
+        for shown in map(intervals.shown, range(first + 1, first + 2 * rounds, 2)):
+            turns.update({key: int(shown[key]) for key in ("answered", "excused", "missed")})
+    rates = [(b[1] - a[1]) / (b[0] - a[0]) for a, b in pairwise(marks)]
+    return {
+        "rate": [rounded(each) for each in rates[1::2]],
+        "without": [rounded((a + b) / 2) for a, b in pairwise(rates[::2])],
+        "checks": count,
+        "tests": [tests, count * rounds * len(leader.pids)],
+        "turns": dict(turns),
+        "cpu_us": {scheme: rounded(each) for scheme, each in cpu_us.items()},
+    }

@@ -40,7 +40,8 @@ test-python:  ## setup, the demo and what differs most between Pythons, with ano
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
 	PIP_QUIET=1 PIP_COMPILE=0 $(MAKE) setup VENV="$$directory" && \
 	"$$directory/bin/python" -m pytest -n 2 --dist loadfile tests/demo/test_demo.py::test_a_secure_demo_in_a_terminal \
-	  tests/security/test_pem.py tests/raft/storage/test_faults.py tests/raft/worker/test_child.py
+	  tests/security/test_pem.py tests/raft/storage/test_faults.py tests/raft/worker/test_child.py \
+	  tests/checks/test_probe.py
 
 released: setup  ## keep what this release stores and offers: every later one has to open and to offer it
 	$(BIN)/python -m tests.released.formats

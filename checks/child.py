@@ -24,20 +24,19 @@ import msgspec
 
 from checks.guard import Guard
 from checks.probe import LOOKUPS, MOST_ADDRESSES, Prober, Result
-from checks.rounds import LENGTH, Order, Report, Setup, framed
+from checks.rounds import BACK_BY, LENGTH, Order, Report, Setup, framed
 from ledger.findings import Saw, pack
 from ledger.terms import Check
 from runtime.sockets import end_with_parent, give_way
 
 T = TypeVar("T")
 
-BACK_BY = 0.85  # of an interval's length
 WAIT_S, LONGEST_WAIT_S = 5.0, 30.0
 SPREAD = 0.8  # of the time in which a test can begin; the rest is for those that have to wait
 TICK_S = (0.005, 0.05)  # shortest, longest. Tests begin at ticks: several together cost less than each alone
 JITTER_S = 0.003  # a tick that is no later than this is in time
 REPORT_S = (0.1, 1.0)  # between two reports: shortest, longest
-LOST_SHARE = 0.1  # a service that has not had this share of its time has not failed
+LOST_SHARE = 0.1  # of a service's time: if this node has wasted more, the service has not failed
 MOST_NOTES = 4  # in a report
 NICE = 10  # at 19 a busy machine would leave it nothing, and nobody would be tested
 _OWN_FILES = 16 + 4 * LOOKUPS  # the resolver has up to two sockets in a lookup
@@ -87,7 +86,7 @@ class Run:
         self._due = sorted(((self._moment(it, now), name) for name, it in self._checks.items()), reverse=True)
         self._under_way: set[asyncio.Task[None]] = set()
         self._over = False
-        # Each delay may make an answer slow. But one that never comes is not for many small delays.
+        # Any delay can make an answer slow, but only long ones explain that none has come.
         self._delays = Lateness(JITTER_S)
         self._stalls = Lateness(max(JITTER_S, min(WAIT_S, self._length_s / 2) / 100))
 

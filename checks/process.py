@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from checks.rounds import LENGTH, Order, Report, Round, Setup, framed
+from checks.rounds import BACK_BY, LENGTH, Order, Report, Round, Setup, framed
 from runtime.program import own_module
 from runtime.sockets import Poller, send_waiting
 from security.pem import UnfitFileError, read_certificates
@@ -28,7 +28,7 @@ from settings import CheckSettings
 log = logging.getLogger(__name__)
 
 COMMAND = (sys.executable, "-P", "-m", own_module("checks.child"))
-PATIENCE_S = 5.0  # a child hangs if it has not ended its round so long after the interval
+PATIENCE_S = 5.0  # a child hangs if it has not ended its round so long after BACK_BY
 START_S = 30.0  # and none hangs before it is so old
 MOST_FOUND = 1000  # reports that the worker has not taken
 _LAST_WORDS = 500  # bytes of the child's standard error
@@ -138,7 +138,7 @@ class _Child:
         return not self._unsent
 
     def send(self, order: Order) -> None:
-        over = max(order.opened + order.tests.length_ms / 1000, time.monotonic()) + PATIENCE_S
+        over = max(order.opened + BACK_BY * order.tests.length_ms / 1000, time.monotonic()) + PATIENCE_S
         self._newest = order.tests.interval, over
         self.hangs_at = min(self.hangs_at, max(over, self._started_by))
         self._unsent += framed(order)

@@ -11,6 +11,8 @@ import msgspec
 from ledger.terms import Check
 from settings import CheckSettings
 
+BACK_BY = 0.85  # of an interval's length: then all findings are there
+
 
 class Round(msgspec.Struct, frozen=True, array_like=True):
     """The tests of one interval, by follower. passed_ms: how much of its length is over already."""

@@ -7,7 +7,7 @@
     ping                ping_nodes            nothing: has the worker ping the members
     meter               measure               the node's figures and their history; confirmed.json
     disk-watch          watch_disk            nothing, until the worker hangs in its disk: then the requests
-    checks              ChildTester           the process that tests followers, from the first check on
+    tester              ChildTester           the process that tests followers, from the first check on
     clients-acceptor    ClientServer          the listening socket; gives each client to handle_client
     client-handler      Handler               subscriptions; a connection during HELLO, INFO and the like
     clients-job         ACL LOAD              the users that it reads, until they are in force
@@ -215,7 +215,7 @@ class RaftNode:
         self._run("disk-watch", self.watch_disk)
         self._run("ping", self.ping_nodes)
         self._run("meter", self.measure)
-        self._run("checks", self._tester.run)
+        self._run("tester", self._tester.run)
         self._projector.start()
         self._check_address()
 

@@ -61,7 +61,7 @@ def one_round(tester: ChildTester, checks: dict[str, Check], passed_ms: int = 0)
 def passes(tester: ChildTester, url: str) -> None:
     """Rounds until one passes. While the child starts they may be untested, but never missed."""
     for _ in range(100):
-        if (found := one_round(tester, {"a": Check(url)})) == {Saw.STATUS}:
+        if (found := one_round(tester, {"a": Check(url)})) == {Saw.CONNECTED}:
             return
         assert found == {Saw.BUSY}
     pytest.fail("never tested")
@@ -74,12 +74,12 @@ def test_the_child_comes_with_the_first_round_and_has_nothing_of_the_node(
     with running() as tester, service() as it, (tmp_path / "log").open("w") as file:
         os.set_inheritable(file.fileno(), True)
         assert not checkers_of(os.getpid())
-        passes(tester, it.url())
+        passes(tester, it.url("tcp"))
         (pid,) = checkers_of(os.getpid())
         assert b"secret" not in Path(f"/proc/{pid}/environ").read_bytes()
         assert tmp_path / "log" not in [each.resolve() for each in Path(f"/proc/{pid}/fd").iterdir()]
         assert os.getpriority(os.PRIO_PROCESS, pid) > os.getpriority(os.PRIO_PROCESS, 0)
-        most = dict.fromkeys(map(str, range(MAX_CHECKS)), Check(it.url()))
+        most = dict.fromkeys(map(str, range(MAX_CHECKS)), Check(it.url("tcp")))
         assert one_round(tester, most, passed_ms=300) == {Saw.BUSY}
 
 
@@ -90,16 +90,16 @@ def test_a_child_that_dies_or_hangs_is_replaced(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, number: int, words: str
 ) -> None:
     with running() as tester, service() as it:
-        passes(tester, it.url())
+        passes(tester, it.url("tcp"))
         (pid,) = checkers_of(os.getpid())
         os.kill(pid, number)
         if number == signal.SIGSTOP:
             with monkeypatch.context() as patch:
                 patch.setattr(process, "PATIENCE_S", 0)
-                tester.begin(Round(0, 100, 0, {"a": Check(it.url())}))
+                tester.begin(Round(0, 100, 0, {"a": Check(it.url("tcp"))}))
                 eventually(lambda: words in caplog.text)
         eventually(lambda: words in caplog.text)
-        passes(tester, it.url())
+        passes(tester, it.url("tcp"))
         assert not Path(f"/proc/{pid}").exists()
 
 

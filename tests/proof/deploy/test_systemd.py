@@ -70,6 +70,7 @@ def refusal(machine: Machine, line: str) -> str:
 @pytest.mark.needs_tool("strace")
 def test_nodes_do_all_their_work_under_the_restrictions(machine: Machine) -> None:
     machine.type("for n in 1 2 3; do echo SUPER_NODE_LIMITS__MAX_CLIENTS=2000 > machine-$n/secrets; done")
+    machine.type("sed -i 's/\\[public]$/[127.0.0.1]/; s/interval_ms: 60000/interval_ms: 1000/' */config.yaml")
     install_all(machine)
     leader = int(info(machine, 1)["leader_id"])
     pid = unit(machine, leader, "MainPID")
@@ -97,6 +98,9 @@ def test_nodes_do_all_their_work_under_the_restrictions(machine: Machine) -> Non
     for call in ("setpriority(", "PR_SET_PDEATHSIG", "oom_score_adj"):
         assert call in trace
     assert not re.findall(r".*= -1 (?:EPERM|EACCES|EROFS).*", trace)
+
+    ask(machine, leader, "FOLLOWER CHECK web tcp://one:7301")
+    eventually(lambda: ask(machine, leader, "FOLLOWER INFO web").count("code\nconnected") == 3, "three tests")
 
     machine.type(f"systemctl stop super-node@{leader}")
     assert unit(machine, leader, "Result") == "success"

@@ -20,7 +20,7 @@ from tests.support.usage import checkers_of, usage_of
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.process
-REWARDS = {"interval_ms": 500, "ban_threshold": 1000}
+REWARDS = {"interval_ms": 800, "ban_threshold": 1000}
 
 
 def comes_to(cluster: Cluster, name: str, outcome: str, *seen: str) -> dict[str, Any]:

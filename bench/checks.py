@@ -112,7 +112,11 @@ def beside_sets(run: Run) -> dict[str, Any]:
         intervals = Intervals(link, count)
         intervals.next()
         intervals.check(http.url)
-        intervals.next()  # in this one the nodes start their children
+        for _ in range(10):  # until the nodes have started their children
+            requests = http.requests
+            intervals.next()
+            if http.requests - requests > (len(leader.pids) - 1) * count:
+                break
         intervals.check("OFF")
         load = f"redis-benchmark -h {HOST} -p {leader.port} -c 50 -n 2000000000 -r {keys} -d 64 -t set --csv"
         with running(load.split(), run.directory / "load.log"):
@@ -126,12 +130,12 @@ def beside_sets(run: Run) -> dict[str, Any]:
         if intervals.number != first + 2 * rounds + 1:
             raise RuntimeError("the machine is too slow for intervals of this length")
         tests = http.requests - requests
-        cpu_us = {"http": 1e6 * (sum(children.cpu_s()) - cpu_s) / tests}
+        cpu_us = {"http": 1e6 * (sum(children.cpu_s()) - cpu_s) / max(tests, 1)}
         intervals.check(https.url, HTTPS_SHARE)
         cpu_s = sum(children.cpu_s())
         intervals.next()
         intervals.next()
-        cpu_us["https"] = 1e6 * (sum(children.cpu_s()) - cpu_s) / https.requests
+        cpu_us["https"] = 1e6 * (sum(children.cpu_s()) - cpu_s) / max(https.requests, 1)
         turns: Counter[str] = Counter()
         for shown in map(intervals.shown, range(first + 1, first + 2 * rounds, 2)):
             turns.update({key: int(shown[key]) for key in ("answered", "excused", "missed")})

@@ -1,7 +1,8 @@
 """`super-node demo`: database, nodes and followers on this machine, and a line for each notable thing.
 
 Each node and the database are processes of their own; the kernel ends them with the demo, however that ends.
-The followers are a thread of the demo. At the end it stops followers, nodes and database, in this order.
+Followers and web services are threads of the demo. At the end it stops followers, nodes, services and
+database, in this order.
 """
 
 from __future__ import annotations
@@ -42,6 +43,7 @@ from demo.plan import (
     prepare_directory,
 )
 from demo.protection import ADMIN, MONITOR, Protection, protect
+from demo.services import Services
 from demo.story import Story
 from raft.worker.startup import policy
 from runtime.program import INSTALLED, PROGRAM, START, own_module
@@ -68,7 +70,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         type=Between(1024, 65000),
         default=7100,
         metavar="BASE",
-        help="node N listens on BASE+N, BASE+100+N (clients) and BASE+200+N; default: 7100",
+        help="node N listens on BASE+N, BASE+100+N (clients) and BASE+200+N, the web services on "
+        "BASE+200; default: 7100",
     )
     parser.add_argument(
         "--secure", action="store_true", help="with TLS, and users who may do more or less than others"
@@ -154,6 +157,7 @@ class Demo:
         self._news: Link | None = None
         self._warned: list[str] = []  # followers whose warnings are told
         self._story: Story | None = None
+        self._services: Services | None = None
         self._console = Console(highlight=False, soft_wrap=True)
         self._footer = Live(console=self._console, auto_refresh=False, transient=True)
         self._in_view: list[str] = []  # the footer's lines
@@ -171,6 +175,8 @@ class Demo:
         self.say("data of the last demo kept" if self._keep else f"begins afresh in {self._data_dir}/")
         self.say(self._database.start())
         settings, followers = self._write_settings()
+        cli = f"redis-cli{self._login(ADMIN)} -p {self._members[0].client_port}"
+        self._services = Services(settings, self.say, cli, self._dashboard(self._members[0]))
         for member in self._members:
             self._nodes.append(self._start_node(member))
         self._wait_for_leader()
@@ -205,6 +211,8 @@ class Demo:
             self._restart_nodes()
             self._keep_addresses_in_view()
             self._tell_leader()
+            if self._services is not None:
+                self._services.go_on(self._leader)
             self._tell_news(until=time.monotonic() + 1.0)
             if self._story is not None:
                 self._story.go_on()
@@ -214,7 +222,7 @@ class Demo:
         self._restart_wanted = True
 
     def stop(self) -> None:
-        """Stops followers, nodes, database; returns when nothing of the demo runs any more."""
+        """Stops followers, nodes, services, database; returns when nothing of the demo runs any more."""
         self._footer.stop()
         if self._nodes:
             self.say("stopping")
@@ -225,6 +233,8 @@ class Demo:
         for pool in self._followers:
             pool.stop()
         self._stop_nodes()
+        if self._services is not None:
+            self._services.stop()
         self._database.stop()
         if self._nodes:
             self.say("stopped, nothing is left running")

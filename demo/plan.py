@@ -13,13 +13,15 @@ from runtime.sockets import try_port
 from settings import DEMO_CLUSTER, Member, Settings
 
 MARKER = ".super-node-demo"  # stands in a directory that the demo made, and may empty
-# Small enough that somebody is banned, and comes back, while one watches. The flaky ones alone excuse nobody.
+# Small enough that somebody is banned, and comes back, while one watches. The flaky followers and the
+# failing services alone excuse nobody.
 QUICK_RULES = {
     "interval_ms": 2000,
     "ban_threshold": 4,
     "ban_cooldown_s": 30,
     "max_spam": 5,
-    "excuse_above_percent": 40,
+    "excuse_above_percent": 50,
+    "away_notice_s": 0,
 }
 
 
@@ -41,10 +43,16 @@ def plan_members(count: int, base_port: int) -> tuple[Member, ...]:
     )
 
 
+def services_address(members: Sequence[Member]) -> tuple[str, int]:
+    """Of the demo's web services: the port below the nodes' HTTP ports. Kept checks find it there again."""
+    return members[0].host, members[0].http_port - 1
+
+
 def plan_settings(
     base: Settings, members: Sequence[Member], data_dir: Path, environ: Mapping[str, str]
 ) -> dict[str, Any]:
-    """The content of the demo's config.yaml: `base` with the demo's nodes, files and quick rules.
+    """The content of the demo's config.yaml: `base` with the demo's nodes, files and quick rules. The
+    nodes may test services on this machine.
 
     A rule given in the environment stays. `security` is that of another cluster: it is left out. So is
     database.uri: it may hold a password, and the nodes get it in their environment.
@@ -52,6 +60,7 @@ def plan_settings(
     tree: dict[str, Any] = msgspec.to_builtins(base)
     tree["cluster"] = {"name": DEMO_CLUSTER, "nodes": [msgspec.to_builtins(member) for member in members]}
     tree["storage"]["data_dir"] = str(data_dir.resolve() / "nodes")
+    tree["checks"]["networks"] = [*base.checks.networks, services_address(members)[0]]
     for key, value in QUICK_RULES.items():
         if f"SUPER_NODE_REWARDS__{key.upper()}" not in environ:
             tree["rewards"][key] = value
@@ -70,8 +79,9 @@ def child_environment(environ: Mapping[str, str], database_uri: str) -> dict[str
 
 
 def ports_in_use(members: Sequence[Member]) -> list[str]:
-    """What is taken of the ports that the nodes will listen on, in words; empty when all are free."""
-    taken = []
+    """What is taken of the ports that the demo will listen on, in words; empty when all are free."""
+    host, port = services_address(members)
+    taken = [] if port_free(host, port) else [f"{port} (web services)"]
     for member in members:
         uses = (("nodes", member.raft_port), ("clients", member.client_port), ("HTTP", member.http_port))
         taken += [

@@ -17,6 +17,7 @@ import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+from urllib.request import urlopen
 
 import pytest
 import redis
@@ -182,6 +183,25 @@ def test_it_shows_the_rules_at_work(demo: RunningDemo) -> None:
     assert not re.search(r"warned \S+: banned", demo.output())  # which "banned …" has told already
 
 
+def test_web_services_are_judged_by_the_majority(demo: RunningDemo) -> None:
+    eventually(lambda: "FOLLOWER CHECK mine" in demo.output(), "the lines about the services", 30)
+    for name, told in {
+        "web-healthy": r"paid \+30 \(.*200 in",
+        "web-bad-link": r"paid \+10 \(node 2: connected, but no proper answer; 1 and 3: 200 in",
+        "web-one-place": r"missed -5 \(node 1: 200 in \d+ ms; 2 and 3: connected, but no proper answer",
+        "web-slow": r"missed -5 \(.*(too slowly|but no answer)",
+        "web-broken": r"missed -5 \(.*wrong status 500",
+        "web-away": r"excused \(maintenance: a new disk",
+    }.items():
+        shown = re.compile(rf"{name}(\n +| is now ){told}")
+        eventually(lambda shown=shown: shown.search(demo.output()), shown.pattern, 40)
+        with urlopen(demo.line(name)[-1], timeout=10) as page:
+            assert name in page.read().decode()
+    eventually(lambda: "banned web-broken" in demo.output(), "the ban of a service", 30)
+    away = demo.info("web-away")
+    assert (away["earned"], away["state"]) == (0, "active")
+
+
 def test_mongosh_shows_the_same(demo: RunningDemo, require_tool: Callable[[str], str]) -> None:
     mongosh = require_tool("mongosh")
     need_server()
@@ -242,6 +262,8 @@ def test_it_goes_on_when_the_leader_is_killed(demo: RunningDemo) -> None:
     next_leader = re.compile(r"node \d is the leader, term")
     eventually(lambda: next_leader.search(demo.output(), told), "the next leader in the demo's output", 20)
     eventually(lambda: demo.info("reliable-01")["earned"] >= before + 20, "further rewards", 20)
+    before = demo.info("web-healthy")["earned"]
+    eventually(lambda: demo.info("web-healthy")["earned"] > before, "a service that two nodes pay", 20)
     assert demo.process.poll() is None
 
     (advice,) = re.findall(r"to start it again: (.*)", demo.output())
@@ -268,6 +290,12 @@ def test_a_secure_demo_in_a_terminal(
         eventually(lambda: "misses_in_row" in type_in("one follower"), "a follower that sees itself", 30)
         assert "NOPERM" in type_in("not allowed")
         assert "leader: node" in type_in("status")
+        eventually(lambda: "/f/mine" in demo.output(), "the lines about the services", 30)
+        offered = re.search(r"redis-cli .* FOLLOWER CHECK mine", demo.output())
+        assert offered
+        own = [*shlex.split(offered[0]), f"http://127.0.0.1:{demo.ports + 200}/"]
+        assert subprocess.run(own, cwd=ROOT, capture_output=True, timeout=30).stdout == b"OK\n"
+        eventually(lambda: re.search(r"mine\n[1-9]", type_in("balances")), "points for one's own service", 30)
         below = re.compile(rf"warned .*https://127.0.0.1:{demo.ports + 201}/", re.DOTALL)
         eventually(lambda: below.search(demo.output()), "the dashboard's address below the news", 30)
 

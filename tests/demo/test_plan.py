@@ -39,6 +39,7 @@ def test_the_demo_settings_are_valid_and_hold_no_uri(tmp_path: Path) -> None:
     assert len(settings.cluster.nodes) == 5
     assert settings.storage.data_dir == str(tmp_path / "nodes")
     assert (settings.rewards.reward, settings.rewards.ban_threshold, settings.rewards.max_spam) == (7, 4, 10)
+    assert list(settings.checks.networks) == ["public", "127.0.0.1"]
 
 
 def test_children_take_their_settings_from_the_file() -> None:
@@ -57,6 +58,12 @@ def test_ports_in_use_are_named() -> None:
     before = ports_in_use(members)
     with socket.create_server(("127.0.0.1", members[1].client_port)):
         assert set(ports_in_use(members)) - set(before) == {f"{members[1].client_port} (node 2, clients)"}
+
+
+def test_the_port_of_the_web_services_is_named_too() -> None:
+    port = free_port()
+    with socket.create_server(("127.0.0.1", port)):
+        assert f"{port} (web services)" in ports_in_use(plan_members(1, port - 200))
 
 
 def test_a_fresh_demo_empties_only_its_own_directory(tmp_path: Path) -> None:

@@ -1,0 +1,185 @@
+"""The demo's web services, which the nodes test and pay: a web server on loopback with a path for each, and
+lines that tell what the nodes make of them.
+
+All nodes come from one address, so a service tells them apart by their User-Agent.
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler
+from socketserver import ThreadingTCPServer
+from typing import Any, NamedTuple
+
+from cli.client import TRY_AGAIN, Link, LinkLost, client_address, error_text, fields
+from demo.plan import services_address
+from ledger.findings import FAILED, PASSED, Saw
+from ledger.services import NO_MAJORITY
+from settings import Settings
+
+HEALTHY, BAD_LINK, ONE_PLACE = "web-healthy", "web-bad-link", "web-one-place"
+SLOW, BROKEN, AWAY = "web-slow", "web-broken", "web-away"
+WEIGHT, AWAY_S, REASON = 3, 600, "a new disk"
+PATIENCE = 10  # intervals, after which the services are shown with whatever turn they have
+_EARNED = {"hit": "paid", "missed": "missed", "excused": "excused"}
+_TESTED = {Saw(each).name.lower() for each in PASSED | FAILED}
+
+
+class Server(ThreadingTCPServer):
+    """delay_s: of the slow service. Raises OSError."""
+
+    allow_reuse_address = daemon_threads = True
+    request_queue_size = 512
+
+    def __init__(self, address: tuple[str, int], delay_s: float) -> None:
+        super().__init__(address, Visit)
+        self.delay_s = delay_s
+        self.down_until = time.time() + AWAY_S
+
+
+class Visit(BaseHTTPRequestHandler):
+    """One request."""
+
+    server: Server
+
+    def handle(self) -> None:
+        """A node hangs up when it has seen enough."""
+        with suppress(ConnectionError):
+            super().handle()
+
+    def do_GET(self) -> None:
+        """Does what the service of this path is there to show. Without an answer the connection is closed."""
+        name, named = self.path[1:], re.search(r"node (\d+)", self.headers.get("User-Agent", ""))
+        node = named and int(named[1])
+        if (name == BAD_LINK and node == 2) or (name == ONE_PLACE and node != 1):
+            return
+        if name == SLOW:
+            time.sleep(self.server.delay_s)
+        down = name == AWAY and time.time() < self.server.down_until
+        self.send_response(500 if name == BROKEN else 503 if down else 200)
+        self.end_headers()
+
+    def log_message(self, *_: Any) -> None:
+        """The terminal is for the demo's lines."""
+
+
+class Turn(NamedTuple):
+    """A service's last. own: it tells of the service, not of an interval that was excused for all, or of
+    nodes that could not test."""
+
+    outcome: str
+    words: str
+    own: bool
+
+
+class Services:
+    """Serves from now on; all else belongs to the demo's main thread. say(text) prints. cli: the words before
+    a command that people type. dashboard: its URL. Raises OSError."""
+
+    def __init__(self, settings: Settings, say: Callable[[str], None], cli: str, dashboard: str) -> None:
+        self._settings, self._say, self._cli, self._dashboard = settings, say, cli, dashboard
+        self._within_ms = min(200, settings.rewards.interval_ms // 10)
+        self._does = {
+            HEALTHY: f"works, and has FOLLOWER WEIGHT {WEIGHT}",
+            BAD_LINK: "answers all but node 2",
+            ONE_PLACE: "answers node 1 only",
+            SLOW: f"takes {2 * self._within_ms} ms, and may take {self._within_ms}",
+            BROKEN: "fails for everybody",
+            AWAY: "is down, after FOLLOWER AWAY",
+        }
+        if len(settings.cluster.nodes) == 1:
+            del self._does[BAD_LINK], self._does[ONE_PLACE]
+        self._since_ms: float | None = None  # when they were enrolled
+        self._turns: dict[str, Turn] = {}
+        self._shown = False
+        self._address = services_address(settings.cluster.nodes)
+        self._server = Server(self._address, 2 * self._within_ms / 1000)
+        threading.Thread(target=self._server.serve_forever, args=[0.1], name="services", daemon=True).start()
+
+    def stop(self) -> None:
+        """Frees the port."""
+        self._server.shutdown()
+        self._server.server_close()
+
+    def go_on(self, leader: int | None) -> None:
+        """Enrols the services, shows them once each has had a turn, and then tells when one fares otherwise.
+        Call it about once a second: what fails is tried again then."""
+        member = next((each for each in self._settings.cluster.nodes if each.id == leader), None)
+        if member is None:
+            return
+        with suppress(LinkLost), Link(client_address(member), 1.0, self._settings.security) as link:
+            if self._since_ms is None:
+                self._enrol(link)
+            else:
+                self._tell(link, self._since_ms)
+
+    def _enrol(self, link: Link) -> None:
+        """Kept data may have a ban, which ends now, and a maintenance, which goes on."""
+        host, port = self._address
+        limits = {SLOW: ("WITHIN", str(self._within_ms))}
+        checks = [
+            ("FOLLOWER", "CHECK", name, f"http://{host}:{port}/{name}", *limits.get(name, ()))
+            for name in self._does
+        ]
+        *answers, info = link.ask_all([*checks, ("FOLLOWER", "INFO", AWAY)])
+        if any(map(error_text, [*answers, info])):  # the leader is still taking office
+            return
+        terms: list[tuple[str, ...]] = [("FOLLOWER", "WEIGHT", HEALTHY, str(WEIGHT))]
+        if announced := fields(info)["away"]:
+            self._server.down_until = fields(announced[0])["until"] / 1000
+        else:
+            self._server.down_until = time.time() + AWAY_S
+            terms.append(("FOLLOWER", "AWAY", AWAY, "now", str(AWAY_S), REASON))
+        for words, problem in zip(terms, map(error_text, link.ask_all(terms)), strict=True):
+            if problem is not None and problem.startswith(TRY_AGAIN):
+                return
+            if problem is not None:
+                self._say(f"{' '.join(words[:3])} is refused: {problem}")
+        link.ask_all([("FOLLOWER", "PARDON", name, "the demo begins again") for name in self._does])
+        self._since_ms = time.time() * 1000
+
+    def _tell(self, link: Link, since_ms: float) -> None:
+        interval_ms = self._settings.rewards.interval_ms
+        overdue = not self._shown and time.time() * 1000 > since_ms + PATIENCE * interval_ms
+        infos = link.ask_all([("FOLLOWER", "INFO", name) for name in self._does])
+        for name, info in zip(self._does, infos, strict=True):
+            turn = last_turn(fields(info), closed_after=since_ms + interval_ms)
+            if turn is None or not (turn.own or (overdue and name not in self._turns)):
+                continue
+            if self._shown and turn.outcome != self._turns[name].outcome:
+                self._say(f"{name} is now {turn.words}")
+            self._turns[name] = turn
+        if not self._shown and len(self._turns) == len(self._does):
+            self._shown = True
+            self._show()
+
+    def _show(self) -> None:
+        lines = ["web services are paid too: every node tests each in its turn, and the majority decides", ""]
+        for name, does in self._does.items():
+            lines += [f"  {name:<14} {does:<33} {self._dashboard}f/{name}", f"    {self._turns[name].words}"]
+        lines += [
+            "",
+            "  With a service of your own (your URL in the place of this one):",
+            f"    {self._cli} FOLLOWER CHECK mine http://127.0.0.1:8000/",
+            f"    and see {self._dashboard}f/mine",
+            "",
+        ]
+        self._say("\n".join(lines))
+
+
+def last_turn(info: dict[str, Any], closed_after: float) -> Turn | None:
+    """From FOLLOWER INFO; None if it has none that is so new."""
+    if not info.get("why"):
+        return None
+    _, outcome, delta, _, closed_at = info["outcomes"][0]
+    if closed_at <= closed_after:
+        return None
+    tested = [fields(each)["code"] in _TESTED for each in info["seen"]]
+    split = info["why"].endswith(NO_MAJORITY) and 2 * sum(tested) > len(tested)
+    why = info["why"].removeprefix("excused: ")
+    words = f"{_EARNED[outcome]}{f' {delta:+}' if delta else ''} ({why})"
+    return Turn(outcome, words, own=outcome != "excused" or split or not tested)

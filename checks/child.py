@@ -194,7 +194,8 @@ async def serve(node: socket.socket) -> None:
         return msgspec.msgpack.decode(await reader.readexactly(length), type=kind)
 
     setup = await receive(Setup)
-    prober, slots = Prober(Guard(setup.settings.networks), setup.ca), slots_for(setup.settings.at_once)
+    prober = Prober(Guard(setup.settings.networks), setup.ca, node=setup.node)
+    slots = slots_for(setup.settings.at_once)
     gc.freeze()
     give_way(NICE)  # only now, or it would start too slowly on a busy machine
     with suppress(OSError):  # when it wakes, it does not push a node off its core

@@ -36,11 +36,7 @@ MOST_ADDRESSES = 4  # of one name
 NEXT_ADDRESS_S = 0.25  # RFC 8305
 LOOKUPS = 64  # threads, and as many for slow names
 SLOW_NAME_S = 1.0
-HEADERS = {
-    "User-Agent": f"super-node/{VERSION} (check)",
-    "Accept-Encoding": "identity",
-    "Connection": "close",
-}
+HEADERS = {"Accept-Encoding": "identity", "Connection": "close"}
 _SHORT_OF = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EAGAIN)
 
 
@@ -164,10 +160,16 @@ class _Dialled(aiohttp.BaseConnector):
 
 
 class Prober:
-    """Make it in the running loop. ca: PEM, or empty. resolve and line are all that touches the network."""
+    """Make it in the running loop. ca: PEM, or empty. resolve and line are all that touches the network.
+    node: the id by which it names itself to a service."""
 
     def __init__(
-        self, guard: Guard, ca: str, resolve: Callable[[str], list[str]] = resolve, line: type[Line] = Line
+        self,
+        guard: Guard,
+        ca: str,
+        resolve: Callable[[str], list[str]] = resolve,
+        line: type[Line] = Line,
+        node: int = 0,
     ) -> None:
         self._guard, self._names, self._line = guard, _Names(resolve), line
         # Not create_default_context(), which is stricter from Python 3.13 on: all nodes have to judge alike.
@@ -177,7 +179,7 @@ class Prober:
             self._tls.load_verify_locations(cadata=ca)
         self._session = aiohttp.ClientSession(
             connector=_Dialled(limit=0, force_close=True),
-            headers=HEADERS,
+            headers={"User-Agent": f"super-node/{VERSION} (check by node {node})", **HEADERS},
             cookie_jar=aiohttp.DummyCookieJar(),
             auto_decompress=False,
             trust_env=False,

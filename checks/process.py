@@ -42,9 +42,9 @@ _INHERITED = (
 class ChildTester:
     """The Tester of a real node. wake: wakes the worker. Raises UnfitFileError for checks.ca."""
 
-    def __init__(self, settings: CheckSettings, wake: Callable[[], None]) -> None:
+    def __init__(self, settings: CheckSettings, wake: Callable[[], None], node: int = 0) -> None:
         self.found: deque[tuple[int, dict[str, bytes]]] = deque(maxlen=MOST_FOUND)
-        self._setup = Setup(settings, _read_ca(settings.ca))
+        self._setup = Setup(settings, _read_ca(settings.ca), node)
         self._wake = wake
         self._orders: deque[Order] = deque(maxlen=1)
         self._poller = Poller()

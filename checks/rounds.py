@@ -44,6 +44,7 @@ class Setup(msgspec.Struct, frozen=True):
 
     settings: CheckSettings
     ca: str
+    node: int
 
 
 class Order(msgspec.Struct, frozen=True):

@@ -265,7 +265,7 @@ class RaftNode:
                 meter=self.meter,
             )
             self.client_port = self._clients.sockets
-            self._tester = ChildTester(settings.checks, network.poller.wake)
+            self._tester = ChildTester(settings.checks, network.poller.wake, self.node_id)
             opened.callback(self._tester.close)
             self.build(
                 storage, network, founding_configuration(storage.identity), self._publish, self._tester

@@ -25,7 +25,6 @@ HEALTHY, BAD_LINK, ONE_PLACE = "web-healthy", "web-bad-link", "web-one-place"
 SLOW, BROKEN, AWAY = "web-slow", "web-broken", "web-away"
 WEIGHT, AWAY_S, REASON = 3, 600, "a new disk"
 PATIENCE = 10  # intervals, after which the services are shown with whatever turn they have
-_EARNED = {"hit": "paid", "missed": "missed", "excused": "excused"}
 _TESTED = {Saw(each).name.lower() for each in PASSED | FAILED}
 
 
@@ -93,7 +92,8 @@ class Services:
         }
         if len(settings.cluster.nodes) == 1:
             del self._does[BAD_LINK], self._does[ONE_PLACE]
-        self._since_ms: float | None = None  # when they were enrolled
+        self._began_ms = time.time() * 1000
+        self._show_by: float | None = None  # time.monotonic(); None until they are enrolled
         self._turns: dict[str, Turn] = {}
         self._shown = False
         self._address = services_address(settings.cluster.nodes)
@@ -112,10 +112,10 @@ class Services:
         if member is None:
             return
         with suppress(LinkLost), Link(client_address(member), 1.0, self._settings.security) as link:
-            if self._since_ms is None:
+            if self._show_by is None:
                 self._enrol(link)
             else:
-                self._tell(link, self._since_ms)
+                self._tell(link, overdue=time.monotonic() > self._show_by)
 
     def _enrol(self, link: Link) -> None:
         """Kept data may have a ban, which ends now, and a maintenance, which goes on."""
@@ -140,18 +140,16 @@ class Services:
             if problem is not None:
                 self._say(f"{' '.join(words[:3])} is refused: {problem}")
         link.ask_all([("FOLLOWER", "PARDON", name, "the demo begins again") for name in self._does])
-        self._since_ms = time.time() * 1000
+        self._show_by = time.monotonic() + PATIENCE * self._settings.rewards.interval_ms / 1000
 
-    def _tell(self, link: Link, since_ms: float) -> None:
-        interval_ms = self._settings.rewards.interval_ms
-        overdue = not self._shown and time.time() * 1000 > since_ms + PATIENCE * interval_ms
+    def _tell(self, link: Link, overdue: bool) -> None:
         infos = link.ask_all([("FOLLOWER", "INFO", name) for name in self._does])
         for name, info in zip(self._does, infos, strict=True):
-            turn = last_turn(fields(info), closed_after=since_ms + interval_ms)
+            turn = last_turn(fields(info), closed_after=self._began_ms)
             if turn is None or not (turn.own or (overdue and name not in self._turns)):
                 continue
             if self._shown and turn.outcome != self._turns[name].outcome:
-                self._say(f"{name} is now {turn.words}")
+                self._say(f"{name} now: {turn.words}")
             self._turns[name] = turn
         if not self._shown and len(self._turns) == len(self._does):
             self._shown = True
@@ -181,5 +179,5 @@ def last_turn(info: dict[str, Any], closed_after: float) -> Turn | None:
     tested = [fields(each)["code"] in _TESTED for each in info["seen"]]
     split = info["why"].endswith(NO_MAJORITY) and 2 * sum(tested) > len(tested)
     why = info["why"].removeprefix("excused: ")
-    words = f"{_EARNED[outcome]}{f' {delta:+}' if delta else ''} ({why})"
+    words = f"{'paid' if outcome == 'hit' else outcome}{f' {delta:+}' if delta else ''} ({why})"
     return Turn(outcome, words, own=outcome != "excused" or split or not tested)

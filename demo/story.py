@@ -40,7 +40,7 @@ class Story:
         return self._settings.rewards.interval_ms / 1000
 
     def _outage(self) -> None:
-        self._say("now all followers lose their network for a moment: that is nobody's fault")
+        self._say("now all followers that report lose their network for a moment: that is nobody's fault")
         for pool in self._pools:
             pool.fall_silent(2.2 * self._interval_s)
 

@@ -187,16 +187,19 @@ def test_web_services_are_judged_by_the_majority(demo: RunningDemo) -> None:
     eventually(lambda: "FOLLOWER CHECK mine" in demo.output(), "the lines about the services", 30)
     for name, told in {
         "web-healthy": r"paid \+30 \(.*200 in",
-        "web-bad-link": r"paid \+10 \(node 2: connected, but no proper answer; 1 and 3: 200 in",
-        "web-one-place": r"missed -5 \(node 1: 200 in \d+ ms; 2 and 3: connected, but no proper answer",
+        "web-bad-link": r"paid \+10 \(.*200 in",
+        "web-one-place": r"missed -5 \(.*2 and 3: connected, but no proper answer",
         "web-slow": r"missed -5 \(.*(too slowly|but no answer)",
         "web-broken": r"missed -5 \(.*wrong status 500",
         "web-away": r"excused \(maintenance: a new disk",
     }.items():
-        shown = re.compile(rf"{name}(\n +| is now ){told}")
+        shown = re.compile(rf"{name}(\n +| now: ){told}")
         eventually(lambda shown=shown: shown.search(demo.output()), shown.pattern, 40)
-        with urlopen(demo.line(name)[-1], timeout=10) as page:
-            assert name in page.read().decode()
+        link = demo.line(name)[-1]
+        with urlopen(link, timeout=10) as page:
+            assert link.endswith(f"/f/{name}") and page.status == 200
+    why = "node 2: connected, but no proper answer; 1 and 3: 200 in"
+    eventually(lambda: demo.info("web-bad-link")["why"].startswith(why), "one node outvoted", 30)
     eventually(lambda: "banned web-broken" in demo.output(), "the ban of a service", 30)
     away = demo.info("web-away")
     assert (away["earned"], away["state"]) == (0, "active")

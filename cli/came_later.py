@@ -21,7 +21,8 @@ from ledger.takeover import Later, take_over
 from raft.core.configuration import ConfigurationFormatError, decode_configuration
 from settings import Settings
 
-RULES = 3  # the first ones whose state has all that is taken over
+RULES = 3  # the first ones whose state has all that is taken over, but for terms
+RULES_OF_TERMS = 8
 
 
 class LaterError(Exception):
@@ -56,6 +57,7 @@ class CameLater(msgspec.Struct, frozen=True):
     adjusted: int = 0
     earned: int = 0  # less penalties
     joined: int = 0
+    terms: int = 0  # followers whose check, weight or maintenance has changed
 
 
 def bring_up_to_date(
@@ -67,7 +69,9 @@ def bring_up_to_date(
     later, database, warning = _ask_mongodb(loaded, settings, stage, advance)
     index = max(machine.applied_index, later.last_index if later else 0) + 1
     now_ms = max(machine.at_ms, time.time_ns() // 1_000_000)
-    context = Context(index, machine.applied_term, now_ms, max(machine.rules, RULES))
+    terms = later.terms if later else ()
+    rules = max(machine.rules, RULES_OF_TERMS if terms else RULES)
+    context = Context(index, machine.applied_term, now_ms, rules)
     claims = list(later.claims) if later else []
     try:
         if later is not None:
@@ -101,6 +105,7 @@ def bring_up_to_date(
         adjusted=sum(adjustments),
         earned=after[0] - before[0],
         joined=after[1] - before[1],
+        terms=len(terms),
     )
 
 
@@ -164,7 +169,8 @@ def to_warning(later: CameLater) -> str:
     return (
         f"{later.warning}. Payouts and claims since the backup that are not named here are unknown and would "
         "be paid again. If there were any, remove the new directories and restore again: with MongoDB and "
-        "its data running, or with each payout's list: --paid FILE"
+        "its data running, or with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
+        "changes of checks, weights and maintenance"
     )
 
 
@@ -181,6 +187,10 @@ def later_lines(later: CameLater | None) -> list[str]:
             f"Taken over from MongoDB, which is complete until {later.known_until:%Y-%m-%d %H:%M:%S} UTC: "
             f"{later.earned:,} points earned, {later.joined:,} new followers, {later.claims:,} claims of "
             f"{later.claimed:,} points, {later.adjustments:,} adjustments of {later.adjusted:,}"
+        )
+    if later.terms:
+        lines.append(
+            f"Check, weight or maintenance of {counted(later.terms, 'follower')}: as MongoDB has them"
         )
     for each in later.payouts:
         state = "" if each.complete else f": it broke off, `payout {each.payout}` goes on"

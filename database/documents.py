@@ -32,6 +32,7 @@ Document = dict[str, Any]
 FORMAT = 1
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_MILLISECOND = timedelta(milliseconds=1)
 
 
 @overload
@@ -40,13 +41,17 @@ def to_date(at_ms: int) -> datetime: ...
 def to_date(at_ms: None) -> None: ...
 def to_date(at_ms: int | None) -> datetime | None:
     """Milliseconds since the epoch as a date; None stays None. Exact: no float is involved."""
-    return None if at_ms is None else _EPOCH + timedelta(milliseconds=at_ms)
+    return None if at_ms is None else _EPOCH + _MILLISECOND * at_ms
 
 
 def plain(value: Any) -> Any:
     """A value of a document as the ledger has it: a date as ms since the epoch, an Int64 as an int."""
     if isinstance(value, datetime):
-        return (value - _EPOCH) // timedelta(milliseconds=1)
+        return (value - _EPOCH) // _MILLISECOND
+    if isinstance(value, list):
+        return [plain(each) for each in value]
+    if isinstance(value, dict):
+        return {name: plain(each) for name, each in value.items()}
     return int(value) if isinstance(value, Int64) else value
 
 
@@ -96,8 +101,10 @@ def interval_document(row: IntervalRow) -> Document:
     # The order of the two keys is part of the identity in MongoDB.
     document = _document({"interval": row.interval, "node": row.node}, IntervalRow, row)
     if isinstance(row, ExplainedRow):
-        seen = [each | {"at": to_date(each["at"])} for each in row.why.seen()]
-        document |= {"excuse": row.why.excuse, "why": row.why.sentence(), "seen": seen}
+        seen = row.why.seen()
+        document |= {"excuse": row.why.excuse, "why": row.why.sentence(seen), "seen": seen}
+        for each in seen:
+            each["at"] = to_date(each["at"])
     return document
 
 
@@ -159,7 +166,7 @@ KEYS = {
     "adjustments": [("node", ASCENDING), ("at", DESCENDING)],
 }
 TTL_KEY = [("closed_at", ASCENDING)]
-COLLECTIONS = (*KEYS, "payouts", "summary", "rewards", "projection")
+COLLECTIONS = (*KEYS, "payouts", "terms", "summary", "rewards", "projection")
 
 _DAY_S = 86_400
 _INDEX_NOT_FOUND = 27

@@ -24,6 +24,7 @@ from ledger.outbox import DAY_MS, BanRow, DayRow
 from ledger.policy import Policy
 from ledger.state import Ledger
 from ledger.takeover import Later
+from ledger.terms import Away, Check, Terms
 from settings import DatabaseSettings, redact_uri
 
 LONGEST_WAIT_S = 180.0
@@ -154,14 +155,17 @@ def _read(
     payouts = [_row(PayoutRecord, each, name=each["_id"], run="", undone=None) for each in found["payouts"]]
     bans = sorted((_row(BanRow, each) for each in found["bans"]), key=lambda each: each.begun_at)
     claims = [_claim(each) for each in database["claims"].find(newer)]
+    terms = [_terms(each) for each in database["terms"].find(newer)]
     summary = database["summary"].find().sort("_id", DESCENDING).limit(KEPT_CLOSED)
     closed = [_row(ClosedInterval, each) for each in summary][::-1]
     # The outcomes of an interval are written before its summary.
     newest = database["intervals"].find_one(sort=[("closed_at", DESCENDING)]) or {}
     last_interval = max(newest.get("interval", 0), closed[-1].number if closed else 0)
-    names = sorted({each.id for each in (*backup.ledger.followers.in_order, *followers)})
+    names = sorted(
+        {each.id for each in (*backup.ledger.followers.in_order, *followers)} | {each.node for each in terms}
+    )
     days, outcomes = _read_turns(database, backup, names, last_interval, on_followers)
-    rows: Iterable[Any] = chain(followers, adjustments, payouts, claims, bans, days.values())
+    rows: Iterable[Any] = chain(followers, adjustments, payouts, claims, bans, terms, days.values())
     known = [backup.last_index, projected_index, int(newest.get("applied_index", 0))]
     return Later(
         since=backup.last_index,
@@ -177,6 +181,7 @@ def _read(
         payouts=payouts,
         closed=closed,
         cluster_id=checkpoint.get("cluster_id") or backup.cluster_id,
+        terms=terms,
     )
 
 
@@ -214,6 +219,11 @@ def _claim(document: Document) -> Claim:
     if document.get("payout"):
         return _row(PayoutClaim, document, payout=document["payout"], **fields)
     return _row(Claim, document, **fields)
+
+
+def _terms(document: Document) -> Terms:
+    check = document["check"] and _row(Check, document["check"])
+    return _row(Terms, document, check=check, away=tuple(_row(Away, each) for each in document["away"]))
 
 
 def _row(kind: type[_Row], document: Document, **more: Any) -> _Row:

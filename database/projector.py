@@ -54,7 +54,7 @@ class ProjectionSource(Protocol):
 
         None: not the leader, nothing to write, or stopping. The same rows come again until `written` has
         taken effect. begin: instead, some followers and claims from that place on, whether they were written
-        or not; with the first of them come all adjustments and payouts.
+        or not; with the first of them come all adjustments, payouts and terms.
         """
 
     def written(self, upto_index: int) -> None:
@@ -248,8 +248,9 @@ class Projector:
             if self._rewriting is None:
                 logger.warning(
                     "MongoDB database %s at %s was wiped or restored from a backup: it has log indexes up to "
-                    "%d, the ledger had written up to %d. All balances, claims and adjustments are written "
-                    "anew; outcomes, days and bans of log indexes %d to %d may be missing there for good",
+                    "%d, the ledger had written up to %d. All balances, claims, adjustments and terms are "
+                    "written anew; outcomes, days and bans of log indexes %d to %d may be missing there for "
+                    "good",
                     self._database_name,
                     self._address,
                     stored,

@@ -167,7 +167,7 @@ class LedgerWriter:
         return new
 
     def write_rows(self, rows: Sequence[Row]) -> int:
-        """Bring claims, adjustments, bans and days up to date, behind the fence. Returns how many changed.
+        """Bring claims and all other rows up to date, behind the fence. Returns how many changed.
 
         Raises ForeignDataError when a claim that was accepted is there already and says something else: only
         a refused one may be made anew under its id.

@@ -127,7 +127,7 @@ class IntervalRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
                 applied_index=self.applied_index,
             )
             if why:
-                row = ExplainedRow(**msgspec.structs.asdict(row), why=Why.decode(why[0]))
+                row = ExplainedRow(*msgspec.structs.astuple(row), Why.decode(why[0]))  # type: ignore[call-arg]
             yield row
 
     @property

@@ -1,8 +1,8 @@
 """Takes over into a ledger, as a backup has it, what a database knows of the time after the backup.
 
-The database has all sums, claims, adjustments and payouts, but not all that a ledger keeps. What it lacks
-stays as the backup has it, or is found out: a claim tells the balance after it, so what a follower's sums
-lack up to there was earned before it.
+The database has all sums, claims, adjustments, payouts and terms, but not all that a ledger keeps. What it
+lacks stays as the backup has it, or is found out: a claim tells the balance after it, so what a follower's
+sums lack up to there was earned before it.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from ledger.followers import ACTIVE, BANNED, LEFT, MEMBER, Follower, FollowerRow
 from ledger.intervals import KEPT_CLOSED, ClosedInterval
 from ledger.outbox import DAY_MS, BanRow, DayRow
 from ledger.state import Context, Ledger
+from ledger.terms import Terms
 
 
 class Later(NamedTuple):
@@ -37,6 +38,7 @@ class Later(NamedTuple):
     payouts: Sequence[PayoutRecord]
     closed: Sequence[ClosedInterval]  # the last ones, in order
     cluster_id: str = ""  # of the cluster that wrote it; "": not known
+    terms: Sequence[Terms] = ()
 
 
 class _Change(NamedTuple):
@@ -55,6 +57,7 @@ def take_over(ledger: Ledger, later: Later, context: Context) -> None:
     ledger.outbox.trim(later.projected_index)
     _take_intervals(ledger, later)
     _take_followers(ledger, later, context)
+    _take_terms(ledger, later, context)
     claims = sorted(later.claims, key=lambda each: each.applied_index)
     ledger.claims.update({key(each.node, each.id): each for each in claims if each.accepted})
     adjustments = sorted(later.adjustments, key=lambda each: each.applied_index)
@@ -101,13 +104,36 @@ def _take_followers(ledger: Ledger, later: Later, context: Context) -> None:
         if follower is None:
             follower = followers.add_later(name, row.joined_at if row else some[0].at_ms)
         past = follower.latest_outcomes()  # as many as it had turns, so before these change
+        missed = follower.missed
         if row is not None:
+            # The database does not know of a LEAVE during a ban. That of the backup counts for its ban alone.
+            follower.departed &= row.banned_until == follower.banned_until
             for field in FollowerRow.__struct_fields__:
                 setattr(follower, field, getattr(row, field))
         if name in later.bans:
             follower.banned_at = later.bans[name].begun_at
         _catch_up(follower, some, context)
         _take_turns(follower, later, past)
+        if follower.missed > missed and name in ledger.trails:
+            ledger.trails[name].last_miss = b""  # it is not the last one any more
+
+
+def _take_terms(ledger: Ledger, later: Later, context: Context) -> None:
+    """They count from the next interval on: one that stays open has begun before they were set.
+
+    The database may have a follower's terms but not yet its row. If they have a check, nobody will JOIN for
+    it."""
+    with_row = {each.id for each in later.followers}
+    for terms in sorted(later.terms, key=lambda each: (each.applied_index, each.node)):
+        follower, before = ledger.followers.by_id.get(terms.node), ledger.terms.of(terms.node)
+        if follower is None:
+            follower = ledger.followers.add_later(terms.node, context.at_ms)
+            follower.applied_index = context.index
+        if terms.check is not None and terms.check != before.check:  # FOLLOWER CHECK has admitted it
+            follower.departed = False
+            if follower.state == LEFT and follower.id not in with_row:
+                follower.state, follower.applied_index = ACTIVE, context.index
+        ledger.terms.put(terms)
 
 
 def _take_turns(follower: Follower, later: Later, past: Sequence[PastOutcome]) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
+from functools import lru_cache
+from operator import itemgetter
 from typing import Any
 
 import msgspec
@@ -46,6 +48,7 @@ _CERTIFICATES = {
     **dict.fromkeys((62, 64), "the certificate is for another name"),
 }
 _WITH_TIME = _TIMED | {Saw.WRONG_STATUS, Saw.NO_TEXT, Saw.STALLED, Saw.TIMEOUT}
+_node, _ms = itemgetter("node"), itemgetter("ms")
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -73,23 +76,22 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
         rows = []
         for node, finding in self.found.items():
             code, number, after_ms, took_ms = FINDING.unpack(finding)
-            saw = Saw(code) if code in _WORDS else Saw.NOTHING
-            words = (saw is Saw.BAD_CERTIFICATE and _CERTIFICATES.get(number)) or _WORDS[saw].format(number)
-            if node in self.cut_off and saw >= Saw.REFUSED:
-                words += " (not counted: it reached nothing)"
-            at = None if saw is Saw.NOTHING else self.opened_at + after_ms
-            took = took_ms if saw in _WITH_TIME else None
-            rows.append({"node": node, "at": at, "code": saw.name.lower(), "saw": words, "ms": took})
+            name, words = _described(code, number, node in self.cut_off)
+            at = None if name == "nothing" else self.opened_at + after_ms
+            took = took_ms if code in _WITH_TIME else None
+            rows.append({"node": node, "at": at, "code": name, "saw": words, "ms": took})
         return rows
 
-    def sentence(self) -> str:
-        """Such as "node 2: connection refused; 1 and 3: 200 in 84 to 91 ms"."""
+    def sentence(self, seen: Sequence[dict[str, Any]] = ()) -> str:
+        """Such as "node 2: connection refused; 1 and 3: 200 in 84 to 91 ms". seen: what seen() has returned,
+        if the caller has it."""
         groups: dict[str, list[dict[str, Any]]] = {}
-        for row in self.seen():
+        for row in seen or self.seen():
             groups.setdefault(row["saw"], []).append(row)
-        parts = [_said_by(rows) for rows in sorted(groups.values(), key=len)]
+        in_order = sorted(groups.values(), key=len)
+        parts = list(map(_said_by, in_order))
         if parts:
-            parts[0] = ("node " if min(map(len, groups.values())) == 1 else "nodes ") + parts[0]
+            parts[0] = ("node " if len(in_order[0]) == 1 else "nodes ") + parts[0]
         if self.excuse is not None:
             parts.append(f"excused: {self.excuse}")
         return "; ".join(parts)
@@ -98,14 +100,30 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
 _decode = msgspec.msgpack.Decoder(Why).decode
 
 
+@lru_cache(maxsize=1000)  # most findings are alike
+def _described(code: int, number: int, cut_off: bool) -> tuple[str, str]:
+    """A finding's name for programs, and its words."""
+    saw = Saw(code) if code in _WORDS else Saw.NOTHING
+    words = (saw is Saw.BAD_CERTIFICATE and _CERTIFICATES.get(number)) or _WORDS[saw].format(number)
+    if cut_off and saw >= Saw.REFUSED:
+        words += " (not counted: it reached nothing)"
+    return saw.name.lower(), words
+
+
 def _said_by(rows: Sequence[dict[str, Any]]) -> str:
     """What several nodes saw alike."""
-    *others, last = (str(row["node"]) for row in rows)
     words, _, remark = rows[0]["saw"].partition(" (not counted")
-    times = sorted({row["ms"] for row in rows} - {None})
-    if times:
-        words += f" in {times[0]} ms" if len(times) == 1 else f" in {times[0]} to {times[-1]} ms"
-    return f"{', '.join(others)}{' and ' if others else ''}{last}: {words}{_}{remark}"
+    if rows[0]["ms"] is not None:
+        times = sorted(map(_ms, rows))
+        words += f" in {times[0]} ms" if times[0] == times[-1] else f" in {times[0]} to {times[-1]} ms"
+    return f"{_listed(*map(_node, rows))}: {words}{_}{remark}"
+
+
+@lru_cache(maxsize=1000)
+def _listed(*nodes: int) -> str:
+    """Such as "1, 2 and 3"."""
+    *others, last = map(str, nodes)
+    return f"{', '.join(others)} and {last}" if others else last
 
 
 class Trail(msgspec.Struct, array_like=True, gc=False):

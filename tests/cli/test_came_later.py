@@ -11,6 +11,7 @@ import msgspec
 import pytest
 
 import super_node
+from cli.came_later import later_lines
 from cli.restore import Restored, RestoreError, restore
 from database.client import new_client
 from database.writer import LedgerWriter
@@ -94,6 +95,28 @@ def test_what_mongodb_knows_is_not_paid_again(lost: Lost) -> None:
     ]
     assert pay(lost, "2026-11") == paid
     assert pay(lost, "2026-12") == [["good", 7]]
+
+
+def test_a_backup_under_older_rules_gets_the_terms_that_came_with_newer_ones(lost: Lost) -> None:
+    lost.data("~RULES", 8)
+    lost.data("FOLLOWER", "CHECK", "web", "https://web.example/", "TEXT", "ready")
+    lost.data("FOLLOWER", "WEIGHT", "good", 4)
+    lost.project()
+    later = lost.restore().later
+    assert later is not None and (later.terms, later.joined) == (2, 1)
+    assert any("maintenance of 2 followers" in line for line in later_lines(later))
+    storage, machine = opened(lost.settings, 2)
+    storage.close()
+    assert machine.rules == 8 and machine.ledger.terms.latest == lost.data.machine.ledger.terms.latest
+    assert machine.applied_index > lost.data.machine.applied_index, "or MongoDB would refuse the next change"
+
+
+def test_without_terms_the_rules_stay_those_of_the_backup(lost: Lost) -> None:
+    lost.project()
+    lost.restore()
+    storage, machine = opened(lost.settings, 2)
+    storage.close()
+    assert machine.rules == 3
 
 
 def test_a_cluster_with_a_new_name_takes_all_over_but_not_the_database(lost: Lost) -> None:

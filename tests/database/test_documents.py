@@ -12,6 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from database.documents import (
+    COLLECTIONS,
     checkpoint_document,
     interval_document,
     reward_document,
@@ -23,7 +24,10 @@ from database.documents import (
 from ledger.claims import Adjustment, Claim
 from ledger.followers import FollowerRow
 from ledger.intervals import ClosedInterval
-from ledger.outbox import BanRow, DayRow, IntervalRow
+from ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow
+from ledger.terms import Away, Check, Terms
+from ledger.why import Why
+from tests.ledger.findings_support import findings
 
 AWARE: CodecOptions = CodecOptions(tz_aware=True)
 NOON = datetime(2026, 1, 2, 12, 0, 0, 7000, tzinfo=UTC)
@@ -67,6 +71,29 @@ def test_an_intervals_document_has_the_contracts_fields_and_key_order() -> None:
         "applied_index": 11,
     }  # fmt: skip
     assert list(document["_id"]) == ["interval", "node"]
+
+
+def test_a_tested_turn_says_which_node_saw_what_and_when() -> None:
+    why = Why(7, NOON_MS - 100, None, findings({"w1": "+r?"}).at(0), [])
+    row = ExplainedRow(7, "w1", NOON_MS, NOON_MS, NOON_MS, "excused", 0, 20, None, 2, 3, 11, why)
+    document = through_bson(interval_document(row))
+    assert document["why"] == "node 1: 200 in 84 ms; 2: connection refused; 3: no word"
+    assert document["seen"] == [
+        {"node": 1, "at": NOON, "code": "status", "saw": "200", "ms": 84},
+        {"node": 2, "at": to_date(NOON_MS + 100), "code": "refused", "saw": "connection refused", "ms": None},
+        {"node": 3, "at": None, "code": "nothing", "saw": "no word", "ms": None},
+    ]
+
+
+def test_a_terms_document_has_the_contracts_fields() -> None:
+    terms = Terms("w1", Check("tcp://a:1", within_ms=5), 3, (Away(NOON_MS, NOON_MS, "$disks"),), 12)
+    name, document = row_document(terms)
+    assert name == "terms" and name in COLLECTIONS
+    assert through_bson(document) == {
+        "_id": "w1", "node": "w1", "weight": 3, "applied_index": 12,
+        "check": {"url": "tcp://a:1", "status": None, "text": None, "within_ms": 5, "certificate_days": None},
+        "away": [{"from": NOON, "until": NOON, "reason": "$disks"}],
+    }  # fmt: skip
 
 
 def test_a_claims_document_has_the_contracts_fields() -> None:

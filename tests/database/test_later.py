@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from typing import Any
 from unittest.mock import patch
 
+import msgspec
 import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
@@ -21,6 +22,7 @@ from ledger.takeover import take_over
 from machine.machine import Machine
 from machine.rules import NEWEST
 from settings import DatabaseSettings
+from tests.ledger.findings_support import allow_maintenance, check, close, findings, last
 from tests.ledger.ledger_driver import execute
 from tests.ledger.test_properties import Run, steps
 from tests.support.ports import free_port
@@ -31,6 +33,7 @@ class Projected:
 
     def __init__(self, uri: str, client: Any) -> None:
         self.run = Run()
+        allow_maintenance(self.run.book)
         self.settings = DatabaseSettings(uri, "later")
         client.drop_database(self.settings.name)  # what the last one wrote
         self.chunks = 10**9  # so many more requests reach MongoDB
@@ -106,7 +109,14 @@ payouts = st.one_of(
     st.tuples(st.sampled_from(["REWARD UNDO", "REWARD PAYOUT"]), names, st.just(0)),
     st.tuples(st.just("REWARD PAID"), names),
 )
-sequences = st.lists(steps | payouts, max_size=60)
+owners = st.sampled_from(["a", "b", "e"])
+terms = st.one_of(
+    st.tuples(st.just("FOLLOWER CHECK"), owners, st.sampled_from(["tcp://a:1", "http://b/", "OFF"])),
+    st.tuples(st.just("FOLLOWER WEIGHT"), owners | st.just("node-1"), st.integers(1, 3)),
+    st.tuples(st.just("FOLLOWER AWAY"), owners, st.sampled_from(["now", "+700"]), st.just(600), st.just("x")),
+    st.tuples(st.just("FOLLOWER BACK"), owners),
+)
+sequences = st.lists(steps | payouts | terms, max_size=60)
 
 
 @few
@@ -129,6 +139,7 @@ def test_a_restored_ledger_is_as_the_lost_one_was(
         assert found.latest_outcomes() == each.latest_outcomes()
     assert restored.claims == lost.ledger.claims
     assert restored.adjustments == lost.ledger.adjustments
+    assert restored.terms.latest == lost.ledger.terms.latest
     assert restored.outbox.lag() == 0
     again = Context(10**6, 9, run.at_ms, NEWEST)
     for name, record in lost.ledger.payout_records.items():
@@ -196,6 +207,97 @@ def test_no_turn_is_paid_twice_wherever_the_pieces_of_a_close_are_cut(
     assert book.ledger.intervals.open is None and book.read("INTERVAL SHOW", 1)["answered"] == 12
     # What a close that came after the backup has not brought to MongoDB is lost, like all else.
     assert earned == {10} if before else earned <= {0, 10}
+
+
+@pytest.mark.parametrize("pieces_before", [0, 1])
+def test_terms_that_came_during_an_interval_count_from_the_next_one_on(
+    server: EmbeddedServer, client: Any, pieces_before: int
+) -> None:
+    """The backup is of an open interval, or of one between two pieces of its close."""
+    lost = Projected(server.uri, client)
+    book, seen = lost.run.book, {"a": "+++", "b": "+++", "c": "+++"}
+    check(book, "a", "b", "c")
+    book.ok("FOLLOWER WEIGHT", "a", 2)
+    book.open()
+    with patch("ledger.rewards.PIECE", 2):
+        if pieces_before:
+            book.close("node-1", "node-2", b"FOUND", msgspec.msgpack.encode(findings(seen)))
+        lost.project()
+        backup = lost.backup()
+        book.ok("FOLLOWER WEIGHT", "a", 5)
+        book.ok("FOLLOWER AWAY", "b", "now", 60, "new disks")
+        book.ok("FOLLOWER CHECK", "c", "OFF")
+        lost.project()
+        book.ledger, book.index = lost.restore(backup), book.index + 10
+        if pieces_before:
+            lost.do([("~PIECE", 1)] * 2)
+        else:
+            close(book, seen, "node-1", "node-2")
+    assert [last(book, name) for name in "abc"] == [("hit", 20), ("hit", 10), ("hit", 10)]
+    book.open()
+    close(book, seen, "node-1", "node-2")
+    assert [last(book, name) for name in "abc"] == [("hit", 50), ("excused", 0), ("missed", -5)]
+
+
+def test_a_newcomer_of_which_mongodb_has_no_row_yet_is_checked(server: EmbeddedServer, client: Any) -> None:
+    """Its row comes with its last change, which is in a later batch."""
+    lost = Projected(server.uri, client)
+    book = lost.run.book
+    lost.project()
+    backup = lost.backup()
+    check(book, "new")
+    book.open()
+    close(book, {"new": "+++"})
+    lost.project(1)
+    assert client[lost.settings.name]["rewards"].find_one({"_id": "new"}) is None
+    book.ledger, book.index, book.interval = lost.restore(backup), book.index + 10, 0
+    lost.project()
+    assert client[lost.settings.name]["rewards"].find_one({"_id": "new"})["state"] == "active"
+    book.open()
+    close(book, {"new": "+++"})
+    assert last(book, "new") == ("hit", 10)
+
+
+def test_a_leave_and_a_miss_of_the_backup_do_not_outlive_later_ones(
+    server: EmbeddedServer, client: Any
+) -> None:
+    lost = Projected(server.uri, client)
+    book = lost.run.book
+
+    def ban() -> None:
+        check(book, "a")
+        for _ in range(3):
+            book.open()
+            close(book, {"a": "rrr"}, "node-1", "node-2")
+        assert book.info("a")["state"] == "banned"
+
+    ban()
+    book.ok("FOLLOWER LEAVE", "a")
+    backup = lost.backup()
+    book.at_ms += 600_000
+    ban()
+    lost.project()
+    book.ledger, book.index = lost.restore(backup), book.index + 10
+    book.at_ms += 600_000
+    book.open()
+    assert (book.info("a")["state"], book.info("a")["last_miss"]) == ("active", None)
+
+
+def test_a_wiped_database_gets_all_terms_again(server: EmbeddedServer, client: Any) -> None:
+    lost = Projected(server.uri, client)
+    stored = client[lost.settings.name]["terms"]
+    check(lost.run.book, "a", "b")
+    lost.project()
+    older = stored.find_one({"_id": "a"})
+    lost.run.book.ok("FOLLOWER WEIGHT", "a", 3)
+    lost.project()
+    whole = list(stored.find().sort("_id"))
+    assert [each["weight"] for each in whole] == [3, 1]
+    stored.delete_many({})
+    stored.insert_one(older)
+    batch = lost.ledger.pull(1000, 0)
+    assert batch is not None and lost.writer.write_anew(batch.rewards, batch.rows) == 2
+    assert list(stored.find().sort("_id")) == whole
 
 
 @pytest.fixture(name="lost")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from ledger.findings import Findings, Saw, pack
+from ledger.terms import AwayRules
 from tests.ledger.ledger_driver import Driver
 
 # One letter for what each node saw, node 1 first.
@@ -53,3 +54,8 @@ def last(book: Driver, name: str) -> tuple[str, int]:
     """The outcome and the points of its last turn."""
     _, outcome, delta, *_ = book.info(name)["outcomes"][0]
     return outcome, delta
+
+
+def allow_maintenance(book: Driver) -> None:
+    """An hour a month."""
+    book.ok("~BUDGET", msgspec.json.encode(AwayRules(3600, "month", 0)))

@@ -28,6 +28,7 @@ from ledger.followers import FollowerRow
 from ledger.intervals import ClosedInterval
 from ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, PackedOutcome
 from ledger.policy import Long, Policy, Time
+from ledger.terms import Away, Check, Terms
 from ledger.why import Why
 from machine import snapshot
 from machine.rules import FIRST, NEWEST
@@ -107,7 +108,21 @@ def grows() -> dict[str, Fields]:
     """By format and version."""
     hello = [handshake.Hello, handshake.Welcome, handshake.Refused]
     return {
-        "new in MongoDB": {"payouts": in_mongodb(PayoutRow), "claims": {"payout": "str"}},
+        "new in MongoDB": {
+            "payouts": in_mongodb(PayoutRow),
+            "claims": {"payout": "str"},
+            "terms": in_mongodb(Terms),
+            "terms.check": in_mongodb(Check),
+            "terms.away": in_mongodb(Away),
+            "intervals": {"excuse": "str | None", "why": "str", "seen": "list"},
+            "intervals.seen": {
+                "node": "int",
+                "at": "date | None",
+                "code": "str",
+                "saw": "str",
+                "ms": "int | None",
+            },
+        },
         f"messages between nodes {handshake.PROTOCOL_VERSION}": structs([PeerMessage, *hello], defaults=True),
         confirmed.NAME: structs([confirmed.Confirmed], defaults=True),
         "entries of the log": structs(

@@ -641,6 +641,32 @@ new in MongoDB:
     applied_index: int64
   claims:
     payout: str
+  terms:
+    node: str
+    check: Check | None
+    weight: int
+    away: tuple[Away, ...]
+    applied_index: int64
+  terms.check:
+    url: str
+    status: int | None
+    text: str | None
+    within_ms: int | None
+    certificate_days: int | None
+  terms.away:
+    from: date
+    until: date
+    reason: str
+  intervals:
+    excuse: str | None
+    why: str
+    seen: list
+  intervals.seen:
+    node: int
+    at: date | None
+    code: str
+    saw: str
+    ms: int | None
 state in a snapshot 6: *id002
 confirmed.json:
   Confirmed:

@@ -198,14 +198,15 @@ class Records:
             found = self._in("intervals").find({"node": name, "interval": {"$lt": before}})
             documents = list(found.sort("interval", DESCENDING).limit(count))
             excused = [each["interval"] for each in documents if each["outcome"] == "excused"]
-            why = {
-                each["_id"]: each["excuse"] for each in self._in("summary").find({"_id": {"$in": excused}})
-            }
+            summaries = self._in("summary").find({"_id": {"$in": excused}})
+            excuses = {each["_id"]: each["excuse"] for each in summaries}
         return [
             {
                 **{field: plain(each[field]) for field in ("interval", "outcome", "delta", "closed_at")},
                 "balance": int(each["amount"]),
-                "excuse": why.get(each["interval"]),
+                "excuse": each.get("excuse", excuses.get(each["interval"])),
+                "why": each.get("why"),
+                "seen": plain(each.get("seen", [])),
             }
             for each in documents
         ]

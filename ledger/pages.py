@@ -12,8 +12,11 @@ import msgspec
 
 from commands import READ, Reply, Words, command
 from ledger.arguments import integer
+from ledger.intervals import ClosedInterval
+from ledger.outbox import DAY_MS
 from ledger.queries import follower_info, list_followers
 from ledger.state import Context, Ledger
+from ledger.terms import Terms
 from ledger.why import Trail
 
 _MOST = 1000  # of anything on a page
@@ -45,15 +48,25 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     info["next_turn_at"] = None if next_turn is None else context.at_ms + ledger.ms_until(next_turn, context)
     del info["outcomes"]
     history, trail = [], ledger.trails.get(follower.id) or Trail()
-    whys = trail.whys()
+    whys, terms = trail.whys(), ledger.terms.of(follower.id)
     for each in follower.latest_outcomes():
-        interval = closed.get(each.interval)
-        excuse = interval.excuse if interval is not None and each.outcome == "excused" else None
+        excuse = _excuse(terms, closed.get(each.interval)) if each.outcome == "excused" else None
         told: dict[str, Any] = {"excuse": excuse, "why": None, "seen": []}
         if why := whys.get(each.interval):
             told = {"excuse": why.excuse, "why": why.sentence(), "seen": why.seen()}
         history.append(each._asdict() | told)
+    if context.rules >= 8:
+        info["departed"], info["away_rules"] = follower.departed, ledger.terms.away_rules
+        info["was_away"] = [each.shown() for each in terms.away if 0 <= context.at_ms - each.until < DAY_MS]
     return _json(id=follower.id, **info, history=history, response_times=trail.last_day(context.at_ms))
+
+
+def _excuse(terms: Terms, interval: ClosedInterval | None) -> str | None:
+    """Of an excused turn whose Why is not kept."""
+    if interval is None:
+        return None
+    away = terms.away_between(interval.opened_at, interval.due_at)
+    return interval.excuse if away is None else away.excuse
 
 
 @_page("~INTERVALS before count", words=3, help="Closed intervals before this one, the newest first")

@@ -141,7 +141,7 @@ class Explainer:
         excuse = None if outcome != EXCUSED else NO_MAJORITY if found == EXCUSED else self._excuse
         seen, cut_off = {}, self._decided.cut_off
         if away := terms.away_in(interval):
-            excuse = f"maintenance: {away.reason}"
+            excuse = away.excuse
         elif place is not None:
             seen = self._decided.findings.at(place)
         elif terms.check is None:

@@ -60,6 +60,11 @@ class Away(msgspec.Struct, frozen=True, array_like=True, gc=False):
     until: Time
     reason: str
 
+    @property
+    def excuse(self) -> str:
+        """Of the turns that it touches."""
+        return f"maintenance: {self.reason}"
+
     def shown(self) -> dict[str, int | str]:
         """As FOLLOWER INFO has it."""
         return {"from": self.begins_at, "until": self.until, "reason": self.reason}

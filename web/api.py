@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import partial
@@ -144,8 +145,11 @@ def _told(problem: ReportError) -> str:
 
 
 def _without_address(text: str) -> Page:
+    """Also without the query of a check's URL, which may hold a secret."""
     shown = msgspec.json.decode(text)
     del shown["address"]
+    if check := shown.get("check"):
+        check["url"] = re.sub(r"\?.+", "?…", check["url"])
     return json_page(shown)
 
 

@@ -136,6 +136,15 @@ tests:
             exp_annotations:
               summary: "super-node: 25% of all turns are missed: is it the followers' fault?"
 
+  - name: most of the fleet is in a maintenance
+    interval: 1m
+    input_series:
+      - {series: 'supernode_turns_total{job="super-node", instance="a", outcome="hit"}', values: "0+3x30"}
+      - {series: 'supernode_turns_total{job="super-node", instance="a", outcome="missed"}', values: "0+1x30"}
+      - {series: 'supernode_turns_total{job="super-node", instance="a", outcome="excused"}', values: "0+96x30"}
+    alert_rule_test:
+      - {alertname: SuperNodeFleetMisses, eval_time: 20m}
+
   - name: MongoDB has been away since minute 2
     interval: 1m
     input_series:

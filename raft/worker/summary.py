@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from heapq import nlargest
 from itertools import chain
 from operator import attrgetter
@@ -11,7 +12,7 @@ import msgspec
 
 from clients.request import Request
 from commands import NODE, command
-from ledger.followers import ACTIVE, Follower
+from ledger.followers import ACTIVE, MEMBER, Follower
 from ledger.pages import closed_intervals
 from ledger.state import Ledger
 from machine.machine import Machine
@@ -32,6 +33,7 @@ class LedgerSummary:
         self._next = 0  # the first follower, in join order, that was not looked at
         self._richest: list[Follower] = []
         self._missing: list[Follower] = []  # turns
+        self._unreported: Counter[str] = Counter()  # see _without_report
 
     def take(self, request: Request, _now: float) -> None:
         """Someone asks. All who do before the last follower was looked at get one answer."""
@@ -48,11 +50,12 @@ class LedgerSummary:
         self._richest = _most("balance", chain(self._richest, piece))
         missing = [each for each in piece if each.misses_in_row and each.state == ACTIVE]
         self._missing = _most("misses_in_row", chain(self._missing, missing))
+        self._unreported.update(_without_report(ledger, piece))
         if self._next < len(followers):
             return True
-        reply = summary(ledger, self._richest, self._missing)
+        reply = summary(ledger, self._richest, self._missing, self._unreported)
         asked, self._asked = self._asked, []
-        self._next, self._richest, self._missing = 0, [], []
+        self._next, self._richest, self._missing, self._unreported = 0, [], [], Counter()
         for request in asked:
             request.answer([reply])
         return False
@@ -62,11 +65,29 @@ def _most(field: str, followers: Iterable[Follower]) -> list[Follower]:
     return nlargest(SHOWN, followers, key=attrgetter(field))
 
 
+def _without_report(ledger: Ledger, followers: Iterable[Follower]) -> Iterator[str]:
+    """What decides their turns in the open interval that have no report and need none: tested, or away."""
+    interval, terms = ledger.intervals.open, ledger.terms
+    if interval is None:
+        return
+    for each in [each for each in followers if each.id in terms.latest or each.kind == MEMBER]:
+        dealt = each.id in interval.turns or each.judged_interval == interval.number
+        has_turn = dealt or (each.state == ACTIVE and each.next_turn == interval.number)
+        if has_turn and interval.turns.get(each.id) is None:
+            its = terms.in_force(each.id)
+            if its.away_in(interval):
+                yield "away"
+            elif its.check is not None or each.kind == MEMBER:
+                yield "tested"
+
+
 _help = "Sums up this node's ledger, in JSON"
 command("~LEDGER", NODE, on=LedgerSummary, words=1, group="internal", help=_help)(LedgerSummary.take)
 
 
-def summary(ledger: Ledger, richest: list[Follower], missing: list[Follower]) -> bytes:
+def summary(
+    ledger: Ledger, richest: list[Follower], missing: list[Follower], unreported: Counter[str]
+) -> bytes:
     """The parts of /api/v1/overview that tell of the ledger."""
     interval, policy, counts = ledger.intervals.open, ledger.policy, ledger.followers.counts
     threshold = policy.ban_threshold if policy is not None else 0
@@ -78,6 +99,8 @@ def summary(ledger: Ledger, richest: list[Follower], missing: list[Follower]) ->
             "due_at": interval.due_at,
             "expected": ledger.intervals.expected,
             "answered": interval.answered,
+            "tested": unreported["tested"],
+            "away": unreported["away"],
         }
     close = [
         {"id": each.id, "misses_in_row": each.misses_in_row, "ban_threshold": threshold}

@@ -13,6 +13,7 @@ from database.documents import ensure_indexes
 from database.report import DAY, Line, Records, ReportError, midnight, to_csv, total
 from database.writer import LedgerWriter
 from settings import DatabaseSettings
+from tests.ledger.findings_support import allow_maintenance
 from tests.ledger.ledger_driver import Driver
 from tests.support.ports import free_port
 
@@ -85,6 +86,29 @@ def test_a_period_is_the_difference_of_two_days(story: Story, records: Records) 
     assert records.has_all_until(days[4]) and not records.has_all_until(days[4] + DAY)
     until = records.written_until()
     assert until is not None and until.timestamp() * 1000 == story.book.at_ms
+
+
+def test_weights_count_in_points_and_maintenance_does_not_lower_the_uptime(
+    story: Story, records: Records
+) -> None:
+    book, day = story.book, TODAY - DAY
+    story.day(day - DAY, rounds=1)
+    book.join("heavy", "mended", "away")
+    allow_maintenance(book)
+    book.ok("FOLLOWER WEIGHT", "heavy", 7)
+    story.day(day - DAY, "heavy", "mended", "away")
+    begin_ms = int(day.timestamp() * 1000) + 3 * HOUR_MS
+    book.ok("FOLLOWER AWAY", "mended", begin_ms, 12, "new disks")
+    book.ok("FOLLOWER AWAY", "away", begin_ms, 60, "moving")
+    story.day(day, "heavy", rounds=6)
+    for answering in ("heavy", "node-1"):
+        book.round("node-1", "mended", answering)
+    story.write()
+    found = {line.follower: line for line in records.lines(day, TODAY)}
+    assert found["heavy"] == Line("heavy", 8, 7, 1, 0, 0, 87.5, 280, 490, 35, 0, 0, 735)
+    assert found["mended"] == Line("mended", 8, 2, 0, 6, 0, 100.0, 40, 20, 0, 0, 0, 60)
+    assert found["away"] == Line("away", 8, 0, 0, 8, 0, None, 40, 0, 0, 0, 0, 40)
+    assert dict(book.do("REWARD PAYOUT", "x", 0)[2])["heavy"] == 735  # type: ignore[index, call-overload, arg-type]
 
 
 def test_an_owner_sees_today_and_the_last_days(story: Story, records: Records) -> None:

@@ -20,6 +20,7 @@ from hypothesis import settings as how
 from msgspec.structs import replace
 from schemathesis.generation import GenerationMode
 
+from ledger.findings import Saw
 from raft import RaftNode
 from security.tls import node_name
 from settings import SecuritySettings, TlsSettings, load_settings
@@ -110,6 +111,35 @@ def test_the_overview_sums_up_the_ledger(node: RaftNode) -> None:
     numbers = [each["interval"] for each in shown["intervals"]]
     assert numbers == sorted(numbers) and len(numbers) <= 60
     assert [each["id"] for each in get(node, "members")[1]["members"]] == [1]
+
+
+def test_a_checked_follower_is_as_described(node: RaftNode) -> None:
+    """Its service is this node's own HTTP port, which checks.networks does not allow."""
+    url = f"http://127.0.0.1:{node.member.http_port}/health/live"
+    through(
+        node,
+        ("FOLLOWER", "CHECK", "web", f"{url}?token=hunter2", "WITHIN", "50"),
+        ("FOLLOWER", "AWAY", "web", "+3600", "60", "new disks"),
+    )
+    try:
+        eventually(lambda: get(node, "turns/web")[1]["turns"], "a turn in MongoDB", 20)
+        shown = get(node, "followers/web")[1]
+        assert (
+            shown["check"]["url"] == f"{url}?…"
+            and shown["seen"]
+            and shown["away"]
+            and shown["response_times"]
+        )
+        address = f"http://{node.member.host}:{node.member.http_port}/api/v1"
+        described = get(node, "openapi.json")[1]["components"]["schemas"]
+        assert shown.keys() - described["Follower"]["properties"].keys() == {"updated_at", "applied_index"}
+        schema = schemathesis.openapi.from_url(f"{address}/openapi.json")
+        for path in ("/followers/{id}", "/turns/{id}"):
+            schema[path]["GET"].Case(path_parameters={"id": "web"}).call_and_validate(base_url=address)
+        codes = described["Seen"]["items"]["properties"]["code"]["description"]
+        assert {each.name.lower() for each in Saw} <= set(re.findall(r"\w+", codes))
+    finally:
+        through(node, ("FOLLOWER", "LEAVE", "web"))
 
 
 def test_the_description_is_true(node: RaftNode) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
@@ -13,7 +13,10 @@ import pytest
 from playwright.sync_api import Browser, Page, Request, Route, expect, sync_playwright
 
 from ledger.rewards import FEWEST_TURNS
+from ledger.why import KEPT_TURNS
 from tests.conftest import require_tool
+from tests.ledger.findings_support import allow_maintenance, judge
+from tests.ledger.ledger_driver import Driver
 from tests.support.cluster import running
 from tests.support.followers import join
 
@@ -321,6 +324,119 @@ def test_an_owner_asks_for_earlier_turns(page: Page) -> None:
         "These are all that are kept. Of earlier turns only missed and excused ones are kept."
     )
     expect(page.locator("#reasons li").last).to_contain_text("1 turn missed")
+
+
+def checked() -> Driver:
+    """A ledger in which `web` has a check and the weight 3."""
+    book = Driver()
+    book.take_office("node-1", "node-2")
+    allow_maintenance(book)
+    book.ok("FOLLOWER CHECK", "web", f"https://web.example/{LONG}<b>", "TEXT", EVIL, "WITHIN", 150, "CERT", 7)
+    book.ok("FOLLOWER WEIGHT", "web", 3)
+    return book
+
+
+def visit(page: Page, book: Driver, name: str, turns: Sequence[dict[str, Any]] = ()) -> None:
+    """A follower's page, at the ledger's time. turns: what MongoDB has."""
+    shown = json.loads(book.read("~FOLLOWER", name))
+    page.unroute_all()
+    serve(page, lambda path: {"turns": turns} if path.startswith("turns/") else shown)
+    page.clock.set_fixed_time(book.at_ms / 1000)
+    page.goto(f"{NODE}/f/{name}")
+
+
+def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
+    book = checked()
+    book.ok("FOLLOWER AWAY", "web", "+4", 1, EVIL)
+    book.ok("FOLLOWER AWAY", "web", "+9000", 1799, "new disks")
+    for seen in ("+++", "55+", "???", "+t?", "+++"):
+        judge(book, web=seen)
+    page.set_viewport_size({"width": 360, "height": 640})
+    visit(page, book, "web")
+    expect(page.locator("#check")).to_have_text(
+        f"https://web.example/{LONG}<b> has to answer with a status from 200 to 299 and the text “{EVIL}” "
+        "within 150 ms. Its certificate has to be valid for 7 more days."
+    )
+    expect(page.locator("#last-miss")).to_contain_text(
+        "(node 3: 200 in 84 ms; 1 and 2: wrong status 500 in 84 ms)"
+    )
+    expect(page.locator("#reasons li")).to_contain_text(
+        ["excused: too few nodes", f"excused: maintenance: {EVIL}", "500 in 84 ms). −15 points"]
+    )
+    expect(page.locator("#findings tbody tr").nth(1).locator("td")).to_have_text(
+        [
+            re.compile(r"^200 in 84 ms\d\d:.* GMT\+9$"),
+            re.compile(r"^no answer in 84 ms \(not counted"),
+            "no word",
+        ]
+    )
+    expect(page.locator("#away li")).to_contain_text(["Was away", "Will be away"])
+    expect(page.locator("#budget")).to_contain_text("Left this month (UTC): 30 minutes of 1 hour.")
+    expect(page.locator("#rules")).to_contain_text(
+        "weight is 3. An answer in time earns 30 points; a missed turn costs 15."
+    )
+    picture = page.get_by_role("img", name="4 turns tested, 1 missed; mean 84 ms")
+    assert [picture.locator(part).count() for part in (".missed", ".away", ".limit")] == [1, 1, 1]
+    expect(page.locator(".scale span")).to_have_text(["200 ms", "100 ms", "0 ms"])
+    assert float(picture.locator(".limit").get_attribute("y1") or 0) == 25
+    assert page.locator("img, b").count() == 0
+    assert page.evaluate("document.documentElement.scrollWidth") <= 360
+
+
+def test_mongodb_explains_the_turns_that_the_ledger_does_not(page: Page) -> None:
+    book = checked()
+    judge(book, web="555")
+    stored = json.loads(book.read("~FOLLOWER", "web"))["history"]
+    for _ in range(KEPT_TURNS):
+        judge(book, web="+++")
+    visit(page, book, "web", stored)
+    expect(page.locator("#reasons")).to_contain_text("1 turn missed (nodes 1, 2 and 3: wrong status 500")
+
+
+def test_nobody_is_told_to_join_who_has_no_program(page: Page) -> None:
+    book = checked()
+    book.ok("FOLLOWER AWAY", "web", "now", 2, "new disks")
+    visit(page, book, "web")
+    expect(page.get_by_role("status")).to_contain_text("In maintenance until")
+    for _ in range(4):
+        judge(book, web="rrr")
+    for name in ("web", "node-2"):
+        visit(page, book, name)
+        expect(page.locator("#seen")).to_contain_text("The ban ends by itself in 10 minutes.")
+        assert not re.search("join|of version", page.locator("body").inner_text())
+    book.ok("FOLLOWER LEAVE", "web")
+    visit(page, book, "web")
+    expect(page.locator("#next")).to_have_text("No turn until an admin sets its check again")
+
+
+def test_a_page_under_older_rules_has_neither_tests_nor_maintenance(page: Page) -> None:
+    book = Driver()
+    book.rules = 7
+    book.take_office("node-1")
+    book.round()
+    visit(page, book, "node-1")
+    expect(page.locator("#rules")).to_contain_text("The leader pings it")
+    expect(page.locator("#reasons")).to_contain_text("1 turn missed: it did not answer pings")
+    assert not page.locator("#tests").is_visible() and not page.locator("#maintenance").is_visible()
+
+
+@pytest.mark.parametrize(
+    ("turns", "told"),
+    [
+        ({}, ": 3 of 12 have answered"),
+        ({"tested": 6, "away": 2}, ": 3 of 4 have answered, 6 being tested, 2 in maintenance"),
+        ({"tested": 12, "answered": 0}, ": 12 being tested"),
+    ],
+)
+def test_services_that_are_being_tested_do_not_look_dead(
+    page: Page, turns: dict[str, int], told: str
+) -> None:
+    shown = overview()
+    shown["interval"] |= turns
+    serve(page, lambda path: shown)
+    page.goto(NODE)
+    expect(page.locator("#interval")).to_have_text(re.compile(f"{told}$"))
+    expect(page.locator("#intervals title")).to_contain_text("Excused: in a maintenance, or")
 
 
 def test_follows_a_failover_and_finds_a_follower(page: Page, tmp_path: Path) -> None:

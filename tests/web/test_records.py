@@ -18,6 +18,7 @@ from database.report import DAY, Records, ReportError
 from settings import DatabaseSettings
 from status.meter import Meter
 from tests.database.test_report import TODAY, Story
+from tests.ledger.findings_support import allow_maintenance, check, judge
 from tests.support.mongodb import new_server
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
@@ -128,6 +129,29 @@ def test_all_turns_of_a_follower_page_by_page(server: Any, client: Any, name: st
         found += page["turns"]
         query = page["before"] and f"count=2&before={page['before']}"
     assert found == told
+
+
+def test_mongodb_says_why_of_the_turns_for_which_the_ledger_does_not(
+    server: Any, client: Any, name: str
+) -> None:
+    story = Story(client, name)
+    book = story.book
+    story.day(TODAY, rounds=1)
+    check(book, "a")
+    allow_maintenance(book)
+    book.ok("FOLLOWER AWAY", "a", "now", 1, "new disks")
+    for seen in ("???", "rr+", "+??", *["+r+"] * 9):
+        judge(book, a=seen)
+    story.write()
+    told = json.loads(book.read("~FOLLOWER", "a"))["history"]
+    found = json.loads(ask(server.uri, name, "turns/a").body)["turns"]
+    assert found[:10] == told[:10] and all(each["why"] for each in found)
+    assert told[10]["why"] is None and [each["code"] for each in found[10]["seen"]] == [
+        "refused",
+        "refused",
+        "status",
+    ]
+    assert told[11]["excuse"] == found[11]["excuse"] == "maintenance: new disks"
 
 
 def test_without_mongodb_a_page_says_so(name: str) -> None:

@@ -2,6 +2,7 @@
 
 import { ask, keepAsking } from "./asking.js";
 import { element, show } from "./elements.js";
+import { awayNow, drawFindings, drawMaintenance, drawTests } from "./terms.js";
 import { ago, change, count, duration, number, time } from "./words.js";
 
 const id = decodeURIComponent(location.pathname.split("/").pop());
@@ -9,19 +10,22 @@ const POINTS = {
   Balance: "balance", Earned: "earned", Penalties: "penalties", Adjusted: "adjusted", Claimed: "claimed",
 };
 const PERIODS = { 1: "Today (UTC)", 7: "7 days", 30: "30 days" };
-const SHOWN = 10; // on record
+const SHOWN = 10; // on record, and of what the nodes saw
 const PAGE = 100; // turns
+const RECORD_MS = 30_000; // MongoDB is asked so often
+const MOST_POINTS = 1e9; // of a turn, whatever the weight
 
 let latestAt = 0; // when the last answer came; 0: none has
 let latest = {}; // what the ledger says of the follower
 let turns = []; // newest first: those that the ledger keeps, behind them earlier ones
 let earlier = 0; // how many of those were asked for, at most
 let periods = []; // what MongoDB says of PERIODS
+let explainedAt = 0; // when MongoDB was last asked why the turns ended as they did
 
 document.title = `${id} – super node`;
 show("place", id);
 keepAsking(() => `followers/${encodeURIComponent(id)}`, 5000, draw, drawSilence);
-keepAsking(() => `records/${encodeURIComponent(id)}`, 30000, drawRecord, () => {});
+keepAsking(() => `records/${encodeURIComponent(id)}`, RECORD_MS, drawRecord, () => {});
 
 function draw(follower) {
   latestAt = Date.now();
@@ -34,20 +38,39 @@ function draw(follower) {
   drawPoints();
   show("next", nextTurn(follower));
   drawTurns();
-  show("rules", rules(follower.policy).map((rule) => element("li", {}, rule)));
+  drawTests(follower);
+  drawMaintenance(follower);
+  show("rules", rules(follower).filter(Boolean).map((rule) => element("li", {}, rule)));
+  explain();
+}
+
+/** The ledger keeps what the nodes saw for fewer turns than it keeps outcomes: MongoDB has it for the others. */
+async function explain() {
+  const tested = latest.check || latest.response_times?.length;
+  if (!tested || turns.every(({ why }) => why) || Date.now() - explainedAt < RECORD_MS) return;
+  explainedAt = Date.now();
+  const page = await ask(`turns/${encodeURIComponent(id)}?count=${PAGE}`, 10_000).catch(() => ({ turns: [] }));
+  turns = explained(turns, page.turns);
+  drawTurns();
+}
+
+/** These turns; for one that does not say why, the same of the others, if that does. */
+function explained(some, others) {
+  return some.map((turn) => turn.why ? turn : others.find(({ interval, why }) => why && interval === turn.interval) ?? turn);
 }
 
 /** history, and behind it the known turns that are older. After a gap between both they are forgotten. */
 function joined(history, known) {
   if (!history.some(({ interval }) => interval === known[0]?.interval)) earlier = 0;
   const older = known.filter(({ interval }) => interval < history.at(-1)?.interval);
-  return [...history, ...older].slice(0, history.length + earlier);
+  return [...explained(history, known), ...older].slice(0, history.length + earlier);
 }
 
 function drawTurns() {
   show("turns", [...turns].reverse().map(square));
-  const reasons = silences(turns).map((period) => reason(period, latest.kind));
+  const reasons = silences(turns).map((period) => reason(period, latest));
   show("reasons", reasons.length ? reasons : element("li", { class: "none" }, "It answered all of them."));
+  drawFindings(earlier ? turns : turns.slice(0, SHOWN));
 }
 
 document.getElementById("more").addEventListener("click", async () => {
@@ -65,8 +88,8 @@ document.getElementById("more").addEventListener("click", async () => {
 function drawPoints() {
   show("points",
     Object.entries(POINTS).map(([name, field]) => point(name, number(latest[field]))),
-    periods.map(({ days, points, turns, answered }) =>
-      point(PERIODS[days], change(points), `${number(answered)} of ${count(turns, "turn")} answered`)));
+    periods.map(({ days, points, turns, answered, excused }) =>
+      point(PERIODS[days], change(points), `${number(answered)} of ${count(turns, "turn")} answered, ${number(excused)} excused`)));
 }
 
 function point(name, value, title) {
@@ -110,13 +133,19 @@ function drawSilence(error) {
 }
 
 /** How the follower stands: a level, which gives the colour, a sentence, and what comes next. */
-function standing({ state, banned_until, ban_reason, misses_in_row: misses, misses_to_ban: left }) {
-  if (state === "left") return ["unknown", "Has left", "It has no turns until it joins again."];
+function standing(follower) {
+  const { state, banned_until, ban_reason, misses_in_row: misses, misses_to_ban: left } = follower;
+  if (state === "left") return ["unknown", "Has left", `It has no turns until ${comeback(follower)}.`];
   if (state === "banned") {
     const seconds = Math.ceil((banned_until - Date.now()) / 1000);
-    const next = `It may join again ${seconds > 0 ? `in ${duration(seconds)}` : "now"}.`;
+    const when = seconds > 0 ? `in ${duration(seconds)}` : "now";
+    const next = !isTested(follower) ? `It may join again ${when}.`
+      : follower.departed ? `It has left, and has no turns until ${comeback(follower)}.`
+      : `The ban ends by itself ${seconds > 0 ? when : "with the next interval"}.`;
     return ["critical", `Banned until ${time(banned_until)}, because ${cause(ban_reason)}`, next];
   }
+  const away = awayNow(follower);
+  if (away) return ["ok", `In maintenance until ${time(away.until)}`, `Reason: “${away.reason}”.`];
   const more = misses ? "more " : "";
   const next = `${count(left, `${more}miss`, `${more}misses`)} in a row would bring a ban.`;
   if (!misses) return ["ok", "Active", next];
@@ -124,55 +153,81 @@ function standing({ state, banned_until, ban_reason, misses_in_row: misses, miss
   return [misses >= left ? "warning" : "ok", `Active, but it missed its last ${turns}`, next];
 }
 
-function nextTurn({ state, turn, next_turn, next_turn_at }) {
-  if (state !== "active") return "No turn until it joins again";
+/** Whether the nodes' tests decide its turns, not its reports. */
+function isTested({ kind, check }) {
+  return kind === "member" || Boolean(check);
+}
+
+/** What gives a follower that is not active turns again. */
+function comeback(follower) {
+  if (!isTested(follower)) return "it joins again";
+  if (follower.state === "banned" && !follower.departed) return "its ban is over";
+  return follower.check ? "an admin sets its check again" : "it is a member of the cluster again";
+}
+
+function nextTurn(follower) {
+  const { state, turn, next_turn, next_turn_at } = follower;
+  if (state !== "active") return `No turn until ${comeback(follower)}`;
+  if (turn !== null && (isTested(follower) || awayNow(follower))) return `It has a turn in interval ${turn}, which is open`;
   if (turn !== null) return `Interval ${turn} waits for its answer now`;
   return `Next turn: interval ${next_turn}, at ${time(next_turn_at)}`;
 }
 
-function square({ interval, outcome, delta, closed_at }) {
+function square({ interval, outcome, delta, closed_at, why }) {
   const what = outcome === "hit" ? "answered" : outcome;
-  const title = `Interval ${interval}, ${time(closed_at)}: ${what}, ${change(delta)}`;
+  const title = `Interval ${interval}, ${time(closed_at)}: ${what}, ${change(delta)}${why ? `; ${why}` : ""}`;
   return element("li", { class: outcome, title }, element("span", { class: "unseen" }, title));
 }
 
-/** The turns without an answer, newest first; those that followed each other with the same outcome are one silence. */
+/** The turns without an answer, newest first; those that followed each other and ended alike are one silence. */
 function silences(history) {
   const found = [];
+  const ending = ({ outcome, excuse, seen = [] }) =>
+    JSON.stringify([outcome, excuse, outcome === "missed" && seen.map(({ saw }) => saw)]);
   history.forEach((turn, n) => {
     if (turn.outcome === "hit") return;
-    const { interval, outcome, excuse } = history[n - 1] ?? {};
-    const follows = interval - turn.interval <= latest.policy.turn_every;
-    if (follows && outcome === turn.outcome && excuse === turn.excuse) found.at(-1).push(turn);
+    const follows = n > 0 && history[n - 1].interval - turn.interval <= latest.policy.turn_every;
+    if (follows && ending(history[n - 1]) === ending(turn)) found.at(-1).push(turn);
     else found.push([turn]);
   });
   return found;
 }
 
-function reason(period, kind) {
+function reason(period, { kind, check }) {
   const [newest, oldest] = [period[0], period.at(-1)];
   const from = newest === oldest ? "" : `${time(oldest.closed_at)} to `;
   const lost = period.reduce((sum, turn) => sum + turn.delta, 0);
-  const silence = kind === "member" ? "it did not answer pings" : "no answer came before the interval ended";
+  const silence = kind === "member" ? "it did not answer pings"
+    : `no ${check ? "right " : ""}answer came before the interval ended`;
   const why = newest.outcome === "missed"
-    ? `missed: ${silence}. ${change(lost)} points.`
+    ? `missed${newest.why ? ` (${newest.why})` : `: ${silence}`}. ${change(lost)} points.`
     : `excused: ${newest.excuse ?? "it was nobody's fault"}. Nothing earned, nothing lost.`;
   return element("li", {},
     element("time", {}, from + time(newest.closed_at)),
     element("span", {}, `${count(period.length, "turn")} ${why}`));
 }
 
-function rules(policy) {
+function rules(follower) {
+  const { policy, kind, check, weight = 1 } = follower;
   const { interval_ms, turn_every, reward, penalty, ban_threshold, ban_cooldown_s, max_spam } = policy;
+  const [earned, lost] = [reward, penalty].map((points) => Math.min(points * weight, MOST_POINTS));
+  const byMajority = "weight" in follower; // under older rules the leader alone judges a member
   return [
     `A follower has a turn every ${duration(interval_ms * turn_every / 1000)}.`,
-    `An answer in time earns ${count(reward, "point")}; a missed turn costs ${number(penalty)}.`,
+    check && "Each voting node tests it once in a turn, and the majority of those that could test decides. " +
+      "If too few could, or they are split, the turn is excused. It needs no program of its own.",
+    kind === "member" && (byMajority
+      ? "The other nodes ping it in each turn. A majority decides, in which it has a voice itself if any node reaches it."
+      : "The leader pings it in each turn."),
+    (weight === 1 ? "" : `Its weight is ${number(weight)}. `) +
+      `An answer in time earns ${count(earned, "point")}; a missed turn costs ${number(lost)}.`,
     "A missed turn is excused if the leader changed, if most nodes were away, or if more than " +
       `${policy.excuse_above_percent}% of at least 10 turns were missed in the same interval.`,
     `A follower excused ${count(ban_threshold, "time")} in a row because others missed the turn too counts as gone: ` +
       "from then on its misses cost points.",
-    `${count(ban_threshold, "missed turn")} in a row bring a ban of ${duration(ban_cooldown_s)}; ` +
-      `so do ${count(max_spam, "answer")} out of turn.`,
-    `Followers have to be of version ${[policy.follower_version].flat().join(" or ")}.`,
+    `${count(ban_threshold, "missed turn")} in a row bring a ban of ${duration(ban_cooldown_s)}` +
+      (isTested(follower) ? ", which ends by itself." : `; so do ${count(max_spam, "answer")} out of turn.`),
+    check && `If it sends reports too, ${count(max_spam, "report")} out of turn bring a ban.`,
+    !isTested(follower) && `Followers have to be of version ${[policy.follower_version].flat().join(" or ")}.`,
   ];
 }

@@ -89,11 +89,20 @@ function state({ role, heard_s }) {
 }
 
 function drawIntervals({ interval, intervals, ledger_age_s: age }) {
-  const answers = interval && `${number(interval.answered)} of ${number(interval.expected)} have answered`;
   show("interval",
-    interval && `Interval ${interval.interval}, open until ${time(interval.due_at)}: ${answers}`,
+    interval && `Interval ${interval.interval}, open until ${time(interval.due_at)}: ${progress(interval)}`,
     age > 5 && ` (${duration(Math.round(age))} ago)`);
   show("intervals", intervalStrip(intervals));
+}
+
+/** Turns that need no report are decided when the interval closes. */
+function progress({ expected, answered, tested = 0, away = 0 }) {
+  const reporting = Math.max(answered, expected - tested - away);
+  return [
+    (reporting > 0 || !expected) && `${number(answered)} of ${number(reporting)} have answered`,
+    tested > 0 && `${number(tested)} being tested`,
+    away > 0 && `${number(away)} in maintenance`,
+  ].filter(Boolean).join(", ");
 }
 
 function drawFleet({ active, banned, left, close_to_ban, top }) {

@@ -36,6 +36,12 @@ export function duration(seconds) {
   return count(seconds < 10 ? Math.round(seconds * 10) / 10 : Math.round(seconds), "second");
 }
 
+/** 8 hours, 1 hour 30 minutes, 45 seconds: not rounded. */
+export function length(seconds) {
+  const parts = { hour: Math.floor(seconds / 3600), minute: Math.floor(seconds / 60) % 60, second: seconds % 60 };
+  return Object.entries(parts).filter(([, n]) => n).map(([unit, n]) => count(n, unit)).join(" ") || "nothing";
+}
+
 /** 1.5 GB */
 export function bytes(value) {
   if (value === null || value === undefined) return UNKNOWN;

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import TypeVar
 
@@ -133,7 +134,7 @@ def site(data: bytes) -> None:
 def _replied(words: Words) -> Reply:
     ledger = MACHINE.ledger
     if words == [b"~LEDGER"]:
-        return summary(ledger, ledger.followers.in_order, [])
+        return summary(ledger, ledger.followers.in_order, [], Counter())
     return MACHINE.read(words, samples.START_MS)
 
 

@@ -10,6 +10,8 @@ import pytest
 from clients.request import Request
 from machine.machine import Machine
 from raft.worker.summary import LEAST_LOOKED_AT, SHOWN, LedgerSummary
+from tests.ledger.findings_support import allow_maintenance, check
+from tests.ledger.ledger_driver import Driver
 from tests.support.policy import START_MS, members_json, policy_json
 
 
@@ -71,3 +73,22 @@ def test_a_snapshot_tells_of_the_intervals_too(machine: Machine) -> None:
         pass
     assert [each["missed"] for each in answer[0]["intervals"]] == [1, 1]
     assert [each["hit"] for each in answer[0]["intervals"]] == [1200, 1200]
+
+
+def test_turns_that_need_no_report_are_counted_apart() -> None:
+    book = Driver()
+    book.take_office("node-1")
+    book.join("silent", "quick", "resting")
+    check(book, "web", "talking", "mended", "gone")
+    allow_maintenance(book)
+    for name in ("resting", "mended"):
+        book.ok("FOLLOWER AWAY", name, "now", 60, "new disks")
+    book.ok("FOLLOWER LEAVE", "gone")
+    book.open()
+    check(book, "silent", "late")  # from the next interval on
+    book.report("quick", "talking")
+    summary = LedgerSummary(book.machine())
+    for _ in range(2):
+        answer = asked(summary)
+        summary.advance()
+        assert {"expected": 7, "answered": 2, "tested": 2, "away": 2}.items() <= answer[0]["interval"].items()

@@ -1,0 +1,74 @@
+// The parts of a follower's page that tell of its check, of what the nodes saw, and of its maintenance.
+
+import { responseChart } from "./charts.js";
+import { element, show } from "./elements.js";
+import { change, count, length, number, time } from "./words.js";
+
+const PASSED = ["status", "connected", "pong"];
+const UNTESTED = ["nothing", "forbidden", "busy"];
+
+/** The maintenance that is under way, if any. */
+export function awayNow({ away = [] }) {
+  return away.find(({ from, until }) => from <= Date.now() && Date.now() < until);
+}
+
+export function drawTests(follower) {
+  const { kind, check, policy, history, last_miss: miss, response_times: points = [] } = follower;
+  document.getElementById("tests").hidden = !check && !points.length;
+  show("check", check ? checked(check) : kind === "member" ? "The other nodes ping it." : "It has no check now.");
+  const missedSince = history.some(({ interval, outcome }) => outcome === "missed" && interval > miss?.interval);
+  show("last-miss", miss && !missedSince && `Last miss: interval ${miss.interval}, ${time(miss.at)} (${miss.why}).`);
+  const away = [...follower.was_away ?? [], ...follower.away ?? []].filter(({ from }) => from < Date.now());
+  const turnMs = policy.interval_ms * policy.turn_every;
+  show("times", points.length > 0 && responseChart(points, turnMs, away, check?.within_ms));
+}
+
+function checked({ url, status, text, within_ms, certificate_days }) {
+  const wanted = [
+    /^tcp/i.test(url) ? "take a connection" : `answer with ${status ? `status ${status}` : "a status from 200 to 299"}`,
+    text && ` and the text “${text}”`,
+    within_ms && ` within ${number(within_ms, " ms")}`,
+    ".",
+    certificate_days && ` Its certificate has to be valid for ${count(certificate_days, "more day")}.`,
+  ];
+  return [element("code", {}, url), " has to ", wanted];
+}
+
+/** A row for each of these turns that the nodes have tested, and a column for each node. */
+export function drawFindings(turns) {
+  const tested = turns.filter(({ seen }) => seen?.length);
+  const nodes = [...new Set(tested.flatMap(({ seen }) => seen.map(({ node }) => node)))].sort((one, other) => one - other);
+  const row = ({ interval, outcome, delta, seen }) => element("tr", {},
+    element("th", { scope: "row" }, `${outcome === "hit" ? "answered" : outcome}, ${change(delta)}`,
+      element("small", {}, `interval ${interval}`)),
+    nodes.map((node) => element("td", { "data-label": `Node ${node}` }, finding(seen.find((each) => each.node === node)))));
+  const heads = ["Turn", ...nodes.map((node) => `Node ${node}`)].map((name) => element("th", { scope: "col" }, name));
+  show("findings", tested.length > 0 && [
+    element("h3", {}, "What each node saw"),
+    element("table", {}, element("thead", {}, element("tr", {}, heads)), element("tbody", {}, tested.map(row))),
+  ]);
+}
+
+function finding(seen) {
+  if (!seen) return number(null);
+  const { at, code, saw, ms } = seen;
+  const level = UNTESTED.includes(code) ? "none" : !PASSED.includes(code) && "bad";
+  return [
+    element("span", { class: level }, ms === null ? saw : saw.replace(/(?= \(not counted)|$/, ` in ${number(ms, " ms")}`)),
+    at !== null && element("small", {}, time(at)),
+  ];
+}
+
+export function drawMaintenance({ away = [], was_away: over = [], away_left_s: left, away_rules: rules }) {
+  const lines = [...over, ...away].map(({ from, until, reason }) => {
+    const state = until <= Date.now() ? "Was away" : from <= Date.now() ? "Is away" : "Will be away";
+    return element("li", {}, element("time", {}, time(from)), element("span", {}, `${state} until ${time(until)}: ${reason}`));
+  });
+  document.getElementById("maintenance").hidden = !lines.length && !rules?.away_budget_s;
+  show("away", lines.length ? lines : element("li", { class: "none" }, "None is announced."));
+  show("budget", rules && [
+    `Left this ${rules.away_budget_per} (UTC): ${length(left)} of ${length(rules.away_budget_s)}. `,
+    "Turns in a maintenance earn and cost nothing. Announce it with FOLLOWER AWAY",
+    rules.away_notice_s ? `, at least ${length(rules.away_notice_s)} ahead.` : ".",
+  ]);
+}

@@ -27,6 +27,7 @@ from cli.output import counted
 from cli.payouts import PayoutError
 from ledger.notices import OF_FOLLOWER, OF_PAYOUT
 from ledger.outbox import DAY_MS
+from runtime.program import PROGRAM
 
 AT_ONCE = 16  # messages on their way; half of them may be to addresses that have failed
 READ_S = 1.0
@@ -97,11 +98,11 @@ class Notifier:
         self._sending: dict[str, _Sending] = {}
         self._read_at = self._reread_at = -float("inf")
         self._reread = True  # the queues are to be filled anew
-        self._day = 0  # whose summaries are in the queues
+        self._day_at = 0  # when the summaries in the queues were read, ms since the epoch
 
     def use(self, addresses: Addresses) -> None:
         """These count from now on. What has failed may be mended: it is tried at once."""
-        self.addresses, self._reread, self._day = addresses, True, 0
+        self.addresses, self._reread, self._day_at = addresses, True, 0
         self._failures = {address: each._replace(again_at=0) for address, each in self._failures.items()}
 
     def failing(self) -> Iterator[str]:
@@ -110,8 +111,8 @@ class Notifier:
             each for each in self._failures if each in self._queues and each not in self.addresses.operators
         )
         for address in islice(owners, MOST_FAILING):
-            what = f"Messages wait for {self._queues[address].whose} (address {key_of(address)[:6]})"
-            yield f"{what}: {self._failures[address].why}. They are tried for a day"
+            cure = f"They are tried for a day. `{PROGRAM} notify FILE --test NAME` tries each address"
+            yield f"Messages wait for {self._queues[address].whose}: {self._failures[address].why}. {cure}"
 
     def step(self) -> None:
         """Note what has arrived, read what is new, and begin to send what is due."""
@@ -155,7 +156,7 @@ class Notifier:
     def _read(self) -> None:
         marks, now = self._marks, self._clock()
         if marks.hold():
-            self._reread, self._day = True, 0
+            self._reread, self._day_at = True, 0
         marks.save()
         reread = self._reread or (bool(self._failures) and now >= self._reread_at + REREAD_S)
         if reread or now >= self._read_at + READ_S:
@@ -163,9 +164,9 @@ class Notifier:
             self._read_notices(reread=reread)
             if reread:
                 self._reread, self._reread_at = False, now
-            if self._day != (today := self._now_ms() // DAY_MS):
-                self._read_day(today)
-                self._day = today
+            if (now_ms := self._now_ms()) // DAY_MS != self._day_at // DAY_MS:
+                self._read_day(now_ms // DAY_MS)
+                self._day_at = now_ms
             marks.save()
 
     def _now_ms(self) -> int:
@@ -301,7 +302,7 @@ class Notifier:
             elif queue.day:
                 last = self._last_summary(address)
                 message = texts.of_day(self._name, self.pages, queue.day, last.sums, last.at)
-                made = _Summary(self._now_ms(), {each.name: each.sums for each in queue.day[: texts.LISTED]})
+                made = _Summary(self._day_at, {each.name: each.sums for each in queue.day[: texts.LISTED]})
                 done = partial(self._day_sent, address, made)
             else:
                 continue
@@ -334,7 +335,7 @@ class Notifier:
 
     def _day_sent(self, address: str, made: _Summary) -> None:
         self._marks.put(f"daily {key_of(address)}", msgspec.json.encode(made).decode())
-        if address in self._queues:
+        if address in self._queues and made.at // DAY_MS >= self._day_at // DAY_MS:
             self._queues[address].day = []
             self._drop_if_empty(address)
 

@@ -12,7 +12,8 @@ import signal
 import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +29,7 @@ from cli.output import failed
 from cli.payouts import Cluster, PayoutError
 from cli.status import ClusterReport, ask_cluster
 from clients.connection import shown_address
-from settings import Settings
+from settings import Member, Settings
 
 LOOK_S = 5.0  # between two looks at the nodes and at the file
 PATIENCE_S = 3.0  # longer than an election; troubles are not looked for meanwhile
@@ -69,14 +70,19 @@ def run(options: argparse.Namespace) -> int:
     ending = threading.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: ending.set())
-    with Cluster(settings, PATIENCE_S) as cluster, ThreadPoolExecutor(AT_ONCE) as pool:
+    with Cluster(settings, PATIENCE_S) as cluster, ThreadPoolExecutor(AT_ONCE + 1) as pool:
         marks, lasting, look_at = Marks(cluster.ask, time.monotonic), Lasting(options.trouble_after), 0.0
         notifier = Notifier(settings.cluster.name, marks, lasting, pool, send, _say)
         notifier.use(file.addresses)
+        ask = partial(ask_cluster, settings.cluster.nodes, settings.security)
+        looking: Future[ClusterReport] | None = pool.submit(ask)  # a silent node must not hold messages up
+        notifier.pages = _pages(settings, settings.cluster.nodes[0])
         while not ending.is_set():
-            if time.monotonic() >= look_at:
-                _look(settings, file, notifier, lasting)
-                look_at = time.monotonic() + min(LOOK_S, options.trouble_after / 2)
+            if looking is not None and looking.done():
+                _look(settings, looking.result(), file, notifier, lasting)
+                looking, look_at = None, time.monotonic() + min(LOOK_S, options.trouble_after / 2)
+            elif looking is None and time.monotonic() >= look_at:
+                looking = pool.submit(ask)
             notifier.step()
             notifier.pause()
         notifier.finish()
@@ -117,22 +123,22 @@ class AddressFile:
         return self.problem is None
 
 
-def _look(settings: Settings, file: AddressFile, notifier: Notifier, lasting: Lasting) -> None:
+def _look(
+    settings: Settings, cluster: ClusterReport, file: AddressFile, notifier: Notifier, lasting: Lasting
+) -> None:
     if file.changed():
         notifier.use(file.addresses)
-    cluster = ask_cluster(settings.cluster.nodes, settings.security)
     found = [*troubles_of(cluster, lasting.troubles, time.time()), *notifier.failing()]
     if file.problem:
         found.append(f"The file of notify is wrong: {file.problem}")
     if notifier.problem and cluster.healthy:
         found.append(f"No owner is told anything: {notifier.problem}")
     lasting.see(found, time.monotonic())
-    notifier.pages = _pages(settings, cluster)
+    notifier.pages = _pages(settings, min(cluster.nodes, key=lambda each: each.problem is not None).member)
 
 
-def _pages(settings: Settings, cluster: ClusterReport) -> str:
-    """Where followers' pages are, on a node that answers."""
-    node = min(cluster.nodes, key=lambda each: each.problem is not None).member
+def _pages(settings: Settings, node: Member) -> str:
+    """Where followers' pages are on this node."""
     return f"http{'s' * settings.security.client_tls}://{shown_address((node.host, node.http_port))}/f/"
 
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from cli.notify_sending import Message
+from cli.notify_troubles import name_of
 from cli.output import counted
 from cli.payouts import shown
 from ledger import notices
@@ -13,7 +14,7 @@ from ledger.arguments import MEMBER_PREFIX
 from ledger.followers import ACTIVE, BANNED, LEFT
 
 DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how many
-IN_FULL, LISTED = 10, 200  # events of one message: with advice and link; in a line each
+IN_FULL, LISTED = 10, 200  # different events of one message that get advice and a link; events in all
 Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
 _ALARMING = (notices.WARNING, notices.BAN, notices.EXCUSED, notices.OUTBOX, DROPPED)
 
@@ -49,19 +50,25 @@ class Standing(NamedTuple):
 
 def of_events(cluster: str, pages: str, events: Sequence[Event]) -> Message:
     """One message for all. pages: what stands before a follower's name in the address of its page."""
-    told = [(event, *_told(event)) for event in events[:LISTED]]
-    alarming = any(event.kind in _ALARMING for event in events)
-    if len(events) <= IN_FULL:
-        parts = [
-            "\n".join(filter(None, (f"{shown(each.at)}: {what}.", *more, each.about and pages + each.about)))
-            for each, what, more in told
-        ]
-    else:
-        lines = [f"{shown(each.at)}: {what}." for each, what, _ in told]
-        rest = [f"And {len(events) - LISTED:,} more."] * (len(events) > LISTED)
-        parts = [f"A follower's page tells why, and what to do: {pages}NAME", "\n".join(lines + rest)]
-    first = told[0][1] + (f", and {len(events) - 1:,} more" if len(events) > 1 else "")
-    return Message(f"{cluster}: {first}", "\n\n".join(parts), alarming)
+    listed = events[:LISTED]
+    latest = {(each.about, each.kind): each for each in listed}.values()
+    lines = (
+        [] if len(latest) <= IN_FULL else [f"A follower's page tells why, and what to do: {pages}NAME", ""]
+    )
+    for event in listed:
+        what, more = _told(event)
+        lines.append(f"{shown(event.at)}: {what}.")
+        if len(latest) <= IN_FULL and event in latest:
+            lines += [*filter(None, (*more, event.about and pages + event.about)), ""]
+    if len(events) > LISTED:
+        lines.append(f"And {len(events) - LISTED:,} more.")
+    worst = next((each for each in events if each.kind == notices.BAN), events[0])
+    title = _title(cluster, _told(worst)[0], len(events) - 1)
+    return Message(title, "\n".join(lines).strip(), any(each.kind in _ALARMING for each in events))
+
+
+def _title(cluster: str, what: str, others: int) -> str:
+    return f"{cluster}: {what}" + (f" (+{others:,} more)" if others else "")
 
 
 def _told(event: Event) -> tuple[str, list[str]]:
@@ -120,7 +127,7 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
                 "It was away or behind for too long. Balances, claims and payouts are whole.",
                 "See that it runs, and keeps up.",
             ]
-        case "dropped":
+        case _ if event.kind == DROPPED:
             return f"{counted(event.number, 'notice')} went unread, and nobody was told", [
                 f"The cluster keeps the last {notices.MOST_NOTICES:,}. See that notify runs all the time."
             ]
@@ -130,11 +137,10 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
 def of_troubles(cluster: str, begun: Sequence[str], over: Sequence[str], left: int) -> Message:
     """over: their names. left: how many others go on."""
     lines = [*(f"{each}." for each in begun), *(f"Over: {each}." for each in over)]
-    title = lines[0].partition(": ")[0] if begun else lines[0]
-    title = title.removesuffix(".") + (f", and {len(lines) - 1} more" if len(lines) > 1 else "")
+    title = _title(cluster, name_of(begun[0]) if begun else f"Over: {over[0]}", len(lines) - 1)
     if left or not begun:
         lines.append(f"Told before, and not over: {left}." if left else "All is well again.")
-    return Message(f"{cluster}: {title}", "\n".join(lines), bool(begun))
+    return Message(title, "\n".join(lines), bool(begun))
 
 
 def of_day(

@@ -8,16 +8,15 @@ from __future__ import annotations
 import re
 from functools import partial
 from itertools import islice
-from typing import Any
 
 import msgspec
 
 from commands import ANY, COMMANDS, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command, wrong_use
 from ledger import arguments
 from ledger.arguments import integer
-from ledger.notices import OF_FOLLOWER, RULES, Lease
+from ledger.followers import MEMBER
+from ledger.notices import OF_FOLLOWER, RULES, Lease, Notice
 from ledger.payouts import claim_of
-from ledger.queries import follower_info
 from ledger.state import Context, Ledger
 
 MAIL = re.compile(r"[A-Za-z0-9._%+'=-]+@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
@@ -63,22 +62,23 @@ def notify(ledger: Ledger, _context: Context, words: Words) -> Reply:
     slow=True,
     help="Answers the newest notice's number, and the next 200 notices that are kept",
 )
-def list_notices(ledger: Ledger, context: Context, words: Words) -> Reply:
+def list_notices(ledger: Ledger, _context: Context, words: Words) -> Reply:
     """Of each: the fields of a Notice; then, as they are now, its follower's address, state, whether it has a
-    check, and why it has missed a turn lately."""
+    check, and what the nodes saw at its last miss."""
     after, notices = integer(words[2], "after", low=0), ledger.notices
-    skipped = max(0, len(notices.kept) - (notices.newest - after)) if after < notices.newest else None
-    found: list[Reply] = []
-    for notice in () if skipped is None else islice(notices.kept, skipped, skipped + NOTICES_A_PAGE):
-        now: list[Reply] = ["", "", 0, ""]
-        if notice.kind in OF_FOLLOWER and notice.about in ledger.followers.by_id:
-            info: Any = follower_info(ledger, context, [b"FOLLOWER", b"INFO", notice.about.encode()])
-            address, _ = notices.addresses.get(notice.about, ("", False))
-            miss = info["last_miss"] or {}  # an earlier one was tested in another way, and tells nothing
-            why = miss["why"] if miss and miss["interval"] in [each[0] for each in info["outcomes"]] else ""
-            now = [address, info["state"], int(info["check"] is not None), why]
-        found.append([*msgspec.structs.astuple(notice), *now])
-    return [notices.newest, found]
+    skipped = max(0, len(notices.kept) - max(0, notices.newest - after))
+    page = islice(notices.kept, skipped, skipped + NOTICES_A_PAGE)
+    return [notices.newest, [[*msgspec.structs.astuple(each), *_as_now(ledger, each)] for each in page]]
+
+
+def _as_now(ledger: Ledger, notice: Notice) -> list[Reply]:
+    follower = ledger.followers.by_id.get(notice.about) if notice.kind in OF_FOLLOWER else None
+    if follower is None:
+        return ["", "", 0, ""]
+    address, _ = ledger.notices.addresses.get(follower.id, ("", False))
+    checked, trail = follower.id in ledger.terms.checked, ledger.trails.get(follower.id)
+    miss = trail.miss() if trail is not None and (checked or follower.kind == MEMBER) else None
+    return [address, follower.state, int(checked), miss.sentence() if miss else ""]
 
 
 @_command(

@@ -17,6 +17,7 @@ from cli.notify_troubles import Lasting
 from cli.payouts import PayoutError
 from commands import Error
 from ledger import notice_commands, notices
+from tests.ledger.findings_support import judge
 from tests.ledger.ledger_driver import Driver
 
 DAY_S = 86_400
@@ -112,7 +113,7 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
     return World()
 
 
-WARNED = {"ann": ["a1 has missed 2 turns in a row, and 1 more"], "bob": ["b has missed 2 turns in a row"]}
+WARNED = {"ann": ["a1 has missed 2 turns in a row (+1 more)"], "bob": ["b has missed 2 turns in a row"]}
 
 
 def test_an_owner_gets_one_message_for_all_that_happens_at_once(world: World) -> None:
@@ -127,6 +128,17 @@ def test_an_owner_gets_one_message_for_all_that_happens_at_once(world: World) ->
     world.restart()
     assert world.take() == {}
     assert [*world.book.ledger.notices.marks] == ["place"]
+
+
+def test_a_warning_says_what_the_nodes_saw_and_what_to_do(world: World) -> None:
+    world.book.ok("FOLLOWER CHECK", "b", "http://example.org/")
+    world.start()
+    for _ in range(3):
+        judge(world.book, b="rrr")
+    world.wait()
+    world.take()
+    assert world.bodies["bob"].count("connection refused") == 2
+    assert "gets turns again by itself" in world.bodies["bob"] and "its service runs" in world.bodies["bob"]
 
 
 def test_the_first_start_tells_no_history_and_a_later_one_what_it_has_missed(world: World) -> None:
@@ -234,7 +246,7 @@ def test_a_failing_address_gets_all_later_and_holds_nobody_up(world: World) -> N
     world.restart()
     world.wait(60)
     told = world.take()
-    assert told["ann"] == ["a1 has missed 2 turns in a row, and 2 more"]
+    assert told["ann"] == ["a1 is banned until 2023-11-14 22:23 UTC (+2 more)"]
     assert told.keys() == {"ann", "ops"} and told["ops"][0].startswith("Over: Messages wait")
 
 
@@ -283,7 +295,7 @@ def test_a_payout_reaches_those_who_are_paid(world: World) -> None:
         world.wait()
         assert world.take() == {
             "own@example.org": [title],
-            "ann": [f"{title.replace('a2', 'a1')}, and 1 more"],
+            "ann": [f"{title.replace('a2', 'a1')} (+1 more)"],
         }
 
 

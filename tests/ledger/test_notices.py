@@ -152,7 +152,7 @@ def test_an_address_stands_with_its_follower_until_off() -> None:
     assert book.read("NOTICE FOLLOWERS", 0)[1][0][:3] == ["a", "", 0]
 
 
-def test_a_notice_has_what_the_nodes_saw_and_whether_there_is_a_check(book: Driver) -> None:
+def test_a_ban_for_spam_is_noted_with_whether_there_is_a_check(book: Driver) -> None:
     book.ok("FOLLOWER CHECK", "a", "http://example.org/")
     for _ in range(4):
         book.do("FOLLOWER REPORT", "a", 99, "")

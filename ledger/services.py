@@ -138,19 +138,20 @@ class Explainer:
     def explain(self, name: str, found: int, outcome: int) -> bytes | None:
         """found: the outcome before the interval's excuse. Returns the packed Why; None: a report decided."""
         terms, interval, place = self._ledger.terms.in_force(name), self._interval, self._places.get(name)
-        excuse = None if outcome != EXCUSED else NO_MAJORITY if found == EXCUSED else self._excuse
-        seen, cut_off = {}, self._decided.cut_off
-        if away := terms.away_in(interval):
-            excuse = away.excuse
-        elif place is not None:
-            seen = self._decided.findings.at(place)
-        elif terms.check is None:
+        away = terms.away_in(interval)
+        if away is None and place is None and terms.check is None:
             return None
+        excuse = self._excuse if outcome == EXCUSED else None
+        if found == EXCUSED:
+            excuse = away.excuse if away else NO_MAJORITY
+            self._ledger.events.undecided += away is None
+        seen, cut_off = (
+            {} if away or place is None else self._decided.findings.at(place),
+            self._decided.cut_off,
+        )
         if name.startswith(arguments.MEMBER_PREFIX):  # it does not ping itself
-            seen, cut_off = (
-                {node: each for node, each in seen.items() if arguments.member_name(node) != name},
-                [],
-            )
+            seen = {node: each for node, each in seen.items() if arguments.member_name(node) != name}
+            cut_off = []
         if name not in self._ledger.trails:
             self._ledger.trails[name] = Trail()
         why = Why(interval.number, interval.opened_at, excuse, seen, cut_off)

@@ -321,7 +321,8 @@ class Events:
     """What subscribers hear: (channel, payload) pairs, gathered until they are taken.
 
     Not replicated state: every node makes its own from the same entries. Likewise what is counted for
-    /metrics, all since forget_counts(): turns by outcome, bans by cause, amounts by what became of them."""
+    /metrics, all since forget_counts(): turns by outcome, bans by cause, amounts by what became of them,
+    turns that the nodes could not decide."""
 
     def __init__(self) -> None:
         self._pending: list[tuple[str, str]] = []
@@ -334,6 +335,7 @@ class Events:
         self.turns_judged: Counter[str] = Counter()
         self.bans: Counter[str] = Counter()
         self.amounts: Counter[str] = Counter()
+        self.undecided = 0
 
     def turns(self, interval: int, due_at: int) -> None:
         """Interval is open until due_at (ms)."""

@@ -142,6 +142,9 @@ def _ledger(ledger: Ledger, meter: Meter) -> Iterator[Metric]:
     intervals, outbox, counted = ledger.intervals, ledger.outbox, ledger.events
     yield _gauges("followers", "Followers by state", "state", ledger.followers.counts.copy())
     yield _counts("turns", "Turns judged", "outcome", counted.turns_judged.copy())
+    yield _count(
+        "turns_undecided", "Turns excused as too few nodes could test, or they were split", counted.undecided
+    )
     yield _counts("bans", "Followers banned", "reason", counted.bans.copy())
     yield _counts("amount", "Points earned, taken as penalties and claimed", "kind", counted.amounts.copy())
     if ledger.policy is not None:

@@ -66,6 +66,15 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of all turns are missed: is it the followers' fault?"
 
+      - alert: SuperNodeChecksUndecided
+        expr: |
+          max by (job) (rate(supernode_turns_undecided_total[10m]))
+          / max by (job) (sum by (job, instance) (rate(supernode_turns_total[10m]))) > 0.2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the nodes cannot decide {{ $value | humanizePercentage }} of all turns: FOLLOWER INFO says why"
+
       - alert: SuperNodeProjectionBehind
         expr: |
           max by (job) (supernode_outbox_rows) > 0

@@ -145,6 +145,20 @@ tests:
     alert_rule_test:
       - {alertname: SuperNodeFleetMisses, eval_time: 20m}
 
+  - name: the nodes cannot test half of the services
+    interval: 1m
+    input_series:
+      - {series: 'supernode_turns_total{job="super-node", instance="a", outcome="hit"}', values: "0+50x30"}
+      - {series: 'supernode_turns_total{job="super-node", instance="a", outcome="excused"}', values: "0+50x30"}
+      - {series: 'supernode_turns_undecided_total{job="super-node", instance="a"}', values: "0+50x30"}
+    alert_rule_test:
+      - {alertname: SuperNodeChecksUndecided, eval_time: 10m}
+      - alertname: SuperNodeChecksUndecided
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: super-node}
+            exp_annotations: {summary: "super-node: the nodes cannot decide 50% of all turns: FOLLOWER INFO says why"}
+
   - name: MongoDB has been away since minute 2
     interval: 1m
     input_series:

@@ -50,6 +50,7 @@ def test_a_maintenance_brings_neither_pay_nor_punishment(book: Driver) -> None:
         seen.append(
             (last(book, "a"), last(book, "b"), tests, book.info("a")["misses_in_row"], book.info("a")["why"])
         )
+    assert book.ledger.events.undecided == 0
     during = (("excused", 0), ("excused", 0), [], 1, "excused: maintenance: new disks")
     assert seen == [
         (("missed", -5), ("missed", -5), ["b"], 1, None),

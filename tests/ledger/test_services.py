@@ -169,6 +169,7 @@ def test_turns_that_nobody_could_test_neither_excuse_others_nor_water_their_miss
     check(book, *names)
     judge(book, **dict.fromkeys(names, "fff") | dict.fromkeys(names[:10], "+++") | {"w0": "555"})
     assert [last(book, name)[0] for name in ("w0", "w1", "w10")] == ["missed", "hit", "excused"]
+    assert book.ledger.events.undecided == 10
     judge(book, **dict.fromkeys(names[:10], "+++") | dict.fromkeys(names[:4], "555"))
     assert book.info("w0")["why"].endswith("excused: 4 of 10 missed it")
 

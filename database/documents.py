@@ -113,7 +113,7 @@ def summary_document(closed: ClosedInterval) -> Document:
     return _document(closed.number, ClosedInterval, closed)
 
 
-def row_document(row: Row) -> tuple[str, Document]:
+def row_document(row: Row | Terms) -> tuple[str, Document]:
     """(collection, document) of a claim, a payout, an adjustment, a ban, a day or terms."""
     if isinstance(row, Claim):
         claim = _document({"node": row.node, "claim": row.id}, ClaimRow, row)

@@ -45,6 +45,7 @@ from database.faults import DUPLICATE_KEY
 from ledger.followers import Follower
 from ledger.intervals import ClosedInterval
 from ledger.outbox import DayRow, IntervalRow, Row
+from ledger.terms import Terms
 
 _Row = TypeVar("_Row")
 
@@ -166,7 +167,7 @@ class LedgerWriter:
                 self._insert(self._summary, [summary_document(closed) for closed in some_summaries])
         return new
 
-    def write_rows(self, rows: Sequence[Row]) -> int:
+    def write_rows(self, rows: Sequence[Row | Terms]) -> int:
         """Bring claims and all other rows up to date, behind the fence. Returns how many changed.
 
         Raises ForeignDataError when a claim that was accepted is there already and says something else: only
@@ -196,7 +197,7 @@ class LedgerWriter:
             self._replace(self._database["days"], days)
         return changed
 
-    def write_anew(self, followers: Sequence[Follower], rows: Sequence[Row]) -> int:
+    def write_anew(self, followers: Sequence[Follower], rows: Sequence[Row | Terms]) -> int:
         """Have MongoDB hold these, of which it may have any, all or none. Returns how many it lacked."""
         lacked = 0
         for some in self._chunks(followers):

@@ -14,7 +14,7 @@ from ledger.outbox import DAY_MS
 from ledger.state import Context, Ledger
 from ledger.terms import Away, AwayRules
 
-MOST_ANNOUNCED = 50  # in the budget's month or year and after it: the shortest one excuses a whole turn
+MOST_ANNOUNCED = 100  # in the budget's month or year, and after it
 _YEAR_S = 366 * 86_400
 _JUST_NOW_MS = 2000  # a time in whole seconds is over when it arrives
 _MEAN_MONTH_MS = 2_629_746_000
@@ -68,9 +68,9 @@ def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
     if len(kept) >= MOST_ANNOUNCED:
         raise RefusedError(f"ERR {follower.id} has announced {MOST_ANNOUNCED} times: no more are kept")
     at_ms = begins_at
-    while at_ms < new.until:
+    while at_ms < max(new.until, begins_at + ledger.policy_in_force().interval_ms):
         begin, at_ms = _period(rules, at_ms)
-        wanted_s, left_s = _spent_s([new], begin, at_ms), seconds_left(ledger, terms.away, begin)
+        wanted_s, left_s = _spent_s(ledger, [new], begin, at_ms), seconds_left(ledger, terms.away, begin)
         if wanted_s > left_s:
             raise RefusedError(
                 f"ERR {follower.id} has {left_s} of {rules.away_budget_s} seconds (rewards.away_budget_s) "
@@ -92,7 +92,8 @@ def come_back(ledger: Ledger, context: Context, words: Words) -> Reply:
     if ended is None or ended.until <= now_ms:
         raise RefusedError(f"ERR {follower.id} has no maintenance to end then: FOLLOWER INFO lists them")
     interval = ledger.intervals.open
-    if interval is not None and ledger.terms.in_force(follower.id).away_in(interval) == ended:
+    excusing = interval and ledger.terms.in_force(follower.id).away_in(interval)
+    if interval and excusing and excusing.begins_at == ended.begins_at:
         now_ms = max(now_ms, min(interval.due_at, ended.until))  # that turn stays excused, so it is paid for
     kept = [each for each in terms.away if each != ended or each.begins_at < now_ms]
     cut = msgspec.structs.replace(ended, until=now_ms)
@@ -103,11 +104,19 @@ def come_back(ledger: Ledger, context: Context, words: Words) -> Reply:
 def seconds_left(ledger: Ledger, announced: Sequence[Away], at_ms: int) -> int:
     """Of the budget of the month or year of at_ms."""
     rules = ledger.terms.away_rules
-    return 0 if rules is None else max(0, rules.away_budget_s - _spent_s(announced, *_period(rules, at_ms)))
+    return (
+        0
+        if rules is None
+        else max(0, rules.away_budget_s - _spent_s(ledger, announced, *_period(rules, at_ms)))
+    )
 
 
-def _spent_s(announced: Sequence[Away], begin_ms: int, end_ms: int) -> int:
-    spent_ms = sum(max(0, min(each.until, end_ms) - max(each.begins_at, begin_ms)) for each in announced)
+def _spent_s(ledger: Ledger, announced: Sequence[Away], begin_ms: int, end_ms: int) -> int:
+    """Each counts for an interval at least, since the shortest excuses a whole turn."""
+    least_ms, spent_ms = ledger.policy_in_force().interval_ms, 0
+    for each in announced:
+        until = max(each.until, each.begins_at + least_ms)
+        spent_ms += max(0, min(until, end_ms) - max(each.begins_at, begin_ms))
     return -(-spent_ms // 1000)
 
 

@@ -13,6 +13,7 @@ from itertools import repeat
 
 import msgspec
 
+from ledger.arguments import MEMBER_PREFIX
 from ledger.followers import EXCUSED, HIT, MISSED
 
 FINDING = struct.Struct("<BHIH")  # Saw; its number; ms from the interval's opening to the test; ms it took
@@ -54,7 +55,8 @@ def pack(saw: Saw, number: int, after_ms: float, took_ms: float) -> bytes:
 PASSED = frozenset(each for each in Saw if Saw.STATUS <= each < Saw.WRONG_STATUS)
 FAILED = frozenset(each for each in Saw if each >= Saw.WRONG_STATUS)
 _ANSWERED = frozenset(each for each in Saw if Saw.STATUS <= each < Saw.REFUSED)
-_NO_SERVICE_TESTED = bytes(set(range(256)) - PASSED - FAILED | {Saw.PONG, Saw.NO_PONG})
+_OF_SERVICES = (PASSED | FAILED) - {Saw.PONG, Saw.NO_PONG}
+_NO_SERVICE_TESTED = bytes(set(range(256)) - _OF_SERVICES)
 _NOTHING = pack(Saw.NOTHING, 0, 0, 0)
 
 
@@ -99,23 +101,24 @@ class Findings(msgspec.Struct, frozen=True, array_like=True):
 
     def outcomes(self, cut_off: Sequence[int]) -> dict[str, int]:
         """What the nodes make of each turn."""
-        rows = list(zip(*(each[:: FINDING.size] for each in self.by_node.values()), strict=True))
+        is_member = map(str.startswith, self.names, repeat(MEMBER_PREFIX))
+        rows = list(zip(is_member, *(each[:: FINDING.size] for each in self.by_node.values()), strict=True))
         counts = [node not in cut_off for node in self.by_node]
-        decided = {codes: _majority(codes, counts) for codes in set(rows)}
-        return dict(zip(self.names, map(decided.__getitem__, rows), strict=False))
+        decided = {row: _majority(row[1:], counts, of_member=row[0]) for row in set(rows)}
+        return dict(zip(self.names, map(decided.__getitem__, rows), strict=True))
 
 
-def _majority(codes: Sequence[int], counts: Sequence[bool]) -> int:
+def _majority(codes: Sequence[int], counts: Sequence[bool], *, of_member: bool) -> int:
     """The outcome of a turn in which the voting nodes saw this. counts: which of them are not cut off.
 
     A member that some node has reached has a voice too, its own: so one broken link costs nobody its pay.
     A tie is excused: so the word of one node alone never costs points."""
-    if Saw.PONG in codes or Saw.NO_PONG in codes:
+    if of_member:
         passed, failed = codes.count(Saw.PONG) + (Saw.PONG in codes), codes.count(Saw.NO_PONG)
         if passed > failed:
             return HIT
     else:
-        counted = [code for code, does in zip(codes, counts, strict=True) if does]
+        counted = [code for code, does in zip(codes, counts, strict=True) if does and code in _OF_SERVICES]
         passed, failed = sum(code in PASSED for code in counted), sum(code in FAILED for code in counted)
     if passed == failed or passed + failed <= len(codes) // 2:
         return EXCUSED

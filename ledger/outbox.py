@@ -1,10 +1,11 @@
 """The outbox: what MongoDB may not have yet, trimmed by ~PROJECTED.
 
-Outcomes wait as one packed record per piece of an interval; claims, adjustments, bans, terms and the ends of
-days are rows of their own. A follower's applied_index tells whether it has changed; only the order is kept.
+Outcomes wait as one packed record per piece of an interval; claims, adjustments, bans and the ends of days
+are rows of their own. A follower's applied_index tells whether it has changed; only the order is kept here.
+Of its terms only the latest wait.
 
-When full, the outbox drops the oldest outcomes, and does not take new days, bans, terms and refused claims.
-All of these are counted. Totals stay right: what was earned on a day without a row counts for the next one.
+When full, the outbox drops the oldest outcomes, and does not take new days, bans and refused claims. All
+of these are counted. Totals stay right: what was earned on a day without a row counts for the next one.
 Accepted claims, adjustments and payouts are always kept: the ledger, too, keeps them for ever.
 """
 
@@ -96,7 +97,7 @@ class DayRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="day"):
         )
 
 
-Row = Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow | Terms
+Row = Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow
 
 
 class IntervalRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -146,7 +147,7 @@ class ProjectionBatch(msgspec.Struct, frozen=True, gc=False):
     upto_index: int
     rewards: tuple[Follower, ...]
     records: tuple[IntervalRecord, ...] = ()
-    rows: Sequence[Row] = ()
+    rows: Sequence[Row | Terms] = ()
     next_ordinal: int | None = None
 
     @property
@@ -167,6 +168,7 @@ class Outbox:
         self.max_bytes = max_bytes
         self.records: deque[IntervalRecord] = deque()
         self.rows: deque[Row] = deque()
+        self.terms: dict[str, Terms] = {}  # by follower, in the order of their last changes
         # What changed() tells, by ordinal. Each dict has the changes of so many entries: a single one of a
         # million followers would be made anew now and then, while everything waits.
         self.touched: dict[int, dict[int, Follower]] = {}
@@ -203,6 +205,11 @@ class Outbox:
             self.rows.append(row)
             return False
         return self._dropped(1)
+
+    def add_terms(self, terms: Terms) -> None:
+        """They take the place of the follower's earlier ones."""
+        self.terms.pop(terms.node, None)
+        self.terms[terms.node] = terms
 
     def add_outcomes(
         self, index: int, interval: ClosedInterval, outcomes: Sequence[PackedOutcome | ExplainedOutcome]
@@ -246,6 +253,8 @@ class Outbox:
             self._forget_oldest()
         while self.rows and self.rows[0].applied_index <= index:
             self.rows.popleft()
+        for terms in list(takewhile(lambda each: each.applied_index <= index, self.terms.values())):
+            del self.terms[terms.node]
         for number in list(takewhile(lambda each: each <= index // ENTRIES_A_DICT, self.touched)):
             followers = self.touched[number]
             for follower in list(takewhile(lambda each: each.applied_index <= index, followers.values())):
@@ -274,6 +283,7 @@ class Outbox:
         sizes = merge(
             ((record.applied_index, record.size) for record in self.records),
             ((row.applied_index, 1) for row in self.rows),
+            ((each.applied_index, 1) for each in self.terms.values()),
             ((each.applied_index, 1) for each in self.changed()),
         )
         complete = current = rows = 0
@@ -287,4 +297,4 @@ class Outbox:
 
     def lag(self) -> int:
         """How many documents wait. 0 exactly if there is nothing to pull."""
-        return self.record_rows + len(self.rows) + self.touched_rows
+        return self.record_rows + len(self.rows) + len(self.terms) + self.touched_rows

@@ -53,6 +53,7 @@ REPLICATED: dict[str, Any] = {
     "outbox.record_rows": int,
     "outbox.records": list[IntervalRecord],
     "outbox.rows": list[Row],
+    "outbox.terms": dict[str, Terms],
     "intervals.decided": Decided | None,
     "terms.latest": dict[str, Terms],
     "terms.at_open": dict[str, Terms],
@@ -192,10 +193,10 @@ class Ledger:
         if any(getattr(before, field) != value for field, value in changes.items()):
             terms = msgspec.structs.replace(before, node=follower.id, applied_index=context.index, **changes)
             self.terms.put(terms)
-            self.for_mongodb(terms)
+            self.outbox.add_terms(terms)
 
     def for_mongodb(self, row: Row) -> None:
-        """Have MongoDB get a claim, an adjustment, a payout, a ban, a day or terms."""
+        """Have MongoDB get a claim, an adjustment, a payout, a ban or a day."""
         if self.outbox.add_row(row):
             self.events.cluster(OUTBOX_FULL)
 
@@ -225,10 +226,13 @@ class Ledger:
             upto_index=upto,
             rewards=tuple(map(copy, takewhile(lambda each: each.applied_index <= upto, outbox.changed()))),
             records=tuple(takewhile(lambda record: record.applied_index <= upto, outbox.records)),
-            rows=tuple(takewhile(lambda row: row.applied_index <= upto, outbox.rows)),
+            rows=(
+                *takewhile(lambda row: row.applied_index <= upto, outbox.rows),
+                *takewhile(lambda each: each.applied_index <= upto, outbox.terms.values()),
+            ),
         )
 
-    def _seldom_rows(self) -> Sequence[Row]:
+    def _seldom_rows(self) -> Sequence[Row | Terms]:
         """Each follower's last refused claim, which must come before an accepted one with its id; payouts,
         adjustments and terms."""
         kept = self.refused_claims, self.payout_records, self.adjustments, self.terms.latest
@@ -291,6 +295,7 @@ class Ledger:
         for name, indexes in (
             ("outcomes", [record.applied_index for record in outbox.records]),
             ("rows", [row.applied_index for row in outbox.rows]),
+            ("terms", [each.applied_index for each in outbox.terms.values()]),
             ("changes", [each.applied_index for each in outbox.changed()]),
         ):
             if indexes != sorted(indexes) or (indexes and indexes[0] <= outbox.projected_index):

@@ -47,6 +47,7 @@ _CERTIFICATES = {
     20: "the certificate's issuer is unknown",
     **dict.fromkeys((62, 64), "the certificate is for another name"),
 }
+_NOT_COUNTED = " (not counted: it reached nothing)"
 _WITH_TIME = _TIMED | {Saw.WRONG_STATUS, Saw.NO_TEXT, Saw.STALLED, Saw.TIMEOUT}
 _node, _ms = itemgetter("node"), itemgetter("ms")
 _encode = msgspec.msgpack.Encoder().encode
@@ -106,17 +107,18 @@ def _described(code: int, number: int, cut_off: bool) -> tuple[str, str]:
     saw = Saw(code) if code in _WORDS else Saw.NOTHING
     words = (saw is Saw.BAD_CERTIFICATE and _CERTIFICATES.get(number)) or _WORDS[saw].format(number)
     if cut_off and saw >= Saw.REFUSED:
-        words += " (not counted: it reached nothing)"
+        words += _NOT_COUNTED
     return saw.name.lower(), words
 
 
 def _said_by(rows: Sequence[dict[str, Any]]) -> str:
     """What several nodes saw alike."""
-    words, _, remark = rows[0]["saw"].partition(" (not counted")
+    words = rows[0]["saw"].removesuffix(_NOT_COUNTED)
+    remark = rows[0]["saw"].removeprefix(words)
     if rows[0]["ms"] is not None:
         times = sorted(map(_ms, rows))
         words += f" in {times[0]} ms" if times[0] == times[-1] else f" in {times[0]} to {times[-1]} ms"
-    return f"{_listed(*map(_node, rows))}: {words}{_}{remark}"
+    return f"{_listed(*map(_node, rows))}: {words}{remark}"
 
 
 @lru_cache(maxsize=1000)

@@ -852,7 +852,7 @@ class RaftNode:
         self.storage.log.check_alive()
         self.confirmations.note_replication(state)
         self.router.expire()
-        self.testing.advance(now)
+        self.testing.advance(now, self._stamp())
         if self.snapshots.busy and not self.snapshot_receiver.loading:
             self.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()

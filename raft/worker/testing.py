@@ -21,6 +21,7 @@ from machine.machine import Machine
 from raft.core.invariants import ProtocolViolation
 from raft.core.state import CoreState
 from raft.peers.messages import Found
+from raft.worker.clock import TOLERANCE_MS
 from raft.worker.outside import Network
 from raft.worker.pings import PingBoard
 
@@ -64,13 +65,14 @@ class Testing:
         self._told: tuple[int | None, int] = (None, 0)  # the leader and its term
         self._heard: dict[int, tuple[int, dict[str, bytes]]] = {}  # by node: an interval, and its findings
 
-    def advance(self, now: float) -> None:
-        """Begin an interval that has opened, take what was found meanwhile, and tell the leader."""
+    def advance(self, now: float, at_ms: int) -> None:
+        """Begin an interval that has opened, take what was found meanwhile, and tell the leader. at_ms: the
+        log's time by this node's clock."""
         if self._machine.rules < RULES:
             return
         state, interval = self._state, self._begins()
         if interval is not None:
-            self._begin(interval, now)
+            self._begin(interval, now, at_ms)
         self._take_found()
         self._take_pongs(now)
         own, leader = self._own, state.leader_id
@@ -95,9 +97,12 @@ class Testing:
             return None
         return intervals.open if machine.applied_index >= self._state.commit_index else None
 
-    def _begin(self, interval: OpenInterval, now: float) -> None:
+    def _begin(self, interval: OpenInterval, now: float, at_ms: int) -> None:
         state, length_ms = self._state, interval.policy.interval_ms
-        passed_ms = min(max(self._machine.at_ms - interval.opened_at, 0), length_ms)
+        # After a restart the last entry may be old. Else its time is better: clocks may differ a little.
+        if at_ms - self._machine.at_ms <= TOLERANCE_MS:
+            at_ms = self._machine.at_ms
+        passed_ms = min(max(at_ms - interval.opened_at, 0), length_ms)
         self._own = own = _Interval(interval.number, now - passed_ms, now)
         if state.node_id not in state.configuration.voters:
             return

@@ -108,8 +108,37 @@ def test_a_yearly_budget(book: Driver) -> None:
 
 
 def test_many_short_ones_are_no_way_round_the_budget(book: Driver) -> None:
+    book.take_office(interval_ms=1_800_000)
+    assert [away(book, f"+{3600 * n}", 1)[:3] for n in range(3)] == ["OK", "OK", "ERR"]
+
+
+def test_only_so_many_are_kept(book: Driver) -> None:
     assert {away(book, f"+{60 * n}", 1) for n in range(MOST_ANNOUNCED)} == {"OK"}
     assert away(book, "+86400", 1).startswith("ERR")
+
+
+def test_a_turn_that_stays_excused_is_paid_for_however_often_back_is_said(book: Driver) -> None:
+    begin = book.at_ms + 1500
+    assert away(book, begin, 600) == "OK"
+    book.open()
+    for _ in range(3):
+        book.ok("FOLLOWER BACK", "a", begin)
+    book.close()
+    assert (last(book, "a"), book.info("a")["away_left_s"]) == (("excused", 0), 3600 - 2)
+
+
+def test_only_a_follower_s_latest_terms_wait_for_mongodb(book: Driver) -> None:
+    book.join("b")
+    book.ok("~PROJECTED", book.index)
+    for name in "aba":
+        assert away(book, "+600", 60, name) == "OK"
+        book.ok("FOLLOWER BACK", name, "+600")
+    assert book.ledger.outbox.lag() == 2
+    for name in "ba":
+        batch = book.ledger.pull(1)
+        assert batch.rows == (book.ledger.terms.of(name),)
+        book.ok("~PROJECTED", batch.upto_index)
+    assert book.ledger.pull(1) is None
 
 
 def test_back_ends_it_with_the_open_turn_and_gives_the_rest_back(book: Driver) -> None:

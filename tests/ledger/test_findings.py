@@ -39,11 +39,11 @@ def test_a_service_is_judged_by_the_majority_of_those_that_could_test(outcome: s
 )
 def test_a_member_that_somebody_reaches_has_a_voice_of_its_own(outcome: str, cases: str) -> None:
     for letters in cases.split():
-        assert outcomes(member=letters)["member"] == outcome, letters
+        assert outcomes(**{"node-9": letters}) == {"node-9": outcome}, letters
 
 
 def test_nodes_that_reach_nothing_are_the_ones_that_are_cut_off() -> None:
-    assert findings({"a": "+tr", "b": "rtr", "member": "?pp"}).cut_off() == [2, 3]
+    assert findings({"a": "+tr", "b": "rtr", "node-1": "?pp"}).cut_off() == [2, 3]
     assert outcomes(a="+tr", b="rtr") == {"a": "excused", "b": "excused"}
     assert outcomes(a="+t+", b="5t+", c="5t5") == {"a": "hit", "b": "excused", "c": "missed"}
     assert findings({"a": "+5f"}).cut_off() == [], "a wrong answer is an answer; no test is no failure"
@@ -57,7 +57,7 @@ def test_where_no_node_reaches_anything() -> None:
 
 @pytest.mark.parametrize("honest", [2, 4])
 def test_one_liar_gets_no_dead_service_paid_and_no_live_one_fined(honest: int) -> None:
-    for lies in product("+5rt?", repeat=2):
+    for lies in product("+5rt?pn", repeat=2):
         for heard in product((True, False), repeat=honest):
             up, down = ("".join(letter if each else "?" for each in heard) for letter in "+r")
             found = outcomes(up=lies[0] + up, down=lies[1] + down)

@@ -9,12 +9,14 @@ import pytest
 
 from checks.rounds import Round
 from ledger.findings import Saw, pack
+from machine.sessions import encode_batch
 from raft.core.configuration import Configuration
+from raft.core.messages import Entry, EntryKind
 from raft.peers.messages import Found, Ping, Pong
 from raft.worker.testing import MOST_FINDINGS, PATIENCE, RULES
 from tests.raft.worker.runtime_support import INTERVAL_MS, Bench, following
 from tests.raft.worker.test_intervals import open_interval, run_interval, system
-from tests.support.policy import members_json
+from tests.support.policy import members_json, policy_json
 
 UP, DOWN = pack(Saw.STATUS, 200, 10, 84), pack(Saw.WRONG_STATUS, 500, 10, 84)
 CHECK = [b"FOLLOWER", b"CHECK", b"web", b"http://web.example/"]
@@ -101,6 +103,21 @@ def test_a_silent_member_is_told_of_after_a_while_and_again_when_it_answers() ->
     assert told(bench, 2) == {"node-3": Saw.NO_PONG}
     bench.turn((3, Pong(ping.nonce, ping.sent_ms)))
     assert told(bench, 2) == {"node-3": Saw.PONG}
+
+
+@pytest.mark.parametrize(("age_ms", "passed_ms"), [(1500, 0), (45_000, 45_000)])
+def test_a_node_that_comes_late_knows_it_but_takes_no_small_error_of_its_clock_for_that(
+    age_ms: int, passed_ms: int
+) -> None:
+    rounds = Rounds()
+    bench = following(newest_rules=RULES, tester=rounds)
+    policy, opened_at = policy_json(interval_ms=60_000), bench.at_ms + 1 - age_ms
+    commands = [
+        *([b"~RULES", b"%d" % RULES], [b"~TERM", b"2", policy, members_json()], CHECK),
+        [b"~OPEN", b"1", b"%d" % (opened_at + 60_000), b"2", policy],
+    ]
+    bench.turn((2, bench.heartbeat(2, 1, Entry(1, 1, EntryKind.COMMANDS, encode_batch(opened_at, commands)))))
+    assert [each.passed_ms for each in rounds.begun] == [passed_ms]
 
 
 def test_a_learner_tests_nothing() -> None:

@@ -6,9 +6,10 @@ from collections.abc import Callable
 
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.events import Plan
-from tests.proof.simulation.faults import has_small_windows
+from tests.proof.simulation.faults import has_small_windows, has_time_to_test
 from tests.proof.simulation.machines import Machines
 from tests.proof.simulation.projector import Mongo
+from tests.proof.simulation.services import Services
 from tests.proof.simulation.turns import Turns
 
 
@@ -18,6 +19,7 @@ class Aftermath(Turns):
     plan: Plan
     machines: Machines
     mongo: Mongo | None
+    services: Services
     step: Callable[[], None]
     describe: Callable[[], str]
 
@@ -51,11 +53,48 @@ class Aftermath(Turns):
         self._until(self.workload.is_settled, limit, "answer to every command under ONCE")
         if self.scenario.service.policy.interval_ms <= 500:
             self._until(lambda: len(self.machines.books.opened) >= opened + 2, limit, "interval closed")
+            checks = self.scenario.services and self.machines.books.terms.in_force
+            if checks and has_time_to_test(self.scenario):
+                self._expect_pay(opened, limit)
+                if not cut_off:
+                    self._expect_pay_behind_a_broken_link(limit)
             self._expect_projection(self.machines.last_index, limit)
         self._check_machines()
         self.checker.check_everything_kept(self.scenario.configuration)
         if not cut_off and self.scenario.spares:
             self._expect_peace()
+
+    def _expect_pay(self, after: int, limit_ms: float) -> None:
+        """Services that are up are paid again, for an interval after this one."""
+        books, sound = self.machines.books, self.services.sound
+        self._until(
+            lambda: all("hit" in books.since(after, name) for name in sound()), limit_ms, "pay for services"
+        )
+        books.verdicts.cases["services paid after healing"] += len(sound())
+
+    def _expect_pay_behind_a_broken_link(self, limit_ms: float) -> None:
+        """The leader and one voter do not reach each other; a third voter reaches both."""
+        books, configuration, terms = self.machines.books, self.members.committed(), max(self.checker.leaders)
+        leader, opened = self.checker.leaders[terms], len(books.opened) + 1
+        sound = [
+            n for n in configuration.voters if self.hosts[n].up and not self.members.is_lost(n, configuration)
+        ]
+        others = [
+            n for n in sound if n != leader and not {f"node-{n}"} & (books.banned | books.terms.latest.keys())
+        ]
+        if not others or len(sound) < max(3, len(configuration.voters)) or leader not in sound:
+            return
+        name, links = f"node-{others[0]}", {(leader, others[0]), (others[0], leader)}
+        self.network.blocked |= links
+
+        def is_over() -> bool:
+            outcomes = books.since(opened, name)
+            rests = name in books.terms.latest or (name in books.banned and not outcomes)  # from before
+            return "hit" in outcomes or rests or max(self.checker.leaders) > terms
+
+        self._until(is_over, limit_ms, f"pay for {name} behind a broken link")
+        books.verdicts.cases["links broken after healing"] += "hit" in books.since(opened, name)
+        self.network.blocked -= links
 
     def _expect_projection(self, index: int, limit_ms: float) -> None:
         mongo = self.mongo

@@ -11,12 +11,16 @@ from dataclasses import dataclass, field
 
 from ledger.claims import Adjustment, Claim
 from ledger.followers import Follower
+from ledger.intervals import ClosedInterval
 from ledger.policy import Policy
 from machine.machine import Machine
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import Happenings
+from tests.proof.simulation.terms import Agreements
+from tests.proof.simulation.verdicts import Verdicts
 
 Turn = tuple[int, str]  # interval, follower
+CROWD = 10  # turns, from which on many misses excuse each other
 
 
 @dataclass(slots=True)
@@ -33,13 +37,14 @@ class Sums:
 class Books:
     """outcomes: by turn, for ever. opened: interval -> (index, term). closed: how many were. claims: by
     follower and id, where last; paid: those that were accepted. acknowledged: turns whose report a client was
-    told is in."""
+    told is in; reported: those with one in the log. judging: outcomes and deltas of the open interval."""
 
     policy: Policy
     outcomes: dict[Turn, str] = field(default_factory=dict)
     judged_at: list[tuple[Turn, int]] = field(default_factory=list)
     opened: dict[int, tuple[int, int]] = field(default_factory=dict)
     closed: int = 0
+    summed_up: int = 0  # the newest interval whose turns are all judged
     claims: dict[tuple[str, str], int] = field(default_factory=dict)
     paid: set[tuple[str, str]] = field(default_factory=set)
     sums: defaultdict[str, Sums] = field(default_factory=lambda: defaultdict(Sums))
@@ -47,13 +52,32 @@ class Books:
     bans: int = 0
     pieces: int = 0
     excused: dict[int, bool] = field(default_factory=dict)  # by interval, as its ~CLOSE has it
+    reported: set[Turn] = field(default_factory=set)
+    judging: dict[str, tuple[str, int]] = field(default_factory=dict)
+    banned: set[str] = field(default_factory=set)
+    terms: Agreements = field(default_factory=Agreements)
+    verdicts: Verdicts = field(default_factory=Verdicts)
 
-    def write(self, index: int, machine: Machine, commands: list[list[bytes]], events: Happenings) -> None:
-        """The entry at index was applied."""
+    def take(
+        self, machine: Machine, commands: list[list[bytes]], at_ms: int, voters: tuple[int, ...]
+    ) -> None:
+        """An entry has carried out these commands. voters: of the configuration before it."""
+        last = len(self.opened)
         for words in commands:
             self.pieces += words[0] == b"~PIECE"
             if words[0] == b"~CLOSE":
                 self._close(machine, int(words[1]), no_quorum=words[3] == b"1")
+                self.verdicts.close(words, voters)
+            elif words[:2] == [b"FOLLOWER", b"REPORT"]:
+                self.reported.add((int(words[3]), words[2].decode()))
+            if words[0] in (b"~CLOSE", b"~PIECE") and last in machine.ledger.intervals.closed:
+                self.terms.open = None
+            self.terms.take(words, at_ms)
+        if any(words[0] == b"FOLLOWER" for words in commands):
+            self.terms.compare(machine)
+
+    def write(self, index: int, machine: Machine, events: Happenings) -> None:
+        """The entry at index was applied, and its commands are taken."""
         for channel, payload in events:
             if channel.startswith("rewards:"):
                 if payload.startswith("warning"):
@@ -64,7 +88,12 @@ class Books:
                 self._open(index, machine, int(payload.split()[0]))
             elif payload.startswith("banned"):
                 self.bans += 1
+                self.banned.add(payload.split()[1])
+            elif payload.startswith(("joined", "pardoned")):
+                self.banned.discard(payload.split()[1])
         state = machine.ledger
+        if summary := state.intervals.closed.get(self.summed_up + 1):
+            self._sum_up(summary)
         for row in reversed(state.outbox.rows):
             if row.applied_index != index:
                 break
@@ -108,15 +137,53 @@ class Books:
         self.outcomes[turn] = outcome
         self.judged_at.append((turn, index))
         sums = self.sums[follower]
-        wanted = {"hit": self.policy.reward, "missed": -self.policy.penalty}.get(outcome, 0)
-        sums.earned += self.policy.reward if outcome == "hit" else 0
-        sums.penalties += self.policy.penalty if outcome == "missed" else 0
+        weight = self.terms.opened[number].of(follower).weight
+        wanted = {"hit": self.policy.reward, "missed": -self.policy.penalty}.get(outcome, 0) * weight
+        sums.earned += max(wanted, 0)
+        sums.penalties -= min(wanted, 0)
+        self.judging[follower] = outcome, wanted
+        self._count(turn, outcome)
         if delta != wanted:
             violated(f"the turn {turn} at {index} is {outcome}, and gives {delta}")
         if outcome == "missed" and self.excused[number]:
             violated(f"the turn {turn} at {index} counts as missed, though it is excused")
+        if not self._needs_report(turn):
+            return
         if turn in self.acknowledged and outcome != "hit":
             violated(f"the report of {turn} was acknowledged, but at {index} its turn is {outcome}")
+        if outcome == "hit" and turn not in self.reported and follower in self.terms.latest:
+            violated(f"the turn {turn} is paid at {index}, with neither a check nor a report")
+
+    def _needs_report(self, turn: Turn) -> bool:
+        opened, name = self.terms.opened[turn[0]], turn[1]
+        return not (name.startswith("node-") or opened.of(name).url or opened.away(name))
+
+    def _count(self, turn: Turn, outcome: str) -> None:
+        opened, name, cases = self.terms.opened[turn[0]], turn[1], self.verdicts.cases
+        weight = opened.of(name).weight
+        if outcome != "excused" and name in self.terms.latest:
+            cases["turns with a weight"] += weight > 1
+            cases["turns whose weight changed meanwhile"] += weight != self.terms.latest[name].weight
+        if outcome != "hit" and opened.tested(name):
+            cases["checked turns reported in vain"] += turn in self.reported
+
+    def _sum_up(self, summary: ClosedInterval) -> None:
+        """The last turn of an interval is judged."""
+        number, deltas = summary.number, [delta for _, delta in self.judging.values()]
+        outcomes = {name: outcome for name, (outcome, _) in self.judging.items()}
+        counts = [*map([*outcomes.values()].count, ("hit", "missed", "excused"))]
+        sums = [sum(max(each, 0) for each in deltas), sum(max(-each, 0) for each in deltas)]
+        told = [summary.answered, summary.missed, summary.excused, summary.earned, summary.penalties]
+        if told != counts + sums:
+            violated(f"the summary is not the sum of its outcomes: {summary}, {self.judging}")
+        lenient = self.excused[number] or len(outcomes) >= CROWD
+        self.verdicts.judge(number, self.terms.opened[number], outcomes, lenient=lenient)
+        self.summed_up, self.judging = number, {}
+
+    def since(self, number: int, name: str) -> set[str]:
+        """The outcomes of the follower's turns after this interval."""
+        turns = ((each + 1, name) for each in range(number, len(self.opened)))
+        return {self.outcomes[turn] for turn in turns if turn in self.outcomes}
 
     def judged_between(self, after: int, upto: int) -> list[tuple[Turn, int]]:
         """The turns whose outcomes stand in the entries from after + 1 to upto, with their entries."""
@@ -125,7 +192,7 @@ class Books:
     def acknowledge(self, turn: Turn) -> None:
         """A follower was told that its report is in."""
         self.acknowledged.add(turn)
-        if self.outcomes.get(turn, "hit") != "hit":
+        if self.outcomes.get(turn, "hit") != "hit" and self._needs_report(turn):
             violated(f"the report of {turn} is acknowledged, but its turn was {self.outcomes[turn]}")
 
 

@@ -15,7 +15,8 @@ from dataclasses import dataclass
 @dataclass(frozen=True, slots=True)
 class Event:
     """A fault, or an order of the operator, that had an effect. name: "f7-crash" is what came of the eighth
-    fault event of the schedule, "c0-change" its first change of members, whatever happened before."""
+    fault event of the schedule, "c0-change" its first change of members, "t2-late" the third fault of a
+    checker, whatever happened before."""
 
     name: str
     at_ms: float
@@ -39,7 +40,7 @@ class Plan:
         return random.Random(f"{self.seed}/0/{name}")
 
     def schedule(self, series: str) -> random.Random:
-        """For the times of a series of events: "f" or "c"."""
+        """For the times of a series of events: "f", "c" or "t"."""
         return random.Random(f"{self.seed}/{series}")
 
     def next_event(self, series: str, weights: Mapping[str, float]) -> tuple[str, str, random.Random] | None:
@@ -69,6 +70,6 @@ class Plan:
 def split_name(name: str) -> tuple[str, str]:
     """("f7", "crash") of "f7-crash". ValueError: it is no event's name."""
     number, dash, kind = name.partition("-")
-    if not dash or number[:1] not in ("f", "c") or not number[1:].isdigit():
+    if not dash or number[:1] not in ("f", "c", "t") or not number[1:].isdigit():
         raise ValueError(f"{name} is not the name of an event, such as f7-crash")
     return number, kind

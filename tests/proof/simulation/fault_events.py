@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from machine.rules import FIRST, NEWEST
+from machine.rules import NEWEST
 from raft.core.state import Role
 from tests.proof.simulation import disk_faults
 from tests.proof.simulation.events import Plan
@@ -80,7 +80,7 @@ class FaultEvents(Turns):
         if host.crash_in is not None or (node.newest_rules == NEWEST and rng.random() < 0.6):
             return ""
         node.stepped_back |= node.newest_rules == NEWEST
-        node.newest_rules = FIRST if node.newest_rules == NEWEST else NEWEST
+        node.newest_rules = self.scenario.old_rules if node.newest_rules == NEWEST else NEWEST
         if host.up:
             host.crash_rng = rng
             self._crash(host)

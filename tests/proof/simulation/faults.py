@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from msgspec.structs import replace as replace_struct
 
 from ledger.policy import Policy
+from machine.rules import FIRST, NEWEST
 from machine.sessions import Limits
 from raft.core.configuration import Configuration, Server
 from raft.core.state import CoreOptions
@@ -115,8 +116,10 @@ class Scenario:
     load_every_ms: float = 0.0  # a client that always has proposals in flight; 0: there is none
     service: ServicePlan = field(default_factory=lambda: ServicePlan(policy_of(500)))
     followers: int = 0
+    services: int = 0  # followers that have only a check; 0: nobody has terms
     mongodb: bool = False  # the ledger is projected
     updates: bool = False  # nodes are of two releases; they are updated one by one, and some go back
+    old_rules: int = FIRST  # the newest that the older of the two can apply
 
 
 def draw_scenario(rng: random.Random) -> Scenario:
@@ -136,7 +139,23 @@ def draw_scenario(rng: random.Random) -> Scenario:
         clients=rng.randint(1, 2),
     )
     scenario = draw_load(rng, draw_members(rng, draw_snapshots(rng, scenario)))
-    return replace(draw_disk(rng, draw_service(rng, scenario)), updates=rng.random() < 0.4)
+    scenario = replace(draw_disk(rng, draw_service(rng, scenario)), updates=rng.random() < 0.4)
+    return with_services(scenario)
+
+
+def with_services(scenario: Scenario) -> Scenario:
+    """Where there are many intervals, and the model knows which commands are carried out."""
+    service = scenario.service
+    if service.policy.interval_ms > 500 or service.sessions_expire:
+        return scenario
+    return replace(scenario, services=3 if scenario.followers > 1 else 2)
+
+
+def has_time_to_test(scenario: Scenario) -> bool:
+    """Whether in a calm interval a node can hear of it, test or ping, and tell the leader."""
+    faults = scenario.faults
+    needed_ms = 6 * faults.delay_ms[1] + 2 * faults.fsync_ms[1] + scenario.options.heartbeat_interval_ms
+    return scenario.service.policy.interval_ms >= 1.5 * needed_ms
 
 
 def configuration_of(voters: tuple[int, ...], learners: tuple[int, ...]) -> Configuration:
@@ -312,6 +331,7 @@ def draw_read_race(rng: random.Random) -> Scenario:
         disk=NO_DISK_FAULTS,
         service=replace(scenario.service, policy=policy_of(5000)),
         followers=1,
+        services=0,
         mongodb=False,
         updates=False,
         clock_rates={node: 1 + rng.uniform(-0.045, 0.045) for node in nodes},
@@ -319,6 +339,43 @@ def draw_read_race(rng: random.Random) -> Scenario:
         clients=1,
         client_every_ms=30.0,
         isolate_leader=True,
+    )
+
+
+def draw_checks(rng: random.Random) -> Scenario:
+    """Who is paid? Clients are few and other faults seldom, so that the steps go to many intervals. Some
+    begin with an update from the rules before, whose steps are faults too."""
+    scenario = draw_scenario(rng)
+    faults = replace(
+        scenario.faults,
+        drop=scenario.faults.drop / 5,
+        delay_ms=(0.1, rng.choice((1.0, 5.0))),
+        fsync_ms=(0.1, 0.2),
+        interleave=0.0,
+        fault_every_ms=120.0 if scenario.updates else rng.choice((250.0, 600.0)),
+    )
+    large = 1 << 20
+    options = replace(
+        scenario.options, max_append_bytes=large, max_inflight_bytes=large, max_inflight_messages=128
+    )
+    policy = replace_struct(scenario.service.policy, interval_ms=rng.choice((170, 250)), ban_threshold=5)
+    voters = tuple(range(1, rng.choice((3, 3, 3, 4, 5)) + 1))
+    return replace(
+        scenario,
+        configuration=configuration_of(voters, ()),
+        spares=(),
+        changes=None,
+        load_every_ms=0.0,
+        options=options,
+        faults=faults,
+        service=ServicePlan(policy),
+        followers=2,
+        services=4,
+        old_rules=NEWEST - 1,
+        clock_rates={node: 1 + rng.uniform(-0.045, 0.045) for node in voters},
+        clock_starts={node: rng.uniform(0, 1e6) for node in voters},
+        clients=1,
+        client_every_ms=80.0,
     )
 
 

@@ -13,6 +13,7 @@ from typing import Any
 from machine.machine import Machine
 from machine.rules import FIRST
 from machine.sessions import decode_batch
+from raft.core.configuration import decode_configuration
 from raft.core.messages import EntryKind
 from tests.proof.simulation.books import Books, touched_at
 from tests.proof.simulation.checker import violated
@@ -105,11 +106,12 @@ class Machines:
     def _first(self, node: SimulatedNode, machine: Machine, events: Happenings) -> None:
         index, entry = machine.applied_index, node.applied[-1]
         self.rules = machine.rules
-        commands: list[list[bytes]] = []
         if entry.kind == EntryKind.COMMANDS:
             batch = decode_batch(entry.data)
-            commands = batch.commands
-            self.model.apply(index, batch.at_ms, commands)
+            self.model.apply(index, batch.at_ms, batch.commands)
+            data = node.applied_configuration
+            voters = (decode_configuration(data) if data else node.founding).voters
+            self.books.take(machine, self.model.carried_out, self.model.at_ms, voters)
             for number, (key, between) in enumerate(self.model.changes):
                 self._became(key, (index, number), between)
                 self._became(key, (index, LAST), machine.kv.values.get(key))
@@ -127,7 +129,7 @@ class Machines:
         for follower in touched_at(machine, index):
             key = b"balance " + follower.id.encode()
             self._became(key, (index, LAST), follower.balance)
-        self.books.write(index, machine, commands, events)
+        self.books.write(index, machine, events)
         projected = machine.ledger.outbox.projected_index
         if projected > self.projected:
             self.projected = projected
@@ -209,6 +211,7 @@ def print_of(machine: Machine) -> Print:
         opened and (opened.number, opened.term, opened.answered, opened.due_at),
         len(ledger.intervals.closed),
         (len(ledger.claims), len(ledger.refused_claims), len(ledger.adjustments)),
+        (len(ledger.terms.latest), len(ledger.terms.at_open), len(ledger.terms.checked)),
         ledger.outbox.projected_index,
         ledger.outbox.bytes,
         tuple(

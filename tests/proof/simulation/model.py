@@ -25,6 +25,7 @@ class Model:
         self.expires_at: dict[bytes, int] = {}
         self.changed_at: dict[bytes, int] = {}
         self.changes: list[tuple[bytes, bytes | None]] = []  # of the last entry, in their order
+        self.carried_out: list[list[bytes]] = []  # likewise: its commands, without copies
         self.at_ms = 0
         self.index = 0
         self.answers: dict[Words, Answer] = {}  # the first one of each command
@@ -38,6 +39,7 @@ class Model:
         """The entry at index."""
         self.index, self.at_ms = index, max(self.at_ms, at_ms)
         self.changes.clear()
+        self.carried_out.clear()
         for key in [key for key, due in self.expires_at.items() if due <= self.at_ms]:
             del self.expires_at[key]
             self._change(key, None)
@@ -45,6 +47,7 @@ class Model:
             self._take(words)
 
     def _take(self, words: list[bytes]) -> None:
+        self.carried_out.append(words)
         if words[0] == b"~ONCE":
             if self._is_new(words[1], words[2]):
                 for each in decode_commands(words[3]):

@@ -18,9 +18,10 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 from greenlet import GreenletExit, getcurrent, greenlet
 from msgspec.structs import asdict
 
+from checks.rounds import Tester
 from ledger.state import Events
 from machine.machine import Machine
-from machine.rules import FIRST, NEWEST, OtherReleaseError
+from machine.rules import NEWEST, OtherReleaseError
 from raft.core.configuration import Configuration, encode_configuration
 from raft.core.core import RaftCore
 from raft.core.effects import AppendLog, Effects, HardState, LogOperation, ResetLog, TruncateLog
@@ -51,6 +52,7 @@ if TYPE_CHECKING:
 
 REPEAT_MS = 100.0
 MAX_PENDING = 200
+AWAY_BUDGET_S = 2
 READS = frozenset({b"MGET", b"KEYS", b"REWARD", b"~VERSION"})  # what clients ask without writing
 EVENTS = (  # after each of them the checker looks at the core
     "receive", "tick", "propose", "read", "disk_done", "suspect", "disconnected", "not_sent", "transfer",
@@ -93,7 +95,7 @@ class Turn:
 
 
 class Outside(Protocol):
-    """What a machine gives its process: clocks and a network."""
+    """What a machine gives its process: clocks, a network and a checker."""
 
     def monotonic_ms(self) -> float: ...
 
@@ -104,6 +106,8 @@ class Outside(Protocol):
     def newest_rules(self, peer: int) -> int: ...
 
     def wake(self) -> None: ...
+
+    def tester(self) -> Tester: ...
 
 
 class Watcher(Protocol):
@@ -151,7 +155,7 @@ class SimulatedNode:
         self.projector: Any = None  # tests.proof.simulation.projector.Projector, if there is a MongoDB
         self.incarnation = 0
         # That the installed release can apply: with updates every other node begins as the release before.
-        self.newest_rules = FIRST if scenario.updates and node_id % 2 else NEWEST
+        self.newest_rules = scenario.old_rules if scenario.updates and node_id % 2 else NEWEST
         self.stepped_back = False  # it was once the newer release
         self.turns = 0
         self.passed_reads_in = -1  # the last turn in which reads were passed on to a leader
@@ -198,7 +202,8 @@ class SimulatedNode:
         self.compact_to = 0
         self.connections = Connections(self)
         process = RaftNode(self.node_id, settings=self.settings, clock=Clock(self), rng=rng)
-        process.build(StoppingStorage(self), self.connections, self.founding, self._published)
+        tester = self.outside.tester()
+        process.build(StoppingStorage(self), self.connections, self.founding, self._published, tester)
         process.core.state.options = self.options
         process.core.state.log.cache_bytes = self.disk.options.cache_bytes
         process.machine.newest_rules = self.newest_rules
@@ -599,7 +604,9 @@ def _settings(scenario: Scenario) -> Settings:
             lease_reads=options.lease_reads,
             digest_interval_s=0,
         ),
-        rewards=RewardSettings(**{k: v for k, v in asdict(policy).items() if k != "outcomes"}),
+        rewards=RewardSettings(
+            away_budget_s=AWAY_BUDGET_S, **{k: v for k, v in asdict(policy).items() if k != "outcomes"}
+        ),
         limits=LimitSettings(max_pending_requests=MAX_PENDING),
         storage=StorageSettings(snapshot_every_entries=1 << 40),  # the simulation says when
     )

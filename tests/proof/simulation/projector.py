@@ -28,7 +28,7 @@ from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import SimulatedNode
 from tests.proof.simulation.stored import CLUSTER
 
-TABLES = ("rewards", "intervals", "summary", "days", "claims", "adjustments", "bans", "projection")
+TABLES = ("rewards", "intervals", "summary", "days", "claims", "adjustments", "bans", "terms", "projection")
 FAILS = 0.03  # share of writes at which MongoDB goes away: half of them before, half after they are done
 
 

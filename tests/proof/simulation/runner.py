@@ -23,6 +23,13 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "claims": 60, "bans": 40, "fault: crash": 100, "fault: race": 10, "fault: disk_full": 50,
     "fault: damage": 8, "torn tails": 6, "disk errors": 20, "damaged disks refused": 5,
     "updates that raised the rules": 6, "nodes too old for the rules": 5, "pieces of intervals": 100,
+    "checked turns hit": 100, "checked turns missed": 80, "checked turns excused": 50,
+    "checked turns reported in vain": 20, "checked turns with a node cut off": 20,
+    "turns with one false alarm": 6, "turns with one false praise": 3, "findings for a past interval": 15,
+    "turns of services that one node sees": 40, "turns whose weight changed meanwhile": 10,
+    "turns in a maintenance": 50, "maintenances over the budget": 4, "maintenances ended early": 15,
+    "members paid that the leader did not hear": 10, "members fined by a majority": 30,
+    "services paid after healing": 15, "links broken after healing": 3,
 }  # fmt: skip
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pprint import pformat
 
-from machine.rules import FIRST
+from machine.rules import NEWEST
 from tests.proof.simulation.checker import SafetyViolation
 from tests.proof.simulation.events import Event, Plan
 from tests.proof.simulation.simulation import Simulation, scenario_of
@@ -97,14 +97,18 @@ def figures_of(simulation: Simulation) -> Counter[str]:
             "turns answered": sum(outcome == "hit" for outcome in books.outcomes.values()),
             "nodes too old for the rules": simulation.too_old,
             "updates that raised the rules": simulation.scenario.updates
-            and simulation.machines.rules > FIRST,
+            and simulation.machines.rules == NEWEST,
             "schedules with steady load": bool(simulation.scenario.load_every_ms),
             "pieces of intervals": books.pieces,
             "bans": books.bans,
+            "schedules with checks in force": bool(books.terms.latest),
+            "maintenances over the budget": books.terms.over_budget,
+            "maintenances ended early": books.terms.ended_early,
             "claims": len(books.claims),
             "simulated seconds": round(simulation.now / 1000),
         }
     )
+    figures.update(books.verdicts.cases)
     figures.update(f"fault: {event.kind}" for event in simulation.plan.happened)
     return figures
 

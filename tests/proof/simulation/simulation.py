@@ -21,7 +21,7 @@ from tests.proof.simulation.aftermath import Aftermath
 from tests.proof.simulation.checker import Checker, violated
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.fault_events import FaultEvents
-from tests.proof.simulation.faults import Scenario, draw_read_race, draw_scenario
+from tests.proof.simulation.faults import Scenario, draw_checks, draw_read_race, draw_scenario
 from tests.proof.simulation.hosts import Host
 from tests.proof.simulation.machines import Machines
 from tests.proof.simulation.members import Members, leaders
@@ -29,6 +29,7 @@ from tests.proof.simulation.network import Network
 from tests.proof.simulation.process import SimulatedNode
 from tests.proof.simulation.projector import Mongo
 from tests.proof.simulation.races import Races
+from tests.proof.simulation.services import Services, SimulatedTester
 from tests.proof.simulation.stored import StoredDisk
 from tests.proof.simulation.streaming import Library
 from tests.proof.simulation.workload import Workload
@@ -41,13 +42,19 @@ def is_read_race(seed: int) -> bool:
     return seed % 5 == 4
 
 
+def is_for_checks(seed: int) -> bool:
+    """Every tenth schedule is made for checks, weights and maintenance."""
+    return seed % 10 == 7
+
+
 def scenario_of(seed: int) -> Scenario:
     """What the seed draws, before anything is left out."""
-    return (draw_read_race if is_read_race(seed) else draw_scenario)(random.Random(seed))
+    draw = draw_read_race if is_read_race(seed) else draw_checks if is_for_checks(seed) else draw_scenario
+    return draw(random.Random(seed))
 
 
 class Surroundings:
-    """A machine's clocks and its network, as its process sees them."""
+    """A machine's clocks, its network and its checker, as its process sees them."""
 
     def __init__(self, simulation: Simulation, node_id: int) -> None:
         self.simulation, self.node_id = simulation, node_id
@@ -67,6 +74,9 @@ class Surroundings:
 
     def wake(self) -> None:
         self.simulation.wake_for_clients(self.simulation.hosts[self.node_id])
+
+    def tester(self) -> SimulatedTester:
+        return SimulatedTester(self.simulation.services, self.simulation.nodes[self.node_id])
 
 
 class Simulation(FaultEvents, Aftermath):
@@ -106,6 +116,7 @@ class Simulation(FaultEvents, Aftermath):
             break_at=lambda at, link: self.at(at, lambda: self._break_link(link)),
         )
         self.races = Races(self)
+        self.services = Services(self)
         configuration = self.scenario.configuration
         for node_id in (*configuration.voters, *configuration.learners, *self.scenario.spares):
             self._add_host(node_id)
@@ -119,6 +130,9 @@ class Simulation(FaultEvents, Aftermath):
         if self.mongo is not None:
             self.machines.vouched_for = lambda: 0 if self.mongo is None else self.mongo.checkpoint
             self._begin(self._project, self.plan.stream("projectors"), 0, 50)
+        if self.scenario.services:
+            self._begin(self.services.administer, self.plan.stream("admin"), 150, 300)
+            self._begin(self.services.strike, self.plan.schedule("t"), 100, 600)
         if self.scenario.load_every_ms:
             self._begin(self._load, self.plan.stream("load"), 0, 50)
 

@@ -25,3 +25,10 @@ def test_what_is_left_out_changes_nothing_before_it() -> None:
     half = execute(Schedule(42, only=names[: len(names) // 2]))
     assert half.events == whole.events[: len(names) // 2]
     assert execute(Schedule(42, only=())).events == ()
+
+
+def test_the_faults_of_checkers_can_be_left_out_too() -> None:
+    whole = execute(Schedule(7))
+    kept = tuple(event for event in whole.events if event.kind.startswith("checker"))[:3]
+    assert len(kept) == 3
+    assert execute(Schedule(7, only=tuple(event.name for event in kept))).events == kept

@@ -6,7 +6,7 @@ import random
 from collections.abc import Callable
 
 from machine.rules import NEWEST, OtherReleaseError
-from raft.peers.messages import PeerMessage
+from raft.peers.messages import Found, PeerMessage, Pong
 from raft.storage.errors import DiskFullError, StorageError
 from raft.worker.disk_writer import RETRY_S
 from tests.proof.simulation import disk_faults
@@ -117,6 +117,11 @@ class Turns:
         sender, receiver = link
         host = self.hosts[receiver]
         if host.up and (link not in self.network.blocked or not self.faults.ordered):
+            books = self.workload.machines.books
+            if isinstance(message, Pong):
+                books.verdicts.ponged.add((receiver, sender))
+            elif isinstance(message, Found) and not books.terms.in_force:
+                violated(f"{sender} tells its findings before all nodes can read them")
             host.inbox.append((sender, message))
             self.wake(host)
 

@@ -1,0 +1,133 @@
+"""Services that the simulated nodes test, the admin who sets their terms, and the nodes' checkers with their
+faults. What must come of it is in tests/proof/simulation/verdicts.py."""
+
+from __future__ import annotations
+
+import random
+from collections import deque
+from functools import partial
+from typing import TYPE_CHECKING
+
+from checks.rounds import Round
+from ledger.findings import Saw, pack
+from tests.proof.simulation.checker import violated
+from tests.proof.simulation.process import SimulatedNode
+from tests.proof.simulation.terms import Agreed
+from tests.proof.simulation.verdicts import DOWN, FLAKY, NEAR, SILENT, SLOW, UP, truth
+
+if TYPE_CHECKING:
+    from tests.proof.simulation.simulation import Simulation
+
+STEADY = "s0"  # always up and never away
+URLS = (UP, UP, DOWN, DOWN, SILENT, SLOW, FLAKY, FLAKY, f"{NEAR}1", f"{NEAR}2")
+FAULTS = {"praises": 1.0, "blames": 1.0, "cut_off": 1.0, "late": 1.0, "dies": 0.5}  # of a checker; weights
+WRONGLY_SEEN = {"praises": Saw.STATUS, "blames": Saw.WRONG_STATUS, "cut_off": Saw.NO_ROUTE}
+
+
+class Services:
+    """s0 and so on have no program of their own; the crowd's followers get checks too, and go on reporting.
+
+    faults: by node, what is wrong with its checker and until when."""
+
+    def __init__(self, simulation: Simulation) -> None:
+        self.simulation, self.books = simulation, simulation.machines.books
+        self.interval_ms = simulation.scenario.service.policy.interval_ms
+        self.names = [f"s{number}" for number in range(simulation.scenario.services)]
+        self.faults: dict[int, tuple[str, float]] = {}
+
+    def fault_of(self, node_id: int) -> str:
+        """One of FAULTS, or ""."""
+        kind, until = self.faults.get(node_id, ("", 0.0))
+        return kind if self.simulation.now < until and not self.simulation.calm else ""
+
+    def strike(self, times: random.Random) -> None:
+        """One more fault of a checker. Several nodes may be cut off together."""
+        simulation = self.simulation
+        if simulation.calm:
+            return
+        simulation.at(simulation.now + times.expovariate(1 / self.interval_ms), partial(self.strike, times))
+        if event := simulation.plan.next_event("t", FAULTS):
+            name, kind, rng = event
+            voters, lasts_ms = simulation.members.committed().voters, rng.uniform(1, 3) * self.interval_ms
+            nodes = rng.sample(voters, rng.randint(1, len(voters)) if kind == "cut_off" else 1)
+            self.faults |= dict.fromkeys(nodes, (kind, simulation.now + lasts_ms))
+            told = f"of node {', '.join(map(str, nodes))} for {lasts_ms:.0f} ms"
+            simulation.plan.record(name, simulation.now, f"checker {kind}", told)
+
+    def sound(self) -> list[str]:
+        """Those that are up and have announced nothing."""
+        latest = self.books.terms.latest
+        terms = {name: latest.get(name, Agreed()) for name in self.names}
+        return [name for name, its in terms.items() if name == STEADY or (its.url == UP and not its.away)]
+
+    # --- the admin --------------------------------------------------------------------------------------
+
+    def administer(self, rng: random.Random) -> None:
+        """Name the services until the ledger has them, also before the rules allow it; then change terms."""
+        simulation = self.simulation
+        new = [name for name in self.names if name not in self.books.terms.latest]
+        pause_ms = rng.uniform(20, 100) if new else rng.uniform(0.2, 1) * self.interval_ms
+        simulation.at(simulation.now + pause_ms, partial(self.administer, rng))
+        lines = [f"CHECK {name} {UP if name == STEADY else rng.choice(URLS)}" for name in new]
+        if simulation.calm:  # the log's time may stand still for hours, and a ban with it
+            lines += [f"PARDON {name} healed" for name in self.sound() if name in self.books.banned]
+        elif not new:
+            lines += [self._change(rng) for _ in range(rng.randint(1, 3))]
+            lines += lines[-1:] * (rng.random() < 0.3)  # typed twice
+        node = simulation.any_node(rng)
+        if node is not None and lines:
+            commands = [[b"FOLLOWER", *line.encode().split()] for line in lines]
+            simulation.workload.ask(node, commands, True, lambda _replies: None, lambda: None)
+
+    def _change(self, rng: random.Random) -> str:
+        latest, kind = self.books.terms.latest, rng.random()
+        known = sorted(self.books.sums.keys() - {STEADY})
+        away = [name for name in known if name in latest and latest[name].away]
+        if kind < 0.25:
+            return f"WEIGHT {rng.choice((STEADY, *known))} {rng.choice((1, 2, 7))}"
+        if kind < 0.55:
+            name = rng.choice([name for name in known if not name.startswith("node-")])
+            return f"CHECK {name} {'OFF' if rng.random() < 0.2 else rng.choice(URLS)}"
+        if kind < 0.8 or not away:
+            name = rng.choice(away if away and rng.random() < 0.5 else known)
+            return f"AWAY {name} {rng.choice(('now', 'now', '+1'))} {rng.choice((1, 1, 2))} repairs"
+        name = rng.choice(away)
+        return f"BACK {name} {rng.choice(('', rng.choice(latest[name].away)[0]))}"
+
+
+class SimulatedTester:
+    """The checker of one run of a node (checks.rounds.Tester). It tells its findings in two parts."""
+
+    def __init__(self, services: Services, node: SimulatedNode) -> None:
+        self.found: deque[tuple[int, dict[str, bytes]]] = deque()
+        self._services, self._node, self._incarnation = services, node, node.incarnation
+        self._rng = services.simulation.plan.stream(f"tester {node.node_id}.{node.incarnation}")
+        self._begun = 0
+
+    def begin(self, tests: Round) -> None:
+        """See Tester."""
+        services, node_id, rng = self._services, self._node.node_id, self._rng
+        if tests.interval <= self._begun:
+            violated(f"{node_id} tests interval {tests.interval} after interval {self._begun}")
+        self._begun, opened = tests.interval, services.books.terms.opened[tests.interval]
+        fault, findings = services.fault_of(node_id), []
+        for name, check in tests.checks.items():
+            if check.url != opened.tested(name):
+                violated(f"{node_id} tests {name} in {tests.interval} by other terms than {opened.of(name)}")
+            saw = WRONGLY_SEEN.get(fault) or truth(check.url, node_id, tests.interval)
+            findings.append((name, pack(saw, 200, tests.passed_ms, rng.randrange(60_000))))
+        first = rng.randint(1, len(findings))
+        for part in filter(None, (findings[:first], [] if fault == "dies" else findings[first:])):
+            share = rng.uniform(0.7, 2.0) if fault == "late" else rng.uniform(0, 0.3)
+            at = services.simulation.now + share * tests.length_ms
+            services.simulation.at(at, partial(self._tell, tests.interval, dict(part)))
+
+    def _tell(self, number: int, findings: dict[str, bytes]) -> None:
+        node, verdicts = self._node, self._services.books.verdicts
+        if node.process is None or node.incarnation != self._incarnation:
+            return
+        for name, finding in findings.items():
+            verdicts.found[number, node.node_id, name].add(finding)
+        verdicts.cases["findings for a past interval"] += len(findings) * (number < self._begun)
+        self.found.append((number, findings))
+        node.connections.wake()

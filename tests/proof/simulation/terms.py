@@ -1,0 +1,119 @@
+"""Followers' terms, kept a second time from the commands in the log: check, weight, maintenance, budget."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, field, replace
+
+from machine.machine import Machine
+from tests.proof.simulation.checker import violated
+
+Span = tuple[int, int]  # from, until; ms since the epoch
+
+
+@dataclass(frozen=True, slots=True)
+class Agreed:
+    """One follower's terms. url: of its check."""
+
+    url: str | None = None
+    weight: int = 1
+    away: tuple[Span, ...] = ()
+
+    def touching(self, begin: int, end: int) -> Span | None:
+        """The first maintenance that has a moment in this time."""
+        return next((span for span in self.away if max(span[0], begin) < min(span[1], end)), None)
+
+
+@dataclass(frozen=True, slots=True)
+class Opened:
+    """An interval, with the terms that were agreed before it opened."""
+
+    span: Span
+    terms: dict[str, Agreed]
+
+    def of(self, name: str) -> Agreed:
+        return self.terms.get(name, Agreed())
+
+    def away(self, name: str) -> Span | None:
+        """The maintenance that excuses the follower's turn."""
+        return self.of(name).touching(*self.span)
+
+    def tested(self, name: str) -> str | None:
+        """The URL that decides the follower's turn."""
+        return None if self.away(name) else self.of(name).url
+
+
+@dataclass(slots=True)
+class Agreements:
+    """latest: by follower. opened: by interval, for ever. open: until its last turn is judged. A schedule
+    lies within one month, and names only followers that the ledger has."""
+
+    latest: dict[str, Agreed] = field(default_factory=dict)
+    opened: dict[int, Opened] = field(default_factory=dict)
+    open: Opened | None = None
+    in_force: bool = False  # version 8 of the rules
+    budget_ms: int = 0
+    over_budget: int = 0  # announcements that were refused for it
+    ended_early: int = 0
+
+    def take(self, words: list[bytes], at_ms: int) -> None:
+        """A command is carried out."""
+        if words[0] == b"~RULES":
+            self.in_force = int(words[1]) >= 8
+        elif words[0] == b"~BUDGET":
+            self.budget_ms = json.loads(words[1])["away_budget_s"] * 1000
+        elif words[0] == b"~OPEN":
+            self.open = self.opened[int(words[1])] = Opened((at_ms, int(words[2])), dict(self.latest))
+        elif words[0] == b"FOLLOWER" and self.in_force:
+            name = words[2].decode()
+            before = self.latest.get(name, Agreed())
+            if (after := self._changed(name, before, words, at_ms)) != before:
+                self.latest[name] = after
+
+    def _changed(self, name: str, terms: Agreed, words: list[bytes], at_ms: int) -> Agreed:
+        if words[1] == b"CHECK":
+            return replace(terms, url=None if words[3] == b"OFF" else words[3].decode())
+        if words[1] == b"WEIGHT":
+            return replace(terms, weight=int(words[3]))
+        if words[1] == b"AWAY":
+            begin = _time(words[3], at_ms)
+            return self._announce(terms, (begin, begin + int(words[4]) * 1000))
+        if words[1] == b"BACK":
+            return self._back(name, terms, _time(words[3], at_ms) if len(words) > 3 else at_ms, at_ms)
+        return terms
+
+    def _announce(self, terms: Agreed, span: Span) -> Agreed:
+        if terms.touching(*span):
+            return terms
+        away = tuple(sorted((*terms.away, span)))
+        if sum(until - begin for begin, until in away) > self.budget_ms:
+            self.over_budget += 1
+            return terms
+        return replace(terms, away=away)
+
+    def _back(self, name: str, terms: Agreed, meant_ms: int, at_ms: int) -> Agreed:
+        """A turn that the maintenance has excused stays on the budget."""
+        span = terms.touching(meant_ms, meant_ms + 1)
+        if span is None:
+            return terms
+        if self.open is not None and (excusing := self.open.away(name)) and excusing[0] == span[0]:
+            at_ms = max(at_ms, self.open.span[1])
+        self.ended_early += at_ms < span[1]
+        away = ((span[0], min(span[1], at_ms)) if each == span else each for each in terms.away)
+        return replace(terms, away=tuple(each for each in away if each[0] < each[1]))
+
+    def compare(self, machine: Machine) -> None:
+        """The ledger has the same terms."""
+        theirs = machine.ledger.terms.latest
+        for name in theirs.keys() | self.latest.keys():
+            its, kept = theirs.get(name), Agreed()
+            if its is not None:
+                away = tuple((each.begins_at, each.until) for each in its.away)
+                kept = Agreed(its.check and its.check.url, its.weight, away)
+            if kept != (agreed := self.latest.get(name, Agreed())):
+                violated(f"after {machine.applied_index} the terms of {name} are {kept}, not {agreed}")
+
+
+def _time(word: bytes, now_ms: int) -> int:
+    """now, +seconds or ms since the epoch."""
+    return now_ms if word == b"now" else now_ms + int(word) * 1000 if word[:1] == b"+" else int(word)

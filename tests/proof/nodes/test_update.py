@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 import redis
+import yaml
 
 import super_node
 from demo.mongodb import EmbeddedServer
@@ -31,25 +32,29 @@ from tests.proof.chaos.work import Work
 from tests.support.cluster import FOLLOWERS, ROOT, Cluster, running
 from tests.support.followers import outcome
 from tests.support.installs import ON_REQUEST, installs, kill_leave, last_of_log, start_of_log
-from tests.support.ledger import check_balances, interval
+from tests.support.ledger import check_balances, follower_info, interval
 from tests.support.load import Load
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
-FIRST = "b0272b2"  # the commit of release 0.1.0
+COMMITS = {"0.1.0": "b0272b2", "0.7.0": "5c07e08"}  # of releases
+
+
+def checkout(release: str, place: Path) -> Path:
+    """The files of a release."""
+    commit = COMMITS[release]
+    try:
+        done = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True)
+    except (OSError, subprocess.CalledProcessError):
+        pytest.skip(f"release {release} (commit {commit}) is not here: this needs the whole history of git")
+    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
+        archive.extractall(place, filter="data")
+    return place
 
 
 @pytest.fixture(scope="module")
 def first(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A checkout of release 0.1.0."""
-    try:
-        done = subprocess.run(["git", "archive", FIRST], cwd=ROOT, capture_output=True, check=True)
-    except (OSError, subprocess.CalledProcessError):
-        pytest.skip(f"release 0.1.0 (commit {FIRST}) is not here: this needs a clone with the whole history")
-    place = tmp_path_factory.mktemp("release-0.1.0")
-    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        archive.extractall(place, filter="data")
-    return place
+    return checkout("0.1.0", tmp_path_factory.mktemp("release-0.1.0"))
 
 
 class Insistent(Follower):
@@ -234,4 +239,63 @@ def test_the_cluster_gets_users_once_the_last_node_is_updated(tmp_path: Path, fi
         eventually(lambda: rules(cluster) == {NEWEST}, "the newest rules", 20)
         assert cluster.execute(1, *setuser) == "OK"
         assert "ann" in cluster.execute(3, "ACL", "USERS")
+        cluster.agree()
+
+
+@pytest.mark.process
+@pytest.mark.timeout(300)
+def test_members_are_paid_all_through_the_update_and_checks_work_after_it(tmp_path: Path) -> None:
+    """From the last release whose leader alone judged the members. The service is a node's own HTTP port."""
+    before = checkout("0.7.0", tmp_path / "release-0.7.0")
+    settings = {"raft": {"digest_interval_s": 1}, "rewards": {"interval_ms": 1000, "ban_threshold": 1000}}
+    with running(tmp_path, program=program(before), **settings) as cluster:
+        url = f"http://127.0.0.1:{cluster.addresses[1]['http_port']}"
+        terms = [
+            ("FOLLOWER", "CHECK", "up", f"{url}/health/live"),
+            ("FOLLOWER", "CHECK", "down", f"{url}/health/live", "STATUS", 418),
+            ("FOLLOWER", "WEIGHT", "up", 3),
+            ("FOLLOWER", "AWAY", "node-2", "+3600", 60, "new disks"),
+        ]
+
+        def update(node: int) -> None:
+            """The other members are not fined meanwhile."""
+            config = yaml.safe_load(cluster.config.read_text()) | {"checks": {"networks": ["127.0.0.1"]}}
+            cluster.configs[node] = tmp_path / f"config-{node}.yaml"  # the old release does not know the key
+            cluster.configs[node].write_text(yaml.safe_dump(config))
+            fined = {n: follower_info(cluster, n, f"node-{n}")["penalties"] for n in cluster.ids if n != node}
+            restart(cluster, node, ROOT)
+            all_are_paid()
+            assert {n: follower_info(cluster, n, f"node-{n}")["penalties"] for n in fined} == fined
+
+        def all_are_paid() -> None:
+            number = int(interval(cluster, cluster.leader())["interval"]) + 1
+            assert [outcome(cluster, f"node-{n}", number)[0] for n in cluster.ids] == ["hit"] * 3
+
+        cluster.lead(3)
+        all_are_paid()
+        update(1)
+        update(2)
+        for leader in (3, 1):
+            cluster.lead(leader)
+            for words in terms:
+                with pytest.raises(redis.ResponseError, match="know"):
+                    cluster.execute(2, *words)
+        all_are_paid()
+        assert rules(cluster) == {7}
+        update(3)
+        eventually(lambda: rules(cluster) == {NEWEST}, "the newest rules", 20)
+        assert [cluster.execute(3, *words) for words in terms] == ["OK"] * len(terms)
+
+        def latest(name: str) -> list[object]:
+            return [row[1:3] for row in follower_info(cluster, 2, name)["outcomes"][:1]]
+
+        policy = follower_info(cluster, 2, "up")["policy"]
+        reward, penalty = (policy[policy.index(key) + 1] for key in ("reward", "penalty"))
+        eventually(lambda: latest("up") == [["hit", 3 * reward]], "pay for the service", 30)
+        eventually(lambda: latest("down") == [["missed", -penalty]], "a fine for the other", 30)
+        eventually(
+            lambda: "1, 2 and 3: 200" in follower_info(cluster, 2, "up")["why"], "word of all nodes", 30
+        )
+        all_are_paid()
+        check_balances(cluster)
         cluster.agree()

@@ -48,6 +48,7 @@ EMPTY: tuple[Any, ...] = (None, [], {})
 
 # Sent one after the other, for each kind of reply at least one. What is said twice is a retry, which has a
 # meaning as well. {turn}: the interval in which w has a turn. NEXT: wait until the next interval has begun.
+# {url}: a page of the node itself. MISSED: wait until t has missed a turn.
 COMMANDS = """
 PING / ECHO a / SELECT 0 / CLIENT ID / CLIENT LIST / CLIENT INFO / CLIENT GETNAME / CLIENT SETNAME a / TIME
 INFO / CONFIG GET port / SET a 1 / SET a 2 NX / SET a 2 XX GET / SET a 3 IFEQ 2 / SET a 3 IFEQ 9
@@ -72,10 +73,14 @@ DELEX e IFEQ 2 / UNLINK g / EVALSHA 4d15273b16b10c15e1d9202cbe93c959ab7d250b 1 e
 SCRIPT EXISTS no / SCRIPT LOAD no / SCRIPT FLUSH / FLUSHDB
 FOLLOWER NOTIFY w a@example.org DAILY / FOLLOWER NOTIFY w nowhere / FOLLOWER NOTIFY w OFF / NOTICE LIST 99999
 NOTICE FOLLOWERS 0 / NOTICE LEASE r 9999 / NOTICE LEASE s 9999 / NOTICE MARK 1 a b / NOTICE MARKS 0
+FOLLOWER CHECK u ftp://a / FOLLOWER CHECK u {url} / FOLLOWER CHECK u OFF / FOLLOWER WEIGHT u 2
+FOLLOWER WEIGHT no 2 / FOLLOWER AWAY u now 60 why / FOLLOWER AWAY u +99 99999 why / FOLLOWER BACK u
+FOLLOWER BACK u 1 / FOLLOWER CHECK t {url} STATUS 418 TEXT a WITHIN 400 / FOLLOWER AWAY t +3600 60 why
+MISSED / FOLLOWER INFO t
 REWARD TOP 2 / REWARD HISTORY w COUNT 1 / REWARD ADJUST w 5 why a1 / REWARD PAYOUT p 0 / FLUSHALL
 """
 REWARDS = {"interval_ms": 1000, "penalty": 1, "max_spam": 2, "ban_threshold": 4, "ban_cooldown_s": 1}
-PAGES = ("/", "/status", "/health/live", "/health/ready", "/metrics", "/f/w")
+PAGES = ("/", "/status", "/health/live", "/health/ready", "/metrics", "/f/w", "/api/v1/followers/t")
 NODE = """__init__ start stop wait status handle_client start_election send_heartbeat handle_append_entries
 handle_request_vote send_ping_request send_request_vote_request reset_election reset_election_timeout
 become_leader has_responded is_raft_leader ping_nodes"""
@@ -120,7 +125,8 @@ def surface(directory: Path, enough: Callable[[Tree], bool]) -> Tree:
     variables = "\n".join(file.read_text() for file in (*ROOT.glob("*.py"), *ROOT.glob("cli/*.py")))
     found["environment"] = dict.fromkeys(re.findall(r'"(SUPER_NODE_[A-Z]+)"', variables), "read")
     with EmbeddedServer(directory / "mongo", port=free_port()) as server:
-        cluster = Cluster(directory, 1, rewards=REWARDS, database={"uri": server.uri, "name": "surface"})
+        mongodb, checks = {"uri": server.uri, "name": "surface"}, {"networks": ["127.0.0.1"]}
+        cluster = Cluster(directory, 1, rewards=REWARDS, database=mongodb, checks=checks)
         config = ("--config", str(cluster.config))
         try:
             cluster.start()
@@ -233,16 +239,20 @@ def commands(cluster: Cluster) -> Tree:
     listed = [each for entry in ask("COMMAND") for each in (entry, *entry[9])]
     known = {name: " ".join([f"arity {arity}", *sorted(flags)]) for name, arity, flags, *_ in listed}
     replies: Tree = {}
+    url = f"http://127.0.0.1:{cluster.addresses[1]['http_port']}/health/live"
     for command in re.split(r" / |\n", COMMANDS.strip()):
         if command == "NEXT":
             now = ask("INTERVAL", "CURRENT")["interval"]
             eventually(lambda now=now: ask("INTERVAL", "CURRENT")["interval"] > now, "the next interval")
             continue
+        if command == "MISSED":
+            eventually(lambda: ask("FOLLOWER", "INFO", "t")["last_miss"], "a failed check", 20)
+            continue
         turn = (
             eventually(lambda: ask("FOLLOWER", "INFO", "w")["turn"], "a turn") if "{turn}" in command else 0
         )
         name = f"{command} (again)" if command in replies else command
-        replies[name] = shape(ask(*command.format(turn=turn).split()))
+        replies[name] = shape(ask(*command.format(turn=turn, url=url).split()))
     connection.disconnect()
     return {"commands": known, "replies": replies}
 

@@ -15,13 +15,14 @@ import pytest
 import super_node
 from cli.restore import restore
 from cli.verify import load_file
+from database.documents import interval_document, row_document
 from machine.rules import OtherReleaseError
 from raft import RaftNode
 from raft.storage.snapshot_format import SnapshotEncoder
 from raft.worker.clock import SystemClock
 from settings import Settings, load_settings
 from tests.released.kept import CLUSTER, HERE, PRERELEASE, archive_of
-from tests.released.write import HOUR_MS, answer, with_users
+from tests.released.write import HOUR_MS, SERVICES, answer, with_users
 from tests.support.cluster import Cluster
 from tests.support.nodes import through
 from tests.support.waiting import eventually
@@ -101,6 +102,25 @@ def test_a_backup_is_restored_whole(release: str, tmp_path: Path) -> None:
     found.data.rename(tmp_path / "old")
     restore(backup, found.settings, lambda _what, _total: None, lambda _more: None)
     found.check()
+
+
+@pytest.mark.parametrize("release", RELEASES[RELEASES.index("0.8.0") :])
+def test_terms_and_explained_turns_that_waited_for_mongodb_become_documents(
+    release: str, tmp_path: Path
+) -> None:
+    _, machine, _ = load_file(Kept(release, tmp_path).snapshots[-1], lambda _more: None)
+    waiting = machine.ledger.pull(1_000_000)
+    terms = {each["_id"]: each for name, each in map(row_document, waiting.rows) if name == "terms"}
+    assert (terms["up"]["weight"], terms["down"]["check"]["status"]) == (4, 418)
+    assert [each["reason"] for each in terms["resting"]["away"]] == ["new disks", "a move"]
+    turns = [each for each in map(interval_document, waiting.intervals) if each["node"] in SERVICES]
+    seen = {(each["node"], each["outcome"], row["code"]) for each in turns for row in each["seen"]}
+    assert seen >= {
+        ("up", "hit", "status"),
+        ("down", "missed", "wrong_status"),
+        ("resting", "hit", "connected"),
+    }
+    assert any("new disks" in each["why"] for each in turns)
 
 
 def contents(directory: Path) -> dict[str, bytes]:

@@ -35,6 +35,9 @@ TURNS = 36  # a follower's latest 32 are kept
 FOLLOWERS = ("always", "seldom", "silent", "noisy", "pardoned", "gone")
 CROWD = [f"crowd-{number}" for number in range(520)]  # more turns than one piece of an interval has
 INFO = ("state", "earned", "penalties", "claimed", "adjusted", "joined_at", "banned_until", "pardon_reason")
+TERMS = ("check", "weight", "away", "away_left_s", "last_miss")  # of FOLLOWER INFO too
+SERVICES = ("up", "down", "resting")
+PAGE = "/health/live"
 SECRET = "the-secret-of-a-released-user"
 
 BEFORE: list[Words] = [
@@ -46,6 +49,21 @@ BEFORE: list[Words] = [
     *(["FOLLOWER", "JOIN", name, "1.0", "10.0.0.1:80"] for name in FOLLOWERS),
     *(["FOLLOWER", "JOIN", name, "1.0"] for name in CROWD),
 ]
+
+
+def set_terms(ask: Any, url: str) -> None:
+    """url: a page that is there. One service passes, one fails, and one is away for a while."""
+    eventually(lambda: ask([["FOLLOWER", "CHECK", "up", url, "WITHIN", 5000]]) == [b"OK"], "checks", 20)
+    replies = ask([
+        ["FOLLOWER", "CHECK", "down", url, "STATUS", 418, "TEXT", "t\u00e9"],
+        ["FOLLOWER", "CHECK", "resting", url.replace("http", "tcp").removesuffix(PAGE)],
+        *(["FOLLOWER", "WEIGHT", name, 3] for name in ("up", "down", "seldom")),
+        ["FOLLOWER", "AWAY", "resting", "now", 1, "new disks"],
+        *(["FOLLOWER", "AWAY", name, "+86400", 600, "a move"] for name in ("resting", "always")),
+        ["FOLLOWER", "AWAY", "up", "now", 600, "an error"],
+        ["FOLLOWER", "BACK", "up"],
+    ])  # fmt: skip
+    assert set(replies) == {b"OK"}, replies
 
 
 def _scripts() -> Iterator[Words]:
@@ -69,6 +87,7 @@ AFTER: list[Words] = [
     ["REWARD", "CLAIM", "always", 10**8, "bill-2"],
     ["REWARD", "ADJUST", "seldom", 77, "a dispute", "ticket-1"],
     ["FOLLOWER", "LEAVE", "gone"],
+    ["FOLLOWER", "WEIGHT", "up", 4],  # the open turn keeps the weight before
     ["FOLLOWER", "PARDON", "pardoned", "our fault"],
     *(["FOLLOWER", "REPORT", "noisy", 1, "late"] for _ in range(3)),
     ["REWARD", "START", "typo", 300, "all", "a run"],
@@ -91,9 +110,9 @@ QUESTIONS: list[Words] = [
     *(["GET", key] for key in ("key:0", "key:19", "bytes", "late", "soon", "counter", "between")),
     ["MGET", "key:18", "renamed"],
     ["EXPIRETIME", "copied"],
-    *(["FOLLOWER", "INFO", name] for name in FOLLOWERS),
+    *(["FOLLOWER", "INFO", name] for name in (*FOLLOWERS, *SERVICES)),
     *(["REWARD", "BALANCE", name] for name in FOLLOWERS),
-    *(["REWARD", "HISTORY", name, "COUNT", 32] for name in (*FOLLOWERS, CROWD[-1])),
+    *(["REWARD", "HISTORY", name, "COUNT", 32] for name in (*FOLLOWERS, *SERVICES, CROWD[-1])),
     ["REWARD", "PAYOUTS"],
     ["NOTICE", "LIST", 0],
     ["NOTICE", "FOLLOWERS", 0, "bill-1"],
@@ -126,8 +145,8 @@ def with_users(directory: Path) -> dict[str, Any]:
 
 
 def answer(words: Words, reply: Any) -> Any:
-    """A reply as answers.json has it: of an error its code, of FOLLOWER INFO the fields in INFO, of a history
-    the turns that changed the balance, of notices and addresses what no later turn changes."""
+    """A reply as answers.json has it: of an error its code, of FOLLOWER INFO the fields in INFO and TERMS, of
+    a history the turns that changed the balance, of notices and addresses what no later turn changes."""
     if isinstance(reply, hiredis.ReplyError):
         return f"error {str(reply).split()[0]}"
     if isinstance(reply, bytes):
@@ -136,7 +155,9 @@ def answer(words: Words, reply: Any) -> Any:
         reply = [answer([], each) for each in reply]
     if words[:2] == ["FOLLOWER", "INFO"]:
         fields = dict(zip(reply[::2], reply[1::2], strict=True))
-        return {name: fields[name] for name in INFO if name in fields}
+        if fields.get("last_miss"):
+            fields["last_miss"] = fields["last_miss"][:4]  # its interval and time, without the words
+        return {name: fields[name] for name in (*INFO, *TERMS) if name in fields}
     if words[:2] == ["NOTICE", "LIST"]:
         return [row[:7] for row in reply[1][:20]]
     if words[:2] == ["NOTICE", "FOLLOWERS"]:
@@ -146,9 +167,14 @@ def answer(words: Words, reply: Any) -> Any:
     return reply
 
 
+def has_checks(checkout: Path) -> bool:
+    """From 0.8.0 on."""
+    return (checkout / "checks").is_dir()
+
+
 @contextmanager
 def running(checkout: Path, directory: Path, interval_ms: int) -> Iterator[Any]:
-    """One node of the checkout. Gives ask(commands) -> replies."""
+    """One node of the checkout. Gives ask(commands) -> replies, and the URL of a page of the node."""
     ports = free_ports(4)
     member = dict(zip(("raft_port", "client_port", "http_port"), ports, strict=False))
     settings = {
@@ -159,6 +185,8 @@ def running(checkout: Path, directory: Path, interval_ms: int) -> Iterator[Any]:
     }
     if (checkout / "machine" / "users.py").exists():  # from 0.6.0 on
         settings["security"] = with_users(directory)
+    if has_checks(checkout):
+        settings["checks"] = {"networks": ["127.0.0.1"]}
     config = directory / "config.yaml"
     config.write_text(json.dumps(settings))
     command = [sys.executable, "super_node.py", "--id", "1", "--config", str(config)]
@@ -172,7 +200,7 @@ def running(checkout: Path, directory: Path, interval_ms: int) -> Iterator[Any]:
 
     try:
         eventually(lambda: ask([["DBSIZE"]])[0] in range(100), "a leader", 20)
-        yield ask
+        yield ask, f"http://127.0.0.1:{member['http_port']}{PAGE}"
     finally:
         process.terminate()
         process.wait(20)
@@ -198,10 +226,12 @@ def write(checkout: Path, name: str) -> Path:
         raise SystemExit(f"{made}: is there, and stays as it was released. A new release has a new VERSION")
     with tempfile.TemporaryDirectory() as work:
         directory = Path(work)
-        with running(checkout, directory, 150) as ask:
+        with running(checkout, directory, 150) as (ask, url):
             ask(BEFORE)
+            if has_checks(checkout):
+                set_terms(ask, url)
             let_them_work(ask)
-        with running(checkout, directory, HOUR_MS) as ask:  # no turn is judged while it is asked
+        with running(checkout, directory, HOUR_MS) as (ask, _):  # no turn is judged while it is asked
             ask(AFTER)
             ask([["RAFT", "SNAPSHOT"]])
             ask([["SET", "between", "two snapshots"]])

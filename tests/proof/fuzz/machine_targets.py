@@ -5,11 +5,13 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator
 
+import bson
 import hiredis
 import msgspec
 
 from clients.resp import encode_reply
-from commands import Reply
+from commands import INTERNAL, Reply
+from database.documents import interval_document, row_document
 from ledger.policy import Policy
 from machine import prerelease
 from machine.machine import Machine
@@ -80,16 +82,19 @@ VOCABULARY = (
     ),
     *(b"KEEPTTL", b"PERSIST", b"IFEQ", b"TYPE", b"STATE", b"active", b"ASYNC", b"ALWAYS", b"1700000000005"),
     *(samples.POLICY, samples.MEMBERS, b"1700000002000", b"100", b"node-2"),
+    *(samples.BUDGET, samples.FINDINGS, b"FOUND", b"web", b"OFF", b"STATUS", b"TEXT", b"WITHIN", b"CERT"),
+    *(b"now", b"+1", b"9999-12-31T23:59Z", b"0000-01-01T00:00+19:59", b"http://a", b"tcp://a:0", b"1000000"),
 )
 _NAMES: tuple[list[bytes], ...] = tuple(spec.name.split() for spec in samples.LOGGED)
-_SYSTEM = [words[:1] for words in samples.SYSTEM]
+_VALID = (*samples.COMMAND_LINES, *samples.SYSTEM)
+_SYSTEM = [words[:1] for words in samples.SYSTEM if words[0] != b"~RULES"]  # an unknown version is fatal
 
 
 def _words(feed: Feed) -> list[bytes]:
     """One command: a valid use, or a name with words from the vocabulary or of any bytes."""
     first = feed.byte()
     if first < 100:
-        words = list((*samples.COMMAND_LINES, *samples.SYSTEM)[first % (len(samples.COMMAND_LINES) + 8)])
+        words = list(_VALID[first % len(_VALID)])
     else:
         names = (*_NAMES, *_SYSTEM)
         words = list(names[first % len(names)])
@@ -106,6 +111,13 @@ def _words(feed: Feed) -> list[bytes]:
     return words
 
 
+def _may_come(words: list[bytes], rules: int) -> bool:
+    """Whether a leader lets it into the log under this version of the rules."""
+    if words[0][:1] == b"~":
+        return INTERNAL[words[0].upper()].rules <= rules
+    return may_be_logged(words, rules)
+
+
 def commands(data: bytes) -> None:
     """Entries of any commands on three machines: one live, one that wants no replies, one that is restored
     half-way. Never an exception; the same replies, the same digest."""
@@ -119,7 +131,7 @@ def commands(data: bytes) -> None:
         entry = [
             words
             for words in (_words(feed) for _ in range(1 + (control >> 6)))
-            if words[0][:1] == b"~" or may_be_logged(words)
+            if _may_come(words, live.rules)
         ]
         replies = live.apply_commands(index, 1, at_ms, entry)
         check(len(replies) == len(entry), "a command without a reply")
@@ -135,8 +147,50 @@ def commands(data: bytes) -> None:
     digest = live.digest()
     check(digest == silent.digest(), "another digest where no replies are wanted")
     check(digest == restored.digest(), "another digest after a snapshot")
-    live.ledger.pull(1000)
+    _project(live)
     live.ledger.events.take()
+
+
+def _project(machine: Machine) -> None:
+    """All that waits for MongoDB becomes documents."""
+    if waiting := machine.ledger.pull(1000):
+        for document in (
+            *map(interval_document, waiting.intervals),
+            *(row_document(row)[1] for row in waiting.rows),
+        ):
+            bson.encode(document)
+
+
+def _before_findings() -> Machine:
+    machine = Machine("test")
+    machine.apply_commands(1, 1, samples.START_MS, list(samples.BEFORE_FINDINGS))
+    return machine
+
+
+def _close(machine: Machine, *entry: list[bytes]) -> None:
+    """The entry, which closes an interval, is answered; what it leaves can be told, stored and loaded."""
+    infos = [[b"FOLLOWER", b"INFO", name] for name in (b"f1", b"web", b"node-2")]
+    for reply in machine.apply_commands(2, 1, samples.START_MS + 4000, [*entry, *infos]):
+        _answerable(reply)
+    _project(machine)
+    check(
+        Machine.load("test", list(machine.dump())).digest() == machine.digest(),
+        "another digest after a snapshot",
+    )
+
+
+def findings(data: bytes) -> None:
+    """What a ~CLOSE has after FOUND. Never an exception."""
+    _close(_before_findings(), [*samples.SYSTEM[-1][:-1], data])
+
+
+def terms(data: bytes) -> None:
+    """One command of terms, its words between spaces, and an interval that is judged by them. Never an
+    exception."""
+    words = data.split(b" ")
+    entry = [words] if words[0] == b"~BUDGET" or may_be_logged(words) else []
+    opening, closing = ([words[0], b"3", *words[2:]] for words in (samples.SYSTEM[4], samples.SYSTEM[-1]))
+    _close(_before_findings(), *entry, samples.SYSTEM[-1], opening, closing)
 
 
 def _answerable(reply: Reply) -> None:
@@ -166,9 +220,14 @@ def _command_seeds() -> Iterator[bytes]:
         + bytes([1, opening, 0, 0x21, 36, 0, 0x1F, closing, 0])
         + bytes([1, 47, 0, 1, 48, 0, 1, 51, 0])
     )
-    yield head + b"".join(
-        bytes([0x81, 100 + n, n % 5, n, n * 3 % 256, n * 7 % 256, 255, 65]) for n in range(30)
-    )
+    with_findings = (*samples.BEFORE_FINDINGS, samples.SYSTEM[-1], samples.COMMAND_LINES[-1])
+    yield b"".join(bytes([1 + (n % 2 << 5), _VALID.index(words), 0]) for n, words in enumerate(with_findings))
+    for rules in (b"", bytes([1, _VALID.index(samples.SYSTEM[-3]), 0])):
+        yield (
+            head
+            + rules
+            + b"".join(bytes([0x81, 100 + n, n % 5, n, n * 3 % 256, n * 7 % 256, 255, 65]) for n in range(30))
+        )
 
 
 # --- snapshots' content ---------------------------------------------------------------------------------
@@ -233,6 +292,8 @@ TARGETS = (
     Target("transaction", transaction, (BatchFormatError,), lambda: [samples.TRANSACTION], packed=True),
     Target("policy", policy, (ValueError,), lambda: [samples.POLICY]),
     Target("commands", commands, (), _command_seeds, max_bytes=512, bytes_per_byte=5000),
+    Target("findings", findings, (), lambda: [samples.FINDINGS], packed=True, bytes_per_byte=5000),
+    Target("terms", terms, (), lambda: [*samples.TERMS, b"~BUDGET " + samples.BUDGET], bytes_per_byte=5000),
     Target(
         "machine-load",
         machine_load,

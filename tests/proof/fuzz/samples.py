@@ -5,7 +5,9 @@ from __future__ import annotations
 import msgspec
 
 from commands import COMMANDS, Kind
+from ledger.findings import Findings, Saw, pack
 from machine.machine import Machine
+from machine.rules import NEWEST
 from machine.sessions import encode_batch, encode_commands, encode_transaction
 from raft.core.configuration import Configuration, Server, encode_configuration
 from raft.core.messages import (
@@ -26,6 +28,7 @@ from raft.peers.messages import (
     DigestReport,
     Forward,
     ForwardReply,
+    Found,
     PeerMessage,
     Ping,
     Pong,
@@ -38,6 +41,17 @@ POLICY = (
     b'"follower_version":"1.0","turn_every":1}'
 )
 MEMBERS = b'[{"id":"node-1","address":"a:1"},{"id":"node-2","address":"a:2"}]'
+BUDGET = b'{"away_budget_s":3600,"away_budget_per":"month","away_notice_s":0}'
+SEEN = {  # by node and follower
+    1: {
+        "f1": pack(Saw.STATUS, 200, 5, 84),
+        "web": pack(Saw.SLOW, 200, 7, 900),
+        "node-2": pack(Saw.PONG, 0, 1, 1),
+    },
+    2: {"f1": pack(Saw.CONNECTED, 0, 9, 3), "web": pack(Saw.BAD_CERTIFICATE, 10, 0, 0)},
+    3: {"f1": pack(Saw.TIMEOUT, 0, 9, 999), "web": pack(Saw.NO_ROUTE, 0, 0, 0)},
+}
+FINDINGS = msgspec.msgpack.encode(Findings.of(["node-2", "f1", "web"], SEEN))
 
 # One or more valid uses of every command that may stand in the log.
 USES: tuple[bytes, ...] = (
@@ -55,6 +69,13 @@ USES: tuple[bytes, ...] = (
     b"REWARD TOP 3", b"REWARD HISTORY f1", b"REWARD HISTORY f1 COUNT 2", b"INTERVAL CURRENT",
     b"INTERVAL SHOW 1",
 )  # fmt: skip
+TERMS: tuple[bytes, ...] = (
+    b"FOLLOWER CHECK web https://a.example:8443/x?y STATUS 200 TEXT ok WITHIN 800 CERT 7",
+    b"FOLLOWER CHECK f1 tcp://[2001:db8::1]:22", b"FOLLOWER CHECK f2 OFF", b"FOLLOWER WEIGHT web 3",
+    b"FOLLOWER AWAY f2 now 60 disks", b"FOLLOWER AWAY f1 2023-11-30T23:59:30+00:00 60 disks",
+    b"FOLLOWER AWAY web +600 5 disks", b"FOLLOWER BACK f2", b"FOLLOWER BACK f1 1701388770",
+    b"FOLLOWER INFO web",
+)  # fmt: skip
 SYSTEM: tuple[list[bytes], ...] = (
     [b"~TERM", b"1", POLICY, MEMBERS],
     [b"~MEMBERS", MEMBERS],
@@ -65,8 +86,16 @@ SYSTEM: tuple[list[bytes], ...] = (
     [b"~PROJECTED", b"3"],
     [b"~EXPIRE"],
     [b"~DIGEST"],
+    [b"~RULES", b"%d" % NEWEST],
+    [b"~BUDGET", BUDGET],
+    [b"~CLOSE", b"2", b"1", b"0", b"node-1", b"FOUND", FINDINGS],
 )
-COMMAND_LINES: tuple[list[bytes], ...] = tuple(use.split() for use in USES)
+COMMAND_LINES: tuple[list[bytes], ...] = tuple(use.split() for use in (*USES, *TERMS))
+# Until interval 2 is open, with turns of followers that have terms.
+BEFORE_FINDINGS: tuple[list[bytes], ...] = (
+    SYSTEM[0], *SYSTEM[-3:-1], *(use.split() for use in USES if b"JOIN" in use),
+    *map(bytes.split, TERMS), *SYSTEM[2:5],
+)  # fmt: skip
 LOGGED = [spec for spec in COMMANDS.values() if spec.kind in (Kind.READ, Kind.WRITE)]
 
 SERVERS = tuple(Server(n, "127.0.0.1", 7100 + n, 7200 + n, 7300 + n, "ab" * 16) for n in (1, 2, 3))
@@ -109,6 +138,7 @@ def messages() -> list[PeerMessage]:
         Forward(8, 2, [[b"RAFT", b"TRANSFER"]]), ForwardReply(7, [b"+OK\r\n"]), ForwardReply(7, [], "BUSY"),
         DigestReport(5, "ab" * 32), DigestReport(5, "?", True),
         Published(600, [(b"news", b"\x00\xff", False), (b"", b"", True)]), Delivered(600),
+        Found(2, SEEN[1]), Found(2, {}),
     ]  # fmt: skip
 
 
@@ -120,7 +150,10 @@ def machine() -> Machine:
         *COMMAND_LINES,
         SYSTEM[2],
         [b"FOLLOWER", b"REPORT", b"f1", b"1", b"data"],
-        *SYSTEM[3:],
+        SYSTEM[3],
+        *SYSTEM[-3:-1],
+        *map(bytes.split, TERMS),
+        *SYSTEM[4:],
     ]
     lines += [[b"SET", b"t", b"1", b"EX", b"100"], [b"ONCE", b"s9", b"1", b"MGET", b"a", b"t"]]
     lines.append([b"~ONCE", b"~1.run.1", b"1", encode_commands([[b"SET", b"z", b"1"], [b"GET", b"z"]])])

@@ -158,4 +158,18 @@ MUTANTS = (
         "                request.may_have_run = False\n",
         "what is in the log is answered with 'not executed'",
     ),
+    Mutant(
+        0,
+        "raft/worker/testing.py",
+        "            if number == self._own.number:\n",
+        "            if True:\n",
+        "a late finding counts for the next interval",
+    ),
+    Mutant(
+        0,
+        "raft/worker/testing.py",
+        "in heard.items() if number == interval.number}",
+        "in heard.items()}",
+        "a silent node's last findings count again",
+    ),
 )

@@ -55,8 +55,11 @@ class Books:
     reported: set[Turn] = field(default_factory=set)
     judging: dict[str, tuple[str, int]] = field(default_factory=dict)
     banned: set[str] = field(default_factory=set)
-    terms: Agreements = field(default_factory=Agreements)
+    terms: Agreements = field(init=False)
     verdicts: Verdicts = field(default_factory=Verdicts)
+
+    def __post_init__(self) -> None:
+        self.terms = Agreements(self.policy.interval_ms)
 
     def take(
         self, machine: Machine, commands: list[list[bytes]], at_ms: int, voters: tuple[int, ...]

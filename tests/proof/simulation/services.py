@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
 STEADY = "s0"  # always up and never away
 URLS = (UP, UP, DOWN, DOWN, SILENT, SLOW, FLAKY, FLAKY, f"{NEAR}1", f"{NEAR}2")
-FAULTS = {"praises": 1.0, "blames": 1.0, "cut_off": 1.0, "late": 1.0, "dies": 0.5}  # of a checker; weights
-WRONGLY_SEEN = {"praises": Saw.STATUS, "blames": Saw.WRONG_STATUS, "cut_off": Saw.NO_ROUTE}
+FAULTS = {"praises": 1.0, "blames": 1.0, "cut_off": 1.0, "late": 1.0, "dies": 0.5, "pongs": 0.3}  # weights
+WRONGLY_SEEN = {"praises": Saw.STATUS, "blames": Saw.WRONG_STATUS, "cut_off": Saw.NO_ROUTE, "pongs": Saw.PONG}
 
 
 class Services:

@@ -48,6 +48,7 @@ class Agreements:
     """latest: by follower. opened: by interval, for ever. open: until its last turn is judged. A schedule
     lies within one month, and names only followers that the ledger has."""
 
+    interval_ms: int  # what the shortest maintenance takes from the budget
     latest: dict[str, Agreed] = field(default_factory=dict)
     opened: dict[int, Opened] = field(default_factory=dict)
     open: Opened | None = None
@@ -86,7 +87,7 @@ class Agreements:
         if terms.touching(*span):
             return terms
         away = tuple(sorted((*terms.away, span)))
-        if sum(until - begin for begin, until in away) > self.budget_ms:
+        if sum(max(until - begin, self.interval_ms) for begin, until in away) > self.budget_ms:
             self.over_budget += 1
             return terms
         return replace(terms, away=away)

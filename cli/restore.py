@@ -74,7 +74,7 @@ class Restored(msgspec.Struct, frozen=True):
 
     later: what came after that and is in the state as well; None: nothing was taken over.
     leftovers: what earlier calls that were cut short have left; to be removed by hand.
-    users: how many users of the cluster the backup has.
+    users: how many users of the cluster the backup has. addresses: likewise, of FOLLOWER NOTIFY.
     """
 
     file: str
@@ -90,6 +90,7 @@ class Restored(msgspec.Struct, frozen=True):
     backup_at: datetime
     later: CameLater | None
     users: int = 0
+    addresses: int = 0
 
 
 def restore(
@@ -116,7 +117,7 @@ def restore(
             built = {node_id: scratch / f"node-{node_id}" for node_id in targets}
             _build(built, settings, configuration, machine, stage, advance)
             keys, followers = len(machine.kv.values), len(machine.ledger.followers.in_order)
-            users = len(machine.users.lines)
+            users, addresses = len(machine.users.lines), len(machine.ledger.notices.addresses)
             del machine, loaded  # the check loads what was written, and memory may be short
             _check_built(built, stage, advance)
             _move(built, targets)
@@ -141,6 +142,7 @@ def restore(
         backup_at=backup_at,
         later=later,
         users=users,
+        addresses=addresses,
     )
 
 
@@ -333,6 +335,13 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
             f"5. The cluster's {restored.users:,} users are as in the backup: a user that was deleted "
             "since, or got another secret, gets in with the old one. Repeat those changes. "
             f"The names:\n   {users}"
+        )
+    if restored.addresses:
+        listing = escape(command_line(config, "cli", "NOTICE", "FOLLOWERS", "0"))
+        lines.append(
+            f"{5 + bool(restored.users)}. The addresses of {counted(restored.addresses, 'follower')} are as "
+            "in the backup: messages would go to a former owner. Repeat each later FOLLOWER NOTIFY before "
+            f"you start notify. The addresses:\n   {listing}"
         )
     if restored.leftovers:
         lines += [

@@ -143,6 +143,12 @@ class Notices:
             self.outbox_at = when.at_ms
             self.add(when, OUTBOX)
 
+    def count_as_sent(self) -> None:
+        """`notify` is to send none of those that are kept. cli/notify_marks.py explains the marks."""
+        self.marks = {name: value for name, value in self.marks.items() if not name.startswith("waits ")}
+        if "place" in self.marks:
+            self.marks["place"] = str(self.newest)
+
     def forget(self, follower: Follower) -> None:
         """The ledger forgets a follower."""
         self.addresses.pop(follower.id, None)

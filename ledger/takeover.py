@@ -17,6 +17,7 @@ import msgspec
 from ledger.claims import Adjustment, Claim, Payout, PayoutClaim, PayoutRecord, key
 from ledger.followers import ACTIVE, BANNED, LEFT, MEMBER, Follower, FollowerRow, PastOutcome
 from ledger.intervals import KEPT_CLOSED, ClosedInterval
+from ledger.notices import RULES as RULES_OF_NOTICES
 from ledger.outbox import DAY_MS, BanRow, DayRow
 from ledger.state import Context, Ledger
 from ledger.terms import Terms
@@ -63,6 +64,7 @@ def take_over(ledger: Ledger, later: Later, context: Context) -> None:
     adjustments = sorted(later.adjustments, key=lambda each: each.applied_index)
     ledger.adjustments.update({key(each.node, each.id): each for each in adjustments})
     _take_payouts(ledger, later, context)
+    _take_notices(ledger, later, context)
     _put_in_order(ledger)
 
 
@@ -240,6 +242,19 @@ def _record(ledger: Ledger, name: str, claims: Sequence[PayoutClaim]) -> PayoutR
         least=1,
         applied_index=0,
     )
+
+
+def _take_notices(ledger: Ledger, later: Later, context: Context) -> None:
+    """The old cluster went on, and so did `notify`: it has told what waited in the backup, and the end of
+    each ban that ran out meanwhile."""
+    if context.rules < RULES_OF_NOTICES or later.last_index <= later.since:
+        return
+    everybody = ledger.followers.in_order
+    times = [*(each.closed_at for each in later.closed), *(each.updated_at for each in everybody)]
+    known_until = max(times, default=0)
+    ends = ((each.banned_until or 0, each.id) for each in everybody)
+    ledger.notices.ban_ends = sorted(each for each in ends if each[0] > known_until)
+    ledger.notices.count_as_sent()
 
 
 def _put_in_order(ledger: Ledger) -> None:

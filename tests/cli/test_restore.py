@@ -326,6 +326,19 @@ def config_of(tmp_path: Path, settings: Settings) -> Path:
     return config
 
 
+def test_it_says_that_addresses_are_the_backups(
+    tmp_path: Path, data: FilledMachine, settings: Settings, capsys: pytest.CaptureFixture[str]
+) -> None:
+    ledger = data.machine.ledger
+    ledger.notices.addresses = {ledger.followers.in_order[0].id: ("former@example.org", False)}
+    (tmp_path / "node").mkdir()
+    file = write_snapshot(SnapshotStore.open(tmp_path / "node", "old"), data.machine)
+    config = config_of(tmp_path, settings)
+    assert super_node.main(["restore", str(file), "--backup-only", "--config", str(config)]) == 0
+    shown = " ".join(capsys.readouterr().out.split())
+    assert "The addresses of 1 follower are as in the backup" in shown and "former@" not in shown
+
+
 def test_the_command(
     file: Path, settings: Settings, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

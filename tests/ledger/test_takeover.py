@@ -194,3 +194,25 @@ def test_who_has_earned_something_is_not_forgotten_though_its_turns_are_unknown(
     monkeypatch.setattr(state_module, "MAX_FOLLOWERS", len(book.ledger.followers.in_order))
     book.do("FOLLOWER JOIN", "another", "1.0")
     assert [book.info(name)["balance"] for name in rows] == [30, 30]
+
+
+def test_owners_hear_nothing_twice_and_of_the_end_of_each_ban_that_goes_on() -> None:
+    book = Driver()
+    book.take_office(ban_threshold=1, excuse_above_percent=100)
+    book.join("pardoned", "ran-out", "stays", "late")
+    book.round("late")
+    notices, since, by_id = book.ledger.notices, book.index, book.ledger.followers.by_id
+    notices.marks = {"place": "1", "waits x": "0", "daily x": "[0,{}]"}
+    until, marks = by_id["stays"].banned_until or 0, dict(notices.marks)
+    take_over(book.ledger, later(since), book.context)
+    assert notices.marks == marks and len(notices.ban_ends) == 3
+
+    changes: dict[str, dict[str, Any]] = {
+        "pardoned": {"state": "active", "banned_until": None, "ban_reason": None},
+        "ran-out": {"banned_until": until - 9},
+        "late": {"state": "banned", "banned_until": until + 9, "ban_reason": "spam", "updated_at": until - 5},
+    }
+    rows = [msgspec.structs.replace(row_of(by_id[name]), **some) for name, some in changes.items()]
+    take_over(book.ledger, later(since, last_index=since + 9, followers=rows), book.context)
+    assert notices.ban_ends == [(until, "stays"), (until + 9, "late")]
+    assert notices.marks == {"place": "3", "daily x": "[0,{}]"}

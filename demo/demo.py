@@ -71,7 +71,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         default=7100,
         metavar="BASE",
         help="node N listens on BASE+N, BASE+100+N (clients) and BASE+200+N, the web services on "
-        "BASE+200; default: 7100",
+        "BASE+200; the database's port does not move; default: 7100",
     )
     parser.add_argument(
         "--secure", action="store_true", help="with TLS, and users who may do more or less than others"

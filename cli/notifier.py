@@ -18,14 +18,14 @@ from typing import NamedTuple
 import msgspec
 
 from cli import notify_texts as texts
-from cli.notify_addresses import Addresses
+from cli.notify_addresses import Addresses, Row
 from cli.notify_marks import NO_NOTICE, LeaseLost, Marks, key_of
 from cli.notify_sending import AddressError, Message
 from cli.notify_texts import Event, Standing, Sums
 from cli.notify_troubles import Lasting, name_of
 from cli.output import counted
 from cli.payouts import PayoutError
-from ledger.notices import OF_FOLLOWER, OF_PAYOUT
+from ledger.notices import MOST_NOTICES, OF_FOLLOWER, OF_PAYOUT
 from ledger.outbox import DAY_MS
 from runtime.program import PROGRAM
 
@@ -99,6 +99,8 @@ class Notifier:
         self._read_at = self._reread_at = -float("inf")
         self._reread = True  # the queues are to be filled anew
         self._day_at = 0  # when the summaries in the queues were read, ms since the epoch
+        self._unused: set[Row] = set()  # rows that fit no follower, as the log last told them
+        self._lost_at = -float("inf")  # when the cluster last dropped what waited for an owner
 
     def use(self, addresses: Addresses) -> None:
         """These count from now on. What has failed may be mended: it is tried at once."""
@@ -107,6 +109,9 @@ class Notifier:
 
     def failing(self) -> Iterator[str]:
         """Troubles: owners' addresses that take no messages."""
+        if self._clock() < self._lost_at + DAY_MS / 1000:
+            why = f"while their addresses failed, {MOST_NOTICES:,} newer notices came. The log has more"
+            yield f"Messages to owners were lost within the last day: {why}"
         owners = (
             each for each in self._failures if each in self._queues and each not in self.addresses.operators
         )
@@ -124,7 +129,7 @@ class Notifier:
             self.problem, state = None, "another notify sends: this one stands by"
             self._queues, self._failures = {}, {}
         except PayoutError as error:
-            self.problem = str(error).partition(". Run it again")[0]
+            self.problem = str(error).partition(". Run it again")[0].removesuffix(", then run this again")
             self._reread, state = True, f"no notices can be read: {self.problem}"
         if name_of(state) != name_of(self._state):
             self._say(state)
@@ -164,6 +169,8 @@ class Notifier:
             self._read_notices(reread=reread)
             if reread:
                 self._reread, self._reread_at = False, now
+                if any(each.day for each in self._queues.values()):
+                    self._day_at = 0
             if (now_ms := self._now_ms()) // DAY_MS != self._day_at // DAY_MS:
                 self._read_day(now_ms // DAY_MS)
                 self._day_at = now_ms
@@ -203,6 +210,7 @@ class Notifier:
             if page and (last_lost := page[0].serial - 1) > after:
                 if last_lost > place:
                     self._say(f"{counted(last_lost - max(after, place), 'notice')} went unread")
+                self._give_up_waiting(min(last_lost, place))
                 for address in self.addresses.operators:
                     if (lost := last_lost - max(after, self._got(address, place))) > 0:
                         found.setdefault(address, []).append(
@@ -214,6 +222,15 @@ class Notifier:
                         found.setdefault(address, []).append(event)
             if not page or (after := page[-1].serial) >= newest:
                 return found, newest
+
+    def _give_up_waiting(self, last_lost: int) -> None:
+        """The cluster has dropped the notices up to this one, for which owners' addresses may still wait."""
+        waiting = {key for key, got in self._marks.named("waits").items() if int(got) < last_lost}
+        if owners := waiting - set(map(key_of, self.addresses.operators)):
+            self._say(f"the cluster has dropped notices that waited for {counted(len(owners), 'owner')}")
+            self._lost_at = self._clock()
+            for key in owners:
+                self._marks.put(f"waits {key}", str(last_lost))
 
     def _got(self, address: str, place: int) -> int:
         """The last notice that is sent there."""
@@ -238,9 +255,10 @@ class Notifier:
             for address, daily in self.addresses.of(each.name, each.address, bool(each.daily)).items():
                 if daily:
                     wanted.setdefault(address, []).append(each)
-        if unused:
+        if unused - self._unused:
             lines = ", ".join(map(str, sorted(row.line for row in unused)[:MOST_FAILING]))
             self._say(f"no follower fits line {lines} of the file")
+        self._unused = unused
         for key, last in self._marks.named("daily").items():
             if _summary(last).at // DAY_MS < today - 30:  # nobody wants it any more
                 self._marks.put(f"daily {key}", "")
@@ -286,7 +304,7 @@ class Notifier:
             over = [each for each in told if self._lasting.is_over(each)]
             if begun or over:
                 left = [each for each in told if each not in over]
-                message = texts.of_troubles(self._name, [*begun.values()], over, len(left))
+                message = texts.of_troubles(self._name, [*begun.values()], over, left)
                 value = msgspec.json.encode([*left, *begun]).decode() if left or begun else ""
                 self._begin(address, "the operator", message, partial(self._marks.put, name, value))
 

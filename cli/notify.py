@@ -93,13 +93,20 @@ def _say(line: str) -> None:
     print(time.strftime("%Y-%m-%d %H:%M:%S"), line, file=sys.stderr, flush=True)
 
 
+def _read(path: Path) -> Addresses:
+    found = read_addresses(path)
+    if found.skipped:
+        _say(f"{path}: no address in line {', '.join(map(str, found.skipped))}: skipped")
+    return found
+
+
 class AddressFile:
     """addresses: as it last had them without a mistake. problem: its mistake now. Raises AddressError."""
 
     def __init__(self, path: Path | None) -> None:
         self._path = path
         self._read = self._seen = self._stamp()
-        self.addresses = Addresses() if path is None else read_addresses(path)
+        self.addresses = Addresses() if path is None else _read(path)
         self.problem: str | None = None
 
     def _stamp(self) -> tuple[int, int] | None:
@@ -116,7 +123,7 @@ class AddressFile:
             return False
         self._read = self._seen
         try:
-            self.addresses, self.problem = read_addresses(self._path), None
+            self.addresses, self.problem = _read(self._path), None
         except AddressError as error:
             self.problem = f"{error}. The addresses from before go on"
         _say(self.problem or f"{self._path}: read again")

@@ -19,7 +19,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cli.notify_sending import AddressError, service_for
-from ledger.notice_commands import MAIL
 from settings import decode_text
 
 OPERATOR, MAIL_SERVER = "(operator)", "(mail server)"
@@ -42,9 +41,11 @@ class Row(NamedTuple):
 
 
 class Addresses:
-    """What the file says. operators: their addresses. rows: those of owners."""
+    """What the file says. operators: addresses. rows: those of owners. skipped: lines without an address."""
 
     def __init__(self, rows: Sequence[Row] = ()) -> None:
+        self.skipped = [row.line for row in rows if not row.address]
+        rows = [row for row in rows if row.address]
         self.operators = list(dict.fromkeys(row.address for row in rows if row.followers == OPERATOR))
         self.mail_server = next((row.address for row in rows if row.followers == MAIL_SERVER), None)
         self.rows = [row for row in rows if row.followers not in (OPERATOR, MAIL_SERVER)]
@@ -78,7 +79,8 @@ def read_addresses(path: Path) -> Addresses:
         rows = list(_rows(decode_text(content)))
         found = Addresses(rows)
         for row in sorted(rows, key=lambda row: row.followers != MAIL_SERVER):
-            _check(row, found.mail_server)
+            if row.address:
+                _check(row, found.mail_server)
     except OSError as problem:
         raise AddressError(f"{path}: cannot read it: {problem.strerror}") from None
     except csv.Error as problem:
@@ -94,7 +96,7 @@ def _check(row: Row, mail_server: str | None) -> None:
             service_for(row.address, mail_server)
         elif row.address != mail_server:
             raise AddressError("there can be one mail server only")
-        elif MAIL.fullmatch(row.address) or not row.address.lower().startswith(("mailto://", "mailtos://")):
+        elif not row.address.lower().startswith(("mailto://", "mailtos://")):
             raise AddressError("the mail server wants a URL such as mailtos://user:secret@example.org")
         else:
             service_for("somebody@example.org", mail_server)
@@ -112,14 +114,29 @@ def _rows(text: str) -> Iterator[Row]:
             break
     else:
         raise AddressError(f"has no row that names the columns {' and '.join(_COLUMNS)}")
+    if twice := [name for name in (*_COLUMNS, "daily") if head.count(name) > 1]:
+        raise AddressError(f"has two columns named {twice[0]}: keep one. A second address takes a second row")
+    last = reader.line_num
     for cells in reader:
+        line, last = last + 1, reader.line_num
+        if any(_holds_a_row(cell, separator, head.index("address")) for cell in cells):
+            raise AddressError(f"line {line}: a quote is not closed, and hides the rows after it")
         cells = [cell.strip() for cell in cells]
-        if not any(cells) or cells[0].startswith("#") or [cell.lower() for cell in cells] == head:
+        named = dict(zip(head, cells, strict=False))
+        if not any(cells) or [cell.lower() for cell in cells] == head:
+            continue
+        if (named.get("follower") or named.get("address") or cells[0]).startswith("#"):
             continue
         if any(cells[len(head) :]):
             problem = f"has more cells than there are columns: put an address with {separator!r} in quotes"
-            raise AddressError(f"line {reader.line_num}: {problem}")
-        yield _row(reader.line_num, dict(zip(head, cells, strict=False)))
+            raise AddressError(f"line {line}: {problem}")
+        yield _row(line, named)
+
+
+def _holds_a_row(cell: str, separator: str, column: int) -> bool:
+    """Whether a later line of the cell has an address where rows have theirs."""
+    lines = (line.split(separator) for line in cell.splitlines()[1:])
+    return any(re.search("@|://", each[column]) for each in lines if len(each) > max(column, 1))
 
 
 def _row(line: int, cells: dict[str, str]) -> Row:

@@ -8,9 +8,11 @@ from __future__ import annotations
 import logging
 import re
 from typing import Any, NamedTuple
+from urllib.parse import parse_qsl
 
 from apprise import Apprise, AppriseAsset, NotifyBase, NotifyFormat, NotifyType
 from apprise.plugins import url_to_dict
+from apprise.plugins.email import NotifyEmail
 
 from ledger.notice_commands import MAIL
 
@@ -18,6 +20,8 @@ SEND_S = 30  # for one message
 # Services that act on the machine that notify runs on, and parameters that name its files.
 _LOCAL = {"blink1", "dbus", "gio", "glib", "gnome", "kde", "macosx", "qt", "syslog", "windows"}
 _FILES = {"keyfile", "pgpprv", "pgppub", "subfile", "template"}
+# With these a URL would follow redirects, hide a failure, or try again on its own.
+_IGNORED = ("redirect", "optional", "retry", "wait")
 _NAME = "super node"
 _ASSET = AppriseAsset(app_id=_NAME, app_desc=_NAME, http_redirects=False, service_timeout=SEND_S)
 
@@ -45,20 +49,32 @@ def service_for(address: str, mail_server: str | None) -> NotifyBase:
         raise AddressError("a mail address needs the row (mail server) in notify's file")
     if url.partition(":")[0].lower() in _LOCAL:
         raise AddressError("this kind of address acts on notify's own machine: take mail, chat or a webhook")
-    parts: Any = url_to_dict(url)  # type: ignore[no-untyped-call]
+    parts = _parts(url)
     if not parts:
         raise AddressError(
-            "the address is neither a mail address nor a URL that apprise knows; a webhook is jsons://HOST/PATH"
+            "the address is neither a mail address, nor https://…, nor a URL that apprise knows"
         )
     if named := _FILES.intersection(parts.get("qsd", ())):
         raise AddressError(f"{min(named)}= would read a file of notify's own machine: leave it out")
-    if by_mail:
-        parts["targets"] = [address]
+    for name in (*_IGNORED, *["targets"] * by_mail):
+        parts.pop(name, None)
     parts.setdefault("overflow", "truncate")  # a chat would refuse a long message again and again
     service = Apprise.instantiate(parts, asset=_ASSET)
     if service is None:
         raise AddressError("apprise cannot use this URL: a part is wrong or missing, or it needs a package")
+    if isinstance(service, NotifyEmail) and by_mail:
+        service.targets = [(False, address)]  # past apprise's parser, which makes brien@ of o'brien@
     return service
+
+
+def _parts(url: str) -> Any:
+    """None: it is no URL of apprise. A plain one that no service claims is a webhook, with its own query."""
+    parts = url_to_dict(url)  # type: ignore[no-untyped-call]
+    if not parts and url.lower().startswith(("http://", "https://")):
+        path, _, query = url.partition("?")
+        if parts := _parts("json" + path[len("http") :]):
+            parts["params"] = dict(parse_qsl(query, keep_blank_values=True))
+    return parts
 
 
 def send(address: str, mail_server: str | None, message: Message) -> None:

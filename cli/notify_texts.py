@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
@@ -17,6 +18,8 @@ DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how ma
 IN_FULL, LISTED = 10, 200  # different events of one message that get advice and a link; events in all
 Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
 _ALARMING = (notices.WARNING, notices.BAN, notices.EXCUSED, notices.OUTBOX, DROPPED)
+_MARKUP = re.compile(r"[@<\[*~`|\\#&$]|\b_|:\w+:")
+_CALL = re.compile(r"(?<![^\W_])@|@(?=everyone|here)|<(?=[!@#])")
 
 
 class Event(NamedTuple):
@@ -71,17 +74,26 @@ def _title(cluster: str, what: str, others: int) -> str:
     return f"{cluster}: {what}" + (f" (+{others:,} more)" if others else "")
 
 
+def _as_text(text: str) -> str:
+    """What people wrote, safe in a chat: markup stands in a code span, and a space without width breaks each
+    mention. apprise escapes neither for a service that it takes for plain text, such as Mattermost."""
+    if not _MARKUP.search(text):
+        return text
+    return "`" + _CALL.sub("\\g<0>\u200b", text.replace("`", "'")) + "`"
+
+
 def _told(event: Event) -> tuple[str, list[str]]:
     """What has happened; why, and what to do."""
-    name, points = event.about, counted(event.number, "point")
-    why = f"What the nodes saw: {event.why}." if event.why else ""
+    name, text, points = _as_text(event.about), _as_text(event.text), counted(event.number, "point")
+    why = f"What the nodes saw: {_as_text(event.why)}." if event.why else ""
+    member = event.about.startswith(MEMBER_PREFIX)
     if event.checked:
         cure = "See that its service runs, and that the nodes reach it."
-    elif name.startswith(MEMBER_PREFIX):
+    elif member:
         cure = "See that the node runs, and that the other nodes reach it."
     else:
         cure = "See that its program runs, and reaches the cluster."
-    by_itself = event.checked or name.startswith(MEMBER_PREFIX)
+    by_itself = event.checked or member
     back = "it gets turns again by itself" if by_itself else "it gets turns again once its program says JOIN"
     now = {ACTIVE: "It gets turns again.", LEFT: "It has left, and gets no turns."}.get(event.state)
     match event.kind:
@@ -98,15 +110,15 @@ def _told(event: Event) -> tuple[str, list[str]]:
         case notices.BAN_OVER:
             return f"the ban of {name} is over", [now or f"Now {back}."]
         case notices.PARDON:
-            return f"the ban of {name} is lifted", [f"The operator's reason: {event.text}", now or ""]
+            return f"the ban of {name} is lifted", [f"The operator's reason: {text}", now or ""]
         case notices.PAYOUT:
-            what = f"payout {event.text} will pay {points} of {name}"
+            what = f"payout {text} will pay {points} of {name}"
             return what, ["They have left its balance. You hear again when the money is sent."]
         case notices.PAID:
-            what = f"payout {event.text} has paid {points} of {name}"
+            what = f"payout {text} has paid {points} of {name}"
             return what, ["The money is sent. If none comes, ask who pays you."]
         case notices.UNDONE:
-            what = f"payout {event.text} was undone: {name} has {points} back"
+            what = f"payout {text} was undone: {name} has {points} back"
             return what, ["A later payout will pay them."]
     return _told_to_operator(event)
 
@@ -134,12 +146,12 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
     return f"a notice of the kind {event.kind!r}", ["Update notify: it is older than the nodes."]
 
 
-def of_troubles(cluster: str, begun: Sequence[str], over: Sequence[str], left: int) -> Message:
-    """over: their names. left: how many others go on."""
+def of_troubles(cluster: str, begun: Sequence[str], over: Sequence[str], left: Sequence[str]) -> Message:
+    """over, left: the names of those that have ended, and of those from before that go on."""
     lines = [*(f"{each}." for each in begun), *(f"Over: {each}." for each in over)]
     title = _title(cluster, name_of(begun[0]) if begun else f"Over: {over[0]}", len(lines) - 1)
     if left or not begun:
-        lines.append(f"Told before, and not over: {left}." if left else "All is well again.")
+        lines.append(f"Not over yet: {'; '.join(left)}." if left else "All is well again.")
     return Message(title, "\n".join(lines), bool(begun))
 
 
@@ -155,9 +167,8 @@ def of_day(
         turns = f"{counted(answered, 'turn')} answered, {missed:,} missed, {excused:,} excused"
         ever = " since it joined" if since_ms and each.name not in before else ""
         state = "" if each.state == ACTIVE else f"; {each.state}"
-        rows.append(
-            (-missed, f"{each.name}: {turns}, {points:+,} points{ever}; balance {each.balance:,}{state}")
-        )
+        line = f"{_as_text(each.name)}: {turns}, {points:+,} points{ever}; balance {each.balance:,}{state}"
+        rows.append((-missed, line))
     banned = sum(each.state == BANNED for each in followers)
     title = f"daily summary of {counted(len(followers), 'follower')}" + f", {banned:,} banned" * bool(banned)
     lines = [

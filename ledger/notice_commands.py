@@ -45,6 +45,8 @@ def notify(ledger: Ledger, _context: Context, words: Words) -> Reply:
     if len(address) > LONGEST_ADDRESS or not (off or MAIL.fullmatch(address) or _URL.fullmatch(address)):
         wanted = f"a mail address, a URL of at most {LONGEST_ADDRESS} ASCII characters, or OFF wanted"
         raise RefusedError(f"ERR invalid address: {wanted}")
+    if b"/" in words[2] or b"@" in words[2]:
+        raise RefusedError("ERR invalid follower id: the name comes first, then the address")
     name = ledger.known(arguments.follower_id(words[2])).id
     if off:
         known.pop(name, None)

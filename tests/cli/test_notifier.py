@@ -266,6 +266,51 @@ def test_it_gives_up_after_a_day_and_when_the_address_is_taken_back(world: World
     assert "secret" not in str(world.log)
 
 
+def test_a_summary_that_waits_is_dropped_when_its_address_is_taken_back(world: World) -> None:
+    world.failing = {"own@example.org"}
+    world.rows.append(("nobody", "x", False))
+    world.book.ok("FOLLOWER NOTIFY", "b", "own@example.org", "DAILY")
+    world.start()
+    world.wait()
+    world.book.ok("FOLLOWER NOTIFY", "b", "OFF")
+    world.wait(60)
+    world.failing = set()
+    world.wait(200)
+    assert "own@example.org" in world.tried and "own@example.org" not in world.take()
+    assert sum("no follower fits" in line for line in world.log) == 1
+
+
+def test_the_operator_hears_of_messages_that_were_dropped_while_they_waited(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(notices, "MOST_NOTICES", 2)
+    world = World()
+    world.failing = {"bob"}
+    world.start()
+    for answering in (("a1", "a2"), ("b",)):
+        world.miss(2, *answering)
+        world.wait()
+    world.wait(200)
+    assert any("Messages to owners were lost" in each.body for _, each in world.got)
+    assert sum("dropped notices" in line for line in world.log) == 1
+
+
+def test_the_end_of_a_trouble_names_those_that_go_on(world: World) -> None:
+    world.start()
+    for world.troubles in (["One: x", "Two: y"], ["Two: y"]):
+        world.wait(70)
+    world.take()
+    assert world.bodies["ops"] == "Over: One.\nNot over yet: Two."
+
+
+def test_it_asks_nobody_to_run_it_again(world: World) -> None:
+    def old(*_: str) -> Any:
+        raise PayoutError("older rules: update all nodes, then run this again")
+
+    world.ask = old  # type: ignore[method-assign]
+    assert world.start().problem == "older rules: update all nodes"
+
+
 def test_addresses_that_fail_leave_room_for_the_others(world: World) -> None:
     dead = {f"dead{n}" for n in range(2 * notifier.AT_ONCE)}
     world.rows += [("a1", each, False) for each in dead]

@@ -10,7 +10,8 @@ import pytest
 import super_node
 from cli.notify import AddressFile
 from cli.notify_addresses import read_addresses
-from cli.notify_sending import AddressError, Message, send
+from cli.notify_sending import AddressError, Message, send, service_for
+from cli.notify_texts import Event, of_events
 from cli.notify_troubles import name_of, troubles_of
 from cli.status import NodeReport, judge, parse_info
 from settings import Member
@@ -54,7 +55,7 @@ def test_the_file_reads_the_same_however_it_was_saved(tmp_path: Path, saved: byt
     ("row", "said"),
     [
         (f"w,{SECRET}", "neither"),
-        (f"w,https://example.org/{SECRET}", "jsons://"),
+        (f"w,htps://example.org/{SECRET}", "neither"),
         (f"w,tgram://{SECRET}", "apprise"),
         (f"json://h/{SECRET},w", "column follower"),
         (f"w,json://h/a,{SECRET}", "column daily"),
@@ -64,7 +65,7 @@ def test_the_file_reads_the_same_however_it_was_saved(tmp_path: Path, saved: byt
         (f"w,discord://1234567890/{SECRET}?Template=owners.csv", "template="),
         (f"(mail server),mailto://{SECRET}@example.net", "one mail server"),
         ("(operator),ops@example.org,yes", "pattern"),
-        ("w,", "neither"),
+        (",ann@example.org", "column follower"),
     ],
 )
 def test_a_wrong_row_is_named_and_not_repeated(
@@ -74,6 +75,31 @@ def test_a_wrong_row_is_named_and_not_repeated(
     assert super_node.main(["notify", str(tmp_path / "f"), "--config", str(Cluster(tmp_path, 1).config)]) == 2
     error = capsys.readouterr().err
     assert "f: line 7: " in error and said in error and SECRET not in error
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ('follower,address,note\na,json://h/a,"big\nb,json://h/b,\n', "line 2: a quote"),
+        ('follower,address,note\na,json://h/a,"big\nb,json://h/b,19"\nc,json://h/c,', "line 2: a quote"),
+        ('follower,address\n\n# so,"they say\nb,json://h/b', "line 3: a quote"),
+        ("follower,address,Address\na,json://h/a,json://h/b", "two columns named address"),
+        ("follower,daily,address,daily\na,yes,json://h/a,", "two columns named daily"),
+    ],
+)
+def test_a_file_that_would_lose_an_owner_is_refused(tmp_path: Path, text: str, said: str) -> None:
+    (tmp_path / "f").write_text(text)
+    with pytest.raises(AddressError, match=said):
+        read_addresses(tmp_path / "f")
+
+
+def test_notes_hide_no_row_and_one_without_an_address_is_named(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    rows = '#1 customer,a,json://h/a\n# remark\n,#b,json://h/b\n,c,\n"two,\nlines, a@b.org",d,json://h/d'
+    (tmp_path / "f").write_text(f"note,follower,address\n{rows}")
+    assert [row.followers for row in AddressFile(tmp_path / "f").addresses.rows] == ["a", "d"]
+    assert "no address in line 5" in capsys.readouterr().err
 
 
 def test_a_changed_file_counts_once_it_is_written_and_a_wrong_one_never(tmp_path: Path) -> None:
@@ -93,6 +119,38 @@ def test_a_mail_goes_to_its_address_alone_and_text_stays_text() -> None:
         send("ann+x@example.org", server, Message("Größe", "<b>so</b>"))
     ((to, title, body),) = mails.got
     assert (to, title) == ("ann+x@example.org", "Größe") and "&lt;b&gt;so" in body
+
+
+def test_a_mail_goes_to_exactly_its_address() -> None:
+    addresses = ["o'brien@example.org", "+a@example.org", "a@b.c", "a%41=b@example.org", "'a'@example.org"]
+    with inbox(MailServer) as mails:
+        for address in addresses:
+            send(address, f"mailto://{mails.at}?from=cluster@example.org", Message("t", "b"))
+    assert [each.to for each in mails.got] == addresses
+
+
+def test_a_plain_url_is_a_webhook_as_it_is_written() -> None:
+    paths = ["/hook", "/a%20b/", "/hook?token=a%2Bb&format=x&template=y"]
+    with inbox(Webhook) as hook:
+        for path in paths:
+            send(f"http://{hook.at}{path}", None, Message("t", "b"))
+    assert [each.to for each in hook.got] == paths
+
+
+def test_a_url_cannot_follow_redirects_or_hide_a_failure() -> None:
+    with inbox(Webhook) as hook:
+        hook.statuses["/a"] = 307
+        for more in ("redirect=yes", "optional=yes"):
+            with pytest.raises(AddressError, match="status 307"):
+                send(f"json://{hook.at}/a?{more}", None, Message("t", "b"))
+    assert hook.got == [] and service_for("json://h/a?retry=10&wait=20", None).retry == 0
+
+
+@pytest.mark.parametrize("kind", ["pardon", "payout", "paid", "undone"])
+def test_what_people_wrote_is_no_markup_and_calls_nobody(kind: str) -> None:
+    message = of_events("c", "", [Event(1, 0, kind, "_w_", text="@all `[x](http://x) <!here> a@b.org")])
+    assert "`@\u200ball '[x](http://x) <\u200b!here> a@b.org`" in message.body
+    assert "`_w_`" in message.title and "@all" not in message.title
 
 
 def test_a_failure_is_told_without_the_address(caplog: pytest.LogCaptureFixture) -> None:

@@ -212,3 +212,8 @@ def test_one_run_has_the_lease_and_only_its_marks_count(book: Driver) -> None:
     assert book.do("NOTICE MARK", 1, "place", 6) == 0
     assert restored(book).read("NOTICE MARKS", 0) == [0, [["place", "5"]]]
     assert [book.do("NOTICE LEASE", "two", 0), book.do("NOTICE LEASE", "one", 1000)] == [2, 3]
+
+
+def test_an_address_in_the_place_of_the_name_is_not_repeated() -> None:
+    reply = Driver().do("FOLLOWER NOTIFY", "json://h/secret", "OFF")
+    assert isinstance(reply, Error) and "secret" not in str(reply)

@@ -95,6 +95,21 @@ class Intervals:
         return time.monotonic(), int(self._link.ask("INFO", "stats")["total_commands_processed"])
 
 
+class Children:
+    """The nodes' processes that test. A node replaces its child if spare time is not enough for it."""
+
+    def __init__(self, nodes: Server) -> None:
+        self._nodes = nodes
+        self.seen: dict[int, float] = {}
+
+    def cpu_s(self) -> float:
+        """Of all so far; of one that has ended, as it was last seen."""
+        for pid in (child for node in self._nodes.pids for child in checkers_of(node)):
+            with suppress(OSError):
+                (self.seen[pid],) = Server(0, (pid,)).cpu_s()
+        return sum(self.seen.values())
+
+
 def beside_sets(run: Run) -> dict[str, Any]:
     """rate: SETs a second in each interval with checks; without: the mean of the two around it."""
     interval_s, rounds, keys = run.amounts.checks_interval_s, run.amounts.rounds, run.amounts.keys // 10
@@ -121,21 +136,22 @@ def beside_sets(run: Run) -> dict[str, Any]:
         load = f"redis-benchmark -h {HOST} -p {leader.port} -c 50 -n 2000000000 -r {keys} -d 64 -t set --csv"
         with running(load.split(), run.directory / "load.log"):
             marks = [intervals.next()]
-            children = Server(0, tuple(child for pid in leader.pids for child in checkers_of(pid)))
-            cpu_s, requests, first = sum(children.cpu_s()), http.requests, intervals.number
+            children = Children(leader)
+            cpu_s, requests, first = children.cpu_s(), http.requests, intervals.number
             for done in range(2 * rounds + 1):
                 run.tell(f"round {done // 2 + 1}", done, 2 * rounds + 1)
                 intervals.check(http.url if done % 2 == 0 and done < 2 * rounds else "OFF")
                 marks.append(intervals.next())
+                children.cpu_s()
         if intervals.number != first + 2 * rounds + 1:
             raise RuntimeError("the machine is too slow for intervals of this length")
-        tests = http.requests - requests
-        cpu_us = {"http": 1e6 * (sum(children.cpu_s()) - cpu_s) / max(tests, 1)}
+        tests, replaced = http.requests - requests, len(children.seen) - len(leader.pids)
+        cpu_us = {"http": 1e6 * (children.cpu_s() - cpu_s) / max(tests, 1)}
         intervals.check(https.url, HTTPS_SHARE)
-        cpu_s = sum(children.cpu_s())
+        cpu_s = children.cpu_s()
         intervals.next()
         intervals.next()
-        cpu_us["https"] = 1e6 * (sum(children.cpu_s()) - cpu_s) / max(https.requests, 1)
+        cpu_us["https"] = 1e6 * (children.cpu_s() - cpu_s) / max(https.requests, 1)
         turns: Counter[str] = Counter()
         for shown in map(intervals.shown, range(first + 1, first + 2 * rounds, 2)):
             turns.update({key: int(shown[key]) for key in ("answered", "excused", "missed")})
@@ -145,6 +161,7 @@ def beside_sets(run: Run) -> dict[str, Any]:
         "without": [rounded((a + b) / 2) for a, b in pairwise(rates[::2])],
         "checks": count,
         "tests": [tests, count * rounds * len(leader.pids)],
+        "replaced": replaced,
         "turns": dict(turns),
         "cpu_us": {scheme: rounded(each) for scheme, each in cpu_us.items()},
     }

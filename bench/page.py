@@ -222,6 +222,7 @@ def _checks(found: Found, amounts: Found) -> list[str]:
             _verdict(median(ratios) > BESIDE_CHECKS and made >= 0.99 * due),
         ],
         ["tests that reached the server", f"{made:,} of {due:,}", "", ""],
+        ["nodes whose tests had too little spare time", str(found["replaced"]), "", ""],
         ["turns answered / excused / missed", turns, "", ""],
         *([f"CPU of an {name} test, µs", _number(us), "", ""] for name, us in found["cpu_us"].items()),
     ]

@@ -163,6 +163,7 @@ class Run:
     def _found(self, name: str, result: Result, began: float, took_s: float) -> None:
         report = self._report
         report.findings[name] = pack(result.saw, result.number, 1000 * (began - self._opened), 1000 * took_s)
+        report.busy |= result.saw is Saw.BUSY
         if result.note and len(report.notes) < MOST_NOTES:
             cause = name if result.saw is Saw.FORBIDDEN else result.note
             report.notes[cause] = f"{name} is not tested, since {result.note}"
@@ -185,6 +186,11 @@ def slots_for(at_once: int) -> int:
     return max(min(at_once, (files - _OWN_FILES) // MOST_ADDRESSES), 1)
 
 
+def _schedule(policy: int) -> None:
+    with suppress(OSError):  # a sandbox may forbid it
+        os.sched_setscheduler(0, policy, os.sched_param(0))
+
+
 async def serve(node: socket.socket) -> None:
     """Carries out the node's orders, until it closes the socket."""
     reader, writer = await asyncio.open_connection(sock=node)
@@ -198,12 +204,13 @@ async def serve(node: socket.socket) -> None:
     slots = slots_for(setup.settings.at_once)
     gc.freeze()
     give_way(NICE)  # only now, or it would start too slowly on a busy machine
-    with suppress(OSError):  # when it wakes, it does not push a node off its core
-        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+    _schedule(os.SCHED_BATCH)  # when it wakes, it does not push a node off its core
     running = None
     with suppress(asyncio.IncompleteReadError, ConnectionError):
         while True:
             order = await receive(Order)
+            if order.spare:
+                _schedule(os.SCHED_IDLE)
             if running is not None:
                 running.cancel()
             running = asyncio.create_task(

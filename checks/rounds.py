@@ -48,18 +48,21 @@ class Setup(msgspec.Struct, frozen=True):
 
 
 class Order(msgspec.Struct, frozen=True):
-    """opened: when the interval opened by time.monotonic(), which is the same in all processes."""
+    """opened: when the interval opened by time.monotonic(), which is the same in all processes. spare:
+    from now on the child takes only processor time that nobody else wants."""
 
     tests: Round
     opened: float
+    spare: bool = False
 
 
 class Report(msgspec.Struct):
-    """notes: lines for the node's log, by their cause. last: the round is over."""
+    """notes: lines for the node's log, by their cause. busy: a finding is BUSY. last: the round is over."""
 
     interval: int
     findings: dict[str, bytes] = {}
     notes: dict[str, str] = {}
+    busy: bool = False
     last: bool = False
 
 

@@ -119,6 +119,23 @@ def test_the_log_tells_why_a_child_does_not_start(
         eventually(lambda: words in caplog.text)
 
 
+def test_many_tests_take_spare_time_until_that_is_not_enough() -> None:
+    def policies() -> list[int]:
+        return [os.sched_getscheduler(pid) for pid in checkers_of(os.getpid())]
+
+    with running() as tester, service() as it:
+        many = dict.fromkeys("abcdefghij", Check(it.url("tcp")))
+        for _ in range(2):
+            passes(tester, it.url("tcp"))
+        assert policies() == [os.SCHED_BATCH]
+        tester.begin(Round(0, 300, 300, many))  # too late for all
+        eventually(lambda: policies() == [os.SCHED_IDLE])
+        for _ in range(2):
+            passes(tester, it.url("tcp"))
+        one_round(tester, many)
+        eventually(lambda: policies() == [os.SCHED_BATCH], "a new child that keeps its share")
+
+
 def test_a_ca_that_cannot_be_read_is_refused_at_the_start(tmp_path: Path) -> None:
     with pytest.raises(UnfitFileError, match=r"checks\.ca .*absent\.pem"):
         ChildTester(CheckSettings(ca=str(tmp_path / "absent.pem")), lambda: None)

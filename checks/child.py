@@ -24,7 +24,7 @@ import msgspec
 
 from checks.guard import Guard
 from checks.probe import LOOKUPS, MOST_ADDRESSES, Prober, Result
-from checks.rounds import BACK_BY, LENGTH, Order, Report, Setup, framed
+from checks.rounds import LENGTH, Order, Report, Setup, back_by_s, framed
 from ledger.findings import Saw, pack
 from ledger.terms import Check
 from runtime.sockets import end_with_parent, give_way
@@ -32,7 +32,7 @@ from runtime.sockets import end_with_parent, give_way
 T = TypeVar("T")
 
 WAIT_S, LONGEST_WAIT_S = 5.0, 30.0
-SPREAD = 0.8  # of the time in which a test can begin; the rest is for those that have to wait
+SPREAD = 0.8  # of the time in which a test can begin; the rest, up to WAIT_S, is for those that wait
 TICK_S = (0.005, 0.05)  # shortest, longest. Tests begin at ticks: several together cost less than each alone
 JITTER_S = 0.003  # a tick that is no later than this is in time
 REPORT_S = (0.1, 1.0)  # between two reports: shortest, longest
@@ -81,7 +81,7 @@ class Run:
         self._report_s = _between(self._length_s / 100, *REPORT_S)
         strictest_s = min((it.within_ms or 1e9 for it in self._checks.values()), default=1e9) / 1000
         self._tick_s = _between(min(self._length_s / 100, strictest_s / 10), *TICK_S)
-        self._ends = self._opened + BACK_BY * self._length_s
+        self._ends = self._opened + back_by_s(self._length_s)
         now = time.monotonic()
         self._due = sorted(((self._moment(it, now), name) for name, it in self._checks.items()), reverse=True)
         self._under_way: set[asyncio.Task[None]] = set()
@@ -91,8 +91,8 @@ class Run:
         self._stalls = Lateness(max(JITTER_S, min(WAIT_S, self._length_s / 2) / 100))
 
     def _moment(self, check: Check, now: float) -> float:
-        room_s = self._ends - wait_s(check, self._length_s) - self._tick_s - now
-        return now + random.random() * SPREAD * max(room_s, 0)
+        room_s = max(self._ends - wait_s(check, self._length_s) - self._tick_s - now, 0)
+        return now + random.random() * (room_s - min((1 - SPREAD) * room_s, WAIT_S))
 
     async def run(self) -> None:
         """Until all is reported. If it is cancelled, it reports what it has and gives up the rest."""

@@ -23,7 +23,7 @@ import msgspec
 from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
 
-from checks.rounds import BACK_BY, LENGTH, Order, Report, Round, Setup, framed
+from checks.rounds import LENGTH, Order, Report, Round, Setup, back_by_s, framed
 from runtime.program import own_module
 from runtime.sockets import Poller, send_waiting
 from security.pem import UnfitFileError, read_certificates
@@ -33,7 +33,7 @@ from settings import CheckSettings
 log = logging.getLogger(__name__)
 
 COMMAND = (sys.executable, "-P", "-m", own_module("checks.child"))
-PATIENCE_S = 5.0  # a child hangs if it has not ended its round so long after BACK_BY
+PATIENCE_S = 5.0  # a child hangs if it has not ended its round so long after back_by_s
 START_S = 30.0  # and none hangs before it is so old
 MANY_A_SECOND = 30  # tests; fewer cost the node nothing that shows
 SHARE_S = 3600.0  # after spare time was not enough, it is not tried for so long
@@ -166,7 +166,7 @@ class _Child:
         return not self._unsent
 
     def send(self, order: Order) -> None:
-        over = max(order.opened + BACK_BY * order.tests.length_ms / 1000, time.monotonic()) + PATIENCE_S
+        over = max(order.opened + back_by_s(order.tests.length_ms / 1000), time.monotonic()) + PATIENCE_S
         self._newest, self._busy = (order.tests.interval, over), False
         self.spare |= order.spare
         self.hangs_at = min(self.hangs_at, max(over, self._started_by))

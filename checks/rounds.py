@@ -11,7 +11,11 @@ import msgspec
 from ledger.terms import Check
 from settings import CheckSettings
 
-BACK_BY = 0.85  # of an interval's length: then all findings are there
+
+def back_by_s(length_s: float) -> float:
+    """How long after an interval's opening all findings are there. Late, for a service may be down unseen in
+    the rest."""
+    return length_s - min(0.15 * length_s, 2.0)
 
 
 class Round(msgspec.Struct, frozen=True, array_like=True):

@@ -79,7 +79,7 @@ def world(monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
 
 @pytest.fixture
 def _at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(child, "SPREAD", 0)
+    monkeypatch.setattr(child, "random", SimpleNamespace(random=lambda: 0))
 
 
 def saws(findings: list[Finding]) -> list[Saw]:
@@ -100,8 +100,13 @@ def test_tests_are_spread_and_all_are_back_in_time(world: World, length_s: float
     assert found[1].took_ms == 1000 * min(5, length_s / 2)
     moments = [each.after_ms / 1000 / length_s for each in found]
     assert 0.05 <= min(moments) < 0.1 and max(moments) > 0.2
-    assert world.reports[-1][0] <= 0.85 * length_s
+    assert world.reports[-1][0] <= max(0.85 * length_s, length_s - 2)
     assert len(world.reports) <= 10 * length_s + 1
+
+
+def test_a_service_cannot_count_on_the_end_of_a_long_interval_being_free_of_tests(world: World) -> None:
+    found = world.round([Check("0.001")] * 400, 3600)
+    assert 3400_000 < max(each.after_ms for each in found) <= 3588_100
 
 
 def test_an_answer_after_its_time_is_slow(world: World) -> None:

@@ -1083,6 +1083,13 @@ state in a snapshot 10:
   ledger.adjustments: dict[str, Adjustment]
   ledger.payouts: dict[str, Payout]
   ledger.payout_records: dict[str, PayoutRecord]
+  ledger.notices.kept: list[Notice]
+  ledger.notices.ban_ends: list[tuple[int, str]]
+  ledger.notices.excused: int
+  ledger.notices.outbox_at: int
+  ledger.notices.addresses: dict[str, tuple[str, bool]]
+  ledger.notices.lease: Lease | None
+  ledger.notices.marks: dict[str, str]
   ledger.outbox.max_bytes: int
   ledger.outbox.projected_index: int
   ledger.outbox.dropped_rows: int
@@ -1090,7 +1097,8 @@ state in a snapshot 10:
   ledger.outbox.bytes: int
   ledger.outbox.record_rows: int
   ledger.outbox.records: list[IntervalRecord]
-  ledger.outbox.rows: list[Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow | Terms]
+  ledger.outbox.rows: list[Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow]
+  ledger.outbox.terms: dict[str, Terms]
   ledger.intervals.decided: Decided | None
   ledger.terms.latest: dict[str, Terms]
   ledger.terms.at_open: dict[str, Terms]
@@ -1207,6 +1215,18 @@ state in a snapshot 10:
   - interval ClosedInterval
   - outcome_count int
   - outcomes bytes
+  Lease:
+  - run str
+  - turn int
+  - until int
+  Notice:
+  - serial int
+  - at int
+  - kind str
+  - about str
+  - number int
+  - of int
+  - text str
   OpenInterval:
   - number int
   - opened_at int

@@ -60,13 +60,18 @@ commands:
   flushall: arity -1 write
   flushdb: arity -1 write
   follower: arity -2
+  follower|away: arity 6 write
+  follower|back: arity -3 write
+  follower|check: arity -4 write
   follower|help: arity 2
   follower|info: arity 3 readonly
   follower|join: arity -4 write
   follower|leave: arity 3 write
   follower|list: arity -2 readonly
+  follower|notify: arity -4 write
   follower|pardon: arity 4 write
   follower|report: arity 5 write
+  follower|weight: arity 4 write
   get: arity 2 readonly
   getdel: arity 2 write
   getex: arity -2 write
@@ -90,6 +95,13 @@ commands:
   mset: arity -3 write
   msetnx: arity -3 write
   multi: arity 1
+  notice: arity -2
+  notice|followers: arity -3 readonly
+  notice|help: arity 2
+  notice|lease: arity 4 write
+  notice|list: arity 3 readonly
+  notice|mark: arity -5 write
+  notice|marks: arity 3 readonly
   once: arity -4 write
   persist: arity 2 write
   pexpire: arity -3 write
@@ -216,15 +228,31 @@ http:
         id: text
         misses_in_row: number
         state: text
-  /api/v1/followers/w:
+  /api/v1/followers/t:
     answers: 200 application/json
     with:
       adjusted: number
       applied_index: number
+      away:
+      - from: number
+        reason: text
+        until: number
+      away_left_s: number
+      away_rules:
+        away_budget_per: text
+        away_budget_s: number
+        away_notice_s: number
       balance: number
-      ban_reason: text
-      banned_until: number
+      ban_reason: null
+      banned_until: null
+      check:
+        certificate_days: null
+        status: number
+        text: text
+        url: text
+        within_ms: number
       claimed: number
+      departed: bool
       earned: number
       history:
       - balance: number
@@ -233,9 +261,87 @@ http:
         excuse: null
         interval: number
         outcome: text
+        seen:
+        - at: number
+          code: text
+          ms: number
+          node: number
+          saw: text
+        why: text
       id: text
       joined_at: number
       kind: text
+      last_miss:
+        at: number
+        interval: number
+        why: text
+      misses_in_row: number
+      misses_to_ban: number
+      next_turn: number
+      next_turn_at: number
+      pardon_reason: null
+      penalties: number
+      policy:
+        ban_cooldown_s: number
+        ban_threshold: number
+        excuse_above_percent: number
+        follower_version: text
+        interval_ms: number
+        max_spam: number
+        outcomes: text
+        penalty: number
+        reward: number
+        turn_every: number
+      response_times:
+      - at: number
+        longest_ms: null
+        mean_ms: null
+        missed: number
+        turns: number
+      seen:
+      - at: number
+        code: text
+        ms: number
+        node: number
+        saw: text
+      spam: number
+      state: text
+      turn: number
+      updated_at: number
+      was_away: []
+      weight: number
+      why: text
+  /api/v1/followers/w:
+    answers: 200 application/json
+    with:
+      adjusted: number
+      applied_index: number
+      away: []
+      away_left_s: number
+      away_rules:
+        away_budget_per: text
+        away_budget_s: number
+        away_notice_s: number
+      balance: number
+      ban_reason: text
+      banned_until: number
+      check: null
+      claimed: number
+      departed: bool
+      earned: number
+      history:
+      - balance: number
+        closed_at: number
+        delta: number
+        excuse: null
+        interval: number
+        outcome: text
+        seen: []
+        why: null
+      id: text
+      joined_at: number
+      kind: text
+      last_miss: null
       misses_in_row: number
       misses_to_ban: number
       next_turn: null
@@ -253,10 +359,15 @@ http:
         penalty: number
         reward: number
         turn_every: number
+      response_times: []
+      seen: []
       spam: number
       state: text
       turn: null
       updated_at: number
+      was_away: []
+      weight: number
+      why: null
   /api/v1/intervals:
     answers: 200 application/json
     with:
@@ -300,7 +411,10 @@ http:
       fleet:
         active: number
         banned: number
-        close_to_ban: []
+        close_to_ban:
+        - ban_threshold: number
+          id: text
+          misses_in_row: number
         left: number
         top:
         - balance: number
@@ -319,10 +433,12 @@ http:
         step_s: number
       interval:
         answered: number
+        away: number
         due_at: number
         expected: number
         interval: number
         opened_at: number
+        tested: number
       intervals:
       - closed_at: number
         excuse: null
@@ -426,6 +542,8 @@ http:
         excuse: null
         interval: number
         outcome: text
+        seen: []
+        why: null
   /f/w:
     answers: 200 text/html
   /health/live:
@@ -484,6 +602,7 @@ http:
       supernode_tls_certificate_expiry_timestamp_seconds: gauge
       supernode_troubles_total: counter
       supernode_turns_total: counter
+      supernode_turns_undecided_total: counter
   /status:
     answers: 200 application/json
     with:
@@ -595,12 +714,20 @@ mongodb:
     data: text
     delta: Int64
     due_at: datetime
+    excuse: null
     interval: number
     leader: number
     node: text
     opened_at: datetime
     outcome: text
+    seen:
+    - at: datetime
+      code: text
+      ms: number
+      node: number
+      saw: text
     term: Int64
+    why: text
   payouts:
     _id: text
     applied_index: Int64
@@ -654,6 +781,21 @@ mongodb:
     opened_at: datetime
     penalties: Int64
     term: Int64
+  terms:
+    _id: text
+    applied_index: Int64
+    away:
+    - from: datetime
+      reason: text
+      until: datetime
+    check:
+      certificate_days: null
+      status: number
+      text: text
+      url: text
+      within_ms: number
+    node: text
+    weight: number
 options:
   backup:
     --config: takes a value
@@ -706,6 +848,11 @@ options:
     --machine: takes a value
     --name: takes a value
     --port: takes a value
+  notify:
+    --config: takes a value
+    --help: switch
+    --test: takes a value
+    --trouble-after: takes a value
   payout:
     --config: takes a value
     --csv: switch
@@ -978,18 +1125,92 @@ replies:
   EXPIRETIME e: number
   FLUSHALL: OK
   FLUSHDB: OK
+  FOLLOWER AWAY t +3600 60 why: OK
+  FOLLOWER AWAY u +99 99999 why: error ERR
+  FOLLOWER AWAY u now 60 why: OK
+  FOLLOWER BACK u: OK
+  FOLLOWER BACK u 1: error ERR
+  FOLLOWER CHECK t {url} STATUS 418 TEXT a WITHIN 400: OK
+  FOLLOWER CHECK u OFF: OK
+  FOLLOWER CHECK u ftp://a: error ERR
+  FOLLOWER CHECK u {url}: OK
   FOLLOWER INFO no: error NOFOLLOWER
-  FOLLOWER INFO w:
+  FOLLOWER INFO t:
     address: text
     adjusted: number
     applied_index: number
+    away:
+    - from: number
+      reason: text
+      until: number
+    away_left_s: number
     balance: number
     ban_reason: null
     banned_until: null
+    check:
+      certificate_days: null
+      status: number
+      text: text
+      url: text
+      within_ms: number
     claimed: number
     earned: number
     joined_at: number
     kind: text
+    last_miss:
+      at: number
+      interval: number
+      why: text
+    misses_in_row: number
+    misses_to_ban: number
+    next_turn: number
+    node: text
+    outcomes:
+    - - number
+      - text
+      - number
+      - number
+      - number
+    pardon_reason: null
+    penalties: number
+    policy:
+      ban_cooldown_s: number
+      ban_threshold: number
+      excuse_above_percent: number
+      follower_version: text
+      interval_ms: number
+      max_spam: number
+      outcomes: text
+      penalty: number
+      reward: number
+      turn_every: number
+    seen:
+    - at: number
+      code: text
+      ms: number
+      node: number
+      saw: text
+    spam: number
+    state: text
+    turn: null
+    updated_at: number
+    weight: number
+    why: text
+  FOLLOWER INFO w:
+    address: text
+    adjusted: number
+    applied_index: number
+    away: []
+    away_left_s: number
+    balance: number
+    ban_reason: null
+    banned_until: null
+    check: null
+    claimed: number
+    earned: number
+    joined_at: number
+    kind: text
+    last_miss: null
     misses_in_row: number
     misses_to_ban: number
     next_turn: number
@@ -1008,10 +1229,13 @@ replies:
       penalty: number
       reward: number
       turn_every: number
+    seen: []
     spam: number
     state: text
     turn: null
     updated_at: number
+    weight: number
+    why: null
   FOLLOWER JOIN v 2.0: error VERSION
   FOLLOWER JOIN w 1.0: OK N N
   FOLLOWER JOIN w 1.0 1.2.3.4:5: OK N N
@@ -1024,12 +1248,17 @@ replies:
   FOLLOWER LIST 0 COUNT 2 STATE active:
   - text
   - - text
+  FOLLOWER NOTIFY w OFF: OK
+  FOLLOWER NOTIFY w a@example.org DAILY: OK
+  FOLLOWER NOTIFY w nowhere: error ERR
   FOLLOWER PARDON x why: OK
   FOLLOWER REPORT w {turn} hello: OK N N
   FOLLOWER REPORT w {turn} hello (again): OK N N
   FOLLOWER REPORT x 99997 a: error BANNED
   FOLLOWER REPORT x 99998 a: error NOTURN
   FOLLOWER REPORT x 99999 a: error NOTURN
+  FOLLOWER WEIGHT no 2: error NOFOLLOWER
+  FOLLOWER WEIGHT u 2: OK
   GET: error ERR
   GET a: text
   GET no: null
@@ -1149,6 +1378,18 @@ replies:
   MSETNX b 1 d 2: number
   MULTI: OK
   MULTI (again): OK
+  NOTICE FOLLOWERS 0:
+  - number
+  - - - text
+  NOTICE LEASE r 9999: number
+  NOTICE LEASE s 9999: number
+  NOTICE LIST 99999:
+  - number
+  - []
+  NOTICE MARK 1 a b: number
+  NOTICE MARKS 0:
+  - number
+  - - - text
   ONCE s 1 INCR a: number
   ONCE s 1 INCR a (again): number
   ONCE s 1 INCR b: error ERR
@@ -1173,6 +1414,7 @@ replies:
     commit_index: text
     database_lag: text
     database_state: text
+    disk_free_bytes: text
     first_log_index: text
     has_quorum: text
     last_digest_index: text
@@ -1275,6 +1517,11 @@ replies:
   UNWATCH: OK
   WATCH a: OK
 settings:
+  checks:
+    at_once: 1000
+    ca: null
+    networks:
+    - public
   cluster:
     listen: null
     name: super-node

@@ -114,10 +114,10 @@ def test_an_answer_after_its_time_is_slow(world: World) -> None:
     assert [each[:2] for each in found] == [(Saw.STATUS, 200), (Saw.SLOW, 200)]
 
 
-@pytest.mark.parametrize(("passed_s", "quick"), [(48, Saw.STATUS), (50.9, Saw.STATUS), (52, Saw.BUSY)])
+@pytest.mark.parametrize(("passed_s", "quick"), [(55, Saw.STATUS), (57.9, Saw.STATUS), (59, Saw.BUSY)])
 def test_a_late_round_finds_no_miss(world: World, passed_s: float, quick: Saw) -> None:
     assert saws(world.round([Check("0.01"), Check("4")], 60, passed_s)) == [quick, Saw.BUSY]
-    assert world.reports[-1][0] < max(51, passed_s) + 0.001
+    assert world.reports[-1][0] < max(58, passed_s) + 0.001
 
 
 def test_tests_wait_for_a_slot_and_are_no_miss_without_one(world: World) -> None:

@@ -347,8 +347,8 @@ def visit(page: Page, book: Driver, name: str, turns: Sequence[dict[str, Any]] =
 
 def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
     book = checked()
-    book.ok("FOLLOWER AWAY", "web", "+4", 1, EVIL)
-    book.ok("FOLLOWER AWAY", "web", "+9000", 1799, "new disks")
+    book.ok("FOLLOWER AWAY", "web", "+4", 2, EVIL)
+    book.ok("FOLLOWER AWAY", "web", "+9000", 1798, "new disks")
     for seen in ("+++", "55+", "???", "+t?", "+++"):
         judge(book, web=seen)
     page.set_viewport_size({"width": 360, "height": 640})

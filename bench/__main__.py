@@ -44,7 +44,7 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "failover": (failover.failover, 55),
     "clients": (comeback.clients, 300),
     "followers": (followers.ten_thousand, 90),
-    "checks": (checks.beside_sets, 190),
+    "checks": (checks.beside_sets, 400),
     "million": (followers.million, 235),
 }
 
@@ -102,7 +102,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     add(
         "--minutes",
         type=float,
-        default=18.0,
+        default=23.0,
         metavar="N",
         help="for all cases together; default: %(default)s",
     )

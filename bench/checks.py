@@ -112,7 +112,8 @@ class Children:
 
 def beside_sets(run: Run) -> dict[str, Any]:
     """rate: SETs a second in each interval with checks; without: the mean of the two around it."""
-    interval_s, rounds, keys = run.amounts.checks_interval_s, run.amounts.rounds, run.amounts.keys // 10
+    interval_s, keys = run.amounts.checks_interval_s, run.amounts.keys // 10
+    rounds = (run.amounts.rounds + 1) // 2
     count = round(A_MINUTE * interval_s / 60)
     tls = Authority(run.directory / "ca").files("web", node_name("web", 1))
     rewards = {"interval_ms": round(1000 * interval_s), "ban_threshold": 10**6}

@@ -46,7 +46,7 @@ AGAIN = """\
 ## Run it again
 
 ```
-make bench                                          # everything, and this page: 18 minutes at most
+make bench                                          # everything, and this page: 23 minutes at most
 make bench-quick                                    # the five ratios alone: 2 minutes
 make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # two builds in turns
 make bench BENCH="--only million --million 200000"  # some cases, other amounts; --help lists them

@@ -23,7 +23,7 @@ class Amounts:
     interval_s: float = 10.0
     million: int = 999_997  # followers; with the three nodes the register is full
     million_interval_s: float = 6.0
-    checks_interval_s: float = 4.0
+    checks_interval_s: float = 15.0
     intervals: int = 4  # that the followers are measured for; with a million, each phase at least
 
 

@@ -58,7 +58,7 @@ class _Failed(Exception):
 
 
 class Line(socket.socket):
-    """A socket whose stream ends after so many bytes, whoever reads it."""
+    """A socket whose stream ends after so many bytes, for TLS and for HTTP alike."""
 
     left = MOST_BYTES
 

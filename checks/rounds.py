@@ -29,7 +29,7 @@ class Round(msgspec.Struct, frozen=True, array_like=True):
 
 class Tester(Protocol):
     """found: intervals with some of their findings (ledger/findings.py) by follower, for the worker to take.
-    Whoever appends there wakes the worker."""
+    The tester wakes the worker when it appends there."""
 
     found: deque[tuple[int, dict[str, bytes]]]
 

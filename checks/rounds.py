@@ -34,8 +34,8 @@ class Tester(Protocol):
     found: deque[tuple[int, dict[str, bytes]]]
 
     def begin(self, tests: Round) -> None:
-        """Test each once, in time for the interval's end; give up what is left of the round before. Returns
-        at once."""
+        """Starts the round and returns at once. The tester runs each check once before the interval ends, and
+        cancels the unfinished tests of the round before."""
 
 
 # Between a node and its child, in MessagePack, each behind its LENGTH: first a Setup, then Orders; back come

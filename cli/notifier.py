@@ -1,4 +1,4 @@
-"""Decides who is told what, and when. One thread calls `step` again and again; a pool sends.
+"""Chooses the messages for each address, and when to send them. One thread calls `step`; a pool sends.
 
 Each address has a queue of its own, and at most one message on its way. What waits can be read from the
 cluster again at any time: cli/notify_marks.py. A message is noted there after it was sent.
@@ -134,7 +134,7 @@ class Notifier:
         if name_of(state) != name_of(self._state):
             self._say(state)
         self._state = state
-        # Without a quorum nobody has the lease, and the operator has to hear of just that.
+        # Without a quorum no run can take the lease, but notify must still report the lost quorum.
         if self._marks.may_send or (self.problem and not self._marks.stands_by):
             self._tell_troubles()
         if not self.problem:

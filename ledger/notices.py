@@ -1,4 +1,4 @@
-"""What owners and the operator are to hear of, numbered, and how far `super-node notify` has told them.
+"""Numbered notices for owners and the operator, and which of them `super-node notify` has sent.
 
 Channels lose messages when a node dies; these stand in the replicated state. Nothing is noted before version
 8 of the rules.

@@ -264,7 +264,7 @@ def _decide(
             continue
         if outcome == HIT:
             earned += terms.points(policy.reward) - policy.reward
-        elif outcome == MISSED and (excuse is None or (mass and interval.is_gone(by_id[name]))):
+        elif outcome == MISSED and not _is_excused(interval, by_id[name], excuse, mass=mass):
             penalties += terms.points(policy.penalty) - policy.penalty
     ledger.notices.interval_decided(context, interval.number, excuse, mass=mass)
     closed = ClosedInterval(
@@ -301,6 +301,12 @@ def _count(ledger: Ledger, interval: OpenInterval, decided: Mapping[str, int]) -
     return hit, counted - hit, gone
 
 
+def _is_excused(interval: OpenInterval, follower: Follower, excuse: str | None, *, mass: bool) -> bool:
+    """Whether the interval's excuse covers this follower's miss. That many missed it covers none that is
+    gone."""
+    return excuse is not None and not (mass and interval.is_gone(follower))
+
+
 def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Verdict) -> None:
     """Give the next turns their rewards and penalties; with the last of them the interval is closed.
 
@@ -324,11 +330,7 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
         if follower.updated_at < midnight:
             ledger.begin_day(follower, context)
         outcome = found = decided.get(name, HIT if data is not None or name in verdict.pinged else MISSED)
-        if (
-            found == MISSED
-            and closed.excuse is not None
-            and not (verdict.mass and interval.is_gone(follower))
-        ):
+        if found == MISSED and _is_excused(interval, follower, closed.excuse, mass=verdict.mass):
             outcome = EXCUSED
         delta, told, why = deltas[outcome], news[outcome], None
         if name in decided:

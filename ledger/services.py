@@ -145,10 +145,8 @@ class Explainer:
         if found == EXCUSED:
             excuse = away.excuse if away else NO_MAJORITY
             self._ledger.events.undecided += away is None
-        seen, cut_off = (
-            {} if away or place is None else self._decided.findings.at(place),
-            self._decided.cut_off,
-        )
+        seen = {} if away or place is None else self._decided.findings.at(place)
+        cut_off = self._decided.cut_off
         if name.startswith(arguments.MEMBER_PREFIX):  # it does not ping itself
             seen = {node: each for node, each in seen.items() if arguments.member_name(node) != name}
             cut_off = []

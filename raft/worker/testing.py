@@ -172,9 +172,7 @@ class Testing:
         nodes = sorted({*self._pings.peers, *state.configuration.peers(state.node_id), state.node_id})
         members = {member_name(node): node for node in nodes if member_name(node) in interval.turns}
         pongs = {name: self._pong(node, pinged_ms) for name, node in members.items() if node != state.node_id}
-        heard = self._heard | {state.node_id: (interval.number, pongs)}
-        if self._own.number == interval.number:
-            heard[state.node_id] = interval.number, self._own.found | pongs
-        found = {node: its for node, (number, its) in heard.items() if number == interval.number}
+        found = {node: its for node, (number, its) in self._heard.items() if number == interval.number}
+        found[state.node_id] = self._own.found | pongs if self._own.number == interval.number else pongs
         names = [*members, *to_test(ledger, interval)]
         return Findings.of(names, {node: found.get(node, {}) for node in state.configuration.voters})

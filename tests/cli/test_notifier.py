@@ -1,4 +1,4 @@
-"""Who is told what, and how often: a real ledger, a clock moved by hand, and addresses that fail at will."""
+"""Each address gets its messages once: with a real ledger, a clock moved by hand, and failing addresses."""
 
 from __future__ import annotations
 

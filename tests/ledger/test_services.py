@@ -1,4 +1,4 @@
-"""FOLLOWER CHECK and WEIGHT: who is paid what."""
+"""How FOLLOWER CHECK and WEIGHT change a follower's pay."""
 
 from __future__ import annotations
 

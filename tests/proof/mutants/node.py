@@ -168,8 +168,8 @@ MUTANTS = (
     Mutant(
         0,
         "raft/worker/testing.py",
-        "in heard.items() if number == interval.number}",
-        "in heard.items()}",
+        "in self._heard.items() if number == interval.number}",
+        "in self._heard.items()}",
         "a silent node's last findings count again",
     ),
 )

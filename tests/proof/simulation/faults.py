@@ -152,7 +152,7 @@ def with_services(scenario: Scenario) -> Scenario:
 
 
 def has_time_to_test(scenario: Scenario) -> bool:
-    """Whether in a calm interval a node can hear of it, test or ping, and tell the leader."""
+    """Whether an interval without faults lasts until each node has tested and told the leader."""
     faults = scenario.faults
     needed_ms = 6 * faults.delay_ms[1] + 2 * faults.fsync_ms[1] + scenario.options.heartbeat_interval_ms
     return scenario.service.policy.interval_ms >= 1.5 * needed_ms
@@ -343,7 +343,7 @@ def draw_read_race(rng: random.Random) -> Scenario:
 
 
 def draw_checks(rng: random.Random) -> Scenario:
-    """Who is paid? Clients are few and other faults seldom, so that the steps go to many intervals. Some
+    """A scenario for checks. It has few clients and other faults, so it runs through many intervals. Some
     begin with an update from the rules before, whose steps are faults too."""
     scenario = draw_scenario(rng)
     faults = replace(

@@ -30,8 +30,8 @@ def truth(url: str, node: int, interval: int) -> Saw:
 
 @dataclass(slots=True)
 class Verdicts:
-    """found: by interval, node and follower, all that the node's testers have found. ponged: who has heard
-    whose answer to a ping, since the last interval ended. cases: how often what was met.
+    """found: by interval, node and follower, all that the node's testers have found. ponged: which node got a
+    pong from which member since the last interval ended. cases: how often each case occurred.
 
     leader, words, unreaching, reaching: of the newest ~CLOSE; the last two are the nodes that have tested
     several services and heard nothing, and those that got an answer."""

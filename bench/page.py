@@ -31,7 +31,7 @@ BESIDE_CHECKS = 0.95  # of the rate without them
 HEAD = """\
 # Benchmarks
 
-`make bench` makes this page from one run; [performance](performance.md) tells where the time goes.
+`make bench` makes this page from one run; [performance](internals/performance.md) tells where the time goes.
 
 Measured {started} at commit {commit}, in {minutes} minutes: {cores} cores ({cpu}), {memory_gib} GiB,
 Linux {kernel}, Python {python}; {program}; {redis}; {etcd}. The load average before was {load}.

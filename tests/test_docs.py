@@ -10,10 +10,14 @@ import pytest
 from setup import FOLDERS
 from tests.raft.core.test_tidy import LAYERS, ROOT
 
-PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")])
+PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
 TOP = "|".join((*FOLDERS, "bench", "deploy", "docs", "tests", r"\.ci"))
 # Anything below a folder of the repository, and any source file in backticks. Not: /etc/…, machine-1/…
 PATH = re.compile(rf"(?<![\w/.-])(?:{TOP})/[\w/.@-]*|(?<=`)\w[\w/]*\.(?:py|c)(?=`)")
+
+
+def relative(page: Path) -> str:
+    return page.relative_to(ROOT).as_posix()
 
 
 def prose(page: Path) -> str:
@@ -37,13 +41,13 @@ def leads_somewhere(page: Path, link: str) -> bool:
     return target.exists() and (not anchor or anchor in anchors(target))
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=relative)
 def test_links_lead_to_files_and_headings(page: Path) -> None:
     assert [link for link in links(page) if not leads_somewhere(page, link)] == []
 
 
 # The changelog names files where they were at the time.
-@pytest.mark.parametrize("page", [p for p in PAGES if p.name != "CHANGELOG.md"], ids=lambda page: page.name)
+@pytest.mark.parametrize("page", [p for p in PAGES if p.name != "CHANGELOG.md"], ids=relative)
 def test_named_files_are_there(page: Path) -> None:
     named = {each.rstrip(".") for each in PATH.findall(page.read_text(encoding="utf-8"))}
     literal = {each for each in named if each.islower()}  # capitals stand for any name: crashes-TARGET
@@ -52,11 +56,11 @@ def test_named_files_are_there(page: Path) -> None:
 
 def test_a_link_leads_to_each_page_and_picture() -> None:
     linked = {(page.parent / link.partition("#")[0]).resolve() for page in PAGES for link in links(page)}
-    assert {*ROOT.glob("docs/*.md"), *ROOT.glob("docs/*.png")} - linked == set()
+    assert {*ROOT.glob("docs/**/*.md"), *ROOT.glob("docs/**/*.png")} - linked == set()
 
 
 def test_the_table_of_folders_has_the_layers_in_their_order() -> None:
-    table = prose(ROOT / "docs/architecture.md").split("## Folders")[1].split("\n#")[0]
+    table = prose(ROOT / "docs/internals/architecture.md").split("## Folders")[1].split("\n#")[0]
     places = re.findall(r"`(.*?)`", " ".join(re.findall(r"(?m)^\| (`.*?) \|", table)))
     modules = [re.sub(r"/$|(/__init__)?\.py$", "", each).replace("/", ".") for each in places]
     modules.remove("super_node")  # above all layers

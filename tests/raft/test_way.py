@@ -1,4 +1,4 @@
-"""docs/architecture.md tells the way of a SET by the names of the functions. A traced SET has to go that
+"""architecture.md tells the way of a SET by the names of the functions. A traced SET has to go that
 way."""
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ Way = list[str]  # names of functions, in the order in which they are first ente
 
 def told(heading: str) -> tuple[int, Way]:
     """How many functions a section counts, and those that it names."""
-    text = (ROOT / "docs/architecture.md").read_text().split(f"### {heading}: ")[1].split("\n#")[0]
+    text = (ROOT / "docs/internals/architecture.md").read_text().split(f"### {heading}: ")[1].split("\n#")[0]
     return int(text.split()[0]), re.findall(r"`([\w.]+)(?<!\.py)`", text)
 
 

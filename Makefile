@@ -44,6 +44,7 @@ test-python:  ## setup, the demo and what differs most between Pythons, with ano
 	  tests/checks/test_probe.py
 
 released: setup  ## keep what this release stores and offers: every later one has to open and to offer it
+	$(BIN)/python -m tests.released.commands
 	$(BIN)/python -m tests.released.formats
 	$(BIN)/python -m tests.released.surface
 	$(BIN)/python -m tests.released.write

@@ -20,6 +20,8 @@ from enum import Enum, auto
 from functools import lru_cache
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
+from runtime.rules import Rules
+
 # --- Replies ---
 #
 # What a command answers, independent of RESP version. bytes and str are bulk strings, int an integer, None
@@ -119,7 +121,7 @@ class Command(NamedTuple):
     quick: bool
     at_once: bool
     subscribed: bool
-    rules: int
+    rules: Rules
     calls: Callable[[Words], tuple[Words, Words]] | None
 
     @property
@@ -182,7 +184,7 @@ def command(
     quick: bool = False,
     at_once: bool = False,
     subscribed: bool = False,
-    rules: int = 1,
+    rules: Rules = Rules.FIRST,
     calls: Callable[[Words], tuple[Words, Words]] | None = None,
 ) -> Callable[[_Function], _Function]:
     """Describes the command that the function below carries out.
@@ -204,8 +206,9 @@ def command(
     each of them alone.
     at_once: MULTI does not queue it.
     subscribed: a RESP2 client may say it while it is subscribed.
-    rules: the version that brought this read or write (machine/rules.py). Before all nodes know it, it is
-    refused.
+    rules: the version that introduced this read or write (runtime/rules.py). The leader rejects the command
+    until all members support that version. A new read or write must name an unreleased version: an older node
+    stops at a log entry that it does not know.
     calls(words): the names of the commands that a script carries out, and its keys. A user needs the right to
     these, in the place of `reach`.
     """

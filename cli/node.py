@@ -23,9 +23,9 @@ import msgspec
 
 from cli.options import command_line
 from database.client import DatabaseConfigError, check_uri
-from machine.rules import OtherReleaseError
 from raft.storage.errors import DamageError
 from runtime.program import VERSION, how_it_runs, own_module
+from runtime.rules import OtherReleaseError
 from runtime.sockets import end_with_parent, try_port
 from security.pem import UnfitFileError
 from security.quiet_log import QuietLog

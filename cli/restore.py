@@ -42,7 +42,6 @@ from cli.verify import LoadedFile, load_file, verify
 from database.documents import to_date
 from database.successors import successor_of
 from machine.machine import Machine
-from machine.rules import OtherReleaseError
 from machine.snapshot import SnapshotFormatError, row_count
 from raft.core.configuration import Configuration, Server, encode_configuration
 from raft.core.effects import HardState
@@ -52,6 +51,7 @@ from raft.storage.hard_state import HardStateFile
 from raft.storage.identity import new_identity
 from raft.storage.snapshots import SnapshotStore
 from runtime.program import PROGRAM
+from runtime.rules import OtherReleaseError
 from settings import Settings, load_settings
 
 TEMPORARY = ".restore-"

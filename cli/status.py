@@ -65,7 +65,7 @@ class NodeReport(msgspec.Struct, frozen=True):
 
     @property
     def newest_rules(self) -> int:
-        """That its release knows: machine/rules.py. Release 0.1.0 does not say."""
+        """That its release knows: runtime/rules.py. Release 0.1.0 does not say."""
         return self.number("newest_rules") or 1
 
 

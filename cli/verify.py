@@ -25,7 +25,6 @@ from cli.options import add_json
 from cli.output import Advance, DoneSoFar, console, failed, print_json, progress_bar
 from machine import prerelease
 from machine.machine import Machine
-from machine.rules import OtherReleaseError
 from machine.snapshot import SnapshotFormatError
 from raft.core.configuration import ConfigurationFormatError, decode_configuration
 from raft.storage import hard_state, identity, segments, snapshot_format
@@ -40,6 +39,7 @@ from raft.storage.node_storage import NodeStorage
 from raft.storage.record import FormatError, VersionMismatchError, decode_header, scan_segment
 from raft.storage.snapshots import SnapshotFile
 from runtime.program import own_module
+from runtime.rules import OtherReleaseError
 
 LARGE = 1 << 20  # bytes of a snapshot
 

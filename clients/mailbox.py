@@ -12,7 +12,6 @@ from clients.subscriptions import MAX_NAME_BYTES
 from commands import Error, shown
 from ledger.state import is_own_channel
 
-RULES = 7  # a node that knows this version takes published messages
 MAX_PAYLOAD_BYTES = 1024 * 1024  # a heartbeat may have to wait behind one message
 MAX_OUTGOING = 256 * 1024  # weight; beyond it publishers wait
 _LEAST_WEIGHT = 256

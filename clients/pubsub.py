@@ -8,10 +8,11 @@ from __future__ import annotations
 from functools import partial
 
 from clients.connection import Connection, Raw
-from clients.mailbox import RULES, why_unfit
+from clients.mailbox import why_unfit
 from clients.subscriptions import Sort
 from commands import ALL, ANY, CONNECTION, ONE, Error, Reach, Reply, Words, command, glob_matcher
 from machine.users import CHANGED
+from runtime.rules import Rules
 
 PUBLISHING = (b"PUBLISH", b"SPUBLISH")
 
@@ -50,7 +51,7 @@ def _publish(connection: Connection, words: Words) -> Reply:
 def why_not_published(connection: Connection, words: Words) -> Error | None:
     """Asked before a PUBLISH is queued, so that a transaction does not write without its message."""
     backend = connection.server.backend
-    if backend.known_rules() < RULES:
+    if backend.known_rules() < Rules.PUBLISH_RELAY:
         return _NOT_YET
     return why_unfit(words[1], words[2]) or (None if backend.is_member() else _NOT_A_MEMBER)
 

@@ -13,6 +13,7 @@ from ledger import arguments
 from ledger.outbox import DAY_MS
 from ledger.state import Context, Ledger
 from ledger.terms import Away, AwayRules
+from runtime.rules import Rules
 
 MOST_ANNOUNCED = 100  # in the budget's month or year, and after it
 _YEAR_S = 366 * 86_400
@@ -25,10 +26,20 @@ _DATE = re.compile(
     re.IGNORECASE,
 )
 
-_follower = partial(command, kind=WRITE, on=Ledger, reach=Reach.FOLLOWER, group="followers", rules=8)
+_follower = partial(
+    command, kind=WRITE, on=Ledger, reach=Reach.FOLLOWER, group="followers", rules=Rules.HEALTH_CHECKS
+)
 
 
-@command("~BUDGET rules_json", WRITE, on=Ledger, words=2, rules=8, group="internal", help="Sets AWAY's rules")
+@command(
+    "~BUDGET rules_json",
+    WRITE,
+    on=Ledger,
+    words=2,
+    rules=Rules.HEALTH_CHECKS,
+    group="internal",
+    help="Sets AWAY's rules",
+)
 def set_budget(ledger: Ledger, _context: Context, words: Words) -> Reply:
     """What is announced stays, also beyond a lower budget."""
     try:

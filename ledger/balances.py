@@ -12,6 +12,7 @@ from ledger.arguments import integer
 from ledger.claims import Adjustment, Claim, PayoutClaim, key
 from ledger.followers import Follower
 from ledger.state import Context, Ledger
+from runtime.rules import Rules
 
 # How the ids of a payout's claims end where its name alone would be mistaken for another claim.
 PAYOUTS_OWN = OF_PAYOUT, UNDONE = " (payout)", " (undone)"
@@ -46,9 +47,9 @@ def claim(ledger: Ledger, context: Context, words: Words) -> Reply:
         return first.answer()
     refused = ledger.refused_claims.get(follower_id)
     same = refused is not None and (refused.id, refused.amount) == (claim_id, amount)
-    if refused is not None and same and (amount > follower.balance or context.rules < 2):
+    if refused is not None and same and (amount > follower.balance or context.rules < Rules.CLAIM_RETRY):
         return refused.answer()
-    reserved = context.rules >= 3 and claim_id.endswith(PAYOUTS_OWN)
+    reserved = context.rules >= Rules.PAYOUT_RECORDS and claim_id.endswith(PAYOUTS_OWN)
     if first is not None or reserved or claim_id in ledger.payouts:  # whose list is the same for ever
         raise RefusedError(f"ERR claim-id '{claim_id}' belongs to a payout: take another")
     return make_claim(ledger, context, follower, claim_id, amount, penalty).answer()

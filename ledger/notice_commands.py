@@ -15,9 +15,10 @@ from commands import ANY, COMMANDS, OK, READ, WRITE, Reach, RefusedError, Reply,
 from ledger import arguments
 from ledger.arguments import integer
 from ledger.followers import MEMBER
-from ledger.notices import OF_FOLLOWER, RULES, Lease, Notice
+from ledger.notices import OF_FOLLOWER, Lease, Notice
 from ledger.payouts import claim_of
 from ledger.state import Context, Ledger
+from runtime.rules import Rules
 
 MAIL = re.compile(r"[A-Za-z0-9._%+'=-]+@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
 _URL = re.compile(r"[A-Za-z0-9]{1,32}://[!-~]*")
@@ -27,7 +28,7 @@ MOST_MARKS, LONGEST_MARK = 500_000, 32 << 10
 LONGEST_LEASE_MS = 600_000
 NOTICES_A_PAGE, FOLLOWERS_A_PAGE, MARKS_A_PAGE = 200, 1000, 500
 
-_command = partial(command, on=Ledger, group="followers", admin=True, rules=RULES)
+_command = partial(command, on=Ledger, group="followers", admin=True, rules=Rules.NOTICES)
 
 
 @_command(

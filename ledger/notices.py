@@ -24,8 +24,8 @@ import msgspec
 
 from ledger.followers import Follower
 from ledger.outbox import DAY_MS
+from runtime.rules import Rules
 
-RULES = 8
 MOST_NOTICES = 50_000  # the oldest go
 EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator hears of it
 
@@ -88,7 +88,7 @@ class Notices:
         self, when: When, kind: str, about: str = "", number: int = 0, of: int = 0, text: str = ""
     ) -> None:
         """One more."""
-        if when.rules >= RULES:
+        if when.rules >= Rules.NOTICES:
             self.kept.append(Notice(self.newest + 1, when.at_ms, kind, about, number, of, text))
 
     def warned(self, when: When, follower: Follower, threshold: int) -> None:
@@ -98,7 +98,7 @@ class Notices:
 
     def banned(self, when: When, follower: Follower) -> None:
         """A ban has begun."""
-        if when.rules >= RULES:
+        if when.rules >= Rules.NOTICES:
             until = follower.banned_until or 0
             self.add(when, BAN, follower.id, until, text=follower.ban_reason or "")
             insort(self.ban_ends, (until, follower.id))
@@ -128,7 +128,7 @@ class Notices:
 
     def interval_decided(self, when: When, number: int, excuse: str | None, *, mass: bool) -> None:
         """mass: too many have missed it. An interval with another excuse tells nothing of the followers."""
-        if mass and when.rules >= RULES:
+        if mass and when.rules >= Rules.NOTICES:
             self.excused += 1
             if self.excused == EXCUSED_IN_ROW:
                 self.add(when, EXCUSED, "", number, EXCUSED_IN_ROW, excuse or "")
@@ -139,7 +139,7 @@ class Notices:
 
     def outbox_full(self, when: When) -> None:
         """Once a day at most: beside a slow MongoDB the outbox overflows after each batch."""
-        if when.rules >= RULES and when.at_ms >= self.outbox_at + DAY_MS:
+        if when.rules >= Rules.NOTICES and when.at_ms >= self.outbox_at + DAY_MS:
             self.outbox_at = when.at_ms
             self.add(when, OUTBOX)
 

@@ -18,6 +18,7 @@ from ledger.queries import follower_info, list_followers
 from ledger.state import Context, Ledger
 from ledger.terms import Terms
 from ledger.why import Trail
+from runtime.rules import Rules
 
 _MOST = 1000  # of anything on a page
 _page = partial(command, kind=READ, on=Ledger, group="internal")
@@ -55,7 +56,7 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
         if why := whys.get(each.interval):
             told = {"excuse": why.excuse, "why": why.sentence(), "seen": why.seen()}
         history.append(each._asdict() | told)
-    if context.rules >= 8:
+    if context.rules >= Rules.HEALTH_CHECKS:
         info["departed"], info["away_rules"] = follower.departed, ledger.terms.away_rules
         info["was_away"] = [each.shown() for each in terms.away if 0 <= context.at_ms - each.until < DAY_MS]
     return _json(id=follower.id, **info, history=history, response_times=trail.last_day(context.at_ms))

@@ -23,6 +23,7 @@ from ledger.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, make_claim
 from ledger.claims import Claim, Payout, PayoutRecord, PayoutRow, key
 from ledger.followers import MEMBER, Follower
 from ledger.state import Context, Ledger
+from runtime.rules import Rules
 
 PIECE = 1000  # followers
 MOST_LISTED = 1000
@@ -35,7 +36,7 @@ _payout = partial(command, on=Ledger, group="rewards")
     "REWARD START name min all|outside run",
     kind=WRITE,
     words=6,
-    rules=3,
+    rules=Rules.PAYOUT_RECORDS,
     help="Begins a payout, unless somebody did, and describes it; outside: without the cluster's nodes",
 )
 def start(ledger: Ledger, context: Context, words: Words) -> Reply:
@@ -78,7 +79,7 @@ def payout(ledger: Ledger, context: Context, words: Words) -> Reply:
     "REWARD DUE name from [min [all|outside]]",
     kind=READ,
     words=(4, 6),
-    rules=3,
+    rules=Rules.PAYOUT_RECORDS,
     slow=True,
     help="Answers what REWARD PAYOUT would, and changes nothing",
 )
@@ -105,7 +106,7 @@ def due(ledger: Ledger, _context: Context, words: Words) -> Reply:
     "REWARD UNDO name from",
     kind=WRITE,
     words=4,
-    rules=3,
+    rules=Rules.PAYOUT_RECORDS,
     help="Gives 1000 followers back what a payout that is not paid has claimed; answers as REWARD PAYOUT",
 )
 def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
@@ -136,7 +137,7 @@ def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
     "REWARD PAID name",
     kind=WRITE,
     words=3,
-    rules=3,
+    rules=Rules.PAYOUT_RECORDS,
     help="Notes that the followers have got what a payout has claimed: it cannot be undone any more",
 )
 def paid(ledger: Ledger, context: Context, words: Words) -> Reply:
@@ -154,7 +155,7 @@ def paid(ledger: Ledger, context: Context, words: Words) -> Reply:
     "REWARD PAYOUTS [name]",
     kind=READ,
     words=(2, 3),
-    rules=3,
+    rules=Rules.PAYOUT_RECORDS,
     help="Describes the last 1000 payouts, the newest first, or that one",
 )
 def payouts(ledger: Ledger, _context: Context, words: Words) -> Reply:
@@ -233,7 +234,7 @@ def _keep(ledger: Ledger, context: Context, record: PayoutRecord, **changes: Any
 
 
 def _begin(ledger: Ledger, context: Context, name: str, least: int, *, members: bool, run: str) -> Payout:
-    if context.rules >= 3:
+    if context.rules >= Rules.PAYOUT_RECORDS:
         if name.endswith(PAYOUTS_OWN):
             raise RefusedError(f"ERR invalid payout id '{name}': it must not end with{OF_PAYOUT} or{UNDONE}")
         fields: dict[str, Any] = {"name": name, "run": run, "members": members, "least": least}

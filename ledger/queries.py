@@ -14,6 +14,7 @@ from ledger.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, Foll
 from ledger.intervals import ClosedInterval, OpenInterval
 from ledger.state import Context, Ledger
 from ledger.why import Trail
+from runtime.rules import Rules
 
 _follower = partial(command, kind=READ, on=Ledger, group="followers")
 _reward = partial(command, kind=READ, on=Ledger, group="rewards")
@@ -47,7 +48,7 @@ def follower_info(ledger: Ledger, context: Context, words: Words) -> Reply:
         "next_turn": follower.next_turn if follower.state == ACTIVE else None,
         "outcomes": [list(outcome) for outcome in follower.latest_outcomes(_INFO_OUTCOMES)],
         "policy": msgspec.json.decode(policy.encode()),
-        **(_terms_and_why(ledger, context, follower) if context.rules >= 8 else {}),
+        **(_terms_and_why(ledger, context, follower) if context.rules >= Rules.HEALTH_CHECKS else {}),
     }
 
 

@@ -29,6 +29,7 @@ from ledger.intervals import PIECE, ClosedInterval, OpenInterval, Verdict
 from ledger.outbox import DAY_MS, ExplainedOutcome, PackedOutcome
 from ledger.policy import Policy
 from ledger.state import OUTBOX_FULL, Context, Ledger
+from runtime.rules import Rules
 
 LEADER_CHANGED, NO_QUORUM = "the leader changed", "there was no quorum"
 FOUND = b"FOUND"
@@ -165,7 +166,7 @@ def report(ledger: Ledger, context: Context, words: Words) -> Reply:
     outcome = follower.outcome_of(number)
     if outcome == "hit":
         return ledger.turn_told(follower, context)
-    if outcome is not None and context.rules >= 3:
+    if outcome is not None and context.rules >= Rules.LATE_REPORTS:
         raise RefusedError(f"NOTURN {follower_id} is late: its turn in interval {number} was {outcome}")
     if number == follower.next_turn:
         wait_ms = ledger.ms_until(number, context)
@@ -189,19 +190,19 @@ def report(ledger: Ledger, context: Context, words: Words) -> Reply:
     "~CLOSE n leader_id excused [member_id ...] [FOUND findings]", words=(4, ANY), help="An interval ends"
 )
 def close_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """The members named have answered. From version 8 of the rules on the leader names only itself, and
-    adds what all voting nodes have found."""
+    """The members named have answered. Since Rules.HEALTH_CHECKS the leader names only itself, and adds
+    what all voting nodes have found."""
     number, leader = integer(words[1], "interval", low=1), integer(words[2], "leader", low=1)
     excused = bool(integer(words[3], "excused", low=0, high=1))
     findings = Findings([], {})
-    if context.rules >= 8 and words[-2] == FOUND:
+    if context.rules >= Rules.HEALTH_CHECKS and words[-2] == FOUND:
         findings, words = _findings(words[-1]), words[:-2]
     answered = frozenset(arguments.follower_id(word) for word in words[4:])
     intervals, interval = ledger.intervals, ledger.intervals.open
     if interval is None or interval.number != number or intervals.verdict is not None:
         raise RefusedError(f"ERR interval {number} is not open")
     intervals.deal(ledger.followers, intervals.undealt)  # none, if a leader has waited for its pieces
-    if context.rules >= 8:
+    if context.rules >= Rules.HEALTH_CHECKS:
         intervals.decided = services.decide(ledger, interval, findings, answered)
     verdict = _decide(ledger, context, interval, leader, NO_QUORUM if excused else interval.excuse, answered)
     intervals.verdict, intervals.silent_and_gone = verdict, 0
@@ -209,7 +210,7 @@ def close_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     return OK
 
 
-@_internal("~PIECE n", words=2, rules=5, help="Deals or judges the next turns of a large interval")
+@_internal("~PIECE n", words=2, rules=Rules.PIECES, help="Deals or judges the next turns of a large interval")
 def next_piece(ledger: Ledger, context: Context, words: Words) -> Reply:
     """The ledger keeps how far it got, so any leader may ask for the next piece."""
     number, intervals = integer(words[1], "interval", low=1), ledger.intervals
@@ -224,7 +225,7 @@ def next_piece(ledger: Ledger, context: Context, words: Words) -> Reply:
 
 def _piece(ledger: Ledger, context: Context) -> int:
     """How many turns one entry deals or judges at most."""
-    return PIECE if context.rules >= 5 else len(ledger.followers.in_order)
+    return PIECE if context.rules >= Rules.PIECES else len(ledger.followers.in_order)
 
 
 def _deal(ledger: Ledger, context: Context) -> None:

@@ -14,6 +14,7 @@ from ledger.intervals import ClosedInterval, Decided, OpenInterval
 from ledger.state import Context, Ledger
 from ledger.terms import MAX_CHECKS, MOST_POINTS, URL, Check
 from ledger.why import Trail, Why
+from runtime.rules import Rules
 
 MAX_URL_BYTES, MAX_TEXT_BYTES = 1024, 256
 MAX_WEIGHT = 1_000_000
@@ -26,7 +27,15 @@ _NUMBERS = {
 }
 _OPTIONS = {"tcp": (b"WITHIN",), "http": (b"STATUS", b"TEXT", b"WITHIN"), "https": (b"TEXT", *_NUMBERS)}
 
-_admin = partial(command, kind=WRITE, on=Ledger, reach=Reach.FOLLOWER, admin=True, group="followers", rules=8)
+_admin = partial(
+    command,
+    kind=WRITE,
+    on=Ledger,
+    reach=Reach.FOLLOWER,
+    admin=True,
+    group="followers",
+    rules=Rules.HEALTH_CHECKS,
+)
 
 
 @_admin(

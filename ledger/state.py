@@ -20,6 +20,7 @@ from ledger.outbox import DAY_MS, DEFAULT_BYTES, DayRow, IntervalRecord, Outbox,
 from ledger.policy import Policy
 from ledger.terms import AllTerms, AwayRules, Terms
 from ledger.why import Trail
+from runtime.rules import Rules
 
 # Everything that is replicated, by its path from a Ledger, with its type: a snapshot keeps it and the digest
 # covers it. A new field of the ledger needs a line here.
@@ -70,7 +71,7 @@ class InvariantError(Exception):
 
 class Context(msgspec.Struct, frozen=True, gc=False):
     """The entry being applied: its index and term, the leader's stamp at_ms (ms since the epoch), and the
-    version of the rules that judges it (machine/rules.py).
+    version of the rules that judges it (runtime/rules.py).
 
     The only source of time in the rules."""
 
@@ -96,7 +97,9 @@ class Ledger:
         self.refused_claims: dict[str, Claim] = {}  # each follower's last
         self.adjustments: dict[str, Adjustment] = {}  # by claims.key, for ever
         self.payouts: dict[str, Payout] = {}  # by name, for ever
-        self.payout_records: dict[str, PayoutRecord] = {}  # likewise, of those begun under rules 3 or newer
+        self.payout_records: dict[
+            str, PayoutRecord
+        ] = {}  # likewise, of those begun since Rules.PAYOUT_RECORDS
         self.terms = AllTerms()
         self.trails: dict[str, Trail] = {}  # by follower
         self.notices = Notices()
@@ -164,9 +167,9 @@ class Ledger:
         """When an interval to come will open, if nothing delays it."""
         interval, length_ms = self.intervals.open, self.policy_in_force().interval_ms
         left_ms = 0 if interval is None else interval.ends_at(length_ms) - context.at_ms
-        if context.rules >= 3:  # the log's time may have jumped, which ends no interval
+        if context.rules >= Rules.BOUNDED_WAITS:  # the log's time may have jumped, which ends no interval
             left_ms = min(max(left_ms, 0), length_ms)
-        if context.rules >= 5 and interval is not None:
+        if context.rules >= Rules.PIECES and interval is not None:
             # Only this close counts: the errors of many would add up, and a late follower loses its turn.
             left_ms += (len(interval.turns) + self.intervals.undealt) // PIECE * PIECE_MS
         return max(0, (number - self.intervals.last - 1) * length_ms + left_ms)

@@ -17,10 +17,10 @@ import msgspec
 from ledger.claims import Adjustment, Claim, Payout, PayoutClaim, PayoutRecord, key
 from ledger.followers import ACTIVE, BANNED, LEFT, MEMBER, Follower, FollowerRow, PastOutcome
 from ledger.intervals import KEPT_CLOSED, ClosedInterval
-from ledger.notices import RULES as RULES_OF_NOTICES
 from ledger.outbox import DAY_MS, BanRow, DayRow
 from ledger.state import Context, Ledger
 from ledger.terms import Terms
+from runtime.rules import Rules
 
 
 class Later(NamedTuple):
@@ -247,7 +247,7 @@ def _record(ledger: Ledger, name: str, claims: Sequence[PayoutClaim]) -> PayoutR
 def _take_notices(ledger: Ledger, later: Later, context: Context) -> None:
     """The old cluster went on, and so did `notify`: it has told what waited in the backup, and the end of
     each ban that ran out meanwhile."""
-    if context.rules < RULES_OF_NOTICES or later.last_index <= later.since:
+    if context.rules < Rules.NOTICES or later.last_index <= later.since:
         return
     everybody = ledger.followers.in_order
     times = [*(each.closed_at for each in later.closed), *(each.updated_at for each in everybody)]

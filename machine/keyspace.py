@@ -33,6 +33,7 @@ from machine.arguments import (
     scan_options,
 )
 from machine.strings import KeyValue
+from runtime.rules import Rules
 
 _LARGEST_CURSOR = 2**64 - 1
 _FEW_KEYS = 1024  # FLUSHALL tells them apart from keys that did not exist
@@ -47,7 +48,14 @@ _server = partial(command, on=KeyValue, group="server")
 # --- writes ---
 
 
-@_generic("UNLINK key [key ...]", WRITE, words=(2, ANY), keys=ALL, rules=7, help="Removes keys, as DEL does")
+@_generic(
+    "UNLINK key [key ...]",
+    WRITE,
+    words=(2, ANY),
+    keys=ALL,
+    rules=Rules.MORE_KEY_COMMANDS,
+    help="Removes keys, as DEL does",
+)
 @_generic(
     "DEL key [key ...]", WRITE, words=(2, ANY), keys=ALL, help="Removes keys and counts those that existed"
 )
@@ -86,7 +94,7 @@ def pexpire(kv: KeyValue, words: Words) -> Reply:
     WRITE,
     words=(3, ANY),
     keys=ONE,
-    rules=7,
+    rules=Rules.MORE_KEY_COMMANDS,
     help="Lets a key expire at a Unix time",
 )
 def expireat(kv: KeyValue, words: Words) -> Reply:
@@ -98,7 +106,7 @@ def expireat(kv: KeyValue, words: Words) -> Reply:
     WRITE,
     words=(3, ANY),
     keys=ONE,
-    rules=7,
+    rules=Rules.MORE_KEY_COMMANDS,
     help="Lets a key expire at a Unix time in ms",
 )
 def pexpireat(kv: KeyValue, words: Words) -> Reply:
@@ -124,7 +132,12 @@ def persist(kv: KeyValue, words: Words) -> Reply:
 
 
 @_generic(
-    "RENAME key newkey", WRITE, words=3, keys=TWO, rules=7, help="Gives a key another name, with its expiry"
+    "RENAME key newkey",
+    WRITE,
+    words=3,
+    keys=TWO,
+    rules=Rules.MORE_KEY_COMMANDS,
+    help="Gives a key another name, with its expiry",
 )
 def rename(kv: KeyValue, words: Words) -> Reply:
     _, key, new_key = words
@@ -141,7 +154,7 @@ def rename(kv: KeyValue, words: Words) -> Reply:
     WRITE,
     words=3,
     keys=TWO,
-    rules=7,
+    rules=Rules.MORE_KEY_COMMANDS,
     help="Gives a key another name, if no key has that",
 )
 def renamenx(kv: KeyValue, words: Words) -> Reply:
@@ -158,7 +171,7 @@ def renamenx(kv: KeyValue, words: Words) -> Reply:
     WRITE,
     words=(3, ANY),
     keys=TWO,
-    rules=7,
+    rules=Rules.MORE_KEY_COMMANDS,
     help="Copies a value, with its expiry",
 )
 def copy(kv: KeyValue, words: Words) -> Reply:
@@ -179,7 +192,7 @@ def copy(kv: KeyValue, words: Words) -> Reply:
     WRITE,
     words=(1, ANY),
     admin=True,
-    rules=7,
+    rules=Rules.MORE_KEY_COMMANDS,
     help="Removes all keys, as FLUSHALL does",
 )
 @_server(
@@ -210,7 +223,7 @@ def flushall(kv: KeyValue, words: Words) -> Reply:
     READ,
     words=(2, ANY),
     keys=ALL,
-    rules=7,
+    rules=Rules.MORE_KEY_COMMANDS,
     help="Counts the keys that exist, as EXISTS does",
 )
 @_generic("EXISTS key [key ...]", READ, words=(2, ANY), keys=ALL, help="Counts the keys that exist")
@@ -236,13 +249,25 @@ def pttl(kv: KeyValue, words: Words) -> Reply:
 
 
 @_generic(
-    "EXPIRETIME key", READ, words=2, keys=ONE, rules=7, help="Answers the Unix time at which a key expires"
+    "EXPIRETIME key",
+    READ,
+    words=2,
+    keys=ONE,
+    rules=Rules.MORE_KEY_COMMANDS,
+    help="Answers the Unix time at which a key expires",
 )
 def expiretime(kv: KeyValue, words: Words) -> Reply:
     return _seconds(kv.expires_at(words[1]))
 
 
-@_generic("PEXPIRETIME key", READ, words=2, keys=ONE, rules=7, help="Answers when a key expires, in Unix ms")
+@_generic(
+    "PEXPIRETIME key",
+    READ,
+    words=2,
+    keys=ONE,
+    rules=Rules.MORE_KEY_COMMANDS,
+    help="Answers when a key expires, in Unix ms",
+)
 def pexpiretime(kv: KeyValue, words: Words) -> Reply:
     return kv.expires_at(words[1])
 

@@ -37,7 +37,6 @@ from commands import (
 from ledger import away, notice_commands, pages, payouts, rewards, services  # noqa: F401  # describe commands
 from ledger.state import Context, Ledger
 from machine import keyspace, script_table, snapshot  # noqa: F401  # keyspace describes commands
-from machine.rules import FIRST, NEWEST, OtherReleaseError
 from machine.sessions import (
     SessionTable,
     batch_fingerprint,
@@ -48,6 +47,7 @@ from machine.sessions import (
 )
 from machine.strings import LONGEST_VALUE, KeyValue
 from machine.users import CHANGED, UserTable
+from runtime.rules import FIRST, NEWEST, OtherReleaseError, Rules
 from security.rights import mark_of
 
 # What carries out a command, its fewest and its most words, and whether it writes.
@@ -306,7 +306,7 @@ def once(machine: Machine, words: Words) -> Reply:
     inner = words[3:]
     mark, now_ms = fingerprint(inner), machine.at_ms
     names = [session]
-    if machine.rules >= 4:
+    if machine.rules >= Rules.SHARED_SESSIONS:
         session, names = machine.sessions.names(words[0], session)
     for name in names:
         first = machine.sessions.recall(name, number, mark, now_ms)
@@ -318,7 +318,7 @@ def once(machine: Machine, words: Words) -> Reply:
 
 
 _scripting = partial(
-    command, on=Machine, words=(3, ANY), calls=script_table.calls, group="scripting", rules=7
+    command, on=Machine, words=(3, ANY), calls=script_table.calls, group="scripting", rules=Rules.SCRIPTS
 )
 
 
@@ -355,7 +355,13 @@ def execute(machine: Machine, words: Words) -> Reply:
     return machine.run_inside(transaction.commands)
 
 
-@_internal("~AS", WRITE, words=(4, ANY), rules=6, help="Carries out a command of one of the cluster's users")
+@_internal(
+    "~AS",
+    WRITE,
+    words=(4, ANY),
+    rules=Rules.CLUSTER_USERS,
+    help="Carries out a command of one of the cluster's users",
+)
 def as_user(machine: Machine, words: Words) -> Reply:
     """~AS name mark COMMAND ... The node that has checked the user's rights may have been behind the log: the
     command counts only if the user is still as that node knew it."""
@@ -377,7 +383,7 @@ def expire_due(_machine: Machine, _words: Words) -> Reply:
     return OK
 
 
-@_internal("~RULES", WRITE, words=2, help="From here on the rules of this version judge: machine/rules.py")
+@_internal("~RULES", WRITE, words=2, help="From here on the rules of this version judge: runtime/rules.py")
 def raise_rules(machine: Machine, words: Words) -> Reply:
     """~RULES version. Two leaders may say the same. Raises OtherReleaseError, which is fatal."""
     version = int(words[1])

@@ -39,10 +39,10 @@ from ledger.intervals import MOST_TURNS, OpenInterval
 from ledger.policy import Policy
 from ledger.state import InvariantError, Ledger
 from machine.machine import Machine
-from machine.rules import OtherReleaseError
 from machine.sessions import ANSWER_COST, PRINT_BYTES, SESSION_COST, Session, SessionTable, decode_batch
 from machine.snapshot import MAGIC, SnapshotFormatError
 from runtime.program import PROGRAM, VERSION
+from runtime.rules import OtherReleaseError
 
 NAME = "74e8c6b"
 T = TypeVar("T")

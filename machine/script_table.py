@@ -1,7 +1,7 @@
 """The scripts that a node knows, by their SHA-1, and how EVAL and EVALSHA find them.
 
 To add one: `make libraries` names it and shows its text. Give it a row under a new version of the rules
-(machine/rules.py), so that all nodes know it from the same entry on. No row that was released may change.
+(runtime/rules.py), so that all nodes know it from the same entry on. No row that was released may change.
 """
 
 from __future__ import annotations
@@ -12,10 +12,11 @@ from commands import Error, RefusedError, Reply, Words, integer
 from machine import scripts as does
 from machine.scripts import Script, in_any_database
 from machine.strings import KeyValue
+from runtime.rules import Rules
 
 # By the version of the rules that brought them: SHA-1, what it does, which releases of a library send it.
-TABLE: dict[int, list[tuple[str, Script, str]]] = {
-    7: [
+TABLE: dict[Rules, list[tuple[str, Script, str]]] = {
+    Rules.SCRIPTS: [
         # pip
         ("c3f8721cbb97f72bc19e972846bd7aaf91901658", does.delete_if_mine, "redis 3.0-8.2, valkey 6.0-6.2"),
         ("1cac51482acf5858da00f6d685d68f886cd6b6b2", does.renew_if_mine, "redis 3.1-8.1, valkey 6.0-6.2"),

@@ -11,7 +11,7 @@ and its content, a msgpack array:
 So equal states have equal digests, and a snapshot that was changed or lacks something is refused. A machine
 that was loaded gives the same answers (SCAN's pages included) and goes on as the one that was dumped.
 
-The format belongs to the version of the rules in force (machine/rules.py): 3 to version 1, 4 to version 2 and
+The format belongs to the version of the rules in force (runtime/rules.py): 3 to version 1, 4 to version 2 and
 so on. So nodes of two releases write the same bytes, have the same digest, and take each other's snapshots.
 
 Owner: the thread that applies entries, or a forked child, which has a copy of everything.
@@ -29,10 +29,10 @@ import msgspec
 
 from ledger import state as ledger_state
 from ledger.state import InvariantError, Ledger
-from machine.rules import FIRST, OtherReleaseError
 from machine.sessions import Session, SessionTable
 from machine.strings import KeyValue
 from machine.users import UserTable
+from runtime.rules import FIRST, OtherReleaseError
 
 
 class State(Protocol):

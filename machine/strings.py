@@ -38,6 +38,7 @@ from machine.arguments import (
     set_options,
 )
 from machine.keys import ExpiryTimes, KeyIndex, KeyVersions
+from runtime.rules import Rules
 
 LONGEST_VALUE = 64 * 1024 * 1024  # bytes, by APPEND; a SET is bounded by limits.max_request_bytes
 ANSWER_TOO_LARGE = Error(f"ERR the answer would have more than {LONGEST_VALUE} bytes: ask for less at a time")
@@ -262,7 +263,12 @@ def _set_with(kv: KeyValue, key: bytes, value: bytes, options: SetOptions) -> Re
 
 
 @_string(
-    "SETEX key seconds value", WRITE, words=4, keys=ONE, rules=7, help="Sets a key for a number of seconds"
+    "SETEX key seconds value",
+    WRITE,
+    words=4,
+    keys=ONE,
+    rules=Rules.MORE_KEY_COMMANDS,
+    help="Sets a key for a number of seconds",
 )
 def setex(kv: KeyValue, words: Words) -> Reply:
     kv.put_until(words[1], words[3], expiry_ms((b"EX", words[2]), kv.at_ms, "setex"))
@@ -274,7 +280,7 @@ def setex(kv: KeyValue, words: Words) -> Reply:
     WRITE,
     words=4,
     keys=ONE,
-    rules=7,
+    rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key for a number of milliseconds",
 )
 def psetex(kv: KeyValue, words: Words) -> Reply:
@@ -283,7 +289,12 @@ def psetex(kv: KeyValue, words: Words) -> Reply:
 
 
 @_string(
-    "GETSET key value", WRITE, words=3, keys=ONE, rules=7, help="Sets a key and answers the value that it had"
+    "GETSET key value",
+    WRITE,
+    words=3,
+    keys=ONE,
+    rules=Rules.MORE_KEY_COMMANDS,
+    help="Sets a key and answers the value that it had",
 )
 def getset(kv: KeyValue, words: Words) -> Reply:
     before = kv.values.get(words[1])
@@ -296,7 +307,7 @@ def getset(kv: KeyValue, words: Words) -> Reply:
     WRITE,
     words=(2, ANY),
     keys=ONE,
-    rules=7,
+    rules=Rules.MORE_KEY_COMMANDS,
     help="Removes a key if it has a value, or another",
 )
 def delex(kv: KeyValue, words: Words) -> Reply:
@@ -349,7 +360,14 @@ def mset(kv: KeyValue, words: Words) -> Reply:
     return OK
 
 
-@_string("SETNX key value", WRITE, words=3, keys=ONE, rules=7, help="Sets a key if it does not exist")
+@_string(
+    "SETNX key value",
+    WRITE,
+    words=3,
+    keys=ONE,
+    rules=Rules.MORE_KEY_COMMANDS,
+    help="Sets a key if it does not exist",
+)
 @_string(
     "MSETNX key value [key value ...]",
     WRITE,
@@ -426,7 +444,14 @@ def strlen(kv: KeyValue, words: Words) -> Reply:
     return len(kv.visible(words[1]) or b"")
 
 
-@_string("GETRANGE key start end", READ, words=4, keys=ONE, rules=7, help="Answers a part of a value")
+@_string(
+    "GETRANGE key start end",
+    READ,
+    words=4,
+    keys=ONE,
+    rules=Rules.MORE_KEY_COMMANDS,
+    help="Answers a part of a value",
+)
 def getrange(kv: KeyValue, words: Words) -> Reply:
     """Start and end belong to the part; negative ones count from the value's end."""
     start, end, value = integer(words[2]), integer(words[3]), kv.visible(words[1]) or b""

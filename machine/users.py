@@ -13,6 +13,7 @@ import re
 from functools import partial
 
 from commands import ANY, OK, WRITE, Error, RefusedError, Reply, Words, command
+from runtime.rules import Rules
 from security.rights import NAME, rights_of
 
 MAX_USERS = 1_000_000
@@ -65,7 +66,14 @@ def _check_delete(words: Words) -> Error | None:
 
 
 _acl = partial(
-    command, kind=WRITE, on=UserTable, words=(3, ANY), group="server", admin=True, nested=False, rules=6
+    command,
+    kind=WRITE,
+    on=UserTable,
+    words=(3, ANY),
+    group="server",
+    admin=True,
+    nested=False,
+    rules=Rules.CLUSTER_USERS,
 )
 
 

@@ -46,7 +46,6 @@ from clients.port import ClientPort
 from clients.request import NEVER, Request
 from clients.server import ClientServer
 from database.report import Records
-from machine.rules import OtherReleaseError
 from raft.core.configuration import Configuration, Server, encode_configuration
 from raft.core.core import RaftCore
 from raft.core.effects import Effects
@@ -109,6 +108,7 @@ from raft.worker.summary import LedgerSummary
 from raft.worker.testing import Testing
 from raft.worker.writes import Applier
 from runtime.program import PROGRAM
+from runtime.rules import OtherReleaseError
 from runtime.sockets import Stream
 from security.quiet_log import QuietLog
 from security.tls import Certificates, certificates_of

@@ -1,7 +1,7 @@
 """A user's rules, as the users file and ACL SETUSER have them: what each word changes.
 
 Log entries are applied with this (machine/users.py), so it must give the same in every release: it does not
-ask which commands there are, and a new kind of rule needs a new version in machine/rules.py.
+ask which commands there are, and a new kind of rule needs a new version in runtime/rules.py.
 """
 
 from __future__ import annotations

@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, NamedTuple
 
-from machine.rules import FIRST
 from raft.peers.handshake import Address, HandshakeError, NoTlsError, Welcome, wrap_outgoing
+from runtime.rules import FIRST
 from runtime.sockets import Stream
 from security.quiet_log import QuietLog
 from security.tls import Certificates

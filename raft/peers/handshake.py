@@ -21,7 +21,6 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
-from machine.rules import FIRST
 from raft.peers.frames import (
     DECODE_ERRORS,
     MAX_HELLO_BYTES,
@@ -31,6 +30,7 @@ from raft.peers.frames import (
     FrameType,
     encode_frame,
 )
+from runtime.rules import FIRST
 from runtime.sockets import Stream
 from security.tls import FIRST_BYTE, Certificates, TlsSocket, node_name, reason
 
@@ -62,7 +62,7 @@ class Hello(msgspec.Struct, frozen=True):
     identity: the name of its data directory. cluster_id: the cluster's random name, "" while it knows none.
     host, raft_port: where it listens itself. to_identity: the identity that it has recorded for the node it
     dials, "" for none: so a node that has lost its disk is told in both directions. newest_rules: that it can
-    apply (machine/rules.py). confirmed: what to_identity has confirmed to it (raft/peers/confirmations.py).
+    apply (runtime/rules.py). confirmed: what to_identity has confirmed to it (raft/peers/confirmations.py).
     dialed: the address at which it has reached the other node.
     """
 

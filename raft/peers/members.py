@@ -19,7 +19,6 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from machine.rules import FIRST, NEWEST
 from raft.core.state import CoreState, Role
 from raft.peers.confirmations import Confirmations
 from raft.peers.dialer import Dialer, Handover
@@ -36,6 +35,7 @@ from raft.peers.handshake import (
 )
 from raft.peers.links import PeerStatistics
 from runtime.program import PROGRAM
+from runtime.rules import FIRST, NEWEST
 from runtime.sockets import Stream
 from security.quiet_log import QuietLog
 from security.tls import Certificates

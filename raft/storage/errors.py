@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from machine.rules import OtherReleaseError
+from runtime.rules import OtherReleaseError
 
 
 class StorageError(Exception):

@@ -22,7 +22,6 @@ from functools import partial
 from clients.request import BUSY, NEVER, Request
 from commands import INTERNAL, LEADER, OK, PLAIN, READ, WRITE, Command, Error, Reach, Reply, Words, lookup
 from machine.machine import Machine
-from machine.rules import NEWEST
 from machine.sessions import (
     MAX_NAME_BYTES,
     BatchFormatError,
@@ -36,6 +35,7 @@ from raft.worker.admin import transfer, worker_command
 from raft.worker.outside import Network
 from raft.worker.requests import NO_SPACE, NOT_TAKEN, RETRY_MS, UNKNOWN_COMMAND, Requests
 from raft.worker.writes import MAX_ENTRY_COMMANDS, WORD_BYTES, Proposals
+from runtime.rules import NEWEST
 
 SESSIONS = 8
 MAX_JOINED_BYTES = 256 * 1024  # of a Forward; the request that passes it is its last

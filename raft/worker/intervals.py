@@ -25,8 +25,9 @@ from raft.core.configuration import Server
 from raft.core.core import RaftCore
 from raft.worker.outside import Network
 from raft.worker.pings import PingBoard
-from raft.worker.testing import RULES, Testing
+from raft.worker.testing import Testing
 from raft.worker.writes import Proposals
+from runtime.rules import Rules
 
 log = logging.getLogger(__name__)
 
@@ -118,7 +119,7 @@ class IntervalKeeper:
 
     def _propose_budget(self, rules: int) -> bool:
         """Propose this leader's rules of maintenance, if the ledger has others."""
-        if rules < RULES or self._machine.ledger.terms.away_rules == self._away_rules:
+        if rules < Rules.HEALTH_CHECKS or self._machine.ledger.terms.away_rules == self._away_rules:
             return False
         self._proposals.add_system([b"~BUDGET", msgspec.json.encode(self._away_rules)])
         return True
@@ -128,7 +129,7 @@ class IntervalKeeper:
         self._pending_index = self._state.log.last_index
 
     def _common_rules(self) -> int:
-        """The newest rules that every member knows: machine/rules.py. 0: one of them is not connected."""
+        """The newest rules that every member knows: runtime/rules.py. 0: one of them is not connected."""
         newest = self._machine.newest_rules
         if self._machine.rules == newest:  # nearly always
             return newest
@@ -141,7 +142,10 @@ class IntervalKeeper:
         return 0 if interval is None else min(max(interval.ends_at(length_ms) - at_ms, 0), length_ms)
 
     def _propose_interval(self, now: float, at_ms: int) -> None:
-        interval, by_majority = self._machine.ledger.intervals.open, self._machine.rules >= RULES
+        interval, by_majority = (
+            self._machine.ledger.intervals.open,
+            self._machine.rules >= Rules.HEALTH_CHECKS,
+        )
         answered = {member_name(self._state.node_id)}  # a majority answers it, or it commits nothing
         if not by_majority:
             answered |= {member_name(peer) for peer in self._pings.answered_since(self._opened_ms)}

@@ -14,12 +14,13 @@ import logging
 from collections import deque
 from dataclasses import dataclass
 
-from clients.mailbox import RULES, Mailbox, Parcel, weight, why_unfit
+from clients.mailbox import Mailbox, Parcel, weight, why_unfit
 from clients.request import NEVER
 from raft.core.invariants import ProtocolViolation
 from raft.core.state import CoreState
 from raft.peers.messages import Delivered, Published
 from raft.worker.outside import Network
+from runtime.rules import Rules
 from security.quiet_log import QuietLog
 
 WINDOW = 256 * 1024
@@ -95,7 +96,7 @@ class Relay:
 
     def _reaches(self, peer: int) -> bool:
         """A node that has connected since the message was taken may run a release that cannot read it."""
-        return self._network.connected(peer) and self._network.newest_rules(peer) >= RULES
+        return self._network.connected(peer) and self._network.newest_rules(peer) >= Rules.PUBLISH_RELAY
 
     def _window(self, peer: int) -> _Window:
         if peer not in self._windows:

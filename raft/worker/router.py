@@ -12,7 +12,6 @@ from collections.abc import Callable
 from clients.request import NEVER, Request
 from commands import NODE, PLAIN, Command, Error
 from machine.machine import Machine
-from machine.rules import NEWEST
 from raft.core.core import RaftCore
 from raft.core.state import Role
 from raft.peers.messages import Forward
@@ -24,6 +23,7 @@ from raft.worker.outside import Network
 from raft.worker.reads import Reads, may_pass_on
 from raft.worker.requests import NOT_LEADER, Requests
 from raft.worker.writes import Proposals
+from runtime.rules import NEWEST
 
 
 class RequestRouter:

@@ -13,7 +13,6 @@ from database.projector import Projector
 from ledger.policy import Policy
 from ledger.terms import AwayRules
 from machine.machine import Machine
-from machine.rules import OtherReleaseError
 from machine.snapshot import SnapshotFormatError
 from raft.core.configuration import Configuration, ConfigurationFormatError, Server, decode_configuration
 from raft.core.state import CoreOptions
@@ -21,6 +20,7 @@ from raft.storage.errors import IdentityError, StorageError
 from raft.storage.identity import Identity
 from raft.storage.snapshots import SnapshotInfo, SnapshotStore
 from raft.worker.projection import ProjectorFeed
+from runtime.rules import OtherReleaseError
 from settings import Member, RaftSettings, Settings
 from status.meter import Meter
 

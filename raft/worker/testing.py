@@ -24,8 +24,8 @@ from raft.peers.messages import Found
 from raft.worker.clock import TOLERANCE_MS
 from raft.worker.outside import Network
 from raft.worker.pings import PingBoard
+from runtime.rules import Rules
 
-RULES = 8
 MOST_FINDINGS = 3 * MAX_CHECKS  # of one node in one interval, which may tell them twice
 PATIENCE = 0.25  # of an interval: then a member is told of as silent, until it answers
 
@@ -68,7 +68,7 @@ class Testing:
     def advance(self, now: float, at_ms: int) -> None:
         """Begin an interval that has opened, take what was found meanwhile, and tell the leader. at_ms: the
         log's time by this node's clock."""
-        if self._machine.rules < RULES:
+        if self._machine.rules < Rules.HEALTH_CHECKS:
             return
         state, interval = self._state, self._begins()
         if interval is not None:

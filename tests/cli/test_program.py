@@ -19,9 +19,9 @@ import redis
 
 import super_node
 from cli.node import NodeSignals, configure_logging, supervise
-from machine.rules import OtherReleaseError
 from raft.storage.errors import FormatVersionError
 from runtime.program import VERSION
+from runtime.rules import OtherReleaseError
 from tests.support.cluster import ROOT, Cluster
 from tests.support.waiting import eventually
 

@@ -25,7 +25,7 @@ import super_node
 from cli.client import OPEN, login_options
 from cli.status import ask_node
 from demo.protection import MONITOR
-from machine.rules import NEWEST
+from runtime.rules import NEWEST
 from security.authority import make_ca, make_certificate
 from security.tls import client_name, node_name
 from settings import ConfigError, LoginSettings, SecuritySettings, load_settings

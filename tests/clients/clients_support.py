@@ -15,7 +15,7 @@ from clients.request import BUSY, Request
 from clients.server import ClientServer
 from commands import LEADER, NODE, Command, Error, Words, lookup
 from machine.machine import Machine
-from machine.rules import NEWEST
+from runtime.rules import NEWEST
 from runtime.sockets import Poller, Stream
 from security.tls import Certificates
 from security.users import Users

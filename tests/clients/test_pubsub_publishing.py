@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from clients.mailbox import MAX_OUTGOING, MAX_PAYLOAD_BYTES, RULES, Message, Parcel
+from clients.mailbox import MAX_OUTGOING, MAX_PAYLOAD_BYTES, Message, Parcel
 from commands import Error
 from ledger.state import Events, is_own_channel
+from runtime.rules import Rules
 from security.users import Users
 from tests.clients.clients_support import Backend, Harness, Wire, resp
 from tests.machine.machine_support import RealRedis
@@ -118,7 +119,7 @@ def test_what_nobody_may_publish(make_harness: Callable[..., Harness], name: byt
     assert_refused(backend, wire, [name, b"c", bytes(MAX_PAYLOAD_BYTES + 1)], b"-ERR a message may")
     backend.member = False
     assert_refused(backend, wire, [name, b"c", b"x"], b"-CLUSTERDOWN")
-    backend.member, backend.newest_known = True, RULES - 1
+    backend.member, backend.newest_known = True, Rules.PUBLISH_RELAY - 1
     assert_refused(backend, wire, [name, b"c", b"x"], b"-ERR the cluster cannot pass messages on yet")
 
 
@@ -132,9 +133,9 @@ def test_every_channel_of_the_ledger_is_guarded() -> None:
 
 
 def test_nothing_is_published_while_an_older_node_would_miss_it(backend: Backend, wire: Wire) -> None:
-    backend.newest_known = RULES - 1
+    backend.newest_known = Rules.PUBLISH_RELAY - 1
     assert_refused(backend, wire, [b"PUBLISH", b"c", b"x"], b"-ERR the cluster cannot pass messages on yet")
-    backend.newest_known = RULES
+    backend.newest_known = Rules.PUBLISH_RELAY
     wire.talk(("PUBLISH c y", b":0\r\n"))
     assert not backend.batches
 

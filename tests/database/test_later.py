@@ -20,7 +20,7 @@ from ledger.followers import FollowerRow
 from ledger.state import Context, Ledger
 from ledger.takeover import take_over
 from machine.machine import Machine
-from machine.rules import NEWEST
+from runtime.rules import NEWEST
 from settings import DatabaseSettings
 from tests.ledger.findings_support import allow_maintenance, check, close, findings, last
 from tests.ledger.ledger_driver import execute

@@ -8,7 +8,7 @@ from commands import INTERNAL, Error, RefusedError, Reply, lookup
 from ledger.outbox import DEFAULT_BYTES
 from ledger.state import Context, Ledger
 from machine.machine import Machine
-from machine.rules import NEWEST
+from runtime.rules import NEWEST
 from tests.support.policy import START_MS, members_json, policy_json
 
 

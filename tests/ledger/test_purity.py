@@ -27,6 +27,7 @@ ALLOWED = {
     "copy",
     "enum",
     "re",
+    "runtime.rules",
     "struct",
     "typing",
 }

@@ -6,8 +6,8 @@ import pytest
 
 from commands import Error
 from machine.machine import Machine
-from machine.rules import FIRST, NEWEST, OtherReleaseError
 from machine.snapshot import SnapshotVersionError, load
+from runtime.rules import FIRST, NEWEST, OtherReleaseError
 from tests.machine.machine_support import Driver
 from tests.support.policy import members_json, policy_json
 

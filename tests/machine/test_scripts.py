@@ -13,8 +13,8 @@ from redis.lock import Lock
 from commands import COMMANDS, LEAST, MOST, Error
 from machine import scripts
 from machine.machine import Machine
-from machine.rules import NEWEST
 from machine.script_table import KNOWN, TABLE, sha_of
+from runtime.rules import NEWEST
 from tests.machine.machine_support import Driver, as_bytes
 
 RELEASE = sha_of(Lock.LUA_RELEASE_SCRIPT.encode())

@@ -7,8 +7,8 @@ import pytest
 from clients.transactions import unfit
 from commands import COMMANDS, Error, Reply
 from machine.machine import Machine
-from machine.rules import NEWEST
 from machine.sessions import IDLE_MS
+from runtime.rules import NEWEST
 from security.users import User
 from tests.machine.machine_support import Driver
 

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import pytest
 
 from machine.machine import Machine
-from machine.rules import NEWEST
 from machine.snapshot import CHUNK, SnapshotFormatError, SnapshotVersionError
+from runtime.rules import NEWEST
 from tests.machine.machine_support import Driver
 from tests.support.policy import START_MS, members_json, policy_json
 

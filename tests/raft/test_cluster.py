@@ -19,7 +19,7 @@ from redis.cluster import RedisCluster
 
 from database.client import new_client
 from demo.mongodb import EmbeddedServer
-from machine.rules import NEWEST
+from runtime.rules import NEWEST
 from tests.clients.clients_support import resp
 from tests.support.asking import connect, pack, read_replies
 from tests.support.cluster import ROOT, Cluster, running

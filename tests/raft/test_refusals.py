@@ -17,7 +17,7 @@ from redis.lock import Lock
 
 import raft.node  # noqa: F401  # with it all commands are known
 from commands import COMMANDS, Kind
-from machine.rules import NEWEST
+from runtime.rules import NEWEST
 from tests.support.asking import LIMIT_S, REFUSED, ask_all, connect, pack, read_replies, word
 from tests.support.cluster import Cluster, running
 from tests.support.ports import free_ports

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 import clients.connection
-from machine.rules import NEWEST
 from raft import RaftNode
+from runtime.rules import NEWEST
 from security.users import hash_of
 from settings.keys import LimitSettings
 from tests.support.asking import Words, connect, pack, read_replies, word

@@ -31,12 +31,12 @@ from ledger.policy import Long, Policy, Time
 from ledger.terms import Away, Check, Terms
 from ledger.why import Why
 from machine import snapshot
-from machine.rules import FIRST, NEWEST
 from machine.sessions import CommandBatch, Transaction
 from raft.core.configuration import Configuration
 from raft.peers import frames, handshake
 from raft.peers.messages import PeerMessage
 from raft.storage import confirmed, hard_state, identity, record, snapshot_format
+from runtime.rules import FIRST, NEWEST
 
 FILE = Path(__file__).with_name("formats.yaml")
 IN_MONGODB = {Time: "date", Long: "int64"}

@@ -16,10 +16,10 @@ import super_node
 from cli.restore import restore
 from cli.verify import load_file
 from database.documents import interval_document, row_document
-from machine.rules import OtherReleaseError
 from raft import RaftNode
 from raft.storage.snapshot_format import SnapshotEncoder
 from raft.worker.clock import SystemClock
+from runtime.rules import OtherReleaseError
 from settings import Settings, load_settings
 from tests.released.kept import CLUSTER, HERE, PRERELEASE, archive_of
 from tests.released.write import HOUR_MS, SERVICES, answer, with_users

@@ -7,7 +7,6 @@ import msgspec
 from commands import COMMANDS, Kind
 from ledger.findings import Findings, Saw, pack
 from machine.machine import Machine
-from machine.rules import NEWEST
 from machine.sessions import encode_batch, encode_commands, encode_transaction
 from raft.core.configuration import Configuration, Server, encode_configuration
 from raft.core.messages import (
@@ -34,6 +33,7 @@ from raft.peers.messages import (
     Pong,
     Published,
 )
+from runtime.rules import NEWEST
 from tests.support.policy import START_MS
 
 POLICY = (

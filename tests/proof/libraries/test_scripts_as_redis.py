@@ -9,8 +9,8 @@ import random
 import pytest
 
 from commands import Error, Reply
-from machine.rules import NEWEST
 from machine.script_table import KNOWN, sha_of
+from runtime.rules import NEWEST
 from tests.machine.machine_support import SCRIPT_ARGUMENTS, Driver, RealRedis
 
 KEYS = ("lock:*", "lock:b")  # one script takes the first for a pattern

@@ -20,7 +20,7 @@ import yaml
 
 import super_node
 from demo.mongodb import EmbeddedServer
-from machine.rules import NEWEST
+from runtime.rules import NEWEST
 from tests.proof.chaos import login
 from tests.proof.chaos.books import REWARDS
 from tests.proof.chaos.clients import Client, code_of

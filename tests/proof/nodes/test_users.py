@@ -22,7 +22,7 @@ from playwright.sync_api import expect, sync_playwright
 
 import super_node
 from cli import access_file
-from machine.rules import NEWEST
+from runtime.rules import NEWEST
 from security.authority import make_certificate
 from security.tls import client_name
 from tests.conftest import require_tool

@@ -8,11 +8,11 @@ from dataclasses import dataclass, field, replace
 from msgspec.structs import replace as replace_struct
 
 from ledger.policy import Policy
-from machine.rules import FIRST, NEWEST
 from machine.sessions import Limits
 from raft.core.configuration import Configuration, Server
 from raft.core.state import CoreOptions
 from raft.worker.startup import LEAVE_OUT_MS
+from runtime.rules import FIRST, NEWEST
 from tests.proof.simulation.stored import DEFAULT_STORAGE, StorageOptions
 
 

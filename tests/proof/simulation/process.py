@@ -21,7 +21,6 @@ from msgspec.structs import asdict
 from checks.rounds import Tester
 from ledger.state import Events
 from machine.machine import Machine
-from machine.rules import NEWEST, OtherReleaseError
 from raft.core.configuration import Configuration, encode_configuration
 from raft.core.core import RaftCore
 from raft.core.effects import AppendLog, Effects, HardState, LogOperation, ResetLog, TruncateLog
@@ -34,6 +33,7 @@ from raft.storage.snapshots import SnapshotStore
 from raft.worker.projection import ProjectorFeed
 from raft.worker.snapshot_receiver import Incoming, SnapshotReceiver
 from raft.worker.writes import Applier
+from runtime.rules import NEWEST, OtherReleaseError
 from settings import (
     ClusterSettings,
     LimitSettings,

@@ -5,10 +5,10 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 
-from machine.rules import NEWEST, OtherReleaseError
 from raft.peers.messages import Found, PeerMessage, Pong
 from raft.storage.errors import DiskFullError, StorageError
 from raft.worker.disk_writer import RETRY_S
+from runtime.rules import NEWEST, OtherReleaseError
 from tests.proof.simulation import disk_faults
 from tests.proof.simulation.checker import Checker, violated
 from tests.proof.simulation.faults import Faults, Scenario

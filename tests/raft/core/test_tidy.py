@@ -13,7 +13,6 @@ from setup import FOLDERS
 ROOT = Path(__file__).resolve().parents[3]
 SOURCES = sorted([*(path for name in FOLDERS for path in (ROOT / name).rglob("*.py")), ROOT / "commands.py"])
 CORE = sorted((ROOT / "raft" / "core").glob("*.py"))
-LEDGER = sorted((ROOT / "ledger").glob("*.py"))
 
 CORE_MAY_IMPORT = frozenset(
     {
@@ -28,23 +27,6 @@ CORE_MAY_IMPORT = frozenset(
             "random",
         ),
         "typing",
-    }
-)
-IMPURE = frozenset(
-    {
-        *(
-            "asyncio",
-            "concurrent",
-            "datetime",
-            "io",
-            "logging",
-            "multiprocessing",
-            "os",
-            "pathlib",
-            "pymongo",
-        ),
-        *("queue", "secrets", "select", "selectors", "signal", "socket", "ssl", "subprocess", "threading"),
-        *("time", "uuid"),
     }
 )
 
@@ -99,22 +81,6 @@ def test_the_core_has_no_randomness_but_what_it_is_given(path: Path) -> None:
             called = ast.unparse(node.func)
             assert called != "random.Random", f"{name_of(path)} makes its own generator"
             assert called not in {"open", "print", "input", "id", "hash"}, f"{name_of(path)} calls {called}()"
-
-
-@pytest.mark.parametrize("path", [*CORE, *LEDGER], ids=name_of)
-def test_core_and_ledger_touch_no_clock_thread_socket_or_file(path: Path) -> None:
-    for module, _ in imports(parse(path)):
-        assert module.split(".")[0] not in IMPURE, f"{name_of(path)} imports {module}"
-
-
-@pytest.mark.parametrize("path", LEDGER, ids=name_of)
-def test_the_ledger_has_no_randomness_and_knows_no_other_package_but_replies(path: Path) -> None:
-    for module, _ in imports(parse(path)):
-        assert module != "random", f"{name_of(path)} imports random"
-        ours = module.split(".")[0] in FOLDERS
-        assert not ours or module == "commands" or module.split(".")[0] == "ledger", (
-            f"{name_of(path)} imports {module}"
-        )
 
 
 def import_graph() -> dict[str, set[str]]:

@@ -11,11 +11,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from machine.rules import NEWEST
 from raft.peers.frames import FrameDecoder, FrameType, encode_frame
 from raft.peers.handshake import PROTOCOL_VERSION, HandshakeError, Hello, RefusedByPeerError, introduce
 from raft.peers.members import check_hello
 from raft.peers.messages import Ping
+from runtime.rules import NEWEST
 from tests.raft.peers.transport_helpers import (
     CLUSTER,
     HOST,

@@ -14,7 +14,6 @@ from types import SimpleNamespace
 from typing import Any, TypeVar
 
 from clients.request import Request
-from machine.rules import FIRST
 from machine.sessions import decode_batch, decode_commands, encode_batch
 from raft.core.configuration import Configuration
 from raft.core.effects import HardState
@@ -29,6 +28,7 @@ from raft.worker.admin import Backups
 from raft.worker.child import take_snapshot
 from raft.worker.snapshots import Fork
 from raft.worker.startup import policy, servers_of
+from runtime.rules import FIRST
 from settings import (
     ClusterSettings,
     LimitSettings,

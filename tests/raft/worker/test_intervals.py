@@ -274,7 +274,7 @@ def test_a_leader_alone_opens_and_closes_too() -> None:
     assert closes(bench)[0] == (b"~CLOSE", b"1", b"1", b"0", b"node-1")
 
 
-# --- the rules: machine/rules.py ---
+# --- the rules: runtime/rules.py ---
 
 
 def raised(bench: Bench) -> list[tuple[bytes, ...]]:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from clients.mailbox import RULES, Message
+from clients.mailbox import Message
 from raft.peers.messages import Delivered, Pong, Published
 from raft.worker import relay
 from raft.worker.relay import PARCEL, PATIENCE_MS, WINDOW
+from runtime.rules import Rules
 from tests.raft.worker.runtime_support import Bench, following
 
 FIT = WINDOW // PARCEL  # so many of post()'s messages fill a window
@@ -16,7 +17,7 @@ FIT = WINDOW // PARCEL  # so many of post()'s messages fill a window
 @pytest.fixture
 def bench() -> Bench:
     made = following()
-    made.network.releases = {2: RULES, 3: RULES}
+    made.network.releases = {2: Rules.PUBLISH_RELAY, 3: Rules.PUBLISH_RELAY}
     return made
 
 
@@ -81,7 +82,7 @@ def test_who_cannot_be_reached_is_waited_for_only_after_the_start(bench: Bench, 
     if why == "away":
         bench.network.away.add(3)
     else:
-        bench.network.releases[3] = RULES - 1
+        bench.network.releases[3] = Rules.PUBLISH_RELAY - 1
     messages = post(bench, 1)
     assert got(bench, 2) == []
     bench.turn(after_ms=PATIENCE_MS)
@@ -124,11 +125,16 @@ def test_a_peer_that_keeps_to_no_window_fills_no_memory(
 
 
 @pytest.mark.parametrize(
-    ("releases", "known"), [({}, RULES), ({2: RULES}, RULES), ({3: RULES - 1}, RULES - 1)]
+    ("releases", "known"),
+    [
+        ({}, Rules.PUBLISH_RELAY),
+        ({2: Rules.PUBLISH_RELAY}, Rules.PUBLISH_RELAY),
+        ({3: Rules.PUBLISH_RELAY - 1}, Rules.PUBLISH_RELAY - 1),
+    ],
 )
 def test_only_an_older_member_that_is_connected_stops_publishers(
     releases: dict[int, int], known: int
 ) -> None:
-    bench = following(newest_rules=RULES)
+    bench = following(newest_rules=Rules.PUBLISH_RELAY)
     bench.network.releases = releases
     assert bench.node.known_rules() == known

@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 
 from machine.machine import Machine
-from machine.rules import OtherReleaseError
 from machine.snapshot import SnapshotFormatError
 from raft.core.configuration import ConfigurationFormatError, encode_configuration
 from raft.core.messages import InstallSnapshot, InstallSnapshotResponse
@@ -22,6 +21,7 @@ from raft.storage.errors import StorageError
 from raft.storage.snapshots import SnapshotStore
 from raft.worker import snapshot_receiver as install_receive
 from raft.worker.snapshot_receiver import DISK_FULL_PAUSE_MS, LONGEST_PAUSE_MS, REFUSED_PAUSE_MS
+from runtime.rules import OtherReleaseError
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.worker.install_support import (
     CHUNK,

@@ -13,7 +13,8 @@ from machine.sessions import encode_batch
 from raft.core.configuration import Configuration
 from raft.core.messages import Entry, EntryKind
 from raft.peers.messages import Found, Ping, Pong
-from raft.worker.testing import MOST_FINDINGS, PATIENCE, RULES
+from raft.worker.testing import MOST_FINDINGS, PATIENCE
+from runtime.rules import Rules
 from tests.raft.worker.runtime_support import INTERVAL_MS, Bench, following
 from tests.raft.worker.test_intervals import open_interval, run_interval, system
 from tests.support.policy import members_json, policy_json
@@ -35,8 +36,8 @@ class Rounds:
 
 def leader(rounds: Rounds) -> Bench:
     """Its open interval has a turn for `web`."""
-    bench = Bench(newest_rules=RULES, tester=rounds)
-    bench.network.releases = {2: RULES, 3: RULES}
+    bench = Bench(newest_rules=Rules.HEALTH_CHECKS, tester=rounds)
+    bench.network.releases = {2: Rules.HEALTH_CHECKS, 3: Rules.HEALTH_CHECKS}
     bench.lead()
     bench.turn()
     bench.settle()
@@ -49,9 +50,9 @@ def leader(rounds: Rounds) -> Bench:
 
 def follower(rounds: Rounds, **options: object) -> Bench:
     """Node 2 leads, and has opened interval 1 with a turn for `web`."""
-    bench = following(newest_rules=RULES, tester=rounds, **options)
+    bench = following(newest_rules=Rules.HEALTH_CHECKS, tester=rounds, **options)
     policy, members = bench.policy.encode(), members_json("node-1", "node-2", "node-3")
-    bench.replicate([b"~RULES", b"%d" % RULES], [b"~TERM", b"2", policy, members], CHECK)
+    bench.replicate([b"~RULES", b"%d" % Rules.HEALTH_CHECKS], [b"~TERM", b"2", policy, members], CHECK)
     bench.replicate([b"~OPEN", b"1", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", policy])
     return bench
 
@@ -110,10 +111,10 @@ def test_a_node_that_comes_late_knows_it_but_takes_no_small_error_of_its_clock_f
     age_ms: int, passed_ms: int
 ) -> None:
     rounds = Rounds()
-    bench = following(newest_rules=RULES, tester=rounds)
+    bench = following(newest_rules=Rules.HEALTH_CHECKS, tester=rounds)
     policy, opened_at = policy_json(interval_ms=60_000), bench.at_ms + 1 - age_ms
     commands = [
-        *([b"~RULES", b"%d" % RULES], [b"~TERM", b"2", policy, members_json()], CHECK),
+        *([b"~RULES", b"%d" % Rules.HEALTH_CHECKS], [b"~TERM", b"2", policy, members_json()], CHECK),
         [b"~OPEN", b"1", b"%d" % (opened_at + 60_000), b"2", policy],
     ]
     bench.turn((2, bench.heartbeat(2, 1, Entry(1, 1, EntryKind.COMMANDS, encode_batch(opened_at, commands)))))
@@ -167,7 +168,7 @@ def test_the_leader_puts_its_budget_for_maintenance_into_the_log_with_the_rules_
 
 
 def test_under_older_rules_no_node_sends_findings() -> None:
-    bench = following(newest_rules=RULES)
+    bench = following(newest_rules=Rules.HEALTH_CHECKS)
     policy = bench.policy.encode()
     bench.replicate([b"~RULES", b"7"], [b"~TERM", b"2", policy, members_json("node-1", "node-2", "node-3")])
     bench.replicate([b"~OPEN", b"1", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", policy])

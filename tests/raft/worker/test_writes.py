@@ -8,7 +8,6 @@ import pytest
 
 from ledger.intervals import PIECE
 from machine.machine import Machine
-from machine.rules import OtherReleaseError
 from machine.sessions import BatchFormatError, encode_batch
 from raft.core.messages import AppendEntries, AppendEntriesResponse, Entry, EntryKind, RequestVoteResponse
 from raft.peers.messages import Forward, ForwardReply
@@ -21,6 +20,7 @@ from raft.worker.writes import (
     UnknownEntryError,
     apply_stored,
 )
+from runtime.rules import OtherReleaseError
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading, passed_on
 from tests.support.policy import members_json, policy_json
 

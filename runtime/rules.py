@@ -1,0 +1,48 @@
+"""The versions of the state machine's rules, and the features that each version introduced.
+
+The version in force is recorded in the log, so every node applies every entry in the same way. A cluster
+starts with version 1. Once all members have announced that they support version n, the leader proposes
+`~RULES n`. Entries before that one keep their old meaning in every later release.
+
+To change a rule, add a name below and compare `Context.rules` or `Machine.rules` with it. A version that has
+been released never gains a feature.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+
+
+class Rules(IntEnum):
+    """Each feature's first version. Features of one release share a version."""
+
+    FIRST = 1  # release 0.1.0
+
+    CLAIM_RETRY = 2  # a rejected claim is evaluated again once the balance covers it
+
+    PAYOUT_RECORDS = 3  # a payout has a record and claims of its own, can exclude members, and can be undone
+    LATE_REPORTS = 3  # a late report for the follower's own turn is not spam
+    BOUNDED_WAITS = 3  # a jump of log time does not change when a follower is told to report
+
+    SHARED_SESSIONS = 4  # the user `default` has the same sessions with and without a users file
+
+    PIECES = 5  # a large interval is assigned and scored in batches, one log entry each
+
+    CLUSTER_USERS = 6  # replicated users: ACL SETUSER, ACL DELUSER, ~AS
+
+    MORE_KEY_COMMANDS = 7  # RENAME, COPY, SETNX and other Redis commands
+    SCRIPTS = 7  # EVAL and EVALSHA of known scripts
+    PUBLISH_RELAY = 7  # nodes forward published messages to each other
+
+    HEALTH_CHECKS = 8  # checks, weights and maintenance; a majority of the nodes scores checks and members
+    NOTICES = 8  # the ledger keeps notices for `notify`
+
+
+FIRST, NEWEST = int(min(Rules)), int(max(Rules))
+
+
+class OtherReleaseError(Exception):
+    """The data was written by a release that this release cannot follow.
+
+    The message names what was found, what this release supports, and the fix. A restart does not help, so the
+    process exits with code 2."""

@@ -26,19 +26,28 @@ __all__ = ["ConfigError", "RaftNode", "load_settings", "main", "raft_node_worker
 
 NODE = "cli.node"  # runs where no command is given
 COMMANDS = {
-    "init": ("cli.init", "a new cluster: config.yaml, certificates, users, and a folder for each machine"),
+    "init": (
+        "cli.init.init",
+        "a new cluster: config.yaml, certificates, users, and a folder for each machine",
+    ),
     "demo": ("demo.demo", "everything on this machine: database, nodes and followers; Ctrl-C ends all of it"),
-    "follower": ("demo.follower", "the reference follower: joins, answers its turns, survives lost nodes"),
+    "follower": ("cli.follower", "the reference follower: joins, answers its turns, survives lost nodes"),
     "follower-access": ("cli.follower_access", "make a follower's user, and the text that its owner needs"),
     "status": ("cli.status", "what every node says of itself; exit 0 if there is a leader and all is well"),
-    "cli": ("cli.cli", "send a command to the cluster, logged in as config.yaml says"),
-    "rewards": ("cli.rewards", "who earned what: turns, points and uptime of each follower, from MongoDB"),
-    "payout": ("cli.payout", "claim what every follower has, once, and print the list to pay"),
-    "payouts": ("cli.payouts", "which payouts there were, and which are still to be paid"),
+    "cli": ("cli.shell.shell", "send a command to the cluster, logged in as config.yaml says"),
+    "rewards": (
+        "cli.payouts.rewards",
+        "who earned what: turns, points and uptime of each follower, from MongoDB",
+    ),
+    "payout": ("cli.payouts.payout", "claim what every follower has, once, and print the list to pay"),
+    "payouts": ("cli.payouts.payouts", "which payouts there were, and which are still to be paid"),
     "notify": ("cli.notify", "tell owners of warnings, bans and payouts, and the operator of troubles"),
-    "backup": ("cli.backup", "one consistent, checksummed copy of a running cluster's data in one file"),
+    "backup": (
+        "cli.backup.backup",
+        "one consistent, checksummed copy of a running cluster's data in one file",
+    ),
     "restore": (
-        "cli.restore",
+        "cli.backup.restore",
         "make the data directories of a new cluster, that of config.yaml, from a backup",
     ),
     "replace": (
@@ -46,7 +55,10 @@ COMMANDS = {
         "bring back a node whose data is damaged or lost: on its machine, from the other nodes",
     ),
     "certs": ("cli.certs", "make the CA of this cluster, and certificates for its nodes and clients"),
-    "verify": ("cli.verify", "check a stopped node's data, or a backup, and change nothing; exit 0 if sound"),
+    "verify": (
+        "cli.backup.verify",
+        "check a stopped node's data, or a backup, and change nothing; exit 0 if sound",
+    ),
 }
 # Commands of older scripts: the exit code, and what to type instead.
 OLD_COMMANDS = {

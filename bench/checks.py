@@ -19,7 +19,7 @@ from bench.figures import rounded
 from bench.loads import fill
 from bench.run import Run
 from bench.servers import HOST, Server, cluster, running, until
-from cli.client import Link, fields
+from remote.link import Link, fields
 from security.tls import Files, node_name
 from tests.support.certificates import Authority
 from tests.support.services import WELL

@@ -1,1 +1,1 @@
-"""The commands of the program: one module a command, and what they share."""
+"""The commands of the program, one module each, and the options and output that they share."""

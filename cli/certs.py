@@ -10,9 +10,9 @@ import argparse
 import re
 from pathlib import Path
 
+from cli.deployment import give_to_node
 from cli.options import add_config, command_line
 from cli.output import failed
-from cli.service import give_to_node
 from runtime.program import PROGRAM
 from security.authority import make_ca, make_certificate
 from security.tls import client_name, node_name

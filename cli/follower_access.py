@@ -23,14 +23,14 @@ from typing import Any
 from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
 
-from cli.access_file import Access, file_name, to_text
 from cli.certs import follower_user
-from cli.client import TRY_AGAIN, Link, LinkLost, client_address, client_settings, error_text, fields
 from cli.options import add_config, add_json, command_line
 from cli.output import failed, print_json
 from clients.connection import shown_address
 from commands import RefusedError
+from follower.access_file import Access, file_name, to_text
 from ledger.arguments import outside_id
+from remote.link import TRY_AGAIN, Link, LinkLost, client_address, client_settings, error_text, fields
 from runtime.program import PROGRAM
 from security.pem import for_openssl, read_certificates
 from security.users import hash_of

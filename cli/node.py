@@ -8,20 +8,14 @@ import gc
 import logging
 import os
 import signal
-import sys
-import threading
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
-from datetime import UTC, datetime
+from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
-from types import FrameType
-from typing import Protocol, TextIO
-
-import msgspec
+from typing import Protocol
 
 from cli.options import command_line
+from cli.process import NodeSignals, StopSignal, configure_logging, end_with_any_thread, ended_after
 from database.client import DatabaseConfigError, check_uri
 from raft.storage.errors import DamageError
 from runtime.program import VERSION, how_it_runs, own_module
@@ -206,134 +200,3 @@ def _unexpected(error: Exception) -> bool:
     all there is to say in its text."""
     ours = type(error).__module__.startswith(own_module("raft."))
     return not (ours or isinstance(error, (OSError, OtherReleaseError)))
-
-
-def configure_logging(level: str, style: str, name: str, stream: TextIO | None = None) -> None:
-    """Sends all logging of this process to `stream` (default: standard error), replacing earlier handlers.
-
-    level: DEBUG, INFO, WARNING or ERROR; style: "text" or "json"; name: who is speaking ("node-1").
-    Call it in the main thread, before others begin.
-    """
-    handler = logging.StreamHandler(stream or sys.stderr)
-    handler.setFormatter(JsonFormatter(name) if style == "json" else TextFormatter(name))
-    root = logging.getLogger()
-    root.handlers[:] = [handler]
-    root.setLevel(level)
-    logging.captureWarnings(True)
-    for chatty in ("pymongo", "redis", "asyncio"):  # at DEBUG they tell of every packet
-        logging.getLogger(chatty).setLevel(max(root.level, logging.WARNING))
-
-
-def _time(record: logging.LogRecord) -> str:
-    moment = datetime.fromtimestamp(record.created, UTC)
-    return moment.strftime("%Y-%m-%dT%H:%M:%S.") + f"{moment.microsecond // 1000:03d}Z"
-
-
-class TextFormatter(logging.Formatter):
-    """`time LEVEL node thread: message`; a traceback follows on lines of its own."""
-
-    def __init__(self, name: str) -> None:
-        super().__init__()
-        self._name = name
-
-    def format(self, record: logging.LogRecord) -> str:
-        # What others sent may be part of a message: it must not be able to forge a line of the log.
-        message = "".join(
-            c if c.isprintable() else c.encode("unicode_escape").decode() for c in record.getMessage()
-        )
-        line = f"{_time(record)} {record.levelname:<7} {self._name} {record.threadName}: {message}"
-        if record.exc_info:
-            line += "\n" + self.formatException(record.exc_info)
-        return line
-
-
-class JsonFormatter(logging.Formatter):
-    """{"time", "level", "node", "thread", "message"} and, with a traceback, "exception"."""
-
-    def __init__(self, name: str) -> None:
-        super().__init__()
-        self._name = name
-
-    def format(self, record: logging.LogRecord) -> str:
-        fields = {
-            "time": _time(record),
-            "level": record.levelname,
-            "node": self._name,
-            "thread": record.threadName,
-            "message": record.getMessage(),
-        }
-        if record.exc_info:
-            fields["exception"] = self.formatException(record.exc_info)
-        return msgspec.json.encode(fields).decode()
-
-
-class StopSignal:
-    """SIGTERM and SIGINT (and `also`) as an event: `requested` tells whether one came.
-
-    Build it in the main thread. A signal in `also` stays ignored where it is ignored, as nohup does SIGHUP.
-
-    The handler only sets a flag. A threading.Event has a lock, which the interrupted code may hold.
-    """
-
-    def __init__(self, also: Sequence[signal.Signals] = ()) -> None:
-        self.requested = False
-        wanted = [number for number in also if signal.getsignal(number) is not signal.SIG_IGN]
-        for number in (signal.SIGTERM, signal.SIGINT, *wanted):
-            signal.signal(number, self._handle)
-
-    def _handle(self, _number: int, _frame: FrameType | None) -> None:
-        self.requested = True
-
-    def wait(self, timeout_s: float) -> bool:
-        """Waits up to timeout_s for a signal; whether one came."""
-        deadline = time.monotonic() + timeout_s
-        while not self.requested and (left_s := deadline - time.monotonic()) > 0:
-            time.sleep(min(left_s, 0.05))
-        return self.requested
-
-
-class NodeSignals(StopSignal):
-    """StopSignal that also notes SIGHUP, which ends no node."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self._hung_up = False
-        signal.signal(signal.SIGHUP, self._note_hangup)
-
-    def _note_hangup(self, _number: int, _frame: FrameType | None) -> None:
-        self._hung_up = True
-
-    def take_hangup(self) -> bool:
-        """Whether SIGHUP came since the last call."""
-        came, self._hung_up = self._hung_up, False
-        return came
-
-
-def end_with_any_thread() -> None:
-    """From now on an exception that ends any thread ends the process with exit 1: half a program is worse."""
-
-    def hook(args: threading.ExceptHookArgs) -> None:
-        name = args.thread.name if args.thread else "?"
-        error = args.exc_value or args.exc_type()
-        log.critical("thread %s died", name, exc_info=(args.exc_type, error, args.exc_traceback))
-        sys.stderr.flush()
-        os._exit(1)
-
-    threading.excepthook = hook
-
-
-@contextmanager
-def ended_after(seconds: float) -> Iterator[None]:
-    """Ends the process with exit 1 if the block takes longer."""
-
-    def give_up() -> None:
-        log.critical("stopping took longer than %g s: ending now", seconds)
-        os._exit(1)
-
-    timer = threading.Timer(seconds, give_up)
-    timer.daemon = True
-    timer.start()
-    try:
-        yield
-    finally:
-        timer.cancel()

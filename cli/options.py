@@ -65,15 +65,3 @@ class Between:
                 f"wants a whole number from {self._low} to {self._high}, got {text!r}"
             )
         return value
-
-
-def addresses(text: str) -> list[tuple[str, int]]:
-    """An argparse type: HOST:PORT[,HOST:PORT…]; an IPv6 host stands in brackets."""
-    found = []
-    for part in text.split(","):
-        host, _, port = part.strip().rpartition(":")
-        host = host.removeprefix("[").removesuffix("]")
-        if not host or not port.isdigit() or not 1 <= int(port) <= 65535:
-            raise argparse.ArgumentTypeError(f"wants HOST:PORT[,HOST:PORT…], got {part!r}")
-        found.append((host, int(port)))
-    return found

@@ -62,11 +62,6 @@ def print_table(
     console().print(table)
 
 
-def counted(number: int, thing: str) -> str:
-    """As in "1 follower" and "1,200 followers"."""
-    return f"{number:,} {thing}{'' if number == 1 else 's'}"
-
-
 def failed(command: str, error: object) -> int:
     """Says in one line on standard error why the command failed; returns its exit code."""
     print(f"{PROGRAM}: {command}: {error}", file=sys.stderr)

@@ -22,18 +22,18 @@ from pathlib import Path
 
 import msgspec
 
-from cli.client import TRY_AGAIN, Link, LinkLost, client_address, error_text, fields
+from cli.deployment import give_to_node, service_of, start_line
 from cli.node import check_address, check_data_dir
 from cli.options import add_config, add_json
 from cli.output import ended_by_sigterm, failed, print_json, tell_step
-from cli.service import give_to_node, service_of, start_line
-from cli.status import ask_cluster, ask_node
 from raft.core.configuration import Server
 from raft.peers.members import SET_BACK
 from raft.storage import confirmed, identity
 from raft.storage.disk import Disk, ensure_directory
 from raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
 from raft.storage.identity import DirectoryLock
+from remote.link import TRY_AGAIN, Link, LinkLost, client_address, error_text, fields
+from remote.reports import ask_cluster, ask_node
 from runtime.program import PROGRAM
 from runtime.sockets import try_port
 from settings import Member, SecuritySettings, Settings, load_settings

@@ -26,13 +26,10 @@ from rich.live import Live
 from rich.panel import Panel
 from rich.text import Text
 
-from cli.client import OPEN, Link, LinkLost, client_address
-from cli.node import StopSignal, TextFormatter
 from cli.options import Between, add_config
 from cli.output import failed
-from cli.status import ask_cluster
+from cli.process import StopSignal, TextFormatter
 from demo.fleet import Flaky, fleet
-from demo.follower import Follower, FollowerPool
 from demo.mongodb import DemoDatabase
 from demo.plan import (
     DemoError,
@@ -45,7 +42,10 @@ from demo.plan import (
 from demo.protection import ADMIN, MONITOR, Protection, protect
 from demo.services import Services
 from demo.story import Story
+from follower.pool import Follower, FollowerPool
 from raft.worker.startup import policy
+from remote.link import OPEN, Link, LinkLost, client_address
+from remote.reports import ask_cluster
 from runtime.program import INSTALLED, PROGRAM, START, own_module
 from settings import DEMO_CLUSTER, Member, Settings, load_settings, settings_from, shipped_file
 
@@ -263,7 +263,7 @@ class Demo:
         """All on one connection; with users each on its own, as it may speak for itself alone."""
         handler = logging.FileHandler(self._log_file("followers"), encoding="utf-8")
         handler.setFormatter(TextFormatter("followers"))
-        log = logging.getLogger(own_module("demo.follower"))
+        log = logging.getLogger(own_module("follower.pool"))
         log.handlers, log.propagate = [handler], False
         log.setLevel(logging.INFO)
         nodes = [client_address(member) for member in self._members]

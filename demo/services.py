@@ -15,10 +15,10 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
 from typing import Any, NamedTuple
 
-from cli.client import TRY_AGAIN, Link, LinkLost, client_address, error_text, fields
 from demo.plan import services_address
 from ledger.findings import FAILED, PASSED, Saw
 from ledger.services import NO_MAJORITY
+from remote.link import TRY_AGAIN, Link, LinkLost, client_address, error_text, fields
 from settings import Settings
 
 HEALTHY, BAD_LINK, ONE_PLACE = "web-healthy", "web-bad-link", "web-one-place"

@@ -7,10 +7,11 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
-from cli.client import Link, LinkLost, client_address, error_text
-from cli.payout import pay_out
-from cli.payouts import Cluster, PayoutError
-from demo.follower import FollowerPool
+from cli.payouts.payout import pay_out
+from cli.payouts.protocol import RETRY_S
+from follower.pool import FollowerPool
+from remote.cluster import ClusterClient, ClusterError, connect
+from remote.link import client_address
 from settings import Settings
 
 PAUSE = 4  # intervals between two scenes
@@ -47,22 +48,19 @@ class Story:
     def _adjustment(self) -> None:
         words = ("REWARD", "ADJUST", "flaky-01", "25", "its switch was down", "ticket-1")
         self._say('flaky-01 complains, and gets points back: REWARD ADJUST flaky-01 25 "…" ticket-1')
-        problem = None
-        for member in self._settings.cluster.nodes:
-            try:
-                with Link(client_address(member), 2.0, self._settings.security) as link:
-                    problem = error_text(link.ask(*words))
-            except LinkLost as reason:
-                problem = str(reason)
-            if problem is None:
-                return
-        self._say(f"it got none: {problem}")
+        try:
+            with ClusterClient(
+                map(client_address, self._settings.cluster.nodes), self._settings.security
+            ) as cluster:
+                cluster.ask(*words)
+        except ClusterError as error:
+            self._say(f"it got none: {error}")
 
     def _payment(self) -> None:
         try:
-            with Cluster(self._settings) as cluster:
+            with connect(self._settings, RETRY_S) as cluster:
                 told = pay_out(cluster, self._payout)
-        except PayoutError as error:
+        except ClusterError as error:
             self._say(f"payout {self._payout}: {error}")
             return
         points = sum(points for _, points in told.claims)

@@ -144,7 +144,7 @@ class Notices:
             self.add(when, OUTBOX)
 
     def count_as_sent(self) -> None:
-        """`notify` is to send none of those that are kept. cli/notify_marks.py explains the marks."""
+        """`notify` is to send none of those that are kept. notify/marks.py explains the marks."""
         self.marks = {name: value for name, value in self.marks.items() if not name.startswith("waits ")}
         if "place" in self.marks:
             self.marks["place"] = str(self.newest)

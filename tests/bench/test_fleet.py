@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from bench.fleet import Fleet, name_of
-from tests.cli.cli_fakes import FakeCluster, FakeError, FakeNode, fake_cluster
+from tests.support.fake_nodes import FakeCluster, FakeError, FakeNode, fake_cluster
 from tests.support.waiting import eventually
 
 INTERVAL_S, TURN_EVERY = 0.1, 3

@@ -15,14 +15,14 @@ import pytest
 from msgspec.structs import replace
 
 import super_node
-from cli import access_file
-from cli.access_file import Access, to_text
-from cli.client import login_options
+from follower import access_file
+from follower.access_file import Access, to_text
+from remote.link import login_options
 from runtime.program import PROGRAM
 from security.authority import make_ca
 from settings import ConfigError
-from tests.cli.cli_fakes import FakeError, fake_cluster
 from tests.support.asking import word
+from tests.support.fake_nodes import FakeError, fake_cluster
 from tests.support.nodes import Nodes, through
 
 Run = Callable[..., tuple[int, str, str]]

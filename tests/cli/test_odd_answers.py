@@ -9,10 +9,11 @@ import msgspec
 import pytest
 from rich.console import Console
 
-from cli.client import LinkLost, whole_number
-from cli.status import NodeReport, ask_node, judge, parse_info, to_table, to_tree
+from cli.status import to_table, to_tree
 from database.client import DatabaseConfigError, new_client
-from demo.follower import ban_seconds
+from follower.pool import ban_seconds
+from remote.link import LinkLost, whole_number
+from remote.reports import NodeReport, ask_node, judge, parse_info
 from settings import redact_uri
 from tests.proof.fuzz.target import Feed, piece
 from tests.proof.fuzz.tool_targets import MEMBERS, ScriptedLink, scripted
@@ -59,7 +60,7 @@ def script(*pieces: bytes) -> Feed:
 
 
 def test_text_that_is_no_utf8_is_read_nevertheless() -> None:
-    with scripted(script(b"$8\r\nrole:\xff\xfe\xfd\r\n")), patch("cli.status.Link", ScriptedLink):
+    with scripted(script(b"$8\r\nrole:\xff\xfe\xfd\r\n")), patch("remote.reports.Link", ScriptedLink):
         report = ask_node(MEMBERS[0])
     assert report.problem is None and set(report.info["role"]) == {"\ufffd"}
 

@@ -18,7 +18,8 @@ import pytest
 import redis
 
 import super_node
-from cli.node import NodeSignals, configure_logging, supervise
+from cli.node import supervise
+from cli.process import NodeSignals, configure_logging
 from raft.storage.errors import FormatVersionError
 from runtime.program import VERSION
 from runtime.rules import OtherReleaseError
@@ -330,7 +331,7 @@ def test_json_lines() -> None:
 
 SIGNALS_AT_EVERY_STEP = """
 import signal, sys
-from cli.node import StopSignal
+from cli.process import StopSignal
 signals = StopSignal()
 assert not signals.wait(0.01)
 handler = signal.getsignal(signal.SIGTERM)

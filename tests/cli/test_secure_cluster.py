@@ -22,9 +22,9 @@ import redis
 from msgspec.structs import replace
 
 import super_node
-from cli.client import OPEN, login_options
-from cli.status import ask_node
 from demo.protection import MONITOR
+from remote.link import OPEN, login_options
+from remote.reports import ask_node
 from runtime.rules import NEWEST
 from security.authority import make_ca, make_certificate
 from security.tls import client_name, node_name

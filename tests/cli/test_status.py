@@ -12,19 +12,11 @@ from msgspec.structs import replace
 from rich.console import Console
 
 import super_node
-from cli.status import (
-    ClusterReport,
-    NodeReport,
-    ask_cluster,
-    duration,
-    judge,
-    missing,
-    parse_info,
-    to_table,
-    to_tree,
-)
+from cli.status import missing, to_table, to_tree
+from remote.reports import ClusterReport, NodeReport, ask_cluster, judge, parse_info
+from runtime.formatting import duration
 from settings import Member, load_settings, settings_from
-from tests.cli.cli_fakes import FakeCluster, fake_cluster
+from tests.support.fake_nodes import FakeCluster, fake_cluster
 
 
 def info(

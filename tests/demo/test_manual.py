@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 import redis.backoff  # noqa: F401  # here, with the real clocks
 
-from tests.cli.cli_fakes import FakeCluster, fake_cluster
 from tests.support.cluster import ROOT
+from tests.support.fake_nodes import FakeCluster, fake_cluster
 from tests.support.waiting import eventually
 
 SLEEP_S = 300

@@ -13,8 +13,8 @@ import msgspec
 import pytest
 
 import super_node
-from cli.restore import restore
-from cli.verify import load_file
+from cli.backup.restore import restore
+from cli.backup.verify import load_file
 from database.documents import interval_document, row_document
 from raft import RaftNode
 from raft.storage.snapshot_format import SnapshotEncoder

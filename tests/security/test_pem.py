@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.client import login_options
+from remote.link import login_options
 from security.authority import make_ca, make_certificate
 from security.tls import load
 from settings import LoginSettings, SecuritySettings, TlsSettings

@@ -21,8 +21,8 @@ import redis
 import yaml
 
 from cli.certs import HERE
-from cli.client import login_options
 from demo.protection import protect
+from remote.link import login_options
 from security.authority import make_certificate
 from security.tls import node_name
 from settings import SecuritySettings

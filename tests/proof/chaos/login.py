@@ -6,7 +6,7 @@ import socket
 import ssl
 from typing import Any
 
-from cli.client import OPEN, login_options
+from remote.link import OPEN, login_options
 from settings import SecuritySettings
 
 options: dict[str, Any] = {}  # for redis-py

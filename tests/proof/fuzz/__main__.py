@@ -19,7 +19,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-INSTRUMENTED = ["raft", "clients", "machine", "ledger", "settings", "security", "cli", "web"]
+INSTRUMENTED = ["raft", "clients", "machine", "ledger", "settings", "security", "remote", "cli", "web"]
 MEASURED_EVERY = 2000  # inputs whose memory is measured
 
 

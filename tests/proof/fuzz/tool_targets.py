@@ -16,17 +16,18 @@ import msgspec
 import redis
 from rich.console import Console
 
-from cli.client import Link, LinkLost
-from cli.restore import RestoreError, _load
-from cli.status import NodeReport, judge, parse_info, to_table, to_tree
-from cli.verify import DirectoryReport, verify, verify_backup
-from cli.verify import to_table as to_verify_table
+from cli.backup.restore import RestoreError, _load
+from cli.backup.verify import DirectoryReport, verify, verify_backup
+from cli.backup.verify import to_table as to_verify_table
+from cli.status import to_table, to_tree
 from machine.machine import Machine
 from raft.core.configuration import encode_configuration
 from raft.core.effects import HardState
 from raft.storage import snapshot_format
 from raft.storage.errors import StorageError
 from raft.storage.hard_state import encode_hard_state
+from remote.link import Link, LinkLost
+from remote.reports import NodeReport, judge, parse_info
 from settings import Member, redact_uri
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.machine_targets import STREAM

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cli.client import fields
+from remote.link import fields
 from security.tls import node_name
 from tests.support.certificates import Authority
 from tests.support.cluster import PROGRAM, Cluster, running

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 import redis
 
-from cli.client import Link, error_text
-from cli.notify_marks import key_of
+from notify.marks import key_of
+from remote.link import Link, error_text
 from settings import LoginSettings, SecuritySettings
 from tests.support.cluster import PROGRAM, ROOT, Cluster, running
 from tests.support.inboxes import MailServer, Webhook, inbox

@@ -13,8 +13,8 @@ import yaml
 from msgspec.structs import replace
 
 import super_node
-from cli.client import login_options
 from demo.protection import protect
+from remote.link import login_options
 from settings import SecuritySettings
 from tests.support.cluster import NAME, Cluster, running
 from tests.support.waiting import eventually

@@ -21,7 +21,7 @@ import pytest
 from playwright.sync_api import expect, sync_playwright
 
 import super_node
-from cli import access_file
+from follower import access_file
 from runtime.rules import NEWEST
 from security.authority import make_certificate
 from security.tls import client_name

@@ -127,6 +127,8 @@ LAYERS = (
     ("raft.worker",),
     ("raft.node",),
     ("raft",),
+    ("remote",),
+    ("follower", "notify"),
     ("cli",),
     ("demo",),
 )

@@ -1,0 +1,361 @@
+"""`super-node restore FILE`: the data directories of a new cluster from one snapshot file.
+
+Every node of config.yaml gets a directory whose snapshot is that of FILE: a backup, or a node's own
+snapshot-….snap. The cluster is a new one though it may bear the old name: a new random cluster id and new
+identities, known to the configuration from the start, so that members of the old cluster are refused and the
+restored nodes may vote at once.
+
+All directories are built under <data_dir>/.restore-…, made durable, read back as a start would, and only then
+renamed: what stands under node-<id> is whole, whenever this command is cut short.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import secrets
+import shlex
+import shutil
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+
+import msgspec
+from rich.markup import escape
+
+from cli.backup.roll_forward import CameLater, LaterError, bring_up_to_date, later_lines, to_warning
+from cli.backup.verify import LoadedFile, load_file, verify
+from cli.options import add_config, add_json, command_line
+from cli.output import (
+    Advance,
+    DoneSoFar,
+    Stage,
+    console,
+    ended_by_sigterm,
+    failed,
+    print_json,
+    progress_bar,
+)
+from database.documents import to_date
+from database.successors import successor_of
+from machine.machine import Machine
+from machine.snapshot import SnapshotFormatError, row_count
+from raft.core.configuration import Configuration, Server, encode_configuration
+from raft.core.effects import HardState
+from raft.storage.disk import Disk, ensure_directory
+from raft.storage.errors import CorruptFileError, DiskFullError, StorageError
+from raft.storage.hard_state import HardStateFile
+from raft.storage.identity import new_identity
+from raft.storage.snapshots import SnapshotStore
+from runtime.formatting import counted, duration
+from runtime.program import PROGRAM
+from runtime.rules import OtherReleaseError
+from settings import Settings, load_settings
+
+TEMPORARY = ".restore-"
+
+
+class RestoreError(Exception):
+    """Nothing was restored and nothing changed; the text names the file."""
+
+
+class RestoredNode(msgspec.Struct, frozen=True):
+    """One node's new directory."""
+
+    id: int
+    directory: str
+    identity: str
+
+
+class Restored(msgspec.Struct, frozen=True):
+    """A new cluster, ready to be started: the state of `backup_of` after entry `index`, at `backup_at`.
+
+    later: what came after that and is in the state as well; None: nothing was taken over.
+    leftovers: what earlier calls that were cut short have left; to be removed by hand.
+    users: how many users of the cluster the backup has. addresses: likewise, of FOLLOWER NOTIFY.
+    """
+
+    file: str
+    cluster: str
+    backup_of: str
+    cluster_id: str
+    index: int
+    term: int
+    keys: int
+    followers: int
+    nodes: tuple[RestoredNode, ...]
+    leftovers: tuple[str, ...]
+    backup_at: datetime
+    later: CameLater | None
+    users: int = 0
+    addresses: int = 0
+
+
+def restore(
+    file: Path, settings: Settings, stage: Stage, advance: Advance, paid: Sequence[str] | None = None
+) -> Restored:
+    """Makes the directories of all of the settings' nodes. Raises RestoreError; then nothing has changed.
+
+    paid: the lists of payouts since the backup. None: take over neither them nor what MongoDB knows."""
+    data_dir = Path(settings.storage.data_dir)
+    targets = {member.id: settings.storage.node_dir(member.id) for member in settings.cluster.nodes}
+    for directory in targets.values():
+        _check_free(directory)
+    leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{TEMPORARY}*")))
+    loaded = _load(file, stage, advance)
+    header, machine, backup_at = loaded.header, loaded.machine, to_date(loaded.machine.at_ms)
+    try:
+        later = None if paid is None else bring_up_to_date(loaded, settings, paid, stage, advance)
+    except LaterError as error:
+        raise RestoreError(f"{error}. Nothing was restored") from error
+    backup_of, machine.cluster_name = machine.cluster_name, settings.cluster.name
+    configuration = new_configuration(settings, later.predecessor if later else "")
+    try:
+        with _scratch(data_dir) as scratch:
+            built = {node_id: scratch / f"node-{node_id}" for node_id in targets}
+            _build(built, settings, configuration, machine, stage, advance)
+            keys, followers = len(machine.kv.values), len(machine.ledger.followers.in_order)
+            users, addresses = len(machine.users.lines), len(machine.ledger.notices.addresses)
+            del machine, loaded  # the check loads what was written, and memory may be short
+            _check_built(built, stage, advance)
+            _move(built, targets)
+    except DiskFullError as error:
+        raise RestoreError(f"{error}; nothing was restored") from error
+    except (StorageError, OSError) as error:
+        raise RestoreError(f"{error}") from error
+    nodes = (
+        RestoredNode(server.id, str(targets[server.id]), server.identity) for server in configuration.servers
+    )
+    return Restored(
+        file=str(file),
+        cluster=settings.cluster.name,
+        backup_of=backup_of,
+        cluster_id=configuration.cluster_id,
+        index=header.index,
+        term=header.term,
+        keys=keys,
+        followers=followers,
+        nodes=tuple(nodes),
+        leftovers=leftovers,
+        backup_at=backup_at,
+        later=later,
+        users=users,
+        addresses=addresses,
+    )
+
+
+def new_configuration(settings: Settings, predecessor: str = "") -> Configuration:
+    """The nodes of config.yaml, all with a vote, as a cluster that has never been: new random names.
+
+    predecessor: the id of the cluster in whose database it goes on."""
+    servers = tuple(
+        Server(each.id, each.host, each.raft_port, each.client_port, each.http_port, secrets.token_hex(16))
+        for each in sorted(settings.cluster.nodes, key=lambda member: member.id)
+    )
+    cluster_id = successor_of(predecessor) if predecessor else secrets.token_hex(16)
+    return Configuration(tuple(server.id for server in servers), (), servers, cluster_id)
+
+
+def _check_free(directory: Path) -> None:
+    try:
+        if any(directory.iterdir()):
+            raise RestoreError(
+                f"{directory}: is not empty: restore never touches a node's data. Move it away, or set "
+                f"another storage.data_dir. Nothing was changed"
+            )
+    except FileNotFoundError:
+        return
+    except OSError as error:
+        raise RestoreError(f"{directory}: cannot look into it: {error.strerror}") from error
+
+
+def _load(file: Path, stage: Stage, advance: Advance) -> LoadedFile:
+    """The file, every byte of it verified, and the state in it."""
+    try:
+        size = file.stat().st_size
+        stage("reading and verifying", size)
+        return load_file(file, advance)
+    except CorruptFileError as error:
+        raise RestoreError(
+            f"{file}: damaged at byte {error.offset}: {error.reason}. Nothing was changed; take another "
+            f"backup, or a snapshot-….snap of a node's directory"
+        ) from error
+    except OSError as error:
+        raise RestoreError(f"{file}: cannot read it: {error.strerror}") from error
+    except StorageError as error:
+        raise RestoreError(str(error)) from error
+    except (OtherReleaseError, SnapshotFormatError) as error:
+        raise RestoreError(f"{file}: {error}. Nothing was changed") from error
+
+
+@contextlib.contextmanager
+def _scratch(data_dir: Path) -> Iterator[Path]:
+    """A directory beside the nodes', gone at the end with all that is still in it."""
+    ensure_directory(Disk(), data_dir)
+    scratch = data_dir / f"{TEMPORARY}{secrets.token_hex(4)}"
+    scratch.mkdir(mode=0o700)
+    try:
+        yield scratch
+    finally:
+        shutil.rmtree(scratch, ignore_errors=True)
+
+
+def _build(
+    built: dict[int, Path],
+    settings: Settings,
+    configuration: Configuration,
+    machine: Machine,
+    stage: Stage,
+    advance: Advance,
+) -> None:
+    """Everything that a node's directory needs, durable on return. Raises StorageError, DiskFullError."""
+    disk = Disk()
+    index, term = machine.applied_index, machine.applied_term
+    writers = []
+    for server in configuration.servers:
+        directory = built[server.id]
+        ensure_directory(disk, directory)
+        new_identity(
+            directory,
+            settings.cluster.name,
+            server.id,
+            founding=configuration.servers,
+            cluster_id=configuration.cluster_id,
+            name=server.identity,
+        )
+        hard_state = HardStateFile(directory, disk)
+        hard_state.load()
+        hard_state.save(HardState(term, None))
+        store = SnapshotStore.open(directory, machine.cluster_name, disk=disk)
+        writers.append(store.writer(index, term, encode_configuration(configuration)))
+    stage("writing", row_count(machine))
+    for chunk in machine.dump(DoneSoFar(advance)):
+        for writer in writers:
+            writer.write(chunk)
+    for writer in writers:
+        writer.commit()
+
+
+def _check_built(built: dict[int, Path], stage: Stage, advance: Advance) -> None:
+    """Reads back what was written, as `verify` and a start do. Raises RestoreError."""
+    for node_id, directory in built.items():
+        report = verify(directory, lambda total, n=node_id: stage(f"checking node {n}", total), advance)  # type: ignore[misc]
+        if not report.sound:
+            raise RestoreError(f"what was written does not read back, nothing was restored: {report.problem}")
+
+
+def _move(built: dict[int, Path], targets: dict[int, Path]) -> None:
+    """Gives the directories their names, durably. Renaming onto an empty directory replaces it, onto one that
+    has got something meanwhile fails: then those already moved go back."""
+    moved: list[int] = []
+    try:
+        for node_id, directory in built.items():
+            os.rename(directory, targets[node_id])  # noqa: PTH104 - as Disk.rename
+            moved.append(node_id)
+    except BaseException as error:
+        for node in moved:
+            os.rename(targets[node], built[node])  # noqa: PTH104
+        if not isinstance(error, OSError):
+            raise
+        raise RestoreError(
+            f"{targets[node_id]}: cannot be made: {error.strerror}. Nothing was restored"
+        ) from error
+    Disk().fsync_dir(next(iter(targets.values())).parent)
+
+
+# --- the command
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """The options of `super-node restore`."""
+    add_config(parser)
+    parser.add_argument("file", type=Path, metavar="FILE", help="a backup, or a snapshot-….snap of a node")
+    add_json(parser)
+    later = parser.add_mutually_exclusive_group()
+    later.add_argument(
+        "--paid",
+        action="append",
+        default=[],
+        metavar="[NAME=]FILE",
+        help="the list of a payout whose money was sent after the backup; may be repeated",
+    )
+    later.add_argument(
+        "--backup-only", action="store_true", help="take over nothing that MongoDB knows, as for a drill"
+    )
+
+
+def run(options: argparse.Namespace) -> int:
+    """Prints what was made and what to do next; 0, or 1 with one line on stderr. Raises ConfigError."""
+    settings = load_settings(options.config)
+    paid = None if options.backup_only else options.paid
+    try:
+        with ended_by_sigterm(), progress_bar() as (stage, advance):
+            restored = restore(options.file, settings, stage, advance, paid)
+    except RestoreError as error:
+        return failed("restore", error)
+    if restored.later is not None and restored.later.warning is not None:
+        failed("restore", f"warning: {to_warning(restored.later)}")
+    if options.json:
+        print_json(restored)
+    else:
+        console().print("\n".join(to_lines(restored, settings, options.config)))
+    return 0
+
+
+def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
+    """For people: what was made, and what to do next."""
+    renamed = ""
+    if restored.backup_of != restored.cluster:
+        renamed = f" (the backup is of {escape(restored.backup_of)}: the data has the new name now)"
+    file = escape(shlex.quote(str(config)))
+    age_s = (datetime.now(UTC) - restored.backup_at).total_seconds()
+    lines = [
+        f"[bold green]{escape(restored.cluster)}[/bold green]: restored from {escape(restored.file)}, as it "
+        f"was after entry {restored.index} of term {restored.term}{renamed}",
+        f"The backup is {duration(str(max(0.0, age_s)))} old: of {restored.backup_at:%Y-%m-%d %H:%M:%S} UTC",
+        f"{counted(restored.keys, 'key')}, {counted(restored.followers, 'follower')}; "
+        f"cluster id {restored.cluster_id}",
+        *(f"node {node.id}: {escape(node.directory)}" for node in restored.nodes),
+        "",
+        *(escape(line) for line in later_lines(restored.later)),
+        "",
+        "Next:",
+        "1. Stop what still runs of the old cluster: its nodes are refused by the new ones, but would go on "
+        "serving their own clients.",
+        "2. Move each directory to its node's host, under storage.data_dir; each to one host only.",
+        f"3. {escape(_database_advice(restored, settings.database.name))}",
+        "4. Start all nodes:",
+        *(f"   {PROGRAM} --id {node.id} --config {file}" for node in restored.nodes),
+    ]
+    if restored.users:
+        users = escape(command_line(config, "cli", "ACL", "USERS"))
+        lines.append(
+            f"5. The cluster's {restored.users:,} users are as in the backup: a user that was deleted "
+            "since, or got another secret, gets in with the old one. Repeat those changes. "
+            f"The names:\n   {users}"
+        )
+    if restored.addresses:
+        listing = escape(command_line(config, "cli", "NOTICE", "FOLLOWERS", "0"))
+        lines.append(
+            f"{5 + bool(restored.users)}. The addresses of {counted(restored.addresses, 'follower')} are as "
+            "in the backup: messages would go to a former owner. Repeat each later FOLLOWER NOTIFY before "
+            f"you start notify. The addresses:\n   {listing}"
+        )
+    if restored.leftovers:
+        lines += [
+            "",
+            f"Left by an earlier restore that was cut short: remove {escape(', '.join(restored.leftovers))}",
+        ]
+    return lines
+
+
+def _database_advice(restored: Restored, name: str) -> str:
+    """What to do about MongoDB before the first start."""
+    database = restored.later.database if restored.later else "other"
+    if database == "continued":
+        return f"Leave database.name as it is ({name}): the new cluster goes on there."
+    if database == "empty":
+        return f"Leave database.name as it is ({name}): the database is empty."
+    other = f"{name[:50]}_{restored.cluster_id[:6]}"
+    return f"Set database.name to a new name on every node, such as {other}: {name} is not this cluster's."

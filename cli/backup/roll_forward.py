@@ -1,0 +1,208 @@
+"""For `restore`: brings a backup's state up to date, with what MongoDB and the lists of payouts know."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from datetime import datetime
+
+import msgspec
+
+from cli.backup.paid_lists import PaidListError, read_paid_list
+from cli.backup.verify import LoadedFile
+from cli.output import Advance, Stage
+from commands import RefusedError
+from database.documents import to_date
+from database.later import AwayError, Backup, InUseError, NothingLaterError, OtherLedgerError, read_later
+from ledger.claims import Claim, Payout, PayoutClaim
+from ledger.payouts import add_from_list
+from ledger.state import Context, InvariantError, Ledger
+from ledger.takeover import Later, take_over
+from raft.core.configuration import ConfigurationFormatError, decode_configuration
+from runtime.formatting import counted
+from settings import Settings
+
+RULES = 3  # the first ones whose state has all that is taken over, but for terms
+RULES_OF_TERMS = 8
+
+
+class LaterError(Exception):
+    """The state cannot be brought up to date; the text says why, and the cure."""
+
+
+class LaterPayout(msgspec.Struct, frozen=True):
+    """What a payout has claimed since the backup."""
+
+    payout: str
+    followers: int
+    points: int
+    complete: bool
+
+
+class CameLater(msgspec.Struct, frozen=True):
+    """What came after the backup, as far as it is known. claims and adjustments are the followers' own.
+
+    database: "continued": the cluster goes on in MongoDB's old one; "empty"; "other": it needs another one.
+    warning: why payouts and claims may be missing; None: they are not.
+    predecessor: the id of the cluster in whose database it goes on; "": none, or not known.
+    """
+
+    database: str
+    warning: str | None = None
+    predecessor: str = ""
+    known_until: datetime | None = None  # by MongoDB
+    payouts: tuple[LaterPayout, ...] = ()
+    claims: int = 0
+    claimed: int = 0
+    adjustments: int = 0
+    adjusted: int = 0
+    earned: int = 0  # less penalties
+    joined: int = 0
+    terms: int = 0  # followers whose check, weight or maintenance has changed
+
+
+def bring_up_to_date(
+    loaded: LoadedFile, settings: Settings, paid: Sequence[str], stage: Stage, advance: Advance
+) -> CameLater:
+    """Changes the loaded state. paid: the lists of payouts, each FILE or NAME=FILE. Raises LaterError."""
+    machine, ledger = loaded.machine, loaded.machine.ledger
+    before = _totals(ledger)
+    later, database, warning = _ask_mongodb(loaded, settings, stage, advance)
+    index = max(machine.applied_index, later.last_index if later else 0) + 1
+    now_ms = max(machine.at_ms, time.time_ns() // 1_000_000)
+    terms = later.terms if later else ()
+    rules = max(machine.rules, RULES_OF_TERMS if terms else RULES)
+    context = Context(index, machine.applied_term, now_ms, rules)
+    claims = list(later.claims) if later else []
+    try:
+        if later is not None:
+            take_over(ledger, later, context)
+        for each in paid:
+            listed = read_paid_list(each, ledger.followers.by_id)
+            claims += add_from_list(ledger, context, listed.payout, listed.claims)
+        ledger.check()
+    except PaidListError as problem:
+        raise LaterError(str(problem)) from problem
+    except RefusedError as problem:
+        raise LaterError(f"{str(problem.error).removeprefix('ERR ')}: is it the right list?") from problem
+    except InvariantError as problem:
+        cure = "set a new database.name, and restore with --paid for each payout since"
+        raise LaterError(f"MongoDB's documents contradict themselves: {problem}; {cure}") from problem
+    if later is not None or paid:
+        machine.applied_index, machine.rules = index, context.rules
+    accepted = [each for each in claims if each.accepted]
+    own = [each.amount for each in accepted if not isinstance(each, PayoutClaim)]
+    adjustments = [each.amount for each in later.adjustments] if later else []
+    after = _totals(ledger)
+    return CameLater(
+        database=database,
+        warning=warning,
+        predecessor=later.cluster_id if later and database == "continued" else "",
+        known_until=to_date(later.closed[-1].closed_at) if later and later.closed else None,
+        payouts=_payouts(ledger, accepted),
+        claims=len(own),
+        claimed=sum(own),
+        adjustments=len(adjustments),
+        adjusted=sum(adjustments),
+        earned=after[0] - before[0],
+        joined=after[1] - before[1],
+        terms=len(terms),
+    )
+
+
+def _totals(ledger: Ledger) -> tuple[int, int]:
+    """What all have earned, less penalties; how many they are."""
+    everybody = ledger.followers.in_order
+    return sum(each.earned - each.penalties for each in everybody), len(everybody)
+
+
+def _ask_mongodb(
+    loaded: LoadedFile, settings: Settings, stage: Stage, advance: Advance
+) -> tuple[Later | None, str, str | None]:
+    """What came later, what becomes of the database, and what is to be feared."""
+    machine = loaded.machine
+    if loaded.of_prerelease:
+        return None, "other", "what a release older than 0.1.0 wrote to MongoDB is not taken over"
+
+    def pause(seconds: float) -> None:
+        stage("MongoDB was written just now: waiting whether the old cluster still runs", None)
+        time.sleep(seconds)
+
+    try:
+        cluster_id = decode_configuration(loaded.header.configuration).cluster_id
+    except ConfigurationFormatError as problem:
+        raise LaterError(f"the backup's configuration cannot be read: {problem}") from problem
+    backup = Backup(machine.ledger, machine.applied_index, machine.at_ms, machine.cluster_name, cluster_id)
+    stage("reading from MongoDB what came later", len(machine.ledger.followers.in_order))
+    try:
+        later = read_later(settings.database, backup, advance, pause)
+    except InUseError as problem:
+        raise LaterError(f"{problem}, or restore with --backup-only") from problem
+    except (AwayError, OtherLedgerError) as problem:
+        return None, "other", str(problem)
+    except NothingLaterError as problem:
+        return None, "empty", str(problem)
+    database = "continued" if machine.cluster_name == settings.cluster.name else "other"
+    nothing = later.last_index == machine.applied_index
+    return later, database, "MongoDB has nothing from after the backup" if nothing else None
+
+
+def _payouts(ledger: Ledger, claims: Sequence[Claim]) -> tuple[LaterPayout, ...]:
+    sums: dict[str, list[int]] = {}
+    for each in claims:
+        if isinstance(each, PayoutClaim):
+            sums.setdefault(each.payout, []).append(each.amount)
+    return tuple(
+        LaterPayout(name, sum(n > 0 for n in some), sum(some), _is_complete(ledger.payouts[name]))
+        for name, some in sorted(sums.items())
+    )
+
+
+def _is_complete(payout: Payout) -> bool:
+    return payout.done == payout.total
+
+
+# --- for people
+
+
+def to_warning(later: CameLater) -> str:
+    """What may go wrong, and what to do about it."""
+    return (
+        f"{later.warning}. Payouts and claims since the backup that are not named here are unknown and would "
+        "be paid again. If there were any, remove the new directories and restore again: with MongoDB and "
+        "its data running, or with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
+        "changes of checks, weights and maintenance"
+    )
+
+
+def later_lines(later: CameLater | None) -> list[str]:
+    """What came after the backup."""
+    if later is None:
+        return [
+            "Nothing that came after the backup was taken over. This is for a drill, or to look at the past: "
+            "payouts and claims made since would be paid again"
+        ]
+    lines = []
+    if later.known_until is not None:
+        lines.append(
+            f"Taken over from MongoDB, which is complete until {later.known_until:%Y-%m-%d %H:%M:%S} UTC: "
+            f"{later.earned:,} points earned, {later.joined:,} new followers, {later.claims:,} claims of "
+            f"{later.claimed:,} points, {later.adjustments:,} adjustments of {later.adjusted:,}"
+        )
+    if later.terms:
+        lines.append(
+            f"Check, weight or maintenance of {counted(later.terms, 'follower')}: as MongoDB has them"
+        )
+    for each in later.payouts:
+        state = "" if each.complete else f": it broke off, `payout {each.payout}` goes on"
+        lines.append(
+            f"payout {each.payout}: {each.points:,} points of {counted(each.followers, 'follower')}{state}"
+        )
+    if later.known_until is not None and later.warning is None:
+        lines.append(
+            "If anybody was paid after that time, remove the new directories and restore again "
+            "with the lists of these payouts: --paid FILE"
+        )
+    if later.warning is not None:
+        lines.append(f"Warning: {to_warning(later)}")
+    return [*lines, "Keys are as the backup has them: what was SET since is lost"]

@@ -1,0 +1,66 @@
+"""`super-node follower`: runs one follower that reports to the cluster in each of its turns."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+
+from cli.options import add_config
+from cli.process import StopSignal, configure_logging, end_with_any_thread
+from follower import access_file
+from follower.pool import Follower, FollowerPool
+from remote.link import addresses, client_settings
+from settings import ConfigError
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """The options of `super-node follower`."""
+    add_config(parser)
+    parser.add_argument(
+        "access",
+        nargs="?",
+        type=Path,
+        metavar="FILE",
+        help="the text that `follower-access` has made: with it no option and no config.yaml is needed",
+    )
+    parser.add_argument("--id", dest="follower_id", metavar="NAME")
+    parser.add_argument(
+        "--connect",
+        type=addresses,
+        metavar="HOST:PORT[,HOST:PORT…]",
+        help="client ports of nodes",
+    )
+    parser.add_argument("--version", help="the version it claims to have; default: FILE's, else 1.0")
+    parser.add_argument("--address", default="", help="where it can be found, for the record")
+    parser.add_argument("--leave", action="store_true", help="leave the cluster when it is stopped")
+    parser.add_argument("--log-format", choices=("text", "json"), default="text")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Runs the follower until SIGTERM, SIGINT or the cluster's refusal; 0, or 1 when it was not admitted.
+
+    Raises ConfigError."""
+    name, version, nodes, shut_out = options.follower_id, "1.0", options.connect, ""
+    if options.access is not None:
+        its_name, version, its_nodes, security = access_file.read(options.access)
+        if name not in (None, its_name):
+            problem = f"is {name}, but {options.access} is for {its_name} alone: leave --id out"
+            raise ConfigError("--id", problem, "follower")
+        name, nodes = its_name, nodes or its_nodes
+        shut_out = f"the cluster refuses the login in {options.access}: ask its operator for a new file"
+    elif name is None or nodes is None:
+        raise ConfigError(
+            "", "wants the FILE that `follower-access` has made, or --id and --connect", "follower"
+        )
+    else:
+        security = client_settings(options.config, needed=False).security
+    configure_logging("INFO", options.log_format, name)
+    signals = StopSignal()
+    end_with_any_thread()
+    follower = Follower(name, version if options.version is None else options.version, options.address)
+    pool = FollowerPool([follower], nodes, security, leave=options.leave, shut_out=shut_out)
+    pool.start()
+    while not pool.refused and not signals.wait(0.2):
+        pass
+    pool.stop()
+    return 1 if pool.refused else 0

@@ -1,0 +1,1 @@
+"""The command `init`, which generates the files of a new cluster."""

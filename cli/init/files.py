@@ -1,0 +1,189 @@
+"""The files that `init` writes: all of them or none, and none over another.
+
+config.yaml  users.acl  certs/     the operator's: with ca.key, and the keys of all nodes
+machine-N/                         the same with the keys of node N and of the operator alone;
+                                   install.sh, super-node@.service
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import msgspec
+import yaml
+
+from cli.certs import certify_client, certify_node, operator_user
+from cli.deployment import UNIT, machine_folder
+from cli.init.answers import ADMIN
+from remote.tls_problems import client_files
+from runtime.program import ROOT
+from security.authority import is_for_host, make_ca
+from settings import Member, Settings, load_settings, redact_uri, shipped_file
+
+CONFIG = "config.yaml"
+_ALL_DEFAULTS = "# Every value below is also the default.\n"
+_BY_INIT = "# `super-node init` has set cluster, database and security; the other values are the defaults.\n"
+_USERS = f"""\
+# Who gets in even while the cluster has no majority: one user a line, as Redis writes them. Keep this file
+# the same on all machines; a node reads it again on SIGHUP and ACL LOAD.
+# Make all other users with `super-node cli ACL SETUSER …`: they count on all nodes at once.
+
+# Nobody gets in without a login.
+user default off
+# May do everything. It has no secret: certs/client-{ADMIN}.pem and its key log it in.
+{operator_user(ADMIN)}
+"""
+
+
+def has_secret(uri: str) -> bool:
+    """Whether MongoDB's URI has a login, or options, which may hold one."""
+    return redact_uri(uri) != uri
+
+
+def config_text(settings: Settings) -> str:
+    """The shipped config.yaml, comments and all, with these values."""
+    values, shipped = (
+        msgspec.to_builtins(settings),
+        msgspec.to_builtins(load_settings(shipped_file(), {}, check_security=False)),
+    )
+    lines: list[str] = []
+    keys: list[str] = []
+    for line in shipped_file().read_text(encoding="utf-8").replace(_ALL_DEFAULTS, _BY_INIT).splitlines():
+        if line.lstrip().startswith("- "):  # a shipped node
+            continue
+        lines.append(line)
+        if found := re.match(r"( *)(\w+):", line):
+            keys[len(found[1]) // 2 :] = [found[2]]
+            value, before = values, shipped
+            for key in keys:
+                value, before = value.get(key), before.get(key)
+            if keys == ["cluster", "nodes"]:
+                lines += (f"{found[1]}  - {node_line(each)}" for each in settings.cluster.nodes)
+            elif value != before and not isinstance(value, dict):
+                lines[-1] = f"{found[0]} {_in_yaml(value)}"
+    return "\n".join(lines) + "\n"
+
+
+def node_line(member: Member) -> str:
+    """A node as it stands in cluster.nodes."""
+    pairs = (f"{key}: {_in_yaml(value)}" for key, value in msgspec.structs.asdict(member).items())
+    return f"{{{', '.join(pairs)}}}"
+
+
+def _in_yaml(value: object) -> str:
+    """A text stands in quotes unless every reader of YAML takes it for a text: y, no, 1e3 and 010 do."""
+    plain = isinstance(value, str) and re.fullmatch(r"[A-Za-z][A-Za-z0-9_./-]+|[0-9]+(\.[0-9]+){3}", value)
+    return (
+        str(value) if plain and yaml.safe_load(str(value)) == value else json.dumps(value, ensure_ascii=False)
+    )
+
+
+def check_free(directory: Path, names: Sequence[str]) -> None:
+    """Raises FileExistsError, whose text names what of these is in the directory."""
+    there = [str(directory / name) for name in names if os.path.lexists(directory / name)]
+    if there:
+        verb = "is" if len(there) == 1 else "are"
+        raise FileExistsError(f"{', '.join(there)} {verb} there already, and nothing is overwritten")
+
+
+def check_unused(directory: Path) -> None:
+    """Raises FileExistsError if the directory has files of a cluster, data of nodes too."""
+    found = [
+        path.relative_to(directory)
+        for each in ("machine-[0-9]*", "data/node-*")
+        for path in directory.glob(each)
+    ]
+    check_free(directory, [CONFIG, "users.acl", "certs", *sorted(map(str, found))])
+
+
+def write_cluster(directory: Path, settings: Settings, *, machines: bool) -> list[str]:
+    """Writes a new cluster's files; returns their names. machines: with a folder for each. Raises OSError."""
+    nodes = settings.cluster.nodes
+    folders = [machine_folder(each.id) for each in nodes if machines]
+    with _all_or_none(directory, ["certs", "users.acl", *folders, CONFIG]) as draft:
+        make_ca(draft / "certs", settings.cluster.name)
+        certify_client(draft / "certs", settings.cluster.name, ADMIN)
+        for name, text, mode in (
+            (CONFIG, config_text(settings), 0o600 if has_secret(settings.database.uri) else 0o644),
+            ("users.acl", _USERS, 0o600),  # somebody may write a secret into it
+        ):
+            (draft / name).touch(mode)
+            (draft / name).write_text(text, encoding="utf-8")
+        if load_settings(draft / CONFIG, {}) != settings:
+            raise ValueError(f"{shipped_file()} was changed, and init copies it: put the original back")
+        for member in nodes:
+            certify_node(draft / "certs", settings.cluster.name, member.id, member.host)
+            if machines:
+                _fill(draft / machine_folder(member.id), draft, _files_of(settings, member.id))
+    return [CONFIG, "users.acl", "certs", *folders]
+
+
+def write_machine(directory: Path, settings: Settings, member: Member) -> None:
+    """Writes one machine's folder from the cluster's files in the directory, as they are now. A node without
+    a certificate gets one first. Raises OSError, ValueError."""
+    folder, files = machine_folder(member.id), _files_of(settings, member.id)
+    certificate = directory / f"certs/node-{member.id}.pem"
+    new = not certificate.exists()
+    if not new and not is_for_host(certificate, member.host):
+        raise ValueError(
+            f"{certificate} has ended, or is not for {member.host}: move it and its key away to get new ones"
+        )
+    with _all_or_none(directory, [folder]) as draft:
+        if new:
+            certify_node(certificate.parent, settings.cluster.name, member.id, member.host)
+        try:
+            _fill(draft / folder, directory, files)
+        except BaseException:
+            if new:
+                certificate.unlink()
+                certificate.with_suffix(".key").unlink()
+            raise
+
+
+def _files_of(settings: Settings, node_id: int) -> list[Path]:
+    """What a node's machine needs. `status` and `replace` log in there as the operator."""
+    own = [Path(f"certs/node-{node_id}.{kind}") for kind in ("pem", "key")]
+    return [Path(CONFIG), Path("users.acl"), *own, *client_files(settings.security).values()]
+
+
+def _fill(folder: Path, source: Path, files: Sequence[Path]) -> None:
+    folder.mkdir(0o700)
+    (folder / "certs").mkdir()
+    for file in files:
+        shutil.copy(source / file, folder / file)  # with its mode
+    for name in ("install.sh", UNIT):
+        shutil.copyfile(ROOT / "deploy" / name, folder / name)
+
+
+@contextmanager
+def _all_or_none(directory: Path, names: Sequence[str]) -> Iterator[Path]:
+    """A private folder to make these files in. Then they move to the directory, in order."""
+    check_free(directory, names)
+    missing = [path for path in (directory, *directory.parents) if not path.exists()]
+    moved: list[str] = []
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(prefix=".init-", dir=directory) as temporary:
+            draft = Path(temporary)
+            yield draft
+            try:
+                for name in names:
+                    check_free(directory, [name])
+                    (draft / name).rename(directory / name)
+                    moved.append(name)
+            except BaseException:
+                for name in moved:
+                    (directory / name).rename(draft / name)
+                raise
+    except BaseException:
+        for path in missing:
+            with suppress(OSError):
+                path.rmdir()
+        raise

@@ -1,0 +1,299 @@
+"""`super-node init`: all files of a new cluster, a folder for each machine, and what to type there.
+
+At a terminal it asks, unless --hosts is given. `--machine N` writes one machine's folder later on: for a node
+that is added, or for a machine that takes a lost one's place.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from cli.deployment import database_is_local, install_line, machine_folder
+from cli.init.answers import (
+    ADMIN,
+    APART,
+    CLIENT_PORT,
+    SECURITY,
+    THIS_MACHINE,
+    cluster_name,
+    database_uri,
+    members,
+    new_settings,
+)
+from cli.init.files import CONFIG, check_unused, has_secret, write_cluster, write_machine
+from cli.options import Between, add_json, config_file
+from cli.output import ended_by_sigterm, failed, print_json
+from runtime.program import INSTALLED, PROGRAM, START
+from settings import ConfigError, Member, Settings, is_loopback, load_settings, meant_path, redact_uri
+
+_URI_VARIABLE = "SUPER_NODE_DATABASE__URI"
+_DEFAULTS = Settings()
+# For lines that are typed in another folder.
+_ANYWHERE = PROGRAM if INSTALLED and "/" not in PROGRAM else shlex.join(START)
+_Answer = TypeVar("_Answer")
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """The options of `super-node init`."""
+    parser.add_argument(
+        "--hosts",
+        nargs="+",
+        action="extend",
+        metavar="A,B,C",
+        help="the machines, each as HOST or HOST:PORT; default: three nodes on this machine",
+    )
+    parser.add_argument("--name", help=f"of the cluster; default: {_DEFAULTS.cluster.name}")
+    parser.add_argument(
+        "--database",
+        metavar="URI",
+        help=f"MongoDB, as HOST or mongodb://…; default: {_URI_VARIABLE}, the place for one with a password",
+    )
+    parser.add_argument(
+        "--port",
+        type=Between(1024 + APART, 65535 - APART),
+        help=f"for clients; nodes use the one {APART} below, HTTP the one above; default: {CLIENT_PORT}",
+    )
+    parser.add_argument(
+        "--dir", type=meant_path, default=".", help="where the files go; default: the working directory"
+    )
+    parser.add_argument(
+        "--machine",
+        type=Between(1, 2**31 - 1),
+        metavar="N",
+        help="later on: only write the folder machine-N, for a node added to config.yaml or a lost one",
+    )
+    add_json(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Writes the files and says what to type; 0, or 1 with one line on standard error. Raises ConfigError."""
+    if options.config != config_file():
+        raise ConfigError("--config", f"does not go with init, which writes {CONFIG} into --dir", "init")
+    directory = Path(options.dir)
+    if config_file() != Path(CONFIG) and config_file().resolve() != (directory / CONFIG).resolve():
+        problem = f"names {config_file()}, which commands would read instead of the new {CONFIG}: unset it"
+        raise ConfigError("SUPER_NODE_CONFIG", problem, "init")
+    try:
+        with ended_by_sigterm():
+            if options.machine is None:
+                _new_cluster(options, directory)
+            else:
+                _one_machine(options, directory)
+    except FileExistsError as error:
+        cure = "Move it away to get one with the files as they are now"
+        if options.machine is None:
+            cure = f"`{PROGRAM} init --dir NEW` begins another cluster in a new folder"
+        return failed("init", f"{error}. {cure}")
+    except OSError as error:
+        return failed(
+            "init", f"{error.filename or directory}: {error.strerror or error}. Nothing was written"
+        )
+    except ValueError as error:
+        return failed("init", f"{error}. Nothing was written")
+    except EOFError:
+        return failed("init", "no answer. Nothing was written")
+    return 0
+
+
+# --- a new cluster
+
+
+def _new_cluster(options: argparse.Namespace, directory: Path) -> None:
+    check_unused(directory)
+    settings, machines = _answers(options)
+    written = write_cluster(directory, settings, machines=machines)
+    nodes = settings.cluster.nodes
+    notes = _notes(settings)
+    if options.json:
+        _print_json(directory, settings, nodes, notes, machines=machines)
+        return
+    where = "this folder" if directory == Path() else directory
+    print(f"Wrote the cluster {settings.cluster.name} into {where}: {', '.join(written)}")
+    print("Keep the folder, and keep it to yourself: certs/ca.key signs the cluster's certificates.")
+    if directory != Path():
+        print(f"\nType all that follows in that folder:\n  cd {shlex.quote(str(directory.absolute()))}")
+    if machines:
+        _print_machines(nodes)
+    else:
+        print("\nStart the nodes, each in a terminal of its own:")
+        print(*(f"  {_ANYWHERE} --id {each.id}" for each in nodes), sep="\n")
+    print(
+        f"\nThen, here:\n  {_ANYWHERE} status      # says what is still missing\n"
+        f"  {_ANYWHERE} cli PING    # any command, as the user {ADMIN}\n"
+        f"The dashboard is https://{_in_url(nodes[0].host)}:{nodes[0].http_port}/. Have your browser trust "
+        f"certs/ca.pem,\nand import certs/client-{ADMIN}.p12 with the password {ADMIN}."
+    )
+    for note in notes:
+        print(f"\nNote: {note}.")
+
+
+def _answers(options: argparse.Namespace) -> tuple[Settings, bool]:
+    """The settings, and whether machines were named. Raises ConfigError, EOFError."""
+    port = options.port or CLIENT_PORT
+    nodes = name = uri = None
+    if options.hosts is not None:
+        nodes = _given("--hosts", ",".join(options.hosts), lambda typed: members(typed, port))
+    if options.name is not None:
+        name = _given("--name", options.name, cluster_name)
+    if options.database is not None:
+        uri = _given("--database", options.database, database_uri)
+    elif os.environ.get(_URI_VARIABLE):
+        uri = _given(_URI_VARIABLE, os.environ[_URI_VARIABLE], database_uri)
+    if nodes is None and not options.json and sys.stdin and sys.stdin.isatty() and sys.stdout.isatty():
+        print("Which machines run the nodes? Three survive the loss of one: 10.0.0.1, 10.0.0.2, 10.0.0.3")
+        nodes = _asked("Hosts [this machine alone]", lambda typed: members(typed, port))
+        if nodes is not None:
+            name = name or _asked(f"Name of the cluster [{_DEFAULTS.cluster.name}]", cluster_name)
+            uri = uri or _asked(
+                "MongoDB that they all reach, as HOST or mongodb://… [none yet]", database_uri
+            )
+        print()
+    machines = nodes is not None
+    nodes = nodes or _given("--port", THIS_MACHINE, lambda typed: members(typed, port))
+    return new_settings(nodes, name or _DEFAULTS.cluster.name, uri or _DEFAULTS.database.uri), machines
+
+
+def _given(option: str, typed: str, meaning: Callable[[str], _Answer]) -> _Answer:
+    try:
+        return meaning(typed)
+    except ValueError as error:
+        raise ConfigError(option, str(error), "init") from None
+
+
+def _asked(question: str, meaning: Callable[[str], _Answer]) -> _Answer | None:
+    """Asks until the answer can be used; None for an empty one. Raises EOFError."""
+    while typed := input(f"{question}: ").strip():
+        try:
+            return meaning(typed)
+        except ValueError as error:
+            print(f"  {error}")
+    return None
+
+
+def _notes(settings: Settings) -> list[str]:
+    """What works, but may be meant otherwise."""
+    notes, count, uri = [], len(settings.cluster.nodes), settings.database.uri
+    if count < 3:
+        notes.append(
+            f"{'one node does' if count == 1 else 'two nodes do'} not survive the loss of one: three do"
+        )
+    elif count % 2 == 0:
+        notes.append(f"{count} nodes survive the loss of no more machines than {count - 1} do")
+    if database_is_local(settings):
+        notes.append(
+            f"database.uri is {redact_uri(uri)}, so each leader would write to a MongoDB of its own.\n"
+            "Followers are paid without one. For `rewards`, name one that all reach in each config.yaml"
+        )
+    if has_secret(uri):
+        notes.append(
+            f"config.yaml has all of MongoDB's URI ({redact_uri(uri)}), so only its owner can read it"
+        )
+    if "file=" in uri.lower():
+        notes.append(
+            "each machine needs the files that MongoDB's URI names, readable for the user super-node"
+        )
+    return notes
+
+
+def _print_machines(nodes: tuple[Member, ...]) -> None:
+    print(
+        "\nInstall super-node on each machine, and copy its folder there:",
+        *map(_copy_line, nodes),
+        sep="\n  ",
+    )
+    print("Start each node there, as a service or by hand:", *map(_start_line, nodes), sep="\n  ")
+    _print_ports(nodes)
+    print(f"Later, `{PROGRAM} init --machine N` makes the folder for one more machine, or for a lost one.")
+
+
+def _copy_line(member: Member) -> str:
+    return f"scp -r {machine_folder(member.id)} {shlex.quote(_in_url(member.host) + ':')}"
+
+
+def _start_line(member: Member) -> str:
+    by_hand = f"cd {machine_folder(member.id)} && super-node --id {member.id}"
+    return f"{install_line(member.id)}    # on {member.host}; by hand: {by_hand}"
+
+
+def _print_ports(nodes: tuple[Member, ...]) -> None:
+    if not is_loopback(nodes[0].host):
+        raft, client, http = (
+            ", ".join(map(str, sorted({getattr(each, port) for each in nodes})))
+            for port in ("raft_port", "client_port", "http_port")
+        )
+        print(
+            f"Open TCP port {raft} between the machines, {client} for followers and you, {http} for browsers."
+        )
+
+
+def _in_url(host: str) -> str:
+    return f"[{host}]" if ":" in host else host
+
+
+def _print_json(
+    directory: Path, settings: Settings, nodes: tuple[Member, ...], notes: list[str], *, machines: bool
+) -> None:
+    directory = directory.absolute()
+    listed = [
+        msgspec.structs.asdict(each)
+        | {"folder": str(directory / machine_folder(each.id)) if machines else None}
+        for each in nodes
+    ]
+    print_json(
+        {
+            "cluster": settings.cluster.name,
+            "config": str(directory / CONFIG),
+            "database": {"uri": redact_uri(settings.database.uri), "name": settings.database.name},
+            "nodes": listed,
+            "notes": [" ".join(note.split()) for note in notes],
+        }
+    )
+
+
+# --- one machine more, or again
+
+
+def _one_machine(options: argparse.Namespace, directory: Path) -> None:
+    config, number = directory / CONFIG, options.machine
+    for option in ("hosts", "name", "database", "port"):
+        if getattr(options, option) is not None:
+            raise ConfigError(f"--{option}", f"does not go with --machine, which reads {config}", "init")
+    settings = load_settings(config, {})
+    if all(each.id != number for each in settings.cluster.nodes):
+        raise ConfigError(
+            "cluster.nodes", f"has no node {number}: add a line for it there first", str(config)
+        )
+    security, member = settings.security, settings.member(number)
+    if (security.tls, security.users_file) != (SECURITY.tls, SECURITY.users_file):
+        problem = f"names other files than init does: use `{PROGRAM} certs node {number}`, and copy by hand"
+        raise ConfigError("security", problem, str(config))
+    if len({is_loopback(each.host) for each in settings.cluster.nodes}) > 1:
+        problem = "mixes this machine's own addresses with others: name each machine as the others know it"
+        raise ConfigError("cluster.nodes", problem, str(config))
+    if ":" in member.host and settings.cluster.listen == "0.0.0.0":
+        raise ConfigError("cluster.listen", f'wants "::" for an IPv6 host such as {member.host}', str(config))
+    write_machine(directory, settings, member)
+    if options.json:
+        _print_json(directory, settings, (member,), [], machines=True)
+        return
+    folder, ports = machine_folder(number), f"{member.raft_port} {member.client_port} {member.http_port}"
+    print(
+        f"Wrote {directory / folder}. Install super-node on {member.host}, and copy the folder there:\n"
+        f"  {_copy_line(member)}\n"
+        f"\nFor a node that is new to the cluster:\n"
+        f"  {_start_line(member)}\n"
+        f"  {_ANYWHERE} cli RAFT ADD {number} {member.host} {ports} AUTO    # beside {config}\n"
+        f"Copy config.yaml to the other machines too, so that `status` shows the node there.\n"
+        f"\nFor a machine that takes the place of a lost one:\n"
+        f"  {install_line(number)} --no-start    # it says what to type next; by hand: "
+        f"cd {folder} && super-node replace --id {number}\n"
+    )
+    _print_ports((member,))

@@ -1,0 +1,1 @@
+"""The commands `payout`, `payouts` and `rewards`."""

@@ -1,0 +1,228 @@
+"""`super-node payout NAME`: claims what every follower has, and prints the list to pay.
+
+The cluster itself knows how far a payout got. So it does not matter how often this runs, where it broke off,
+or whether two do it at the same time: every point is claimed once, and the list is the same. Each run says
+whether the list is new: if not, somebody may have paid it.
+"""
+
+from __future__ import annotations
+
+import argparse
+import secrets
+import sys
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from cli.options import Between, add_config, add_csv, add_json, add_no_members, add_xlsx, command_line
+from cli.output import DoneSoFar, failed, print_json, print_table, progress_bar
+from cli.payouts.protocol import (
+    RETRY_S,
+    Claim,
+    Payout,
+    Progress,
+    all_claims,
+    as_payout,
+    claim_batches,
+    list_payouts,
+    quiet,
+    with_advice,
+)
+from cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
+from database.documents import to_date
+from database.report import to_csv
+from remote.cluster import ClusterClient, ClusterError, connect
+from remote.link import client_settings
+from runtime.formatting import counted, utc_minute
+
+_HEAD = ("follower", "points")
+
+
+class Told(NamedTuple):
+    """What a run has to say of a payout."""
+
+    state: str  # for programs: new, continued, complete, paid, undone, dry run
+    since_ms: int | None
+    note: str  # the same for people
+    claims: Sequence[Claim] = ()
+    before: int = 0  # so many of the claims, the first ones, were made before this run
+    to_pay: bool = False
+    repeated: bool = False  # another run may have printed this list: somebody could act on it twice
+
+
+def pay_out(
+    cluster: ClusterClient, name: str, progress: Progress = quiet, least: int = 1, *, members: bool = True
+) -> Told:
+    """Claims what the payout has not claimed yet, and tells the whole list. members: with the cluster's
+    own nodes. Raises ClusterError."""
+    own = secrets.token_hex(8)
+    first = as_payout(cluster.ask("REWARD", "START", name, str(least), _who(members), own))
+    claims: list[Claim] = []
+    before = 0
+    for begin, some in claim_batches(cluster, "PAYOUT", name, progress=progress):
+        claims += some
+        if begin < first.done:
+            before = len(claims)
+    if first.followers is not None:  # a restored payout may go on in the middle of a piece
+        before = first.followers
+    state, since_ms, note = _standing(first)
+    if state == "continued" and first.run == own:
+        state, note = "new", f"new, claimed {utc_minute(since_ms)}"
+    elif state == "continued":
+        note += (
+            f": {_sum(claims[:before])} claimed before this run, {_sum(claims[before:])} since then. "
+            "If the other run prints this list too, pay it once"
+        )
+    if (first.least, bool(first.members)) != (least, members):
+        nodes = "with" if first.members else "without"
+        note += f". As the first run wanted it: --min {first.least}, {nodes} the cluster's own nodes"
+    recorded = first.applied_index is not None
+    return Told(
+        state, since_ms, note, claims, before, to_pay=recorded and state != "paid", repeated=state != "new"
+    )
+
+
+def preview(
+    cluster: ClusterClient, name: str, progress: Progress, least: int = 1, *, members: bool = True
+) -> Told:
+    """What pay_out would claim now; changes nothing. Raises ClusterError."""
+    claims = all_claims(cluster, "DUE", name, str(least), _who(members), progress=progress)
+    note = "dry run, nothing claimed"
+    earlier = list_payouts(cluster, name)
+    for known in earlier:
+        note += f"; this payout is there already, {_standing(known)[2]}"
+    return Told("dry run", None, note, claims, repeated=bool(earlier))
+
+
+def undo(cluster: ClusterClient, name: str, progress: Progress) -> Told:
+    """Gives every follower back what the payout has claimed, once. Raises ClusterError."""
+    done_before = any(each.state == "undone" for each in list_payouts(cluster, name))
+    claims = all_claims(cluster, "UNDO", name, progress=progress)
+    since_ms = list_payouts(cluster, name)[0].undone_at
+    note = f"undone, {_sum(claims)} given back"
+    if done_before:
+        note = f"undone since {utc_minute(since_ms)}, nothing given back now"
+    return Told("undone", since_ms, note, claims, repeated=done_before)
+
+
+def note_paid(cluster: ClusterClient, name: str, progress: Progress) -> Told:
+    """Notes that the money is sent. Raises ClusterError."""
+    cluster.ask("REWARD", "PAID", name)
+    since_ms = list_payouts(cluster, name)[0].paid_at
+    claims = all_claims(cluster, "DUE", name, progress=progress)
+    return Told("paid", since_ms, f"paid since {utc_minute(since_ms)}, cannot be undone any more", claims)
+
+
+def _standing(payout: Payout) -> tuple[str, int | None, str]:
+    """How a run finds a payout that was begun: for programs, since when, for people."""
+    if payout.state == "paid":
+        return "paid", payout.paid_at, f"paid since {utc_minute(payout.paid_at)}, nothing taken now"
+    if payout.state == "broken off":
+        return (
+            "continued",
+            payout.begun_at,
+            f"begun at {utc_minute(payout.begun_at)} and broken off, or still running",
+        )
+    since_ms = payout.complete_at or payout.begun_at  # an older release kept neither: the first claim's time
+    return "complete", since_ms, f"complete since {utc_minute(since_ms)}, nothing taken now"
+
+
+def _who(members: bool) -> str:
+    return "all" if members else "outside"
+
+
+def _sum(claims: Sequence[Claim]) -> str:
+    return f"{sum(points for _, points in claims):,} points of {counted(len(claims), 'follower')}"
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """The options of `super-node payout`."""
+    add_config(parser)
+    add_json(parser)
+    add_csv(parser)
+    add_xlsx(parser)
+    add_no_members(parser)
+    parser.add_argument("name", metavar="NAME", help="such as 2026-11; each name pays a follower once")
+    parser.add_argument(
+        "--min",
+        type=Between(1, 10**15),
+        default=1,
+        metavar="N",
+        help="followers with fewer points keep them for the next payout; the first run's N counts",
+    )
+    instead = parser.add_mutually_exclusive_group()
+    instead.add_argument("--dry-run", action="store_true", help="print the list, and claim nothing")
+    instead.add_argument("--undo", action="store_true", help="give the points back, unless it is paid")
+    instead.add_argument("--paid", action="store_true", help="note that the money is sent: no way back")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Prints follower and points of each claim; 0, or 1 when it is not complete. Raises ConfigError."""
+    settings, name = client_settings(options.config), options.name
+    if (options.undo or options.paid) and (options.min != 1 or options.no_members):
+        failed("payout", "--undo and --paid are for the whole payout: leave out --min and --no-members")
+        return 2
+    of = "dry run of payout" if options.dry_run else "undone payout" if options.undo else "payout"
+    try:
+        if options.xlsx is not None:
+            check_target(options.xlsx, f"{of} {name}")
+        with connect(settings, RETRY_S) as cluster, progress_bar() as (stage, advance):
+            stage(f"payout {name}", None)
+            upto = DoneSoFar(advance)
+
+            def progress(done: int, total: int) -> None:
+                if not upto.done:
+                    stage(f"payout {name}", total)
+                upto(done, total)
+
+            if options.paid:
+                told = note_paid(cluster, name, progress)
+            elif options.undo:
+                told = undo(cluster, name, progress)
+            else:
+                work = preview if options.dry_run else pay_out
+                told = work(cluster, name, progress, options.min, members=not options.no_members)
+    except ClusterError as error:
+        return failed("payout", with_advice(error))
+    except SpreadsheetError as error:
+        return failed("payout", error)
+    if told.repeated or sys.stderr.isatty():
+        print(f"payout {name}: {told.note}", file=sys.stderr)
+    if options.json:
+        print_json(_for_programs(name, told))
+    elif options.csv:
+        sys.stdout.writelines(to_csv(_HEAD, told.claims))
+    else:
+        _print_list(name, told, command_line(options.config, "payout", name))
+    if options.xlsx is not None:
+        notes = ((of, name), ("state", told.note))
+        try:
+            write_xlsx(options.xlsx, f"{of} {name}", _HEAD, told.claims, notes)
+        except SpreadsheetError as error:
+            return failed("payout", error)
+    return 0
+
+
+def _for_programs(name: str, told: Told) -> dict[str, Any]:
+    return {
+        "payout": name,
+        "claims": [{"follower": who, "points": n} for who, n in told.claims],
+        "state": told.state,
+        "since": to_date(told.since_ms),
+        "note": told.note,
+        "claimed_before": told.before,
+    }
+
+
+def _print_list(name: str, told: Told, command: str) -> None:
+    """The list for people. Where this run has claimed a part of it, a column tells which."""
+    head: tuple[str, ...] = _HEAD
+    rows: Sequence[tuple[str | int, ...]] = told.claims
+    if told.state == "continued":
+        head = (*head, "claimed")
+        rows = [(*row, "before" if n < told.before else "since then") for n, row in enumerate(rows)]
+    sums = (counted(len(rows), "follower"), sum(points for _, points in told.claims), "")[: len(head)]
+    print_table(f"payout {name}", head, rows, sums)
+    print(told.note)
+    if told.to_pay:
+        print(f"once the money is sent: {command} --paid")
+        print(f"to give the points back: {command} --undo")

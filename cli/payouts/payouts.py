@@ -1,0 +1,82 @@
+"""`super-node payouts` lists all payouts, the newest first, and tells what to do next for each."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Any
+
+from cli.options import add_config, add_json, command_line
+from cli.output import DoneSoFar, failed, print_json, print_table, progress_bar
+from cli.payouts.protocol import RETRY_S, Payout, all_claims, list_payouts, with_advice
+from database.documents import to_date
+from remote.cluster import ClusterError, connect
+from remote.link import client_settings
+from runtime.formatting import utc_minute
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """The options of `super-node payouts`."""
+    add_config(parser)
+    add_json(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Prints a line for each payout; 0, or 1 when the cluster cannot say. Raises ConfigError."""
+    try:
+        with connect(client_settings(options.config), RETRY_S) as cluster, progress_bar() as (stage, advance):
+            stage("payouts", None)
+            found = list_payouts(cluster)
+            for each in found:
+                if each.followers is None:
+                    stage(f"payout {each.name}", each.total)
+                    upto = DoneSoFar(advance)
+                    points = [n for _, n in all_claims(cluster, "DUE", each.name, progress=upto)]
+                    each.followers, each.points = len(points), sum(points)
+    except ClusterError as error:
+        return failed("payouts", with_advice(error))
+    if options.json:
+        print_json({"payouts": [_for_programs(each) for each in found]})
+        return 0
+    rows = [
+        (
+            each.name,
+            utc_minute(each.begun_at),
+            each.followers or 0,
+            each.points or 0,
+            each.least,
+            _state(each),
+        )
+        for each in found
+    ]
+    command = command_line(options.config, "payout", "NAME")
+    cures = {
+        "to pay": f"to pay: `{command}` prints the list; once the money is sent, `{command} --paid`",
+        "broken off": f"broken off, or still running: `{command}` goes on",
+        "half undone": f"half undone: `{command} --undo` goes on",
+    }
+    states = {each.state for each in found}
+    print_table("payouts", ("payout", "begun", "followers", "points", "min", "state"), rows)
+    for state, cure in cures.items():
+        if state in states:
+            print(cure)
+    return 0
+
+
+def _state(payout: Payout) -> str:
+    since = payout.undone_at or payout.paid_at
+    return f"{payout.state} {utc_minute(since)}" if since else payout.state
+
+
+def _for_programs(payout: Payout) -> dict[str, Any]:
+    times = {
+        name: to_date(getattr(payout, name)) for name in ("begun_at", "complete_at", "paid_at", "undone_at")
+    }
+    return {
+        "payout": payout.name,
+        "state": payout.state,
+        **times,
+        "followers": payout.followers,
+        "points": payout.points,
+        "min": payout.least,
+        "members": bool(payout.members),
+    }

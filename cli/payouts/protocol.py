@@ -1,0 +1,96 @@
+"""Sends the REWARD commands for payouts, and decodes their replies. All of these commands are idempotent."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import msgspec
+
+from remote.cluster import ClusterClient, ClusterError, OldRulesError, UnavailableError
+from remote.link import fields
+
+RETRY_S = 30.0  # for each command
+
+Claim = tuple[str, int]  # follower, points
+Progress = Callable[[int, int], None]  # so many followers are done, of how many
+
+
+def quiet(_done: int, _total: int) -> None:
+    """No progress is shown."""
+
+
+class Payout(msgspec.Struct):
+    """What the ledger tells of a payout; times in ms. It knows little of those that older releases began."""
+
+    name: str
+    least: int = msgspec.field(name="min")
+    members: int
+    run: str  # which run has begun it
+    done: int
+    total: int
+    begun_at: int | None
+    complete_at: int | None
+    paid_at: int | None
+    undone_at: int | None
+    undone: int | None  # None: nobody has begun to undo it
+    followers: int | None
+    points: int | None
+    applied_index: int | None  # None: an older release began it
+
+    @property
+    def state(self) -> str:
+        """As `payouts` names it."""
+        if self.undone is not None:
+            return "undone" if self.undone_at else "half undone"
+        if self.paid_at is not None:
+            return "paid"
+        if self.complete_at is None and (self.applied_index is not None or self.done < self.total):
+            return "broken off"
+        return "to pay" if self.complete_at else "complete"
+
+
+def list_payouts(cluster: ClusterClient, *name: str) -> list[Payout]:
+    """Return all payouts, newest first, or only the payout with this name. Raises ClusterError."""
+    return [as_payout(each) for each in cluster.ask("REWARD", "PAYOUTS", *name)]
+
+
+def all_claims(cluster: ClusterClient, command: str, *arguments: str, progress: Progress) -> list[Claim]:
+    """Run REWARD PAYOUT, DUE or UNDO for all followers, and return the claims. Raises ClusterError."""
+    return [
+        claim
+        for _, batch in claim_batches(cluster, command, *arguments, progress=progress)
+        for claim in batch
+    ]
+
+
+def claim_batches(
+    cluster: ClusterClient, command: str, name: str, *more: str, progress: Progress
+) -> Iterator[tuple[int, list[Claim]]]:
+    """Like all_claims, but yield each batch with the position of its first follower."""
+    done, total = 0, 1
+    while done < total:
+        begin, answer = done, cluster.ask("REWARD", command, name, str(done), *more)
+        try:
+            done, total, claims = msgspec.convert(answer, tuple[int, int, list[Claim]])
+        except msgspec.ValidationError as problem:
+            raise ClusterError(f"no answer to REWARD {command}: {str(answer)[:100]!r}") from problem
+        progress(done, total)
+        yield begin, claims
+
+
+def as_payout(answer: Any) -> Payout:
+    """Decode a node's description of a payout. Raises ClusterError."""
+    try:
+        return msgspec.convert(fields(answer), Payout)
+    except msgspec.ValidationError as problem:
+        raise ClusterError(f"no description of a payout: {str(answer)[:100]!r}") from problem
+
+
+def with_advice(error: ClusterError) -> str:
+    """Return the error's message, and advise running the command again if that can help."""
+    if isinstance(error, UnavailableError):
+        return f"{error}. Run it again: it resumes where it stopped"
+    if isinstance(error, OldRulesError):
+        return f"{error}, then run this again"
+    return str(error)

@@ -1,0 +1,108 @@
+"""`super-node rewards`: who earned what, from the days that the cluster has written to MongoDB."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import re
+import sys
+from datetime import UTC, datetime, timedelta
+
+from cli.options import add_config, add_csv, add_json, add_no_members, add_xlsx
+from cli.output import ended_by_sigterm, failed, print_json, print_table, progress_bar
+from cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
+from database.report import DAY, Line, Records, ReportError, midnight, notes, to_csv, total
+from remote.link import client_settings
+from remote.reports import ask_cluster
+from settings import DEMO_CLUSTER, ConfigError, Settings
+
+_UNITS = {"h": timedelta(hours=1), "d": DAY, "w": 7 * DAY}
+
+
+def since(text: str) -> datetime:
+    """An argparse type: 24h, 7d, 4w or 2026-11-01 as the midnight (UTC) with which that day begins."""
+    age = re.fullmatch(r"([1-9][0-9]{0,3})([hdw])", text)
+    try:
+        if age is not None:
+            return midnight(datetime.now(UTC) - int(age[1]) * _UNITS[age[2]])
+        begin = datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC)
+    except ValueError:
+        begin = datetime.max.replace(tzinfo=UTC)
+    if begin > datetime.now(UTC):
+        raise argparse.ArgumentTypeError(
+            f"wants a past day or an age, such as 2026-11-01 or 24h, got {text!r}"
+        )
+    return begin
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """The options of `super-node rewards`."""
+    add_config(parser)
+    add_json(parser)
+    add_csv(parser)
+    add_xlsx(parser)
+    add_no_members(parser)
+    text = "24h, 7d, 4w, or a day such as 2026-11-01; whole days (UTC) are counted. Default: 24h"
+    parser.add_argument("--since", type=since, default="24h", metavar="TIME", help=text)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Prints a line for each follower; 0, or 1 when MongoDB cannot say. Raises ConfigError."""
+    settings, begin = client_settings(options.config), options.since
+    cluster_name, cluster_id = _which_cluster(settings)
+    database = settings.database
+    if cluster_name == DEMO_CLUSTER != settings.cluster.name:
+        database = database.of_demo()
+        print(f"rewards: the demo runs on these ports: reading its database {database.name}", file=sys.stderr)
+    records = Records(database, cluster_name, lambda: cluster_id)
+    try:
+        if options.xlsx is not None:
+            check_target(options.xlsx, "rewards")
+        with ended_by_sigterm(), progress_bar() as (stage, advance):
+            stage("reading MongoDB", None)
+            until, lines = records.written_until(), []
+            end = midnight(datetime.now(UTC)) + DAY
+            for line in records.lines(begin, end, members=not options.no_members):
+                lines.append(line)
+                advance(1)
+            together = total(lines)
+            period = "MongoDB has nothing yet"
+            if until is not None:
+                period = f"{begin:%Y-%m-%d} to {until:%Y-%m-%d %H:%M:%S} UTC"
+            if options.xlsx is not None:
+                stage(f"writing {options.xlsx}", None)
+                write_xlsx(options.xlsx, "rewards", Line._fields, lines, notes(period, together))
+    except (ReportError, SpreadsheetError) as error:
+        return failed("rewards", error)
+    finally:
+        records.close()
+    if options.json:
+        followers = [{**line._asdict(), "points": line.points} for line in lines]
+        print_json({"since": begin, "until": until, "followers": followers})
+    elif options.csv:
+        sys.stdout.writelines(to_csv(Line._fields, lines))
+    else:
+        print_table("rewards", _COLUMNS, map(_shown, lines), _shown(together), period)
+    return 0
+
+
+def _which_cluster(settings: Settings) -> tuple[str, str]:
+    """Its name and id, as a node tells them; the name of config.yaml and "" if none answers."""
+    with contextlib.suppress(ConfigError):  # no login here: MongoDB alone is enough
+        for node in ask_cluster(settings.cluster.nodes, settings.security).nodes:
+            if "cluster_name" in node.info:
+                return node.info["cluster_name"], node.info.get("cluster_id", "")
+    return settings.cluster.name, ""
+
+
+_COLUMNS = (
+    *("follower", "turns", "answered", "missed", "excused", "banned", "uptime"),
+    *("before", "points", "claimed", "balance"),
+)
+
+
+def _shown(line: Line) -> tuple[str | int, ...]:
+    uptime = "–" if line.uptime_percent is None else f"{line.uptime_percent:.2f}%"
+    turns = (line.turns, line.answered, line.missed, line.excused)
+    sums = (line.opening, line.points, line.claimed, line.closing)
+    return line.follower, *turns, str(timedelta(seconds=line.banned_s)), uptime, *sums

@@ -1,0 +1,1 @@
+"""The command `cli`, a shell like redis-cli."""

@@ -1,0 +1,202 @@
+"""`super-node cli WORDS…`: sends commands to the cluster, logged in as config.yaml says.
+
+Without words it reads lines: from a prompt, or from standard input, where the first error ends it. A command
+goes to another node only after CLUSTERDOWN, which says that it was not executed.
+"""
+
+from __future__ import annotations
+
+import argparse
+import io
+import os
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import closing, suppress
+from importlib import import_module
+from typing import Any
+
+from cli.options import add_config, add_json, command_line
+from cli.output import failed
+from cli.shell.session import Session
+from cli.shell.text import for_eyes, for_programs, harmless, in_one_line, words_of
+from remote.link import LinkLost, client_settings
+from runtime.program import PROGRAM
+from settings import ConfigError, Member, SecuritySettings
+
+_OWN_OPTIONS = ("--json", "--node", "--config")
+
+
+class CliError(Exception):
+    """No further command can be sent; the text says why, and what became of the last one."""
+
+
+class Client:
+    """Talks to the first of these nodes that answers, and stays with it: a transaction, a login or a
+    subscription belongs to its connection. status: what to type if none answers."""
+
+    def __init__(self, nodes: Sequence[Member], security: SecuritySettings, status: str) -> None:
+        self._untried, self._security = list(nodes), security
+        self._problems: dict[str, list[str]] = {}  # the ids of the nodes that have each
+        self._used = False
+        self.in_transaction = False
+        session = self._next_session()
+        if session is None:
+            told = (f"node {', '.join(ids)}: {problem}" for problem, ids in self._problems.items())
+            raise CliError(f"nothing was sent: {'; '.join(told)}. `{status}` says more")
+        self.session = session
+
+    def close(self) -> None:
+        """Ends the connection."""
+        self.session.close()
+
+    def _next_session(self) -> Session | None:
+        while self._untried:
+            member = self._untried.pop(0)
+            try:
+                return Session(member, self._security)
+            except LinkLost as error:
+                self._problems.setdefault(str(error), []).append(str(member.id))
+        return None
+
+    def replies(self, words: Sequence[bytes]) -> Iterator[Any]:
+        """The command's reply; after SUBSCRIBE all messages, without an end. Raises CliError."""
+        name = words[0].upper()
+        reply = self._ask(words)
+        while not self._used and isinstance(reply, Exception) and str(reply).startswith("CLUSTERDOWN"):
+            if (other := self._next_session()) is None:
+                break
+            self.close()
+            self.session = other
+            reply = self._ask(words)
+        self._used = True
+        if name in (b"EXEC", b"DISCARD", b"RESET") or (name == b"MULTI" and reply == b"OK"):
+            self.in_transaction = name == b"MULTI"
+        yield reply
+        if not isinstance(reply, list):
+            return
+        try:
+            if name in (b"UNSUBSCRIBE", b"PUNSUBSCRIBE", b"SUNSUBSCRIBE"):  # a reply for each channel
+                yield from (self.session.receive() for _ in words[2:])
+            while name in (b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE"):
+                yield self.session.next_message()
+        except LinkLost as error:
+            raise CliError(f"node {self.session.member.id}: {error}. No more messages come") from error
+
+    def _ask(self, words: Sequence[bytes]) -> Any:
+        try:
+            self.session.send(words)
+            return self.session.receive()
+        except LinkLost as error:
+            fate = "The command may or may not have been executed, and was not sent again"
+            if self.in_transaction and words[0].upper() != b"EXEC":
+                fate = "The transaction was not executed"
+            raise CliError(f"node {self.session.member.id}: {error}. {fate}") from error
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """The options of `super-node cli`."""
+    add_config(parser)
+    add_json(parser)
+    parser.add_argument(
+        "--node", type=int, metavar="N", help="ask this node; default: the first that answers"
+    )
+    parser.add_argument(
+        "words",
+        nargs=argparse.REMAINDER,
+        metavar="WORDS",
+        help="a command, such as REWARD BALANCE w-1; options stand before it. Default: read lines",
+    )
+
+
+def run(options: argparse.Namespace) -> int:
+    """Prints the replies; 0, or 1 after an error reply or without an answer. Raises ConfigError."""
+    words = [os.fsencode(word) for word in _command(options.words)]
+    settings = client_settings(options.config)
+    nodes = settings.cluster.nodes
+    if options.node is not None:
+        nodes = (settings.member(options.node, str(options.config)),)
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(errors="backslashreplace")  # for a terminal that knows no UTF-8
+    try:
+        with closing(Client(nodes, settings.security, command_line(options.config, "status"))) as client:
+            if not words and sys.stdin.isatty():
+                return _prompt(client, options.json)
+            if not words:
+                _script(client, options.json)
+            elif not _say(client, words, options.json):
+                return 1
+            if client.in_transaction:
+                raise CliError("MULTI without EXEC executes nothing: give all its lines on standard input")
+    except CliError as error:
+        return failed("cli", harmless(str(error)))
+    return 0
+
+
+def _command(words: list[str]) -> list[str]:
+    """The words to send. Raises ConfigError for what argparse would take for an option before them, also cut
+    short: the command would reach another cluster or node than was meant, and with more words."""
+    if words[:1] == ["--"]:
+        return words[1:]
+    for word in words:
+        name = word.partition("=")[0]
+        if len(name) > 2 and any(option.startswith(name) for option in _OWN_OPTIONS):
+            ways = f"Write the option before it, or `{PROGRAM} cli -- WORDS…` to send it as a word"
+            raise ConfigError(name, f"stands behind the command, so nothing was sent. {ways}", "cli")
+    return words
+
+
+def _say(client: Client, words: Sequence[bytes], as_json: bool) -> bool:
+    """Prints the replies to a command; whether there was no error among them. Raises CliError."""
+    good, messages = True, words[0].upper().endswith(b"SUBSCRIBE")
+    for reply in client.replies(words):
+        good = good and not any(
+            isinstance(x, Exception) for x in (reply if isinstance(reply, list) else [reply])
+        )
+        show = for_programs if as_json else in_one_line if messages else for_eyes
+        print(
+            show(reply),
+            file=sys.stderr if isinstance(reply, Exception) and not as_json else sys.stdout,
+            flush=True,
+        )
+    return good
+
+
+def _script(client: Client, as_json: bool) -> None:
+    """Runs the lines of standard input until one fails: the next may rely on it. Raises CliError."""
+    for number, read in enumerate(sys.stdin.buffer, 1):
+        line = read.removeprefix(b"\xef\xbb\xbf").strip()
+        try:
+            words = [] if line.startswith(b"#") else words_of(line)
+        except ValueError as error:
+            raise CliError(f"line {number}: {error}. Neither it nor any later one was sent") from None
+        try:
+            good = not words or _say(client, words, as_json)
+        except CliError as error:
+            raise CliError(f"line {number}: {error}. No later line was sent") from error
+        if not good:
+            raise CliError(f"line {number} has failed. No later line was sent")
+
+
+def _prompt(client: Client, as_json: bool) -> int:
+    """Runs what is typed until Ctrl-D, `quit` or `exit`. Raises CliError."""
+    with suppress(ImportError):
+        import_module("readline")  # input() then lets people edit, and recall lines; none is saved
+    while True:
+        prompt = f"node {client.session.member.id}{' (MULTI)' if client.in_transaction else ''}> "
+        try:
+            words = words_of(os.fsencode(input(prompt if sys.stdout.isatty() else "")))
+        except EOFError:
+            print(file=sys.stderr)
+            return 0
+        except ValueError as error:
+            failed("cli", error)
+            continue
+        match [word.lower() for word in words]:
+            case [b"quit" | b"exit"]:
+                return 0
+            case [b"help" | b"?"]:
+                print(
+                    "REWARD HELP, FOLLOWER HELP, RAFT HELP and ACL HELP list their commands; quit ends this."
+                )
+            case [_, *_]:
+                _say(client, words, as_json)

@@ -1,0 +1,135 @@
+"""The one text that a follower's owner needs: `follower-access` writes it, `follower FILE` reads it.
+
+Lines of `key: value`, comments behind #, and at the end the cluster's CA as PEM. OpenSSL skips all that
+stands before a certificate, so the same file is the CA's file for curl and redis-py. Nothing is indented and
+each node has a line of its own, so that it can be pasted into a mail.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+import unicodedata
+from collections.abc import Iterator
+from pathlib import Path
+
+import msgspec
+
+from remote.link import Address, addresses
+from security.pem import kept_in_memory
+from settings import ConfigError, SecuritySettings, decode_text
+from settings.keys import LoginSettings, TlsSettings
+
+_KEYS = ("follower", "user", "secret", "connect", "version")
+_LINE = re.compile(rf"({'|'.join(_KEYS)}|page|fingerprint|tls)\s*:\s*(.*)", re.IGNORECASE)
+_NOTE = re.compile(r"\s#.*")
+_QUOTES = "\"'`\u201c\u201d\u201e\u2018\u2019"
+_WORD = re.compile(r"[!-~]+")
+_MOST_BYTES = 1 << 20
+
+
+class Access(msgspec.Struct, frozen=True):
+    """connect: HOST:PORT of each node. fingerprint: SHA-256 of the certificate that the page shows. ca: PEM.
+    Both are empty without TLS."""
+
+    cluster: str
+    follower: str
+    user: str
+    secret: str
+    connect: list[str]
+    version: str
+    page: str
+    fingerprint: str
+    ca: str
+
+
+def file_name(user: str) -> str:
+    """What the user's file is called."""
+    return f"{user}.access"
+
+
+def to_text(access: Access) -> str:
+    """The file's content."""
+    file = ("./" if access.user.startswith("-") else "") + file_name(access.user)
+    browser = [
+        "# The browser will warn that it does not know who made the page's certificate. Look at the",
+        "# certificate: if its SHA-256 fingerprint is the one below, go on, for this page alone.",
+        "# Do not import the CA into a browser: its holder could pose as any site to you.",
+        f"fingerprint: {access.fingerprint}",
+    ]
+    lines = [
+        f"# Access for the follower {access.follower} to the cluster {access.cluster}. Keep it secret.",
+        f"# Save all of this text as {file}, and type:",
+        f"#   super-node follower {file}",
+        f"follower: {access.follower}",
+        f"user: {access.user}",
+        f"secret: {access.secret}",
+        *(f"connect: {node}" for node in access.connect),
+        f"version: {access.version}",
+        "# Your turns and points; log in there with the user and the secret above.",
+        f"page: {access.page}",
+        *(browser if access.ca else ["tls: no"]),
+    ]
+    return "\n".join([*lines, access.ca])
+
+
+def read(path: Path) -> tuple[str, str, list[Address], SecuritySettings]:
+    """The follower's name and version, the nodes, and how to log in there. It reads the file once, which may
+    be a pipe. Raises ConfigError."""
+    try:
+        with path.open("rb") as file:
+            lines = _clean_lines(decode_text(file.read(_MOST_BYTES)))
+    except OSError as error:
+        raise _wrong(path, f"cannot be read: {error.strerror}") from None
+    found: dict[str, str] = {}
+    nodes: list[Address] = []
+    for where, key, value in _values(path, lines):
+        if key == "connect":
+            try:
+                nodes += addresses(value.rstrip(","))
+            except argparse.ArgumentTypeError as error:
+                raise _wrong(path, f"{where} {error}") from None
+        elif key in _KEYS and _WORD.fullmatch(value) is None:
+            raise _wrong(path, f"{where} wants one word of ASCII: save the text as you were sent it")
+        elif key in _KEYS and found.get(key, value) != value:
+            raise _wrong(path, f"{where} differs from a line above: save each follower's text by itself")
+        found[key] = value
+    for key in _KEYS:
+        if key not in found:
+            raise _wrong(path, f"lacks the line `{key}: …`: save all of the text that you were sent")
+    tls = found.get("tls", "").lower() != "no"  # a text that was cut short must not send the secret openly
+    try:
+        ca = str(kept_in_memory(path, "\n".join(lines).encode())) if tls else None
+    except OSError:
+        problem = "the CA, from -----BEGIN CERTIFICATE----- to its END, is missing or damaged"
+        raise _wrong(path, f"{problem}: save all of the text as you were sent it") from None
+    login = LoginSettings(user=found["user"], secret=found["secret"])
+    security = SecuritySettings(tls=TlsSettings(ca=ca), client_tls=tls, login=login)
+    return found["follower"], found["version"], list(dict.fromkeys(nodes)), security
+
+
+def _clean_lines(text: str) -> list[str]:
+    """Without what mail adds: the marks of a quotation, invisible characters, spaces of other encodings."""
+    visible = "".join(each for each in text if unicodedata.category(each) != "Cf").replace("\ufffd", " ")
+    return [re.sub(r"^[\s>]+", "", line).rstrip() for line in visible.splitlines()]
+
+
+def _values(path: Path, lines: list[str]) -> Iterator[tuple[str, str, str]]:
+    """Of each line with a value: its name for errors, its key, its value. Raises ConfigError."""
+    key = ""
+    for number, line in enumerate(lines, 1):
+        if match := _LINE.fullmatch(line):
+            key, value = match[1].lower(), _NOTE.sub("", match[2]).rstrip()
+            if value and value[0] in _QUOTES and value[-1] in _QUOTES:
+                value = value[1:-1]
+            if value:
+                yield f"line {number}: `{key}:`", key, value
+        elif key in _KEYS and line and not line.startswith(("#", "-----BEGIN")):
+            problem = f"has no key: if `{key}:` above it was wrapped, join the two; else write # before it"
+            raise _wrong(path, f"line {number}: {problem}")
+        elif line:
+            key = ""
+
+
+def _wrong(path: Path, problem: str) -> ConfigError:
+    return ConfigError("", problem, str(path))

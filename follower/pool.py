@@ -1,0 +1,254 @@
+"""`super-node follower`: the reference follower. The demo runs a dozen of them with the same code.
+
+What a follower does, through any node of the cluster:
+
+1. It sends JOIN. The answer, OK 17 54000, is its next turn: interval 17, which opens in 54,000 ms.
+2. It sleeps until then and answers the interval with REPORT, whose answer is the next turn again.
+3. When it is banned, it sends JOIN again after the ban; when an answer is another than expected, at once.
+4. When its node is lost, silent or without a leader, it sends the same again through the next one: JOIN and
+   REPORT may be repeated, and count once.
+5. When its machine has slept, it sends JOIN at once: its turn may be open now, or over.
+"""
+
+from __future__ import annotations
+
+import itertools
+import logging
+import re
+import threading
+import time
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from remote.link import OPEN, TRY_AGAIN, Address, Link, LinkLost, error_text, login_options
+from settings import ConfigError, SecuritySettings
+
+ANSWER_S = 3.0  # a node that takes longer for an answer is left
+LATE_S = 0.05  # after an interval should be open, its followers begin to answer: it opens a little late
+AGAIN_S = 0.5  # after a turn that it does not answer, a follower asks for its next one this often
+PAUSE_S = 0.2  # before the next node is tried
+LEAVE_S = 3.0  # how long LEAVE is tried
+LISTEN_S = 0.25  # how soon a pool notices that it is to stop, or that the machine has slept
+SLEPT_S = 1.0  # the least sleep of a machine that counts
+MOST_LOGGED = 100  # a larger pool does not log what each turn has brought
+
+Command = list[str]
+log = logging.getLogger(__name__)
+
+_WRONG_SECRET = "invalid username-password"  # redis-py cuts the code WRONGPASS off
+_NEXT_TURN = re.compile(r"OK ([0-9]{1,18}) ([0-9]{1,12})")
+
+
+class NodeUnfitError(Exception):
+    """This node cannot be used at the moment; the text says why."""
+
+
+class Follower:
+    """One follower: what it sends, and what it learns from the answers. Belongs to its pool's thread."""
+
+    def __init__(self, name: str, version: str = "1.0", address: str = "") -> None:
+        self.name = name
+        self.joined = False
+        self.refused = False  # for good: it has the wrong version, for instance
+        self.turn: int | None = None  # its next one; None: it has to ask
+        self.wakes_at = 0.0  # time.monotonic(): when it has something to say
+        self._join = ["FOLLOWER", "JOIN", name, version, *([address] if address else [])]
+
+    def commands(self) -> list[Command]:
+        """What it says now."""
+        if self.turn is None:
+            return [self._join]
+        commands = self.answers(self.turn)
+        if not commands:
+            self._ask_in(AGAIN_S)
+        return commands
+
+    def answers(self, interval: int) -> list[Command]:
+        """What it sends in its turn."""
+        return [self.report(interval)]
+
+    def report(self, interval: int) -> Command:
+        """The answer to an interval. Its last word is for the record: what the follower has done."""
+        return ["FOLLOWER", "REPORT", self.name, str(interval), f"{self.name} at interval {interval}"]
+
+    def receive(self, command: Command, answer: Any) -> bool:
+        """Takes the answer to JOIN or REPORT. False: the command has to be sent again."""
+        error = error_text(answer)
+        if error is None:
+            if not self.joined:
+                log.info("%s: joined", self.name)
+            self.joined = True
+            told = _NEXT_TURN.fullmatch(str(answer))
+            if told is None:
+                raise NodeUnfitError(f"answered {str(answer)[:100]!r} to {command[1]}")
+            self.turn, self.wakes_at = int(told[1]), time.monotonic() + int(told[2]) / 1000 + LATE_S
+        elif error.startswith(TRY_AGAIN):
+            return False
+        elif error.startswith("BANNED"):
+            left_s = ban_seconds(error)
+            self.joined = False
+            self._ask_in(left_s)
+            log.warning("%s: banned, joins again in %g s", self.name, left_s)
+        elif command[1] == "JOIN":
+            self.refused = True
+            log.error("%s: not admitted: %s", self.name, error)
+        else:
+            self._ask_in(LATE_S)
+            log.warning("%s: interval %s: %s", self.name, command[3], error)
+        return True
+
+    def forget_turn(self) -> None:
+        """It was away: its turn, or its ban, may be over."""
+        self._ask_in(0.0)
+
+    def _ask_in(self, seconds: float) -> None:
+        self.turn, self.wakes_at = None, time.monotonic() + seconds
+
+
+def ban_seconds(error: str) -> float:
+    """The time left in a BANNED error: its first number. A server may say anything: at most a year."""
+    found = re.search(r"[0-9]+", error)
+    return min(float(found[0]), 365 * 86400.0) if found else 5.0
+
+
+class FollowerPool:
+    """Runs followers on one thread, which talks to one node at a time."""
+
+    def __init__(
+        self,
+        followers: Sequence[Follower],
+        nodes: Sequence[Address],
+        security: SecuritySettings = OPEN,
+        *,
+        leave: bool = False,
+        shut_out: str = "",
+        time_of_day: Callable[[], float] = time.time,
+    ) -> None:
+        """nodes: their client ports. security: as whom all of them log in. leave: the followers leave the
+        cluster when the pool is stopped. shut_out: what to say as it gives up, once every node refuses its
+        secret or its user's rights; "": it tries for ever. time_of_day: in seconds. Raises ConfigError."""
+        login_options(security)  # raises here, not on the thread
+        self.followers = followers
+        self._security = security
+        self._nodes = itertools.cycle(nodes)
+        self._leave = leave
+        self._shut_out = shut_out
+        self._node_count = len(set(nodes))
+        self._refused_by: set[Address] = set()  # since it last got in
+        self._stopping = threading.Event()
+        self._silent_until = 0.0  # time.monotonic()
+        self._time_of_day = time_of_day
+        self._ahead_s = time_of_day() - time.monotonic()
+        self._thread = threading.Thread(target=self._run, name="followers", daemon=True)
+
+    def start(self) -> None:
+        """Starts the thread."""
+        self._thread.start()
+
+    def stop(self, *, wait: bool = True) -> None:
+        """Stops the thread and waits for its end. Any thread, also before start()."""
+        self._stopping.set()
+        if wait and self._thread.is_alive():
+            self._thread.join()
+
+    def fall_silent(self, seconds: float) -> None:
+        """Has nobody say anything for so long, as if the network was gone. Any thread."""
+        self._silent_until = time.monotonic() + seconds
+
+    @property
+    def refused(self) -> bool:
+        """Whether the cluster admits none of the followers: then the thread ends by itself."""
+        return all(follower.refused for follower in self.followers)
+
+    def _run(self) -> None:
+        told: dict[Address, str] = {}
+        while not self._stopping.is_set() and not self.refused:
+            node = next(self._nodes)
+            try:
+                with Link(node, ANSWER_S, self._security) as link:
+                    self._serve(link)
+            except (LinkLost, NodeUnfitError, ConfigError) as reason:  # ConfigError: a file is away
+                text, cause = str(reason), error_text(reason.__cause__) or ""
+                if self._shut_out and (_WRONG_SECRET in cause or cause.startswith("NOPERM")):
+                    text = "refuses the secret" if _WRONG_SECRET in cause else text
+                    self._note_refusal(node)
+                if text != told.get(node) and not self.refused:  # not each time while the cluster is away
+                    log.warning("node %s:%d: %s; trying the next one", *node, text)
+                told[node] = text
+                self._stopping.wait(PAUSE_S)
+        if self._leave:
+            self._say_leave()
+
+    def _note_refusal(self, node: Address) -> None:
+        """One node alone may have a wrong users file."""
+        self._refused_by.add(node)
+        if len(self._refused_by) == self._node_count:
+            log.error("%s", self._shut_out)
+            self._leave = False
+            for follower in self.followers:
+                follower.refused = True
+
+    def _serve(self, link: Link) -> None:
+        """Works through this node until the pool is stopped. Raises LinkLost, NodeUnfitError."""
+        logged = self.followers if len(self.followers) <= MOST_LOGGED else []
+        if logged:
+            link.subscribe([f"rewards:{follower.name}" for follower in logged])
+            self._refused_by.clear()
+        log.info("connected to node %s:%d", *link.address)
+        while not self._stopping.is_set() and not self.refused:
+            now = time.monotonic()
+            silent = now < self._silent_until
+            if silent:
+                self._stopping.wait(self._silent_until - now)
+            if self._machine_slept() or silent:
+                for each in self.followers:
+                    each.forget_turn()
+            awake = [each for each in self.followers if each.wakes_at <= now and not each.refused]
+            self._send(link, [(follower, command) for follower in awake for command in follower.commands()])
+            wakes_at = min((each.wakes_at for each in self.followers if not each.refused), default=0.0)
+            pause_s = min(LISTEN_S, max(0.0, wakes_at - time.monotonic()))
+            if not logged:
+                self._stopping.wait(pause_s)
+            elif message := link.next_message(pause_s):
+                log.info("%s: %s", message[0].partition(":")[2], readable_outcome(message[1]))
+
+    def _machine_slept(self) -> bool:
+        """Whether it has since the last call: the time of day went on then, the monotonic clock did not."""
+        ahead_s = self._time_of_day() - time.monotonic()
+        slept = ahead_s > self._ahead_s + SLEPT_S
+        self._ahead_s = ahead_s if slept else min(ahead_s, self._ahead_s)
+        return slept
+
+    def _send(self, link: Link, commands: Sequence[tuple[Follower, Command]]) -> None:
+        """Sends the followers' commands, all at once, and gives them the answers. Raises NodeUnfitError when
+        some have to be sent again."""
+        answers = link.ask_all([command for _, command in commands]) if commands else []
+        unsettled = None
+        for (follower, command), answer in zip(commands, answers, strict=True):
+            if not follower.receive(command, answer):
+                unsettled = error_text(answer)
+        if unsettled is not None:
+            raise NodeUnfitError(unsettled)
+
+    def _say_leave(self) -> None:
+        """Takes the followers out of the cluster, through the first node that can do it."""
+        commands = [["FOLLOWER", "LEAVE", follower.name] for follower in self.followers if follower.joined]
+        deadline = time.monotonic() + LEAVE_S
+        while time.monotonic() < deadline:
+            node = next(self._nodes)
+            try:
+                with Link(node, ANSWER_S, self._security) as link:
+                    errors = [error for answer in link.ask_all(commands) if (error := error_text(answer))]
+            except (LinkLost, ConfigError) as reason:
+                errors = [str(reason)]
+            if not errors:
+                log.info("left the cluster")
+                return
+            time.sleep(PAUSE_S)
+        log.warning("could not leave the cluster: %s", errors[0])
+
+
+def readable_outcome(text: str) -> str:
+    """What the channel rewards:<follower> tells of an interval; other texts as they are."""
+    words = text.split()
+    return "interval {}: {} {}, balance {}".format(*words) if len(words) == 4 else text

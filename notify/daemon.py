@@ -1,0 +1,105 @@
+"""The main loop of the daemon: it watches the nodes and the address file, and drives the notifier."""
+
+from __future__ import annotations
+
+import sys
+import threading
+import time
+from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+
+from clients.connection import shown_address
+from notify.addresses import OPERATOR, Addresses, read_addresses
+from notify.alerts import Lasting, troubles_of
+from notify.delivery import AddressError, send
+from notify.marks import Marks
+from notify.notifier import AT_ONCE, Notifier
+from remote.cluster import connect
+from remote.reports import ClusterReport, ask_cluster
+from settings import Member, Settings
+
+POLL_S = 5.0  # how often the nodes and the address file are polled
+RETRY_S = 3.0  # longer than an election, but short: no alert is raised while a request is retried
+
+
+def serve(settings: Settings, file: AddressFile, alert_after_s: float, ending: threading.Event) -> None:
+    """Send notifications until `ending` is set. Raises ConfigError."""
+    if not file.addresses.operators:
+        _say(f"nobody is told of the cluster's troubles: that takes a row {OPERATOR} in the file")
+    with connect(settings, RETRY_S) as cluster, ThreadPoolExecutor(AT_ONCE + 1) as pool:
+        marks, lasting, look_at = Marks(cluster.ask, time.monotonic), Lasting(alert_after_s), 0.0
+        notifier = Notifier(settings.cluster.name, marks, lasting, pool, send, _say)
+        notifier.use(file.addresses)
+        ask = partial(ask_cluster, settings.cluster.nodes, settings.security)
+        looking: Future[ClusterReport] | None = pool.submit(ask)  # a silent node must not hold messages up
+        notifier.pages = _pages(settings, settings.cluster.nodes[0])
+        while not ending.is_set():
+            if looking is not None and looking.done():
+                _look(settings, looking.result(), file, notifier, lasting)
+                looking, look_at = None, time.monotonic() + min(POLL_S, alert_after_s / 2)
+            elif looking is None and time.monotonic() >= look_at:
+                looking = pool.submit(ask)
+            notifier.step()
+            notifier.pause()
+        notifier.finish()
+
+
+def _say(line: str) -> None:
+    print(time.strftime("%Y-%m-%d %H:%M:%S"), line, file=sys.stderr, flush=True)
+
+
+def _read(path: Path) -> Addresses:
+    found = read_addresses(path)
+    if found.skipped:
+        _say(f"{path}: no address in line {', '.join(map(str, found.skipped))}: skipped")
+    return found
+
+
+class AddressFile:
+    """addresses: as it last had them without a mistake. problem: its mistake now. Raises AddressError."""
+
+    def __init__(self, path: Path | None) -> None:
+        self._path = path
+        self._read = self._seen = self._stamp()
+        self.addresses = Addresses() if path is None else _read(path)
+        self.problem: str | None = None
+
+    def _stamp(self) -> tuple[int, int] | None:
+        try:
+            stat = None if self._path is None else self._path.stat()
+        except OSError:
+            return None
+        return stat and (stat.st_ctime_ns, stat.st_size)
+
+    def changed(self) -> bool:
+        """Whether it was read again. It has to be the same at two looks: else somebody is still writing."""
+        before, self._seen = self._seen, self._stamp()
+        if self._path is None or self._seen == self._read or self._seen != before:
+            return False
+        self._read = self._seen
+        try:
+            self.addresses, self.problem = _read(self._path), None
+        except AddressError as error:
+            self.problem = f"{error}. The addresses from before go on"
+        _say(self.problem or f"{self._path}: read again")
+        return self.problem is None
+
+
+def _look(
+    settings: Settings, cluster: ClusterReport, file: AddressFile, notifier: Notifier, lasting: Lasting
+) -> None:
+    if file.changed():
+        notifier.use(file.addresses)
+    found = [*troubles_of(cluster, lasting.troubles, time.time()), *notifier.failing()]
+    if file.problem:
+        found.append(f"The file of notify is wrong: {file.problem}")
+    if notifier.problem and cluster.healthy:
+        found.append(f"No owner is told anything: {notifier.problem}")
+    lasting.see(found, time.monotonic())
+    notifier.pages = _pages(settings, min(cluster.nodes, key=lambda each: each.problem is not None).member)
+
+
+def _pages(settings: Settings, node: Member) -> str:
+    """Where followers' pages are on this node."""
+    return f"http{'s' * settings.security.client_tls}://{shown_address((node.host, node.http_port))}/f/"

@@ -1,0 +1,150 @@
+"""What `super-node notify` remembers in the cluster, and the lease by which one run at a time may send.
+
+    mark           value
+    place          each notice up to this one is sent, but to the addresses that have a mark `waits`
+    waits KEY      the notices after this one are not sent to that address yet
+    troubles KEY   JSON: the troubles that this operator was told of, and not of their end
+    daily KEY      JSON: when the last summary was made, and the sums of the followers in it
+
+KEY is a hash of the address.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import secrets
+from collections.abc import Callable, Iterator
+from itertools import chain, islice
+from typing import Any, TypeVar
+
+import msgspec
+
+from remote.cluster import ClusterError
+
+LEASE_S = 15
+NO_NOTICE = str(2**62)  # NOTICE LIST has none after it
+_RENEWED_S = 3
+_BYTES_AT_ONCE = 32 << 10
+_Answer = TypeVar("_Answer")
+
+
+class LeaseLost(Exception):
+    """Another run sends."""
+
+
+def key_of(address: str) -> str:
+    """An address in the name of a mark."""
+    return hashlib.sha256(address.encode()).hexdigest()[:24]
+
+
+class Marks:
+    """ask: ClusterClient.ask. clock: monotonic seconds. stands_by: at the last try another run had the lease.
+
+    Whatever asks the cluster renews the lease first, and raises ClusterError or LeaseLost."""
+
+    def __init__(self, ask: Callable[..., Any], clock: Callable[[], float]) -> None:
+        self._ask, self._clock = ask, clock
+        self._run = secrets.token_hex(8)
+        self._turn = 0  # of the lease under which the values were read
+        self._renewed_at = -float("inf")
+        self.stands_by = False
+        self._cut_off = False  # it stood by, and then got no answer
+        self.values: dict[str, str] = {}
+        self._unsaved: dict[str, str] = {}  # in the order in which they must reach the cluster
+
+    @property
+    def may_send(self) -> bool:
+        """Whether no other run can take over for some seconds."""
+        return bool(self._turn) and self._clock() - self._renewed_at < LEASE_S / 2
+
+    def hold(self) -> bool:
+        """Take or renew the lease. True: the values were read anew."""
+        now = self._clock()
+        if now - self._renewed_at < _RENEWED_S:
+            if self.stands_by:
+                raise LeaseLost
+            if self._turn:
+                return False
+        if self._cut_off:
+            # The other run could not renew either, and may have told the operator of that: it goes first.
+            self._ask("NOTICE", "LIST", NO_NOTICE)
+            self._cut_off, self._renewed_at = False, self._clock() + LEASE_S / 2
+            raise LeaseLost
+        self._cut_off = self.stands_by
+        turn = self._ask("NOTICE", "LEASE", self._run, str(LEASE_S * 1000))
+        self._renewed_at, self.stands_by, self._cut_off = now, False, False
+        if not turn or self._turn not in (0, turn):
+            self._lose()
+        if self._turn:
+            return False
+        self._turn = turn
+        try:
+            self.values = dict(self.pages(tuple[str, str], "MARKS")) | self._unsaved
+        except ClusterError:
+            self._turn = 0
+            raise
+        return True
+
+    def _lose(self) -> None:
+        self._turn, self.stands_by, self.values, self._unsaved = 0, True, {}, {}
+        raise LeaseLost
+
+    def read(self, kind: type[_Answer], *words: str) -> _Answer:
+        """The answer to NOTICE words."""
+        self.hold()
+        return converted(self._ask("NOTICE", *words), kind)
+
+    def pages(self, row: type[_Answer], command: str, *more: str) -> Iterator[_Answer]:
+        """All rows of NOTICE MARKS or FOLLOWERS."""
+        return pages(self.read, row, command, *more)
+
+    def put(self, name: str, value: str) -> None:
+        """The cluster gets it with the next save. "": delete it."""
+        if self.values.get(name, "") != value:
+            self._unsaved.pop(name, None)
+            self.values[name] = self._unsaved[name] = value
+            if not value:
+                del self.values[name]
+
+    def named(self, kind: str) -> dict[str, str]:
+        """The values of one kind, by KEY."""
+        names = (name.partition(" ") for name in self.values)
+        return {key: self.values[f"{kind} {key}"] for its, _, key in names if its == kind}
+
+    def save(self) -> None:
+        """Have the cluster keep what was put."""
+        while self._unsaved:
+            size = count = 0
+            for name, value in self._unsaved.items():
+                size, count = size + len(name) + len(value), count + 1
+                if size > _BYTES_AT_ONCE:
+                    break
+            some = list(islice(self._unsaved.items(), count))
+            if not self.read(int, "MARK", str(self._turn), *chain(*some)):
+                self._lose()
+            for name, _ in some:
+                del self._unsaved[name]
+
+    def release(self) -> None:
+        """Save, and let another run take over at once."""
+        if self._turn:
+            self.save()
+            self._ask("NOTICE", "LEASE", self._run, "0")
+
+
+def converted(answer: Any, kind: type[_Answer]) -> _Answer:
+    """Raises ClusterError, which shows nothing of the answer."""
+    try:
+        return msgspec.convert(answer, kind)
+    except msgspec.ValidationError:
+        raise ClusterError("a node answers NOTICE in another way than this release knows") from None
+
+
+def pages(read: Callable[..., Any], row: type[_Answer], command: str, *more: str) -> Iterator[_Answer]:
+    """All rows of a command with a cursor. read: as Marks.read."""
+    cursor = 0
+    while True:
+        cursor, rows = read(tuple[int, list[Any]], command, str(cursor), *more)
+        yield from (converted(each, row) for each in rows)
+        if not cursor:
+            return

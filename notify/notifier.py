@@ -1,0 +1,373 @@
+"""Chooses the messages for each address, and when to send them. One thread calls `step`; a pool sends.
+
+Each address has a queue of its own, and at most one message on its way. What waits can be read from the
+cluster again at any time: notify/marks.py. A message is noted there after it was sent.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import islice
+from typing import NamedTuple
+
+import msgspec
+
+from ledger.notices import MOST_NOTICES, OF_FOLLOWER, OF_PAYOUT
+from ledger.outbox import DAY_MS
+from notify import messages as texts
+from notify.addresses import Addresses, Row
+from notify.alerts import Lasting, name_of
+from notify.delivery import AddressError, Message
+from notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
+from notify.messages import Event, Standing, Sums
+from remote.cluster import ClusterError
+from runtime.formatting import counted
+from runtime.program import PROGRAM
+
+AT_ONCE = 16  # messages on their way; half of them may be to addresses that have failed
+READ_S = 1.0
+GATHER_S = 2.0  # events that follow each other within this time make one message
+FIRST_RETRY_S, LAST_RETRY_S = 5.0, 900.0
+REREAD_S = 60.0  # while an address fails: it may have been taken back
+MOST_FAILING = 20  # addresses that the operator is told of
+
+Send = Callable[[str, str | None, Message], None]  # notify_sending.send
+
+
+class _Summary(msgspec.Struct, array_like=True):
+    """The value of a mark `daily`."""
+
+    at: int
+    sums: dict[str, Sums]
+
+
+@dataclass
+class _Queue:
+    """What waits for one address. whose: for the log. day: its followers, while a summary is due."""
+
+    whose: str
+    ready_at: float
+    events: list[Event] = field(default_factory=list)
+    day: list[Standing] = field(default_factory=list)
+
+
+class _Failure(NamedTuple):
+    why: str
+    pause_s: float
+    again_at: float
+
+
+class _Sending(NamedTuple):
+    """done: notes that the message has arrived."""
+
+    whose: str
+    title: str
+    future: Future[None]
+    done: Callable[[], None]
+
+
+class Notifier:
+    """lasting: what operators are to know. pages: see notify_texts.of_events. problem: why the
+    notices cannot be read. clock: monotonic seconds; wall: time.time."""
+
+    def __init__(
+        self,
+        cluster_name: str,
+        marks: Marks,
+        lasting: Lasting,
+        pool: Executor,
+        send: Send,
+        say: Callable[[str], None],
+        clock: Callable[[], float] = time.monotonic,
+        wall: Callable[[], float] = time.time,
+    ) -> None:
+        self._name, self._marks, self._pool, self._send = cluster_name, marks, pool, send
+        self._say, self._clock, self._wall = say, clock, wall
+        self.addresses = Addresses()
+        self._lasting = lasting
+        self.pages = ""
+        self.problem: str | None = None
+        self._state = ""  # as the log last told it
+        self._queues: dict[str, _Queue] = {}  # these three by address
+        self._failures: dict[str, _Failure] = {}
+        self._sending: dict[str, _Sending] = {}
+        self._read_at = self._reread_at = -float("inf")
+        self._reread = True  # the queues are to be filled anew
+        self._day_at = 0  # when the summaries in the queues were read, ms since the epoch
+        self._unused: set[Row] = set()  # rows that fit no follower, as the log last told them
+        self._lost_at = -float("inf")  # when the cluster last dropped what waited for an owner
+
+    def use(self, addresses: Addresses) -> None:
+        """These count from now on. What has failed may be mended: it is tried at once."""
+        self.addresses, self._reread, self._day_at = addresses, True, 0
+        self._failures = {address: each._replace(again_at=0) for address, each in self._failures.items()}
+
+    def failing(self) -> Iterator[str]:
+        """Troubles: owners' addresses that take no messages."""
+        if self._clock() < self._lost_at + DAY_MS / 1000:
+            why = f"while their addresses failed, {MOST_NOTICES:,} newer notices came. The log has more"
+            yield f"Messages to owners were lost within the last day: {why}"
+        owners = (
+            each for each in self._failures if each in self._queues and each not in self.addresses.operators
+        )
+        for address in islice(owners, MOST_FAILING):
+            cure = f"They are tried for a day. `{PROGRAM} notify FILE --test NAME` tries each address"
+            yield f"Messages wait for {self._queues[address].whose}: {self._failures[address].why}. {cure}"
+
+    def step(self) -> None:
+        """Note what has arrived, read what is new, and begin to send what is due."""
+        self._collect()
+        try:
+            self._read()
+            self.problem, state = None, "this notify sends"
+        except LeaseLost:
+            self.problem, state = None, "another notify sends: this one stands by"
+            self._queues, self._failures = {}, {}
+        except ClusterError as error:
+            self.problem = str(error)
+            self._reread, state = True, f"no notices can be read: {self.problem}"
+        if name_of(state) != name_of(self._state):
+            self._say(state)
+        self._state = state
+        # Without a quorum no run can take the lease, but notify must still report the lost quorum.
+        if self._marks.may_send or (self.problem and not self._marks.stands_by):
+            self._tell_troubles()
+        if not self.problem:
+            self._tell_owners()
+
+    def pause(self) -> None:
+        """Until a message has arrived, or it is time to read again."""
+        if self._sending:
+            wait([each.future for each in self._sending.values()], READ_S, FIRST_COMPLETED)
+        else:
+            time.sleep(READ_S)
+
+    def finish(self) -> None:
+        """Note the messages that are on their way, and hand over."""
+        with suppress(LeaseLost, ClusterError):
+            while self._sending:
+                self.pause()
+                self._collect()
+                self._marks.hold()
+            self._marks.release()
+
+    # --- reading
+
+    def _read(self) -> None:
+        marks, now = self._marks, self._clock()
+        if marks.hold():
+            self._reread, self._day_at = True, 0
+        marks.save()
+        reread = self._reread or (bool(self._failures) and now >= self._reread_at + REREAD_S)
+        if reread or now >= self._read_at + READ_S:
+            self._read_at = now
+            self._read_notices(reread=reread)
+            if reread:
+                self._reread, self._reread_at = False, now
+                if any(each.day for each in self._queues.values()):
+                    self._day_at = 0
+            if (now_ms := self._now_ms()) // DAY_MS != self._day_at // DAY_MS:
+                self._read_day(now_ms // DAY_MS)
+                self._day_at = now_ms
+            marks.save()
+
+    def _now_ms(self) -> int:
+        return int(self._wall() * 1000)
+
+    def _read_notices(self, *, reread: bool) -> None:
+        marks = self._marks
+        if "place" not in marks.values:  # the first run ever: what has happened before is old
+            marks.put("place", str(marks.read(tuple[int, list[Event]], "LIST", NO_NOTICE)[0]))
+        place = after = int(marks.values["place"])
+        if reread:
+            after = min([place, *map(int, marks.named("waits").values())])
+        found, newest = self._events_after(after, place)
+        if reread:
+            for address, queue in self._queues.items():
+                queue.events = []
+                found.setdefault(address, [])
+            for key in marks.named("waits").keys() - map(key_of, filter(found.get, found)):
+                marks.put(f"waits {key}", "")
+        for address, events in found.items():
+            if events:
+                self._queue(address, events[0].about).events += events
+                if (name := f"waits {key_of(address)}") not in marks.values:
+                    marks.put(name, str(place))
+        marks.put("place", str(newest))  # last: until then the addresses without a mark wait too
+        for address in [*self._queues] if reread else ():
+            self._drop_if_empty(address)
+
+    def _events_after(self, after: int, place: int) -> tuple[dict[str, list[Event]], int]:
+        """By address, what it has not got; and the last notice that was read."""
+        found: dict[str, list[Event]] = {}
+        while True:
+            newest, page = self._marks.read(tuple[int, list[Event]], "LIST", str(after))
+            if page and (last_lost := page[0].serial - 1) > after:
+                if last_lost > place:
+                    self._say(f"{counted(last_lost - max(after, place), 'notice')} went unread")
+                self._give_up_waiting(min(last_lost, place))
+                for address in self.addresses.operators:
+                    if (lost := last_lost - max(after, self._got(address, place))) > 0:
+                        found.setdefault(address, []).append(
+                            Event(last_lost, self._now_ms(), texts.DROPPED, "", lost)
+                        )
+            for notice in page:
+                for address, event in self._addressed(notice):
+                    if event.serial > self._got(address, place):
+                        found.setdefault(address, []).append(event)
+            if not page or (after := page[-1].serial) >= newest:
+                return found, newest
+
+    def _give_up_waiting(self, last_lost: int) -> None:
+        """The cluster has dropped the notices up to this one, for which owners' addresses may still wait."""
+        waiting = {key for key, got in self._marks.named("waits").items() if int(got) < last_lost}
+        if owners := waiting - set(map(key_of, self.addresses.operators)):
+            self._say(f"the cluster has dropped notices that waited for {counted(len(owners), 'owner')}")
+            self._lost_at = self._clock()
+            for key in owners:
+                self._marks.put(f"waits {key}", str(last_lost))
+
+    def _got(self, address: str, place: int) -> int:
+        """The last notice that is sent there."""
+        return int(self._marks.values.get(f"waits {key_of(address)}", place))
+
+    def _addressed(self, notice: Event) -> Iterator[tuple[str, Event]]:
+        if notice.kind in OF_FOLLOWER:
+            yield from ((address, notice) for address in self.addresses.of(notice.about, notice.address))
+        elif notice.kind in OF_PAYOUT:
+            for each in self._marks.pages(Standing, "FOLLOWERS", notice.about):
+                for address in self.addresses.of(each.name, each.address) if each.claimed else ():
+                    yield address, notice._replace(about=each.name, number=each.claimed, text=notice.about)
+        else:
+            yield from ((address, notice) for address in self.addresses.operators)
+
+    def _read_day(self, today: int) -> None:
+        """Queue a summary for each address that wants one, and has got none today."""
+        wanted: dict[str, list[Standing]] = {}
+        unused = set(self.addresses.rows)
+        for each in self._marks.pages(Standing, "FOLLOWERS"):
+            unused.difference_update(self.addresses.rows_of(each.name))
+            for address, daily in self.addresses.of(each.name, each.address, bool(each.daily)).items():
+                if daily:
+                    wanted.setdefault(address, []).append(each)
+        if unused - self._unused:
+            lines = ", ".join(map(str, sorted(row.line for row in unused)[:MOST_FAILING]))
+            self._say(f"no follower fits line {lines} of the file")
+        self._unused = unused
+        for key, last in self._marks.named("daily").items():
+            if _summary(last).at // DAY_MS < today - 30:  # nobody wants it any more
+                self._marks.put(f"daily {key}", "")
+        for address, queue in [*self._queues.items()]:
+            queue.day = []
+            if address not in wanted:
+                self._drop_if_empty(address)
+        for address, followers in wanted.items():
+            if self._last_summary(address).at // DAY_MS < today:
+                self._queue(address, followers[0].name).day = followers
+
+    def _last_summary(self, address: str) -> _Summary:
+        return _summary(self._marks.values.get(f"daily {key_of(address)}", "[0,{}]"))
+
+    def _queue(self, address: str, follower: str) -> _Queue:
+        whose = f"the owner of {follower}" if follower else "the operator"
+        return self._queues.setdefault(address, _Queue(whose, self._clock() + GATHER_S))
+
+    def _drop_if_empty(self, address: str) -> None:
+        queue = self._queues.get(address)
+        if queue is not None and not (queue.events or queue.day):
+            del self._queues[address]
+            self._failures.pop(address, None)
+
+    # --- sending
+
+    def _is_free(self, address: str) -> bool:
+        """Whether a message may leave for it now."""
+        if address in self._sending or len(self._sending) >= AT_ONCE:
+            return False
+        failure = self._failures.get(address)
+        return failure is None or (self._clock() >= failure.again_at and len(self._sending) < AT_ONCE // 2)
+
+    def _begin(self, address: str, whose: str, message: Message, done: Callable[[], None]) -> None:
+        future = self._pool.submit(self._send, address, self.addresses.mail_server, message)
+        self._sending[address] = _Sending(whose, message.title, future, done)
+
+    def _tell_troubles(self) -> None:
+        for address in filter(self._is_free, self.addresses.operators):
+            name = f"troubles {key_of(address)}"
+            told = msgspec.json.decode(self._marks.values.get(name, "[]"), type=list[str])
+            begun = {each: text for each, text in self._lasting.troubles.items() if each not in told}
+            over = [each for each in told if self._lasting.is_over(each)]
+            if begun or over:
+                left = [each for each in told if each not in over]
+                message = texts.of_troubles(self._name, [*begun.values()], over, left)
+                value = msgspec.json.encode([*left, *begun]).decode() if left or begun else ""
+                self._begin(address, "the operator", message, partial(self._marks.put, name, value))
+
+    def _tell_owners(self) -> None:
+        for address, queue in self._queues.items():
+            if len(self._sending) >= AT_ONCE or not self._marks.may_send:
+                break
+            if self._clock() < queue.ready_at or not self._is_free(address):
+                continue
+            if queue.events:
+                message = texts.of_events(self._name, self.pages, queue.events)
+                done = partial(self._events_sent, address, queue.events[-1].serial)
+            elif queue.day:
+                last = self._last_summary(address)
+                message = texts.of_day(self._name, self.pages, queue.day, last.sums, last.at)
+                made = _Summary(self._day_at, {each.name: each.sums for each in queue.day[: texts.LISTED]})
+                done = partial(self._day_sent, address, made)
+            else:
+                continue
+            self._begin(address, queue.whose, message, done)
+
+    def _collect(self) -> None:
+        for address, sending in [*self._sending.items()]:
+            if not sending.future.done():
+                continue
+            del self._sending[address]
+            if (error := sending.future.exception()) is None:
+                self._say(f"told {sending.whose}: {sending.title}")
+                self._failures.pop(address, None)
+                if not self._marks.stands_by:
+                    sending.done()
+            else:  # another error than ours may repeat the address
+                self._failed(
+                    address,
+                    sending.whose,
+                    str(error) if isinstance(error, AddressError) else type(error).__name__,
+                )
+
+    def _events_sent(self, address: str, serial: int) -> None:
+        queue = self._queues.get(address)
+        if queue is not None:
+            queue.events = [each for each in queue.events if each.serial > serial]
+            queue.ready_at = self._clock() + GATHER_S
+            self._marks.put(f"waits {key_of(address)}", str(serial) if queue.events else "")
+            self._drop_if_empty(address)
+
+    def _day_sent(self, address: str, made: _Summary) -> None:
+        self._marks.put(f"daily {key_of(address)}", msgspec.json.encode(made).decode())
+        if address in self._queues and made.at // DAY_MS >= self._day_at // DAY_MS:
+            self._queues[address].day = []
+            self._drop_if_empty(address)
+
+    def _failed(self, address: str, whose: str, why: str) -> None:
+        last = self._failures.get(address)
+        pause_s = min(2 * last.pause_s, LAST_RETRY_S) if last else FIRST_RETRY_S
+        self._failures[address] = _Failure(why, pause_s, self._clock() + pause_s)
+        self._say(f"cannot tell {whose}: {why}; next try in {pause_s:g} s")
+        events = self._queues[address].events if address in self._queues else []
+        old = [each for each in events if each.at < self._now_ms() - DAY_MS]
+        if old and pause_s == LAST_RETRY_S:
+            self._say(f"gave up telling {whose} of {counted(len(old), 'event')}")
+            self._events_sent(address, old[-1].serial)
+
+
+def _summary(value: str) -> _Summary:
+    return msgspec.json.decode(value, type=_Summary)

@@ -1,0 +1,265 @@
+"""A client's view of one node: commands in pipelines, published messages, errors as `CODE text`.
+
+A thin layer over redis-py: no retries of its own, every wait bounded. A Link belongs to one thread.
+How it connects and logs in stands in `security` of config.yaml. Errors name the key to change.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+from remote.tls_problems import client_files, shown_at, tls_problem, wrong_certificate
+from runtime.program import PROGRAM
+from security.pem import for_openssl
+from settings import ConfigError, Member, SecuritySettings, Settings, load_settings
+
+Address = tuple[str, int]
+OPEN = SecuritySettings()  # no TLS, no login
+# Errors that settle nothing: certainly not done, or nobody knows. What counts once may be sent again.
+TRY_AGAIN = ("CLUSTERDOWN", "BUSY", "INDETERMINATE")
+
+_WHOLE = re.compile(r"-?[0-9]{1,18}")
+# redis-py takes these codes off the text of an error and keeps them as a class.
+_CODES: tuple[tuple[type[Exception], str], ...] = (
+    (redis.exceptions.ClusterDownError, "CLUSTERDOWN"),
+    (redis.exceptions.NoPermissionError, "NOPERM"),
+    (redis.exceptions.ReadOnlyError, "READONLY"),
+    (redis.exceptions.TryAgainError, "TRYAGAIN"),
+)
+
+
+class LinkLost(Exception):
+    """The node cannot be reached, or does not answer in time."""
+
+
+class Link:
+    """A connection for commands and, after `subscribe`, one for messages. timeout_s bounds each wait.
+
+    security: whether to speak TLS, and whom to log in. text=False: strings in answers come as bytes, for data
+    that is no text. Raises ConfigError if a file that security names cannot be read.
+    """
+
+    def __init__(
+        self,
+        address: Address,
+        timeout_s: float,
+        security: SecuritySettings = OPEN,
+        *,
+        text: bool = True,
+    ) -> None:
+        self.address = address
+        self._timeout_s = timeout_s
+        if security.tls.migrating and not shown_at(address, timeout_s):
+            security = OPEN  # this node was not started with the new settings yet
+        self._security = security
+        self._answered = False
+        self._client: Any = redis.Redis(
+            host=address[0],
+            port=address[1],
+            socket_timeout=timeout_s,
+            socket_connect_timeout=timeout_s,
+            retry=Retry(NoBackoff(), 0),
+            protocol=2,
+            decode_responses=text,
+            encoding_errors="replace",  # a server may send text that is no UTF-8
+            **login_options(security),
+        )
+        self._pubsub: Any = None
+
+    def __enter__(self) -> Link:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Closes both connections; never raises."""
+        for closing in (self._pubsub, self._client):
+            if closing is not None:
+                try:
+                    closing.close()
+                except (redis.RedisError, OSError):
+                    continue  # it is gone: that was the aim
+
+    def ask(self, *words: str) -> Any:
+        """The answer to one command; an error answer comes as a redis.ResponseError. Raises LinkLost."""
+        return self.ask_all([words])[0]
+
+    def ask_all(self, commands: Sequence[Sequence[str]]) -> list[Any]:
+        """The answers to several commands sent at once, in order. Raises LinkLost: then any may have run."""
+        pipeline = self._client.pipeline(transaction=False)
+        for words in commands:
+            pipeline.execute_command(*words)
+        try:
+            answers: list[Any] = pipeline.execute(raise_on_error=False)
+        except (redis.RedisError, OSError) as error:
+            raise LinkLost(self._reason(error)) from error
+        for answer in answers:
+            if isinstance(answer, redis.ConnectionError):
+                raise LinkLost(self._reason(answer))
+        self._answered = True
+        return answers
+
+    def subscribe(self, channels: Sequence[str]) -> None:
+        """Subscribes, and returns when the node confirmed it. Raises LinkLost."""
+        self._pubsub = self._client.pubsub()
+        try:
+            self._pubsub.subscribe(*channels)
+            deadline = time.monotonic() + self._timeout_s
+            confirmed = 0
+            while confirmed < len(channels):
+                message = self._heard(max(0.0, deadline - time.monotonic()))
+                if message is None:
+                    raise LinkLost("did not confirm the subscription")
+                confirmed += message["type"] == "subscribe"
+        except (redis.RedisError, OSError) as error:
+            raise LinkLost(self._reason(error)) from error
+        self._answered = True
+
+    def next_message(self, timeout_s: float) -> tuple[str, str] | None:
+        """The next (channel, payload), or None after timeout_s without one. Raises LinkLost."""
+        try:
+            message = self._heard(timeout_s, ignore_subscribe_messages=True)
+        except (redis.RedisError, OSError) as error:
+            raise LinkLost(self._reason(error)) from error
+        if message is None or message["type"] != "message":
+            return None
+        return message["channel"], message["data"]
+
+    def _heard(self, timeout_s: float, **options: bool) -> Any:
+        try:
+            message = self._pubsub.get_message(timeout=timeout_s, **options)
+        except (TypeError, LookupError, AttributeError, ValueError) as error:  # what redis-py makes of it
+            raise LinkLost("sent what is no message") from error
+        if message is not None and message["type"] == "pong":  # redis-py's name for any text: we never ping
+            raise LinkLost("sent what is no message")
+        return message
+
+    def _reason(self, error: Exception) -> str:
+        """Why the connection failed, in a few words: redis-py's own are long, and repeat the address."""
+        user, tls = self._security.login.user, self._security.client_tls
+        if isinstance(error, redis.AuthenticationError):
+            if "required" not in str(error):  # WRONGPASS
+                return f"refuses security.login: {user} has another secret, is off, or is no user there"
+            if user is None:  # NOAUTH
+                return "wants a login: write the name of a user into security.login.user"
+            unknown = f"refuses security.login: {user} is off, is no user there, or wants a secret"
+            return wrong_certificate(self.address, self._timeout_s, self._security, trusted=True) or unknown
+        if isinstance(error, redis.ResponseError):  # the node's own answer to a login or to SUBSCRIBE
+            return str(error_text(error))
+        if isinstance(error, redis.TimeoutError):
+            return "no answer in time"
+        cause = error.__cause__ or error.__context__
+        if (
+            tls
+            and not self._answered
+            and (problem := tls_problem(self.address, self._timeout_s, self._security, cause))
+        ):
+            return problem
+        refused = isinstance(cause, ConnectionRefusedError)
+        if not (tls or refused or self._answered) and shown_at(self.address, self._timeout_s):
+            return "speaks TLS: security.client_tls has to be true here too"
+        if isinstance(cause, OSError) and cause.strerror:
+            return cause.strerror.lower()
+        return str(error) or type(error).__name__
+
+
+def client_settings(config: Path, *, needed: bool = True) -> Settings:
+    """The settings as a client reads them: of `security` it needs the CA and a login alone. needed=False:
+    without a config.yaml the environment says all. Raises ConfigError."""
+    missing = not needed and config == Path("config.yaml") and not config.exists()
+    return load_settings(os.devnull if missing else config, check_security=False)
+
+
+def login_options(security: SecuritySettings) -> dict[str, Any]:
+    """TLS and login as redis-py wants them. Raises ConfigError if a file cannot be read."""
+    user, secret, found = security.login.user, security.login.secret, {}
+    if secret is not None:
+        found = {"username": user, "password": secret}
+    if not security.client_tls:
+        return found
+    if not security.tls.ca:
+        raise ConfigError("security.tls.ca", "is missing: client_tls wants the cluster's ca.pem")
+    for option, file in client_files(security).items():
+        if not os.access(file, os.R_OK):
+            key, made_by = "security.login.user", f"certs client {user}"
+            if option == "ssl_ca_certs":
+                key, made_by = "security.tls.ca", "certs init"
+            raise ConfigError(
+                key,
+                f"wants the file {file}, which is not here or not yours to read: copy it from the machine "
+                f"that has ca.key, where `{PROGRAM} {made_by}` makes it",
+            )
+        try:
+            found[option] = for_openssl(file, "key" if option == "ssl_keyfile" else "certificate")
+        except OSError:  # it may be half copied just now: the connection fails, and says why
+            found[option] = str(file)
+    return {**found, "ssl": True}
+
+
+def error_text(answer: Any) -> str | None:
+    """`CODE text` when the answer is an error, else None."""
+    if not isinstance(answer, Exception):
+        return None
+    for kind, code in _CODES:
+        if isinstance(answer, kind):
+            lacks = "; security.login.user names the user" if code == "NOPERM" else ""
+            return f"{code} {answer}{lacks}"
+    return str(answer) or type(answer).__name__
+
+
+# The next two errors have only the generic code ERR, and released nodes cannot be given another. Their first
+# words are therefore part of the protocol; tests/remote/test_link.py compares them with the node's.
+
+
+def is_unknown_command(error: str) -> bool:
+    """Return whether the error says that this node, or another member, is too old for the command."""
+    return error.startswith(
+        ("the cluster does not know a command yet", "unknown subcommand", "unknown command")
+    )
+
+
+def is_not_a_member(error: str, node_id: int) -> bool:
+    """Return whether the error says that the node named in RAFT REMOVE is not a member."""
+    return error.startswith(f"node {node_id} is not a member")
+
+
+def fields(answer: Any) -> dict[str, Any]:
+    """An answer with named fields as a dict, whether it came as a map or as field, value, field, value."""
+    if isinstance(answer, dict):
+        return {str(name): value for name, value in answer.items()}
+    if isinstance(answer, list):
+        return {str(name): value for name, value in zip(answer[::2], answer[1::2], strict=False)}
+    return {}
+
+
+def whole_number(text: str) -> int | None:
+    """A number of at most 18 digits; None for anything else that a server may have sent in its place."""
+    return int(text) if _WHOLE.fullmatch(text) else None
+
+
+def client_address(member: Member) -> Address:
+    """Where clients reach a node."""
+    return member.host, member.client_port
+
+
+def addresses(text: str) -> list[tuple[str, int]]:
+    """An argparse type: HOST:PORT[,HOST:PORT…]; an IPv6 host stands in brackets."""
+    found = []
+    for part in text.split(","):
+        host, _, port = part.strip().rpartition(":")
+        host = host.removeprefix("[").removesuffix("]")
+        if not host or not port.isdigit() or not 1 <= int(port) <= 65535:
+            raise argparse.ArgumentTypeError(f"wants HOST:PORT[,HOST:PORT…], got {part!r}")
+        found.append((host, int(port)))
+    return found

@@ -1,0 +1,31 @@
+"""Formats counts, durations and times for people."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+
+def counted(number: int, thing: str) -> str:
+    """Return the number with its noun, as in "1 follower" and "1,200 followers"."""
+    return f"{number:,} {thing}{'' if number == 1 else 's'}"
+
+
+def duration(seconds: str) -> str:
+    """Format "3725.2" as "1 h 2 min". Return "?" if the text is not a number."""
+    try:
+        whole = int(float(seconds))
+    except (ValueError, OverflowError):
+        return "?"
+    days, hours, minutes = whole // 86400, whole // 3600 % 24, whole // 60 % 60
+    if days:
+        return f"{days} d {hours} h"
+    if hours:
+        return f"{hours} h {minutes} min"
+    return f"{minutes} min {whole % 60} s" if minutes else f"{whole} s"
+
+
+def utc_minute(at_ms: int | None) -> str:
+    """Format milliseconds since the epoch as "2026-11-01 08:30 UTC"."""
+    if at_ms is None:
+        return "an unknown time"
+    return f"{datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=at_ms):%Y-%m-%d %H:%M} UTC"

@@ -1,0 +1,219 @@
+"""restore brings the backup up to date: nobody is paid again for what came after it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+import super_node
+from cli.backup.restore import Restored, RestoreError, restore
+from cli.backup.roll_forward import later_lines
+from database.client import new_client
+from database.writer import LedgerWriter
+from demo.mongodb import EmbeddedServer
+from raft.storage.snapshots import SnapshotStore
+from settings import Settings
+from tests.cli.backup.backup_support import FilledMachine, write_snapshot
+from tests.cli.backup.test_restore import config_of, opened, settings_of
+from tests.support.ports import absent_mongodb, free_port
+
+
+@pytest.fixture(name="server", scope="module")
+def _server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedServer]:
+    with EmbeddedServer(tmp_path_factory.mktemp("mongo"), port=free_port()) as running:
+        yield running
+
+
+class Lost:
+    """A cluster that was backed up when `good` had 13 points, and is lost."""
+
+    def __init__(self, tmp_path: Path, uri: str) -> None:
+        self.data = FilledMachine("old")
+        self.data("~RULES", 3)
+        (tmp_path / "node").mkdir()
+        store = SnapshotStore.open(tmp_path / "node", "old")
+        self.file = write_snapshot(store, self.data.machine).rename(tmp_path / "night.backup")
+        settings = settings_of(tmp_path)
+        database = msgspec.structs.replace(settings.database, uri=uri, name=f"lost_{tmp_path.name}"[:63])
+        self.settings: Settings = msgspec.structs.replace(settings, database=database)
+
+    def project(self) -> None:
+        """MongoDB gets everything."""
+        batch = self.data.machine.ledger.pull(10**6)
+        assert batch is not None
+        with new_client(self.settings.database.uri) as client:
+            writer = LedgerWriter(client, self.settings.database.name, "old", 1)
+            writer.insert_outcomes(batch.intervals, [record.interval for record in batch.records])
+            writer.write_rows(batch.rows)
+            writer.write_rewards(batch.rewards)
+            writer.write_checkpoint(batch.upto_index, 0, expected=None)
+
+    def restore(self, *paid: str) -> Restored:
+        return restore(self.file, self.settings, lambda _what, _total: None, lambda _more: None, paid)
+
+
+@pytest.fixture(name="lost")
+def _lost(tmp_path: Path, server: EmbeddedServer) -> Lost:
+    return Lost(tmp_path, server.uri)
+
+
+@pytest.fixture(name="alone")
+def _alone(tmp_path: Path) -> Lost:
+    """Its MongoDB is away."""
+    return Lost(tmp_path, absent_mongodb())
+
+
+def pay(lost: Lost, name: str) -> list[Any]:
+    """What the payout answers on a restored node."""
+    storage, machine = opened(lost.settings, 2)
+    storage.close()
+    words = [b"REWARD", b"PAYOUT", name.encode(), b"0"]
+    (answer,) = machine.apply_commands(machine.applied_index + 1, 9, machine.at_ms, [words])
+    machine.ledger.check()
+    return sorted(answer[2])  # type: ignore[index, arg-type]
+
+
+def test_what_mongodb_knows_is_not_paid_again(lost: Lost) -> None:
+    lost.data("REWARD", "CLAIM", "good", 3, "claim-2")
+    lost.data("FOLLOWER", "JOIN", "new", "1.0")
+    lost.data("REWARD", "ADJUST", "new", 50, "a gift", "1")
+    paid = sorted(lost.data("REWARD", "PAYOUT", "2026-11", 0)[2])
+    lost.data("REWARD", "ADJUST", "good", 7, "a mistake", "2")
+    lost.project()
+    restored = lost.restore()
+    later = restored.later
+    assert later is not None
+    assert (later.database, later.warning, later.joined) == ("continued", None, 1)
+    assert (later.claims, later.claimed, later.adjustments, later.adjusted) == (1, 3, 2, 57)
+    assert [(each.payout, each.points, each.complete) for each in later.payouts] == [
+        ("2026-11", sum(points for _, points in paid), True)
+    ]
+    assert pay(lost, "2026-11") == paid
+    assert pay(lost, "2026-12") == [["good", 7]]
+
+
+def test_a_backup_under_older_rules_gets_the_terms_that_came_with_newer_ones(lost: Lost) -> None:
+    lost.data("~RULES", 8)
+    lost.data("FOLLOWER", "CHECK", "web", "https://web.example/", "TEXT", "ready")
+    lost.data("FOLLOWER", "WEIGHT", "good", 4)
+    lost.project()
+    later = lost.restore().later
+    assert later is not None and (later.terms, later.joined) == (2, 1)
+    assert any("maintenance of 2 followers" in line for line in later_lines(later))
+    storage, machine = opened(lost.settings, 2)
+    storage.close()
+    assert machine.rules == 8 and machine.ledger.terms.latest == lost.data.machine.ledger.terms.latest
+    assert machine.applied_index > lost.data.machine.applied_index, "or MongoDB would refuse the next change"
+
+
+def test_without_terms_the_rules_stay_those_of_the_backup(lost: Lost) -> None:
+    lost.project()
+    lost.restore()
+    storage, machine = opened(lost.settings, 2)
+    storage.close()
+    assert machine.rules == 3
+
+
+def test_a_cluster_with_a_new_name_takes_all_over_but_not_the_database(lost: Lost) -> None:
+    lost.data("REWARD", "ADJUST", "good", 7, "a mistake", "2")
+    lost.project()
+    cluster = msgspec.structs.replace(lost.settings.cluster, name="new")
+    lost.settings = msgspec.structs.replace(lost.settings, cluster=cluster)
+    later = lost.restore().later
+    assert later is not None
+    assert (later.database, later.adjusted) == ("other", 7)
+
+
+def test_a_list_does_the_same_without_mongodb(alone: Lost, tmp_path: Path) -> None:
+    (tmp_path / "list.csv").write_text("follower,points\ngood,30\nnew,5\n")
+    restored = alone.restore(f"2026-11={tmp_path / 'list.csv'}")
+    later = restored.later
+    assert later is not None
+    assert (later.database, later.earned) == ("other", 22)  # 17 of good's, and 5
+    assert later.warning is not None
+    assert pay(alone, "2026-11") == [["good", 30], ["new", 5]]
+    assert [name for name, _ in pay(alone, "2026-12")] == ["node-1"]
+
+
+def test_a_payout_took_all_that_a_follower_had_left(alone: Lost, tmp_path: Path) -> None:
+    """good has lost 3 of its 13 points after the backup, before it was paid."""
+    (tmp_path / "list.csv").write_text("follower,points\ngood,10\n")
+    later = alone.restore(f"2026-11={tmp_path / 'list.csv'}").later
+    assert later is not None and later.earned == -3
+    assert pay(alone, "2026-11") == [["good", 10]]
+    assert "good" not in dict(pay(alone, "2026-12"))
+
+
+def test_the_list_of_a_payout_that_was_undone_is_the_wrong_one(lost: Lost, tmp_path: Path) -> None:
+    lost.data("REWARD", "PAYOUT", "2026-11", 0)
+    lost.data("REWARD", "UNDO", "2026-11", 0)
+    lost.project()
+    (tmp_path / "list.csv").write_text("follower,points\ngood,13\n")
+    with pytest.raises(RestoreError, match="payout '2026-11' was undone"):
+        lost.restore(f"2026-11={tmp_path / 'list.csv'}")
+
+
+def test_a_payout_that_an_older_release_made_is_not_taken_again_for_its_list(
+    lost: Lost, tmp_path: Path
+) -> None:
+    """MongoDB has its claims, but not that they are a payout's."""
+    lost.data.machine.rules = 2
+    paid = lost.data("REWARD", "PAYOUT", "2026-11", 0)[2]
+    lost.data("REWARD", "ADJUST", "good", 7, "a mistake", "2")
+    lost.project()
+    (tmp_path / "list.csv").write_text("follower,points\n" + "".join(f"{who},{n}\n" for who, n in paid))
+    lost.restore(f"2026-11={tmp_path / 'list.csv'}")
+    assert pay(lost, "2026-11") == sorted(paid)
+    assert pay(lost, "2026-12") == [["good", 7]]
+
+
+def test_a_list_beside_mongodb_adds_nothing_or_is_the_wrong_one(lost: Lost, tmp_path: Path) -> None:
+    paid = lost.data("REWARD", "PAYOUT", "2026-11", 0)[2]
+    lost.project()
+    file = tmp_path / "list.json"
+    claims = [{"follower": name, "points": points} for name, points in paid]
+    file.write_text(json.dumps({"payout": "2026-11", "claims": claims}))
+    wrong = tmp_path / "wrong.csv"
+    wrong.write_text("follower,points\ngood,1\n")
+    with pytest.raises(RestoreError, match="payout '2026-11' paid 13 to good, not 1"):
+        lost.restore(f"2026-11={wrong}")
+    assert not Path(lost.settings.storage.data_dir).exists()
+    later = lost.restore(str(file)).later
+    assert later is not None
+    assert [each.points for each in later.payouts] == [sum(points for _, points in paid)]
+    assert pay(lost, "2026-11") == sorted(paid)
+
+
+def test_a_list_may_name_a_newcomer_that_mongodb_knows(lost: Lost, tmp_path: Path) -> None:
+    lost.data("FOLLOWER", "JOIN", "7up", "1.0")
+    lost.project()
+    (tmp_path / "list.csv").write_text("follower,points\n7up,5\n")
+    lost.restore(f"2026-11={tmp_path / 'list.csv'}")
+    assert pay(lost, "2026-11") == [["7up", 5]]
+
+
+def test_the_command_warns_where_it_cannot_know(
+    alone: Lost, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    config = str(config_of(tmp_path, alone.settings))
+    assert super_node.main(["restore", str(alone.file), "--config", config]) == 0
+    captured = capsys.readouterr()
+    for told in (captured.out, captured.err):
+        assert "would be paid again" in " ".join(told.split())
+    assert "Set database.name to a new name" in " ".join(captured.out.split())
+
+
+def test_for_a_drill_mongodb_is_not_even_asked(
+    lost: Lost, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    lost.data("REWARD", "PAYOUT", "2026-11", 0)
+    lost.project()
+    config = str(config_of(tmp_path, lost.settings))
+    assert super_node.main(["restore", str(lost.file), "--config", config, "--backup-only", "--json"]) == 0
+    assert json.loads(capsys.readouterr().out)["later"] is None
+    assert ["good", 13] in pay(lost, "2026-11")

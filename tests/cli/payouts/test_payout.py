@@ -1,0 +1,246 @@
+"""payout: every point once, whoever runs it, how often, and wherever it is killed; and each run says whether
+the list is new."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import openpyxl
+import pytest
+
+import super_node
+from ledger import payouts
+from raft import RaftNode
+from raft.worker.requests import UNKNOWN_COMMAND
+from tests.support.cluster import ROOT, Cluster
+from tests.support.fake_nodes import FakeError, fake_cluster
+from tests.support.nodes import Nodes, through
+from tests.support.waiting import eventually
+
+FOLLOWERS = 300
+
+
+class Fleet:
+    """A cluster whose followers f-1 to f-300 have 1 to 300 points, and earn nothing more."""
+
+    def __init__(self, nodes: Nodes) -> None:
+        self.config = nodes.cluster.config
+        self.node: RaftNode = nodes.leader()
+        policy = lambda: through(self.node, ("FOLLOWER", "JOIN", "f-1", "1.0"))[0].startswith(b"OK")  # noqa: E731
+        eventually(policy, "a policy", 10)
+        names = [f"f-{n}" for n in range(1, FOLLOWERS + 1)]
+        through(self.node, *[("FOLLOWER", "JOIN", name, "1.0") for name in names])
+        through(
+            self.node,
+            *[("REWARD", "ADJUST", f"f-{n}", str(n), "a gift", "x") for n in range(1, FOLLOWERS + 1)],
+        )
+
+    def balance(self, number: int) -> int:
+        found: int = through(self.node, ("REWARD", "BALANCE", f"f-{number}"))[0]
+        return found
+
+    def begin(self, name: str, *more: str) -> subprocess.Popen[str]:
+        command = [sys.executable, "super_node.py", "payout", name, "--config", str(self.config), *more]
+        return subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+
+    def finish(self, process: subprocess.Popen[str]) -> Any:
+        """What it tells programs."""
+        out, errors = process.communicate(timeout=60)
+        assert process.returncode == 0, errors
+        return json.loads(out)
+
+
+class Typed(NamedTuple):
+    """What a command has printed."""
+
+    code: int
+    out: str
+    errors: str
+
+    @property
+    def json(self) -> Any:
+        return json.loads(self.out)
+
+
+Type = Callable[..., Typed]
+
+
+@pytest.fixture
+def typed(fleet: Fleet, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Type:
+    """Runs a command of super_node.py in this process."""
+    monkeypatch.setattr(payouts, "PIECE", 100)
+
+    def run(*words: str) -> Typed:
+        return Typed(super_node.main([*words, "--config", str(fleet.config)]), *capsys.readouterr())
+
+    return run
+
+
+@pytest.fixture
+def fleet(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Fleet]:
+    monkeypatch.setattr(payouts, "PIECE", 1)  # so that a payout takes a while
+    nodes = Nodes(tmp_path, 1, rewards={"interval_ms": 60_000})
+    nodes.start()
+    try:
+        yield Fleet(nodes)
+    finally:
+        nodes.stop()
+
+
+DUE = [(f"f-{n}", n) for n in range(1, FOLLOWERS + 1)]
+
+
+def listed(told: Any) -> list[tuple[str, int]]:
+    """The followers and their points, in the order of the list."""
+    return [(each["follower"], each["points"]) for each in told["claims"]]
+
+
+def test_killed_in_the_middle_and_run_again_it_pays_every_point_once(fleet: Fleet) -> None:
+    process = fleet.begin("2026-11", "--json")
+    eventually(lambda: fleet.balance(1) == 0, "the first claim", 60)
+    process.kill()
+    process.communicate()
+    assert fleet.balance(FOLLOWERS) == FOLLOWERS, "it was over before it was killed"
+    second = fleet.finish(fleet.begin("2026-11", "--json"))
+    assert listed(second) == DUE
+    assert second["state"] == "continued" and 1 <= second["claimed_before"] < FOLLOWERS
+    assert {fleet.balance(n) for n in (1, 150, FOLLOWERS)} == {0}
+    through(fleet.node, ("REWARD", "ADJUST", "f-1", "7", "a gift", "y"))
+    third = fleet.finish(fleet.begin("2026-11", "--json"))
+    assert listed(third) == DUE and third["state"] == "complete"
+    assert fleet.balance(1) == 7
+
+
+def test_two_at_the_same_time_pay_every_point_once_and_one_calls_it_new(fleet: Fleet) -> None:
+    both = [
+        fleet.finish(each) for each in [fleet.begin("2026-11", "--json"), fleet.begin("2026-11", "--json")]
+    ]
+    assert [listed(each) for each in both] == [DUE, DUE]
+    assert [each["state"] for each in both].count("new") == 1
+    claims = through(fleet.node, *[("FOLLOWER", "INFO", f"f-{n}") for n in (1, 150, FOLLOWERS)])
+    found = [dict(zip(info[::2], info[1::2], strict=True)) for info in claims]
+    assert [(each[b"claimed"], each[b"balance"]) for each in found] == [
+        (1, 0), (150, 0), (FOLLOWERS, 0),
+    ]  # fmt: skip
+
+
+def test_typed_again_it_says_since_when_it_is_complete_and_that_nothing_is_taken(typed: Type) -> None:
+    first = typed("payout", "2026-11", "--csv", "--min", "299")
+    assert first.out == "follower,points\nf-299,299\nf-300,300\n"
+    said = re.compile(r"complete since \d{4}-\d\d-\d\d \d\d:\d\d UTC, nothing taken now")
+    again = typed("payout", "2026-11", "--csv")
+    assert again.out == first.out and said.search(again.errors)
+    assert "the first run wanted it: --min 299, with the cluster's own nodes" in again.errors
+    table, told = typed("payout", "2026-11"), typed("payout", "2026-11", "--json").json
+    assert said.search(table.out) and said.search(table.errors) and said.search(told["note"])
+    assert "--paid" in table.out and "--undo" in table.out
+
+
+def test_nothing_goes_to_standard_error_when_all_is_well(typed: Type) -> None:
+    for words in ("a --dry-run --csv", "a --min 299 --csv", "a --undo", "b --min 299 --json", "b --paid"):
+        done = typed("payout", *words.split())
+        assert (done.code, done.errors) == (0, ""), words
+
+
+def test_a_dry_run_shows_the_list_and_claims_nothing(fleet: Fleet, typed: Type) -> None:
+    shown = typed("payout", "2026-11x", "--dry-run", "--min", "299", "--json").json
+    assert (listed(shown), shown["state"]) == ([("f-299", 299), ("f-300", 300)], "dry run")
+    assert fleet.balance(300) == 300
+    assert typed("payouts", "--json").json == {"payouts": []}
+
+
+def test_an_undone_payout_gives_the_points_back_once(fleet: Fleet, typed: Type) -> None:
+    typed("payout", "2026-11x", "--min", "299")
+    assert typed("payout", "2026-11x", "--undo", "--min", "300").code == 2
+    for note in ("599 points of 2 followers given back", "nothing given back now"):
+        undone = typed("payout", "2026-11x", "--undo", "--json").json
+        assert (listed(undone), undone["state"]) == ([("f-299", 299), ("f-300", 300)], "undone")
+        assert note in undone["note"]
+        assert fleet.balance(300) == 300
+    assert "was undone: take another name" in typed("payout", "2026-11x").errors
+    assert typed("payouts", "--json").json["payouts"][0]["state"] == "undone"
+
+
+def test_a_paid_payout_says_so_and_stays(fleet: Fleet, typed: Type) -> None:
+    assert "never begun" in typed("payout", "2026-11", "--paid").errors
+    typed("payout", "2026-11", "--min", "299")
+    (found,) = typed("payouts", "--json").json["payouts"]
+    assert (found["state"], found["followers"], found["points"], found["min"]) == ("to pay", 2, 599, 299)
+    assert typed("payout", "2026-11", "--paid").code == 0
+    assert typed("payout", "2026-11", "--undo").code == 1
+    assert fleet.balance(300) == 0
+    assert typed("payout", "2026-11", "--json").json["state"] == "paid"
+    assert re.search(r"2026-11 .* 599 .* paid \d{4}-", typed("payouts").out)
+
+
+def test_a_spreadsheet_names_its_payout(fleet: Fleet, typed: Type, tmp_path: Path) -> None:
+    through(
+        fleet.node, ("FOLLOWER", "JOIN", "0042", "1.0"), ("REWARD", "ADJUST", "0042", "500", "a gift", "x")
+    )
+    file = tmp_path / "november.xlsx"
+    for more, name in ((["--dry-run"], "dry run of payout"), ([], "payout")):
+        assert typed("payout", "2026-11", "--min", "300", "--xlsx", str(file), *more).code == 0
+        table, notes = openpyxl.load_workbook(file).worksheets
+        assert list(table.values) == [("follower", "points"), ("f-300", 300), ("0042", 500)]
+        assert (name, "2026-11") in notes.values
+    file.write_text("mine")
+    assert typed("payout", "2026-12", "--xlsx", str(file)).code == 1
+    assert fleet.balance(1) == 1, "it claimed before it knew where to write the list"
+
+
+def test_while_an_update_is_under_way_it_says_what_to_do(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with fake_cluster(1) as cluster:
+        config = str(cluster.config(tmp_path))
+        for refusal in (UNKNOWN_COMMAND, "ERR unknown subcommand 'START'. Try REWARD HELP."):
+            cluster.script = lambda _node, _words, refusal=refusal: FakeError(refusal)  # type: ignore[misc]
+            for words in (["payout", "x"], ["payouts"]):
+                assert super_node.main([*words, "--config", config]) == 1
+                (line,) = capsys.readouterr().err.splitlines()
+                assert "upgrade all nodes" in line
+
+
+def test_payouts_of_an_older_release_are_summed_up(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    known = {"name": "old", "begun_at": 0, "members": 1, "min": 1, "done": 2, "total": 2, "run": ""}
+    unknown = ("complete_at", "paid_at", "undone_at", "undone", "followers", "points", "applied_index")
+    payout = [word for pair in {**known, **dict.fromkeys(unknown)}.items() for word in pair]
+    answers = {"PAYOUTS": [payout], "DUE": [2, 2, [["a", 3], ["b", 4]]]}
+    with fake_cluster(1) as cluster:
+        cluster.script = lambda _node, words: answers.get(words[1], ...)
+        assert super_node.main(["payouts", "--json", "--config", str(cluster.config(tmp_path))]) == 0
+    (told,) = json.loads(capsys.readouterr().out)["payouts"]
+    assert (told["state"], told["followers"], told["points"]) == ("complete", 2, 7)
+
+
+def test_a_payout_that_goes_on_after_a_restore_tells_which_claims_are_new(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """It goes on in the middle of a piece."""
+    known = {"name": "x", "begun_at": 0, "members": 1, "min": 1, "done": 1, "total": 3, "run": ""}
+    known |= {"followers": 1, "points": 5, "applied_index": 9}
+    unknown = dict.fromkeys(("complete_at", "paid_at", "undone_at", "undone"))
+    payout = [word for pair in {**known, **unknown}.items() for word in pair]
+    answers = {"START": payout, "PAYOUT": [3, 3, [["a", 5], ["b", 6], ["c", 7]]]}
+    with fake_cluster(1) as cluster:
+        cluster.script = lambda _node, words: answers.get(words[1], ...)
+        assert super_node.main(["payout", "x", "--json", "--config", str(cluster.config(tmp_path))]) == 0
+    told = json.loads(capsys.readouterr().out)
+    assert (told["state"], told["claimed_before"]) == ("continued", 1)
+    assert "5 points of 1 follower claimed before this run, 13 points of 2" in told["note"]
+
+
+def test_without_a_cluster_it_says_what_to_do(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr("cli.payouts.payout.RETRY_S", 0.1)
+    assert super_node.main(["payout", "x", "--config", str(Cluster(tmp_path, 1).config)]) == 1
+    assert "Run it again" in capsys.readouterr().err

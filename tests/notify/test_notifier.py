@@ -1,0 +1,426 @@
+"""Each address gets its messages once: with a real ledger, a clock moved by hand, and failing addresses."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from concurrent.futures import Executor, Future
+from typing import Any
+
+import pytest
+
+from commands import Error
+from ledger import notice_commands, notices
+from notify import marks as notify_marks
+from notify import notifier
+from notify.addresses import OPERATOR, Addresses, Row
+from notify.alerts import Lasting
+from notify.delivery import AddressError, Message
+from notify.marks import LEASE_S, Marks
+from notify.notifier import Notifier
+from remote.cluster import ClusterClient, ClusterError
+from remote.link import OPEN
+from tests.ledger.findings_support import judge
+from tests.ledger.ledger_driver import Driver
+from tests.support.fake_nodes import FakeError, fake_cluster
+
+DAY_S = 86_400
+
+
+class World(Executor):
+    """The cluster and the addresses. hanging: messages that have left, and get no answer yet."""
+
+    def __init__(self) -> None:
+        self.book = Driver()
+        self.book.take_office(ban_threshold=3)
+        self.book.join("a1", "a2", "b")
+        self.rows = [("a?", "ann", False), ("b", "bob", False), (OPERATOR, "ops", False)]
+        self.got: list[tuple[str, Message]] = []
+        self.tried: list[str] = []
+        self.log: list[str] = []
+        self.failing: set[str] = set()
+        self.slow: set[str] = set()
+        self.hanging: list[Future[None]] = []
+        self.quorum = True
+        self.runs: dict[Notifier, Lasting] = {}
+        self.troubles: list[str] = []
+
+    def now(self) -> float:
+        return self.book.at_ms / 1000
+
+    def ask(self, *words: str) -> Any:
+        if not self.quorum:
+            raise ClusterError("CLUSTERDOWN")
+        reply = self.book.do(*words)
+        assert not isinstance(reply, Error), reply
+        return reply
+
+    def submit(self, _send: Callable[..., Any], /, *given: Any, **_: Any) -> Future[Any]:
+        address, _server, message = given
+        future: Future[None] = Future()
+        self.tried.append(address)
+        if address in self.failing:
+            future.set_exception(AddressError("status 500"))
+            return future
+        self.got.append((address, message))
+        if address in self.slow:
+            self.hanging.append(future)
+        else:
+            future.set_result(None)
+        return future
+
+    def addresses(self) -> Addresses:
+        return Addresses([Row(line, *row) for line, row in enumerate(self.rows, 2)])
+
+    def start(self) -> Notifier:
+        lasting, marks = Lasting(60), Marks(self.ask, self.now)
+        run = Notifier("c", marks, lasting, self, print, self.log.append, self.now, self.now)
+        run.use(self.addresses())
+        run.pages = "http://n/f/"
+        self.runs[run] = lasting
+        self.wait(1)
+        return run
+
+    def restart(self) -> Notifier:
+        """As after kill -9."""
+        self.runs.clear()
+        run = self.start()
+        self.wait(LEASE_S + 10)
+        return run
+
+    def wait(self, seconds: int = 5, step_s: int = 1) -> None:
+        for _ in range(0, seconds, step_s):
+            self.book.at_ms += step_s * 1000
+            for run, lasting in self.runs.items():
+                lasting.see([*self.troubles, *run.failing()], self.now())
+                run.step()
+
+    def miss(self, turns: int, *answering: str) -> None:
+        for _ in range(turns):
+            self.book.round(*answering)
+
+    def take(self) -> dict[str, list[str]]:
+        """The titles since the last call, by address."""
+        found: dict[str, list[str]] = {}
+        for address, message in self.got:
+            found.setdefault(address, []).append(message.title.removeprefix("c: "))
+        self.bodies = {address: message.body for address, message in self.got}
+        self.got = []
+        return found
+
+
+@pytest.fixture
+def world(monkeypatch: pytest.MonkeyPatch) -> World:
+    for name in ("NOTICES_A_PAGE", "FOLLOWERS_A_PAGE", "MARKS_A_PAGE"):
+        monkeypatch.setattr(notice_commands, name, 2)
+    monkeypatch.setattr(notify_marks, "_BYTES_AT_ONCE", 1)
+    return World()
+
+
+WARNED = {"ann": ["a1 has missed 2 turns in a row (+1 more)"], "bob": ["b has missed 2 turns in a row"]}
+
+
+def test_an_owner_gets_one_message_for_all_that_happens_at_once(world: World) -> None:
+    world.start()
+    world.miss(1)
+    world.wait()
+    assert world.take() == {}
+    world.miss(1)
+    world.wait()
+    assert world.take() == WARNED
+    assert "http://n/f/a2" in world.bodies["ann"] and "a1" not in world.bodies["bob"]
+    world.restart()
+    assert world.take() == {}
+    assert [*world.book.ledger.notices.marks] == ["place"]
+
+
+def test_a_warning_says_what_the_nodes_saw_and_what_to_do(world: World) -> None:
+    world.book.ok("FOLLOWER CHECK", "b", "http://example.org/")
+    world.start()
+    for _ in range(3):
+        judge(world.book, b="rrr")
+    world.wait()
+    world.take()
+    assert world.bodies["bob"].count("connection refused") == 2
+    assert "gets turns again by itself" in world.bodies["bob"] and "its service runs" in world.bodies["bob"]
+
+
+def test_the_first_start_tells_no_history_and_a_later_one_what_it_has_missed(world: World) -> None:
+    world.miss(2, "a1", "a2")
+    world.start()
+    world.runs.clear()
+    world.miss(2, "a1", "b")
+    world.restart()
+    assert world.take() == {"ann": ["a2 has missed 2 turns in a row"]}
+
+
+@pytest.mark.parametrize("writes", range(9))
+def test_wherever_the_cluster_goes_away_nothing_is_lost_or_repeated(world: World, writes: int) -> None:
+    ask, left = world.ask, [writes]
+
+    def breaking(*words: str) -> Any:
+        reply = ask(*words)
+        if words[1] == "MARK":
+            left[0] -= 1
+            if left[0] == -1:
+                world.quorum = False
+                raise ClusterError("INDETERMINATE")
+        return reply
+
+    world.ask = breaking  # type: ignore[method-assign]
+    world.start()
+    world.quorum = True
+    world.wait()
+    world.miss(2)
+    world.wait(40)
+    world.quorum = True
+    world.wait()
+    world.restart()
+    assert world.take() == WARNED
+
+
+@pytest.mark.parametrize("writes", range(3))
+def test_killed_while_it_notes_who_waits_it_loses_nothing(world: World, writes: int) -> None:
+    ask, left = world.ask, [99]
+
+    def killed(*words: str) -> Any:
+        left[0] -= words[1] == "MARK"
+        if left[0] == -1:
+            raise SystemExit
+        return ask(*words)
+
+    world.ask = killed  # type: ignore[method-assign]
+    world.start()
+    world.miss(2)
+    left[0] = writes
+    with pytest.raises(SystemExit):
+        world.wait()
+    left[0] = 99
+    world.restart()
+    assert world.take() == WARNED
+
+
+def test_killed_between_sending_and_noting_it_repeats_that_message_alone(world: World) -> None:
+    world.slow = {"bob"}
+    world.start()
+    world.miss(2)
+    world.wait()
+    assert world.take() == WARNED
+    world.slow = set()
+    world.restart()
+    assert world.take() == {"bob": WARNED["bob"]}
+
+
+def test_of_two_one_sends_and_the_other_takes_over(world: World) -> None:
+    first = world.start()
+    world.start()
+    world.miss(2)
+    world.wait(2 * LEASE_S)
+    assert world.take() == WARNED
+    world.miss(1, "a1", "a2")
+    world.wait(1)
+    lasting = world.runs.pop(first)  # it stands still, with a message in its queue
+    world.wait(2 * LEASE_S)
+    world.runs[first] = lasting
+    world.wait()
+    assert [title[:11] for title in world.take()["bob"]] == ["b is banned"]
+
+
+def test_a_run_that_ends_hands_over_at_once(world: World) -> None:
+    world.start().finish()
+    world.runs.clear()
+    world.start()
+    world.miss(2)
+    world.wait()
+    assert world.take() == WARNED
+
+
+def test_a_failing_address_gets_all_later_and_holds_nobody_up(world: World) -> None:
+    world.failing = {"ann"}
+    world.start()
+    world.miss(2)
+    world.wait()
+    assert world.take() == {"bob": WARNED["bob"]}
+    world.miss(1, "a2", "b")
+    world.wait(100)
+    assert world.tried.count("ann") == 5
+    assert [title[:33] for title in world.take()["ops"]] == ["Messages wait for the owner of a1"]
+    world.failing = set()
+    world.rows.append(("*", "newcomer", False))
+    world.restart()
+    world.wait(60)
+    told = world.take()
+    assert told["ann"] == ["a1 is banned until 2023-11-14 22:23 UTC (+2 more)"]
+    assert told.keys() == {"ann", "ops"} and told["ops"][0].startswith("Over: Messages wait")
+
+
+def test_it_gives_up_after_a_day_and_when_the_address_is_taken_back(world: World) -> None:
+    world.failing = {"ann", "json://h/secret"}
+    world.book.ok("FOLLOWER NOTIFY", "b", "json://h/secret")
+    world.start()
+    world.miss(2)
+    world.wait()
+    world.book.ok("FOLLOWER NOTIFY", "b", "OFF")
+    world.wait(70)
+    world.tried.clear()
+    world.wait(DAY_S + 2000, 500)
+    assert set(world.tried) == {"ann", "ops"}
+    assert "gave up telling the owner of a1 of 2 events" in world.log
+    assert [*world.book.ledger.notices.marks] == ["place"]
+    assert "secret" not in str(world.log)
+
+
+def test_a_summary_that_waits_is_dropped_when_its_address_is_taken_back(world: World) -> None:
+    world.failing = {"own@example.org"}
+    world.rows.append(("nobody", "x", False))
+    world.book.ok("FOLLOWER NOTIFY", "b", "own@example.org", "DAILY")
+    world.start()
+    world.wait()
+    world.book.ok("FOLLOWER NOTIFY", "b", "OFF")
+    world.wait(60)
+    world.failing = set()
+    world.wait(200)
+    assert "own@example.org" in world.tried and "own@example.org" not in world.take()
+    assert sum("no follower fits" in line for line in world.log) == 1
+
+
+def test_the_operator_hears_of_messages_that_were_dropped_while_they_waited(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(notices, "MOST_NOTICES", 2)
+    world = World()
+    world.failing = {"bob"}
+    world.start()
+    for answering in (("a1", "a2"), ("b",)):
+        world.miss(2, *answering)
+        world.wait()
+    world.wait(200)
+    assert any("Messages to owners were lost" in each.body for _, each in world.got)
+    assert sum("dropped notices" in line for line in world.log) == 1
+
+
+def test_the_end_of_a_trouble_names_those_that_go_on(world: World) -> None:
+    world.start()
+    for world.troubles in (["One: x", "Two: y"], ["Two: y"]):
+        world.wait(70)
+    world.take()
+    assert world.bodies["ops"] == "Over: One.\nNot over yet: Two."
+
+
+def test_it_asks_nobody_to_run_it_again(world: World) -> None:
+    with fake_cluster(1) as fakes, ClusterClient([fakes.nodes[0].address], OPEN) as cluster:
+        fakes.script = lambda _node, words: FakeError("ERR unknown command") if words[0] == "NOTICE" else ...
+        world.ask = cluster.ask  # type: ignore[method-assign]
+        problem = world.start().problem
+    assert "older release" in problem and "again" not in problem
+
+
+def test_addresses_that_fail_leave_room_for_the_others(world: World) -> None:
+    dead = {f"dead{n}" for n in range(2 * notifier.AT_ONCE)}
+    world.rows += [("a1", each, False) for each in dead]
+    world.failing = dead
+    world.start()
+    world.miss(2, "a2", "b")
+    world.wait(6)
+    world.failing, world.slow = set(), dead
+    world.wait(10)
+    assert len(world.hanging) == notifier.AT_ONCE // 2
+    world.miss(2, "a2")
+    world.wait()
+    assert "bob" in world.take()
+
+
+def test_a_payout_reaches_those_who_are_paid(world: World) -> None:
+    world.book.ok("FOLLOWER NOTIFY", "a2", "own@example.org")
+    world.start()
+    world.miss(1, "a1", "a2")
+    for words, title in (
+        (("PAYOUT", "p", 0), "payout p will pay 10 points of a2"),
+        (("UNDO", "p", 0), "payout p was undone: a2 has 10 points back"),
+        (("PAYOUT", "q", 0), "payout q will pay 10 points of a2"),
+        (("PAID", "q"), "payout q has paid 10 points of a2"),
+    ):
+        world.book.do("REWARD", *words)
+        world.wait()
+        assert world.take() == {
+            "own@example.org": [title],
+            "ann": [f"{title.replace('a2', 'a1')} (+1 more)"],
+        }
+
+
+def test_the_operator_hears_once_how_many_notices_went_unread(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(notices, "MOST_NOTICES", 2)
+    world = World()
+    world.start()
+    world.runs.clear()
+    world.miss(3)
+    world.failing = {"ops"}
+    world.restart()
+    world.failing = set()
+    world.restart()
+    world.restart()
+    assert world.take()["ops"] == ["4 notices went unread, and nobody was told"]
+
+
+def test_a_summary_comes_once_a_day_with_that_days_turns(world: World) -> None:
+    world.rows[0] = ("a?", "ann", True)
+    world.miss(1, "a1", "a2", "b")
+    world.start()
+    world.wait()
+    assert world.take() == {"ann": ["daily summary of 2 followers"]}
+    world.miss(1, "a1", "b")
+    world.miss(1, "a1", "a2", "b")
+    world.book.ok("FOLLOWER NOTIFY", "b", "own@example.org", "DAILY")
+    world.book.do("REWARD CLAIM", "a1", 7, "bill")
+    world.book.at_ms += DAY_S * 1000
+    world.wait()
+    world.restart()
+    assert world.take() == {
+        "ann": ["daily summary of 2 followers"],
+        "own@example.org": ["daily summary of 1 follower"],
+    }
+    assert world.bodies["ann"].splitlines()[-2:] == [
+        "a2: 1 turn answered, 1 missed, 0 excused, +5 points; balance 15",
+        "a1: 2 turns answered, 0 missed, 0 excused, +20 points; balance 23",
+    ]
+
+
+def test_a_crowds_events_make_one_message_that_is_not_too_long() -> None:
+    world = World()
+    world.book.take_office(ban_threshold=1, excuse_above_percent=100)
+    world.book.join(*(f"w{n}" for n in range(250)))
+    world.rows = [("w*", "many", False)]
+    world.start()
+    world.miss(1)
+    world.wait()
+    assert len(world.take()["many"]) == 1
+    assert world.bodies["many"].endswith("And 50 more.")
+
+
+def test_a_trouble_is_told_once_when_it_has_lasted_and_once_when_it_is_over(world: World) -> None:
+    world.start()
+    for troubles, seconds in ((["Short: x"], 50), ([], 5), (["Long: 1"], 70), ([], 50), (["Long: 2"], 5)):
+        world.troubles = troubles
+        world.wait(seconds)
+    world.restart()
+    world.wait(70)
+    assert world.take() == {"ops": ["Long"]}
+    world.troubles = []
+    world.restart()
+    world.wait(130)
+    assert world.take() == {"ops": ["Over: Long"]}
+
+
+@pytest.mark.parametrize("started", ["before", "meanwhile"])
+def test_the_operator_hears_once_that_there_is_no_quorum(world: World, started: str) -> None:
+    if started == "before":
+        world.start()
+        world.start()
+    world.quorum, world.troubles = False, ["No quorum: x"]
+    if started == "meanwhile":
+        world.start()
+    world.wait(130)
+    assert world.take() == {"ops": ["No quorum"]}
+    world.runs = dict(reversed(world.runs.items()))  # the one that stood by asks first
+    world.quorum, world.troubles = True, []
+    world.wait(130)
+    assert world.take() == {"ops": ["Over: No quorum"]}

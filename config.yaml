@@ -1,153 +1,161 @@
-# super node: one file for the whole cluster; node N finds itself by its id.
+# super node configuration. One file serves the whole cluster; each node finds its own entry by its id.
 # Every value below is also the default.
-# Any key can be overridden from the environment, so that secrets stay out of this file:
-# SUPER_NODE_DATABASE__URI=mongodb://… (double underscore between levels).
+# An environment variable overrides any key, which keeps passwords out of this file:
+# SUPER_NODE_DATABASE__URI=mongodb://… (two underscores between levels).
 
-# Who belongs to the cluster.
+# The cluster's name and members.
 cluster:
-  # Name of the cluster; peers of another name are refused. Change it before the first start, never after.
+  # The cluster's name. A node rejects peers with a different name. Set it before the first start, and never
+  # change it afterwards.
   name: super-node
-  # The address that a node listens on, where it is not its host: 0.0.0.0 for all IPv4 addresses of the machine,
-  # as containers and machines behind NAT need it; "::" for IPv6 too.
+  # The address to listen on. `null` uses the node's `host`. Containers and machines behind NAT need `0.0.0.0`
+  # (all IPv4 addresses of the machine) or `"::"` (IPv6 as well).
   listen: null
-  # The founding members. id: a number of its own, from 1; host: the address at which the others and the
-  # clients reach the node; raft_port: between nodes; client_port: Redis protocol; http_port: status and
-  # health for monitors (/status, /health/live, /health/ready).
+  # The founding members. `id` is a unique number, from 1. `host` is the address at which peers and clients reach
+  # the node. `raft_port` carries traffic between nodes, `client_port` serves the Redis protocol, and `http_port`
+  # serves the dashboard, the HTTP API, `/status`, `/metrics`, `/health/live` and `/health/ready`.
   nodes:
     - {id: 1, host: 127.0.0.1, raft_port: 7101, client_port: 7201, http_port: 7301}
     - {id: 2, host: 127.0.0.1, raft_port: 7102, client_port: 7202, http_port: 7302}
     - {id: 3, host: 127.0.0.1, raft_port: 7103, client_port: 7203, http_port: 7303}
 
-# Timing of the consensus.
+# Timing of the Raft consensus.
 raft:
-  # A node that hears nothing from a leader for a random time from this range (milliseconds) starts an
-  # election. Raise both on slow or far networks: about ten times the round trip at the least.
+  # The election timeout in milliseconds, as `[shortest, longest]`. A node starts an election when it has received
+  # nothing from a leader for a random time in this range. On a slow or wide-area network, raise both values to at
+  # least ten times the round-trip time.
   election_timeout_ms: [300, 600]
-  # How often (milliseconds) a leader says that it is there; less than half of the shortest election timeout.
+  # Milliseconds between the leader's heartbeats. Must be less than half of the shortest election timeout.
   heartbeat_interval_ms: 60
-  # How often (milliseconds) each node asks each other one whether it is alive.
+  # Milliseconds between the pings with which each node checks that the other nodes are reachable.
   ping_interval_ms: 1000
-  # false: every read is confirmed by a quorum (ReadIndex). true: a leader trusts its recent heartbeats, which
-  # makes reads faster but relies on clocks that run at nearly the same rate.
+  # `false`: a quorum confirms every read (ReadIndex). `true`: the leader relies on its recent heartbeats instead.
+  # Lease reads are faster, but they are only safe if all clocks run at nearly the same rate.
   lease_reads: false
-  # How often (seconds) the nodes compare a hash of all their data. One that differs from the majority, through
-  # bad memory for instance, ends by itself. Raise this if making the hash takes longer than a hundredth of it.
-  # 0: never.
+  # Seconds between comparisons of the nodes' digests (hashes of all replicated data). A node whose digest differs
+  # from the majority's, for example because of faulty memory, exits. Raise this value if computing a digest takes
+  # more than 1% of it. `0` disables the comparison.
   digest_interval_s: 60
 
-# The files of a node.
+# Each node's files on disk.
 storage:
-  # Directory (relative to where the node is started; ~/ is the home directory); node N keeps its files in
-  # data/node-N. A node that finds none there, but has some beside this file, says so and does not start.
+  # The data directory, relative to the node's working directory; `~/` is the home directory. Node N keeps its
+  # files in the subdirectory `node-N`. If a node finds no data there but finds data next to the configuration
+  # file, it reports the mismatch and does not start.
   data_dir: data
-  # Whether the log is forced to disk before anything is acknowledged. false loses data in a power cut: only
-  # for experiments.
+  # Whether the log is flushed to disk before a write is acknowledged. `false` loses data in a power failure; use
+  # it only for experiments.
   fsync: true
-  # After so many log entries (one holds all commands that came within a few milliseconds) a node takes a
-  # snapshot of its state. The log is then dropped up to the snapshot before, so that it holds at most about
-  # twice as many entries. RAFT SNAPSHOT takes one at once.
+  # The number of log entries between snapshots. One entry holds all commands that arrived within a few
+  # milliseconds. After a snapshot, the log is compacted up to the previous snapshot, so it holds at most about
+  # twice this number of entries. `RAFT SNAPSHOT` takes a snapshot immediately.
   snapshot_every_entries: 200000
-  # Size (bytes) of a file of the log, from 65536 to 1073741824. The log is dropped in whole files.
+  # The size of a log segment file in bytes, from 65536 to 1073741824. Compaction deletes whole segments.
   segment_bytes: 16777216
 
-# The MongoDB in which rewards and intervals can be read.
+# The MongoDB database to which the leader copies the ledger and its history.
 database:
-  # Where MongoDB answers. All nodes need the same one. With a password in it, let nobody else read this file,
-  # or give it as SUPER_NODE_DATABASE__URI instead.
+  # The MongoDB connection string. All nodes must use the same server. If the URI contains a password, make the
+  # configuration file unreadable to other users, or set `SUPER_NODE_DATABASE__URI` instead.
   uri: mongodb://127.0.0.1:27017
-  # Name of the database; two clusters need two names.
+  # The name of the database. Each cluster needs its own database.
   name: super_node
-  # Days after which a closed interval disappears from MongoDB.
+  # Days until MongoDB deletes a closed interval from the collections `intervals` and `summary`.
   intervals_ttl_days: 30
-  # all: each turn becomes a document; exceptions: only missed and excused ones, for large fleets. Sums, days and
-  # the summary of each interval are there in any case.
+  # Which turns get a document in `intervals`. `all`: every turn. `exceptions`: only missed and excused turns,
+  # which suits large fleets. Totals, daily totals and interval summaries are written in both cases.
   outcomes: all
 
-# The rules for followers. The leader writes them into each interval: what stands in the file of the node that
-# leads counts, from its next start on.
+# The reward policy. The leader writes its own values into each interval, so only the leader's configuration
+# counts. A change takes effect after the leader has restarted.
 rewards:
-  # Length of an interval (milliseconds): how long a follower has to answer its turn. Each turn becomes a document
-  # in MongoDB, so short intervals make many.
+  # The length of an interval in milliseconds. A follower has this long to report in its turn. Each turn becomes a
+  # document in MongoDB, so short intervals produce many documents.
   interval_ms: 60000
-  # Added to the balance for an answered turn.
+  # Points added to the balance for an answered turn.
   reward: 10
-  # Taken off the balance for a missed turn.
+  # Points deducted from the balance for a missed turn.
   penalty: 5
-  # So many turns missed in a row bring a ban; at half of them and at one before it the follower is warned.
+  # A follower is banned after this many consecutive missed turns. It is warned at half of this number, and again
+  # one miss before the ban.
   ban_threshold: 60
-  # How long a ban lasts (seconds).
+  # The length of a ban in seconds.
   ban_cooldown_s: 600
-  # So many answers out of turn bring a ban; an answered turn sets their number back to 0.
+  # A follower is banned after this many reports out of turn. A report in its turn resets the count to 0.
   max_spam: 10
-  # The version that a follower must have to be admitted. Several: ["1.0", "1.1"].
+  # The version that a follower must send with `FOLLOWER JOIN`. To accept several, use a list: `["1.0", "1.1"]`.
   follower_version: "1.0"
-  # If more than this share (per cent) of an interval's turns is missed, of at least 10, it was nobody's fault:
-  # nobody is punished. 100: never.
+  # If more than this percentage of an interval's turns is missed, the misses are excused and cost no points. This
+  # applies only to intervals with at least 10 turns. `100` disables the rule.
   excuse_above_percent: 30
-  # Each follower has a turn once in so many intervals; JOIN and REPORT tell it which. 1: in each. More for very
-  # many followers: an interval can have 10,000 turns.
+  # Each follower has one turn in this many intervals; the replies to `JOIN` and `REPORT` name its next turn. `1`
+  # gives it a turn in every interval. An interval holds up to 10,000 turns, so raise this value for larger fleets.
   turn_every: 1
-  # So much maintenance (seconds) a follower may announce with FOLLOWER AWAY, in each month or year. 0: none.
+  # Seconds of maintenance that a follower may announce with `FOLLOWER AWAY` in each budget period. `0` allows none.
   away_budget_s: 28800
-  # month or year, by the calendar in UTC.
+  # The budget period for maintenance: a calendar `month` or `year`, in UTC.
   away_budget_per: month
-  # So long ahead (seconds) it has to be announced.
+  # The minimum notice for a maintenance window, in seconds.
   away_notice_s: 0
 
-# How a node tests the services that FOLLOWER CHECK names. Each node goes by its own file.
+# How a node runs the health checks set with `FOLLOWER CHECK`. Each node uses its own configuration.
 checks:
-  # The addresses that it may dial; a name counts as the address that it leads to. public: all that the internet
-  # routes. Add your own networks or single addresses, those of IPv6 in quotes: [public, 10.0.0.0/8, "fd12::/64"].
-  # Loopback, link-local and the clouds' metadata addresses have to be listed themselves, such as 127.0.0.1:
-  # 0.0.0.0/0 does not include them.
+  # The addresses that health checks may connect to. A host name is allowed if the address that it resolves to is
+  # allowed. `public` means all addresses that are routed on the internet. Add your own networks or single addresses,
+  # and quote IPv6 ones: `[public, 10.0.0.0/8, "fd12::/64"]`. Loopback, link-local and cloud metadata addresses must
+  # be listed explicitly, for example `127.0.0.1`; `0.0.0.0/0` does not include them.
   networks: [public]
-  # Tests under way at the same time. Others wait; those that find no time count as not tested by this node.
+  # The maximum number of concurrent probes. Further probes wait. If a probe cannot start in time, this node reports
+  # no result for it.
   at_once: 1000
-  # A PEM file with CAs that https trusts besides those of the system. A node reads it when it starts.
+  # A PEM file with CA certificates that HTTPS checks trust in addition to the system's. Read at startup.
   ca: null
 
-# Who may talk to the nodes. Nothing is needed as long as they listen on this machine alone. Any other address wants
-# tls, client_tls and users_file, or insecure: true. `super-node init` makes all that for a new cluster;
-# for one that exists, `super-node certs init` is the first step, and says the next.
+# TLS and authentication. Neither is required while the nodes listen only on loopback. Any other address requires
+# `tls`, `client_tls` and `users_file`, or `insecure: true`. `super-node init` sets them up for a new cluster. For an
+# existing cluster, start with `super-node certs init`, which prints the next step.
 security:
-  # true: allow addresses other than loopback without protection – only on a network that you trust wholly.
+  # `true` allows addresses other than loopback without TLS and authentication. Use it only on a network that you
+  # trust completely.
   insecure: false
-  # Mutual TLS between the nodes. Each file is PEM, and {id} in its name stands for the node's id.
+  # Mutual TLS between the nodes. All files are PEM, and `{id}` in a file name is replaced with the node's id.
   tls:
-    # The node's certificate, such as certs/node-{id}.pem; a node takes a changed file within a minute.
+    # The node's certificate, such as `certs/node-{id}.pem`. A node reloads a changed file within a minute.
     cert: null
-    # Its key, such as certs/node-{id}.key.
+    # The certificate's private key, such as `certs/node-{id}.key`.
     key: null
-    # The CA that signed all certificates, such as certs/ca.pem. Two may stand in it, to change from one to the other.
+    # The CA that signed all certificates, such as `certs/ca.pem`. During a CA rotation the file may hold two CAs.
     ca: null
-    # true: nodes and clients may come with or without TLS, while a running cluster is switched over. Until it is
-    # false again, this protects from nobody: beyond this machine it wants insecure: true as well.
+    # `true` accepts peers and clients with or without TLS, so that a running cluster can be switched to TLS. TLS
+    # gives no protection until this is `false` again, so addresses other than loopback also require
+    # `insecure: true` in the meantime.
     migrating: false
-  # true: clients and browsers must use TLS as well; the nodes show them the same certificate.
+  # `true` requires TLS on the client and HTTP ports too. The node presents the same certificate there.
   client_tls: false
-  # File with the users and their rights, as Redis writes them, and with comments behind "# "; clients must then
-  # log in. A node reads it again on SIGHUP and ACL LOAD.
+  # A file of users and their permissions, in Redis ACL format; `# ` starts a comment. If it is set, clients must
+  # authenticate. A node reloads the file on SIGHUP and on `ACL LOAD`.
   users_file: null
-  # The user as whom the commands of super-node log in: status, cli, backup, replace, follower and so on.
+  # The credentials of the `super-node` commands: `status`, `cli`, `backup`, `replace`, `follower` and the others.
   login:
-    # Its name in users_file.
+    # The user's name in `users_file`.
     user: null
-    # Its secret, better as SUPER_NODE_SECURITY__LOGIN__SECRET=… than here. null: its certificate logs it in, the
-    # files client-NAME.pem and client-NAME.key beside tls.ca (`super-node certs client NAME` makes them).
+    # The user's password. Prefer `SUPER_NODE_SECURITY__LOGIN__SECRET` to writing it into the file. `null` logs in
+    # with the client certificate `client-NAME.pem` and `client-NAME.key` from the directory of `tls.ca`.
+    # `super-node certs client NAME` creates these files.
     secret: null
 
-# What clients may take up on one node; at the bound they get a clear refusal.
+# Per-node limits for clients. A client that exceeds a limit receives an error.
 limits:
-  # Client connections at the same time.
+  # The maximum number of concurrent client connections.
   max_clients: 10000
-  # The largest request (bytes).
+  # The maximum size of a request in bytes.
   max_request_bytes: 1048576
-  # Commands taken in and not yet answered; more are refused with BUSY.
+  # The maximum number of commands in flight. Further commands are rejected with `BUSY`.
   max_pending_requests: 20000
 
-# What a node writes to its standard error.
+# The log messages that a node writes to standard error.
 logging:
-  # DEBUG, INFO, WARNING or ERROR.
+  # The lowest level that is logged: `DEBUG`, `INFO`, `WARNING` or `ERROR`.
   level: INFO
-  # text: lines for people; json: one JSON object a line, for log collectors.
+  # `text` writes human-readable lines. `json` writes one JSON object per line, for log collectors.
   format: text

@@ -132,7 +132,7 @@ def test_a_checked_follower_is_as_described(node: RaftNode) -> None:
         )
         address = f"http://{node.member.host}:{node.member.http_port}/api/v1"
         described = get(node, "openapi.json")[1]["components"]["schemas"]
-        assert shown.keys() - described["Follower"]["properties"].keys() == {"updated_at", "applied_index"}
+        assert shown.keys() <= described["Follower"]["properties"].keys()
         schema = schemathesis.openapi.from_url(f"{address}/openapi.json")
         for path in ("/followers/{id}", "/turns/{id}"):
             schema[path]["GET"].Case(path_parameters={"id": "web"}).call_and_validate(base_url=address)

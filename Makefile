@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
 
 .DEFAULT_GOAL := help
-.PHONY: help setup installed release lock run test test-python released proof libraries check bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
+.PHONY: help setup installed release lock run test test-python released proof libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' Makefile
@@ -62,6 +62,9 @@ check: setup  ## lint, format, types
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
+
+reference: setup  ## regenerate docs/reference/ from the code
+	$(BIN)/python -m docs.generate
 
 # The source package, and the wheel that is built from it: compiled, where a C compiler is there.
 dist: $(STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' -o -name '*.pth' \) ! -path 'tests/*' ! -path 'bench/*') \

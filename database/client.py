@@ -1,7 +1,8 @@
-"""Makes MongoDB clients whose every wait is bounded, and says clearly what is wrong with a URI.
+"""Creates MongoDB clients with bounded timeouts, and explains what is wrong with an invalid URI.
 
-A projection that loses outcomes would be worse than none, so writes wait for a majority and its journal
-unless the URI says otherwise; unacknowledged writes (w=0) are refused. Passwords never get into messages.
+A copy of the ledger that loses outcomes would be worse than none. So writes wait for a majority and its
+journal unless the URI overrides that, and unacknowledged writes (w=0) are rejected. No error message contains
+a password.
 """
 
 from __future__ import annotations
@@ -43,17 +44,19 @@ _FILES = ("tlscafile", "tlscertificatekeyfile", "tlscrlfile")  # options of a UR
 
 
 class DatabaseConfigError(ValueError):
-    """`database.uri` cannot be used. One line, which names the key and never shows a password."""
+    """`database.uri` is invalid. The message is one line that names the key and contains no password."""
 
 
 def new_client(
     uri: str, *, timeout_ms: int | None = None, event_listeners: Sequence[Any] = ()
 ) -> MongoClient[Document]:
-    """A client for `database.uri`. It connects at the first operation, in the thread that asks for it.
+    """Return a thread-safe pymongo client for the URI. The client connects on its first operation.
 
-    timeout_ms: instead of the default and the URI's time to find, connect to and hear from a server.
-    event_listeners: pymongo.monitoring listeners, for tests.
-    Raises DatabaseConfigError when the URI cannot be used. Any thread may call; clients are thread-safe.
+    Unless the URI overrides them, writes use w=majority with the journal, selecting a server and connecting
+    time out after 2 seconds, and a socket times out after 20 seconds. `timeout_ms` replaces these three
+    timeouts, including those in the URI. `event_listeners` are pymongo.monitoring listeners.
+
+    Raises DatabaseConfigError if the URI is invalid or requests unacknowledged writes (w=0).
     """
     given = _options(uri)
     if given.get("w", "").isdigit() and int(given["w"]) == 0:
@@ -74,14 +77,16 @@ def new_client(
 
 
 def check_uri(uri: str) -> set[str]:
-    """Returns the names of the URI's options in lower case. Raises DatabaseConfigError for what is wrong with
-    it or with the files that it names, as far as that can be told without asking a name server."""
+    """Validate the URI, and return the names of its options in lower case.
+
+    Raises DatabaseConfigError if the URI or a file that it names is invalid. No DNS query is made.
+    """
     new_client(uri).close()
     return set(_options(uri))
 
 
 def _options(uri: str) -> dict[str, str]:
-    """The URI's options, by their names in lower case. Raises DatabaseConfigError."""
+    """Return the URI's options, by their names in lower case. Raises DatabaseConfigError."""
     if not isinstance(uri, str) or not uri.startswith(_SCHEMES):
         raise DatabaseConfigError("database.uri: must begin with mongodb:// or mongodb+srv://")
     query = uri.partition("?")[2]
@@ -96,10 +101,9 @@ def _options(uri: str) -> dict[str, str]:
 
 
 class Connection:
-    """The client for a URI, made anew once a file of certificates that the URI names has changed, as the
-    nodes take their own. One thread at a time uses it.
+    """Holds the client for a URI, and recreates it when a certificate file that the URI names changes.
 
-    make: new_client for that URI, with whatever else is wanted."""
+    Only one thread at a time may use it. make: calls new_client for that URI."""
 
     def __init__(self, uri: str, make: Callable[[], MongoClient[Document]]) -> None:
         self._uri, self._make = uri, make
@@ -108,8 +112,9 @@ class Connection:
         self._client: MongoClient[Document] | None = None
 
     def client(self) -> MongoClient[Document]:
-        """The same one until a file changes. Changed files that cannot be used leave it as it is. Raises
-        DatabaseConfigError if there is none yet."""
+        """Return the current client. If the changed files are invalid, the previous client stays in use.
+
+        Raises DatabaseConfigError if the first client cannot be created."""
         if self._files is None:
             given = _options(self._uri)
             self._files = [Path(given[name]) for name in _FILES if name in given]
@@ -131,13 +136,13 @@ class Connection:
         return made
 
     def close(self) -> None:
-        """End the connections."""
+        """Close the connections."""
         if self._client is not None:
             self._client.close()
 
 
 def _secrets(uri: str, given: Mapping[str, str]) -> list[str]:
-    """What no message may quote of a URI that can be read: user, password, and options that hold secrets."""
+    """Return the parts of a parsable URI that no message may quote: user, password and secret options."""
     login = re.split("[/?]", uri.partition("://")[2])[0].rpartition("@")[0]
     hidden = [value for name, value in given.items() if _MAY_HOLD_A_SECRET.search(name)]
     found = [*login.partition(":")[::2], *hidden]
@@ -145,9 +150,9 @@ def _secrets(uri: str, given: Mapping[str, str]) -> list[str]:
 
 
 def _explain(uri: str, problem: Exception, secrets: list[str] | None = None) -> str:
-    """One line about a bad URI. pymongo quotes pieces of it: with secrets inside, its words are not used.
+    """Return one line about an invalid URI. pymongo's message is dropped if it could quote a secret.
 
-    secrets: None when the URI cannot be read: then nobody knows what is secret in it."""
+    secrets: None if the URI cannot be parsed, in which case any part of it may be secret."""
     reason = " ".join(str(problem).split())
     if isinstance(problem, SSLError):
         reason = f"a file of a tls option cannot be used: {why(problem)}"

@@ -166,6 +166,7 @@ KEYS = {
     "adjustments": [("node", ASCENDING), ("at", DESCENDING)],
 }
 TTL_KEY = [("closed_at", ASCENDING)]
+EXPIRING = ("intervals", "summary")  # the collections that have a TTL index on TTL_KEY
 COLLECTIONS = (*KEYS, "payouts", "terms", "summary", "rewards", "projection")
 
 _DAY_S = 86_400
@@ -186,7 +187,7 @@ def ensure_indexes(database: Database[dict[str, Any]], intervals_ttl_days: int) 
         existing = {tuple(index["key"]): (name, index) for name, index in indexes.items()}
         if collection in KEYS and tuple(KEYS[collection]) not in existing:
             database[collection].create_index(KEYS[collection])
-        if collection not in ("intervals", "summary"):
+        if collection not in EXPIRING:
             continue
         if tuple(TTL_KEY) not in existing:
             database[collection].create_index(TTL_KEY, expireAfterSeconds=expire_s)

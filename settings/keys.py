@@ -29,9 +29,11 @@ Network = Annotated[str, Meta(pattern=rf"^((?i:{PUBLIC})|[0-9A-Fa-f:./]{{2,49}})
 
 
 class ConfigError(Exception):
-    """A setting cannot be used. Its text has a line for each mistake: source, key, problem.
+    """The configuration is invalid.
 
-    key: as in raft.ping_interval_ms, may be empty; source: the file or the environment variable.
+    The message has one line for each mistake, which names the file or environment variable, the key and the
+    problem. The attributes `key` (such as "raft.ping_interval_ms"; may be empty) and `problem` describe the
+    first mistake.
     """
 
     def __init__(self, key: str, problem: str, source: str = "settings") -> None:

@@ -41,10 +41,13 @@ _OLD_KEYS: dict[str, tuple[Any, str, str]] = {
 def load_settings(
     path: str | Path, environ: Mapping[str, str] | None = None, *, check_security: bool = True
 ) -> Settings:
-    """Reads and checks the file, with SUPER_NODE_A__B variables of `environ` (default: os.environ) on top.
+    """Read and validate a configuration file, and return its immutable settings.
 
-    check_security=False: for the command that makes what `security` still lacks.
-    Raises ConfigError: file missing or unreadable, bad YAML, unknown or ill-typed key, impossible value.
+    The `SUPER_NODE_SECTION__KEY` variables in `environ` (default: os.environ) override the file.
+    `check_security=False` accepts an incomplete `security` section, for commands that complete it.
+
+    Raises ConfigError if the file is missing, unreadable or not valid YAML, or has an unknown key or an
+    invalid value.
     """
     tree, reading = read_yaml(Path(path)), Reading(str(path), Path(path).parent)
     _add_environment(tree, os.environ if environ is None else environ, reading)

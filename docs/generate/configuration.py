@@ -1,0 +1,104 @@
+"""configuration.md: types, bounds and defaults from settings/keys.py, descriptions from config.yaml."""
+
+from __future__ import annotations
+
+import json
+import re
+from functools import reduce
+
+import msgspec
+from msgspec import inspect
+
+from docs.generate.markdown import Blocks, code, code_block, link, listed, table
+from settings import PREFIX, Settings, shipped_file
+from settings.values import all_keys
+
+_INTRODUCTION = """\
+# Configuration reference
+
+One file, config.yaml, configures the whole cluster. Nodes and commands read the file named by `--config`,
+otherwise the file named by `SUPER_NODE_CONFIG`, otherwise `config.yaml` in the working directory. Every key
+is optional, and an unknown key is an error. A change takes effect when the node restarts.
+
+An environment variable overrides the file. Its name is `SUPER_NODE_` followed by the key in upper case, with
+two underscores between levels. Write lists as in YAML:
+
+```sh
+export SUPER_NODE_DATABASE__URI='mongodb://writer:password@db.example/?authSource=admin'
+export SUPER_NODE_RAFT__ELECTION_TIMEOUT_MS='[1000, 2000]'
+```
+
+File names are relative to the working directory, unless they are absolute or begin with `~/`."""
+
+
+def page() -> Blocks:
+    descriptions, defaults = _comments(), msgspec.to_builtins(Settings())
+    keys = {key: kind for key, kind in all_keys().items() if key}
+    sections = [key for key, kind in keys.items() if isinstance(kind, inspect.StructType)]
+    yield _INTRODUCTION
+    yield f"Sections: {', '.join(map(link, sections))}."
+    for section in sections:
+        yield f"## {section}"
+        yield descriptions[section]
+        rows, long_defaults = [], []
+        for key, kind in keys.items():
+            if key.rpartition(".")[0] != section or key in sections:
+                continue
+            default = reduce(lambda tree, name: tree[name], key.split("."), defaults)
+            shown = code(_yaml(default))
+            if isinstance(default, tuple) and isinstance(default[0], dict):
+                lines = "\n".join(f"- {_yaml(each)}" for each in default)
+                long_defaults += [f"The default of {code(key)}:", code_block(lines, "yaml")]
+                shown = "see below"
+            variable = PREFIX + key.upper().replace(".", "__")
+            rows.append((f"{code(key)}<br>{code(variable)}", _type(kind), shown, descriptions[key]))
+        yield table(("Key and variable", "Type", "Default", "Description"), rows)
+        yield from long_defaults
+
+
+def _comments() -> dict[str, str]:
+    """Return the comment above each key of the shipped config.yaml, by the key's full name."""
+    found: dict[str, str] = {}
+    path: list[str] = []
+    comment: list[str] = []
+    for line in shipped_file().read_text(encoding="utf-8").splitlines():
+        if line.lstrip().startswith("#"):
+            comment.append(line.lstrip().removeprefix("#").strip())
+            continue
+        if key := re.match(r"( *)(\w+):", line):
+            path[len(key[1]) // 2 :] = [key[2]]
+            found[".".join(path)] = " ".join(comment)
+        comment = []
+    return found
+
+
+def _type(kind: inspect.Type) -> str:
+    """Describe a type with its bounds."""
+    match kind:
+        case inspect.Metadata(extra_json_schema={"description": words}):
+            return f"string ({words})"
+        case inspect.UnionType(types=(one, inspect.VarTupleType())):
+            return f"{_type(one)}, or a list of them"
+        case inspect.UnionType():
+            return " or ".join(map(_type, kind.types))
+        case inspect.IntType(ge=int(low), le=int(high)):
+            return f"integer, {low:,} to {high:,}"
+        case inspect.LiteralType():
+            return listed([code(each) for each in kind.values])
+        case inspect.TupleType():
+            return f"list of {len(kind.item_types)}; each: {_type(kind.item_types[0])}"
+        case inspect.VarTupleType():
+            return f"non-empty list; each: {_type(kind.item_type)}"
+        case inspect.StructType():
+            return "a map with " + "; ".join(f"{code(each.name)}: {_type(each.type)}" for each in kind.fields)
+    return {inspect.BoolType: "boolean", inspect.StrType: "string", inspect.NoneType: "null"}[type(kind)]
+
+
+def _yaml(value: object) -> str:
+    """Write a value as config.yaml does."""
+    if isinstance(value, dict):
+        return "{" + ", ".join(f"{key}: {_yaml(each)}" for key, each in value.items()) + "}"
+    if isinstance(value, tuple):
+        return f"[{', '.join(map(_yaml, value))}]"
+    is_plain = isinstance(value, str) and not re.fullmatch(r"\d+(\.\d+)?", value)
+    return str(value) if is_plain else json.dumps(value)

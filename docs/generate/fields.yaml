@@ -1,0 +1,932 @@
+# Descriptions that the code does not contain. `make reference` turns them into docs/reference/, and
+# tests/test_reference.py compares the fields, types and error codes with a running cluster.
+#
+# `fields` maps a field's path to "(type) description". A type in backticks is a literal value.
+# `like` names a schema of web/openapi.json, or an entry of `shared`. A field without a description takes it from
+# there. A field without a value also takes its type and its nested fields from there.
+#
+# `reply` is `map`, `lines`, or the shape of the reply, in which `...` repeats the items before it. Each name in a
+# shape is described in `fields`.
+
+shared:
+  status:
+    fields:
+      node_id: (integer) This node's id
+      cluster_name: (string) The value of `cluster.name`
+      cluster_id: (string) The cluster's random id; empty until the first leader has assigned it
+      run_id: (string) 40 hexadecimal digits that change whenever the process starts
+      version: (string) The release that this node runs
+      role: (`leader`, `follower`, `candidate`, `pre-candidate`, `learner` or `removed`) This node's Raft role
+      term: (integer) The current Raft term
+      leader_id: (integer or null) The leader's id, if this node knows a leader in its term
+      voted_for: (integer or null) The node that this node voted for in this term, if any
+      has_quorum: >-
+        (boolean) On the leader, whether a majority has responded within the last election timeout. Always true on
+        other nodes
+      commit_index: (integer) The index of the last log entry known to be committed
+      applied_index: (integer) The index of the last log entry that this node has applied
+      last_log_index: (integer) The index of the last entry in this node's log
+      first_log_index: (integer) The index of the oldest entry that is still in the log
+      snapshot_index: (integer) The index of the last entry in the newest snapshot; 0 without a snapshot
+      snapshotting: (boolean) Whether a snapshot is being written
+      refusal: (string) Why the other nodes permanently reject this node, and the fix; normally empty
+      last_digest_index: (integer) The last log index at which a majority had the same digest as this node; 0 if none
+      rules: (integer) The rules version in force, which determines how log entries are applied
+      newest_rules: (integer) The highest rules version that this node's release supports
+      members: (array) The addresses of all members, including this node
+      members[].id: (integer) The node's id
+      members[].host: (string) The address at which peers and clients reach the node
+      members[].raft_port: (integer) The port for traffic between nodes
+      members[].client_port: (integer) The port for the Redis protocol
+      members[].http_port: (integer) The port for HTTP
+      voters: (array) The ids of the voting members, in ascending order
+      learners: (array) The ids of the members that do not vote
+      silent: (array) The ids of the peers that do not answer this node's pings
+      match: (object) The replication progress of each peer, by id; empty unless this node is the leader
+      match.ID: (integer) The index of the last log entry that the peer is known to have
+      database_lag: (integer) The number of ledger rows that are not yet known to be in MongoDB
+      database_state: >-
+        (`ok`, `away`, `refused`, `foreign` or `newer`) The state of this node's writes to MongoDB. `ok`: working, or
+        this node is not the writer. `away`: MongoDB is unreachable. `refused`: MongoDB rejects the writes. `foreign`:
+        the database belongs to another cluster, or is ahead of this one. `newer`: a later release has changed the
+        document format
+      pending_requests: (integer) Client commands in flight
+      keys: (integer) The number of keys in the key-value store
+      keys_with_expiry: (integer) The number of keys that have an expiry
+      expired_keys: (integer) Keys that expired in the log entries that this process has applied
+      figures: (object) This node's statistics, updated every second
+      figures.version: &version (string) The node's release; empty until the first measurement
+      figures.compiled: &compiled (boolean) Whether the node runs the compiled build
+      figures.commands_s: &commands_s (number) Client commands per second
+      figures.latency_p99_ms: &latency (number or null) The 99th percentile of recent reads and writes, if any
+      figures.fsync_p99_ms: &fsync (number or null) The 99th percentile of recent log flushes, if any
+      figures.clients: &clients (integer) Open client connections
+      figures.disk_free_bytes: &disk_free (integer) Free space on the file system of the data directory
+      figures.applied_index: &applied (integer) The applied index at the time of the measurement
+      figures.certificate_expires: &expires (integer) When the node's certificate expires, in Unix seconds; 0 without TLS
+      figures.users_digest: &users (string) A hash of the node's users file; empty without a users file
+      heard: (object) The statistics that each peer sent with its last ping reply
+      heard.ID: (object) The statistics of the peer with this id
+      heard.ID.seconds_ago: (number) The age of the reply
+      heard.ID.round_trip_ms: (number) The round-trip time of the ping
+      heard.ID.version: *version
+      heard.ID.compiled: *compiled
+      heard.ID.commands_s: *commands_s
+      heard.ID.latency_p99_ms: *latency
+      heard.ID.fsync_p99_ms: *fsync
+      heard.ID.clients: *clients
+      heard.ID.disk_free_bytes: *disk_free
+      heard.ID.applied_index: *applied
+      heard.ID.certificate_expires: *expires
+      heard.ID.users_digest: *users
+      uptime_s: (integer) Seconds since the process started
+      ready: (boolean) Whether `/health/ready` returns 200
+  payout:
+    fields: &payout
+      name: (string) The payout's name
+      begun_at: (integer or null) When the payout began; can be null for a payout begun before release 0.3.0
+      complete_at: (integer or null) When the payout finished claiming; null until then
+      paid_at: (integer or null) When the payout was marked as paid; null until then
+      undone_at: (integer or null) When an undo finished; null until then
+      members: (integer) 1 if the cluster's own nodes take part, otherwise 0
+      min: (integer) The smallest balance that the payout claims
+      followers: (integer or null) The number of followers claimed for; null for a payout begun before release 0.3.0
+      points: (integer or null) The total points claimed; null for a payout begun before release 0.3.0
+      applied_index: (integer or null) The index of the log entry that last changed the payout
+      done: (integer) The number of followers processed so far
+      total: (integer) The number of followers to process
+      run: (string) The `run` argument of the `REWARD START` that began the payout; otherwise empty
+      undone: (integer or null) The number of followers that an undo has processed; null if no undo has begun
+
+# The attributes of NodeStatus that differ from `shared.status`.
+NodeStatus:
+  started_monotonic_s: The value of `time.monotonic()` when the process started
+  members: All members, including this node. Each has `id`, `host`, `raft_port`, `client_port` and `http_port`
+  match: Pairs of a peer's id and the index of the last log entry that it has; empty unless this node is the leader
+  figures: This node's statistics, with the attributes of `figures` in [/status](http-api.md#get-status)
+  heard: The last ping reply of each peer, with the attributes `peer`, `round_trip_ms`, `heard_monotonic_s` and `figures`
+
+# The routes outside web/openapi.json.
+routes:
+  /: The dashboard.
+  /f/{id}: The page for a follower's owner.
+  /static/{file}: The scripts and styles of these two pages.
+  /health/live: The liveness probe. Returns 200 while the process works.
+  /health/ready: >-
+    The readiness probe. Returns 200 if the node is a member, knows a leader and has applied its log; the leader must
+    also have a quorum. Otherwise returns 503 with the reason as text.
+  /status: The node's state as [JSON](#get-status).
+  /metrics: "[Metrics](metrics.md) in the Prometheus format."
+  /api/v1/openapi.json: The OpenAPI 3.1 description of the routes below.
+
+# Text for the groups of commands: before the project's own commands, and after each table of Redis commands.
+groups:
+  FOLLOWER: >-
+    A follower is a machine or service that the cluster scores once per turn. Its name has 1 to 64 characters from
+    `A-Z a-z 0-9 _ . : -`, and cannot be `.` or `..`. Names that begin with `node-` are reserved for the cluster's own
+    nodes, and `JOIN`, `REPORT`, `LEAVE` and `CHECK` reject them. A reason is one line of up to 256 bytes of UTF-8.
+  REWARD: >-
+    For every follower, balance = earned − penalties − claimed + adjusted. Claim ids, adjustment ids and payout names
+    have 1 to 128 printable ASCII characters. [`super-node payout`](cli.md#payout) runs the payout commands for you.
+  INTERVAL: An interval is one round of scoring. Intervals are numbered from 1.
+  NOTICE: >-
+    [`super-node notify`](cli.md#notify) uses these commands to read events from the ledger and to record what it has
+    sent. You need them only to write a notifier of your own.
+  RAFT: >-
+    The leader makes one membership change at a time, and replies once the change is committed. `RAFT ADD` and
+    `RAFT PROMOTE` are idempotent.
+  redis: >-
+    These commands behave as they do in Redis, apart from the differences noted below each table. All values are
+    strings, and there is one database.
+  string: "`SET … IFEQ`, `DELEX … IFEQ` and `DELEX … IFNE` are the value conditions of Redis 8.4."
+  generic: >-
+    The leader's clock decides when a key expires, and the decision goes through the log. One log entry may `COPY` at
+    most 64 MiB.
+  transactions: A transaction is one log entry, so it is applied completely or not at all, even if nodes fail.
+  scripting: >-
+    Nodes do not run Lua. They recognise the scripts of common lock and rate-limit libraries by their SHA-1, and run
+    native equivalents.
+  pubsub: >-
+    A message published on any node reaches the subscribers on all nodes, at most once. Messages do not go through the
+    log. The replies of `PUBLISH` and `PUBSUB` count only the subscribers of the node that you ask.
+  connection: >-
+    Nodes do not track keys for client-side caching. `CLIENT TRACKING` accepts only node-redis 6.4 or later and redis-py
+    8.2 or later, and invalidates every key that they read.
+  server: >-
+    `INFO`, `SLOWLOG` and `LATENCY` describe the node that you ask. `ACL SETUSER` and `ACL DELUSER` change the users of
+    the whole cluster, and are not allowed in `MULTI` or `ONCE`.
+  cluster: To a Redis Cluster client, the cluster is one shard, and the leader holds all slots.
+
+commands:
+  FOLLOWER CHECK:
+    notes: >-
+      From the next interval on, every voting node probes the service once per turn, and the majority decides the
+      outcome. The command replaces any previous check. `FOLLOWER CHECK name OFF` removes the check, and the follower
+      must then send reports. The command does not validate the address against `checks.networks`; each node does that
+      when it probes.
+    arguments:
+      url: >-
+        `http://…`, `https://…` or `tcp://host:port`, in up to 1,024 ASCII characters and without a user, a password or
+        a fragment.
+      STATUS n: The required HTTP status, from 200 to 599. Without this option, 200 to 299 pass. Not for `tcp`.
+      TEXT text: Case-sensitive text of up to 256 bytes that the first 64 KiB of the response must contain. Not for `tcp`.
+      WITHIN ms: The longest time that a probe may take, from 1 to 30,000.
+      CERT days: The number of days for which the certificate must remain valid, from 1 to 3,650. Only for `https`.
+    reply: OK
+    errors:
+      NOFOLLOWER: "`OFF` was given for an unknown follower."
+      ERR: The URL or an option is invalid, or 20,000 followers already have a check.
+  FOLLOWER JOIN:
+    notes: >-
+      The command is idempotent, so an active follower can repeat it to learn its next turn. It also readmits a follower
+      that has left or whose ban has expired.
+    arguments:
+      version: Must be one of the versions in `rewards.follower_version`.
+      address: Where the follower can be found, in up to 255 bytes. The cluster only records it.
+    reply: OK interval wait_ms
+    reply note: This is one status line, such as `OK 17 54000`.
+    fields: &next_turn
+      interval: (integer) The interval of the follower's next turn
+      wait_ms: (integer) Milliseconds until that interval opens; 0 if it is open and awaits the report
+    errors:
+      BANNED: The follower is banned. The message gives the remaining seconds.
+      VERSION: The cluster does not accept this version.
+      ERR: An argument is invalid, or the ledger is full (1,048,576 followers).
+  FOLLOWER REPORT:
+    notes: >-
+      An acknowledged report counts even if nodes fail afterwards, unless a health check or a maintenance window decides
+      the turn. The command is idempotent.
+    arguments:
+      interval: The interval of the turn, from the previous reply to `JOIN` or `REPORT`.
+      data: Up to 1,024 bytes, which are stored with the turn in MongoDB. May be empty.
+    reply: OK interval wait_ms
+    reply note: This is one status line, as for `FOLLOWER JOIN`.
+    fields: *next_turn
+    errors:
+      NOTURN: >-
+        The interval is closed, is not open yet, or has no turn for this follower. The report counts towards
+        `rewards.max_spam`, unless it is merely early or late for the follower's own turn.
+      BANNED: The follower is banned, or has not joined again since its ban expired.
+      NOFOLLOWER: The follower is unknown or has left.
+      ERR: An argument is invalid.
+  FOLLOWER LEAVE:
+    notes: The follower gets no more turns. Leaving does not lift a ban or reset the count of consecutive misses.
+    reply: OK
+    errors: &follower_errors
+      NOFOLLOWER: &unknown The follower is unknown.
+      ERR: An argument is invalid.
+  FOLLOWER INFO:
+    reply: map
+    reply note: The fields from `check` to `last_miss` are absent until all nodes run release 0.8.0 or later.
+    like: Follower
+    fields:
+      node: (string) The follower's name
+      kind:
+      address:
+      state:
+      balance:
+      earned:
+      penalties:
+      claimed:
+      adjusted:
+      misses_in_row:
+      spam:
+      banned_until:
+      ban_reason:
+      pardon_reason:
+      joined_at:
+      updated_at:
+      applied_index:
+      misses_to_ban:
+      turn:
+      next_turn:
+      outcomes: (array) The last 5 turns, as [REWARD HISTORY](#reward-history) returns them
+      policy:
+      check:
+      weight:
+      away:
+      away_left_s:
+      why:
+      seen:
+      last_miss:
+    errors: *follower_errors
+  FOLLOWER LIST:
+    arguments:
+      cursor: 0 for the first page, then the cursor of the previous reply.
+      COUNT n: The page size. The default is 100, and at most 10,000 names are returned.
+      STATE …: Lists only followers in this state. A page can then be short although more pages follow.
+    reply: "[cursor, [name, ...]]"
+    fields:
+      cursor: (string) The cursor of the next page; `0` after the last page
+      name: (string) A follower's name. Names are in the order in which the followers joined
+    errors: &invalid
+      ERR: An argument is invalid.
+  FOLLOWER WEIGHT:
+    arguments:
+      n: The factor, from 1 to 1,000,000. A follower's weight is 1 until it is set.
+    reply: OK
+    errors:
+      NOFOLLOWER: *unknown
+      ERR: An argument is invalid, or a turn would be worth more than 1,000,000,000 points.
+  FOLLOWER AWAY:
+    notes: >-
+      Every turn that overlaps the window is excused, except a turn that is already open. The window counts against
+      `rewards.away_budget_s`, with a minimum of one interval. The command is idempotent if `from` is an absolute time.
+    arguments:
+      from: >-
+        `now`, `+SECONDS`, a Unix time in seconds or milliseconds, or a date with a time zone such as
+        `2027-01-31T02:00Z`. It must be between `rewards.away_notice_s` seconds and one year ahead.
+      seconds: The length of the window.
+    reply: OK
+    errors:
+      NOFOLLOWER: *unknown
+      ERR: >-
+        An argument is invalid, the window overlaps another window or exceeds the budget, or the follower already has
+        100 windows in the current budget period and later.
+  FOLLOWER BACK:
+    notes: >-
+      Without `from`, the current window ends; a turn that is already excused stays excused. With `from`, the window
+      that contains that time ends or is cancelled. The unused time returns to the budget.
+    reply: OK
+    errors:
+      NOFOLLOWER: *unknown
+      ERR: An argument is invalid, or the follower has no current or future window at that time.
+  FOLLOWER PARDON:
+    notes: The follower becomes active again with no misses, unless it has left in the meantime.
+    reply: OK
+    errors:
+      NOFOLLOWER: *unknown
+      ERR: An argument is invalid, or the follower is not banned.
+  FOLLOWER NOTIFY:
+    notes: "[`super-node notify`](cli.md#notify) sends the notifications."
+    arguments:
+      address: An email address or an Apprise URL of up to 1,024 ASCII characters. `OFF` removes the address.
+      DAILY: Also sends a daily summary.
+    reply: OK
+    errors:
+      NOFOLLOWER: *unknown
+      ERR: An argument is invalid, or 100,000 followers already have an address.
+
+  REWARD BALANCE:
+    reply: balance
+    fields:
+      balance: (integer) The balance in points, which can be negative
+    errors: *follower_errors
+  REWARD HISTORY:
+    arguments:
+      COUNT n: The number of turns. The default is 10, and the ledger keeps the last 32.
+    reply: "[[interval, outcome, delta, balance, closed_at], ...]"
+    like: Turn
+    fields: {interval: null, outcome: null, delta: null, balance: null, closed_at: null}
+    errors: *follower_errors
+  REWARD TOP:
+    arguments:
+      n: The number of followers. The default is 10, and at most 1,000 are returned.
+    reply: "[name, balance, ...]"
+    fields:
+      name: (string) A follower's name. Equal balances are in the order in which the followers joined
+      balance: (integer) The follower's balance
+    errors: *invalid
+  REWARD CLAIM:
+    notes: >-
+      The command is idempotent for each follower and `claim-id`: a retry returns the first reply and deducts nothing.
+      A rejected claim can be sent again with the same id once the balance covers it. A follower that is banned or has
+      left can still claim.
+    reply: balance
+    fields:
+      balance: (integer) The balance after the claim
+    errors:
+      OVERCLAIM: The amount exceeds the balance. The attempt costs `rewards.penalty` points.
+      NOFOLLOWER: *unknown
+      ERR: The amount is not positive, or the id is invalid, was used for another amount, or belongs to a payout.
+  REWARD ADJUST:
+    notes: >-
+      The command is idempotent for each follower and `adjust-id`. It adds a record and changes no past turn. The amount
+      can be negative.
+    reply: balance
+    fields:
+      balance: (integer) The balance after the adjustment
+    errors:
+      NOFOLLOWER: *unknown
+      ERR: >-
+        An argument is invalid, the id was used for another amount, or the sum of the follower's adjustments would
+        exceed ±10¹⁵.
+  REWARD START:
+    notes: The command claims nothing; `REWARD PAYOUT` does that. If the payout already exists, it stays unchanged.
+    arguments:
+      min: The smallest balance to claim, at least 1. Smaller balances are left for a later payout.
+      all|outside: "`outside` leaves out the cluster's own nodes."
+      run: Any text of up to 128 ASCII characters. If the reply has the same `run`, your call began the payout.
+    reply: map
+    fields: *payout
+    errors: *invalid
+  REWARD PAYOUT:
+    notes: >-
+      Call the command repeatedly until `next` equals `total`. It is idempotent: a repeated batch returns the same claims
+      and claims nothing twice. If the payout has not been started, it begins for all followers.
+    arguments:
+      from: &from 0 for the first batch, then `next` from the previous reply.
+      min: The smallest balance to claim; the default is 1. Ignored if the payout has already begun.
+    reply: &batch "[next, total, [[name, amount], ...]]"
+    fields: &batch_fields
+      next: (integer) The position after this batch
+      total: (integer) The number of followers to process
+      name: (string) The name of a follower that has a claim in this batch
+      amount: (integer) The points of that claim
+    errors:
+      ERR: An argument is invalid, `from` skips a batch, or the payout was undone.
+  REWARD DUE:
+    notes: If the payout has already begun, its own `min` and its choice of followers apply.
+    reply: *batch
+    fields: *batch_fields
+    errors:
+      ERR: An argument is invalid, or the payout was undone.
+  REWARD PAID:
+    notes: The command is idempotent.
+    reply: OK
+    errors:
+      ERR: The payout is unknown, incomplete or undone, or began before release 0.3.0.
+  REWARD UNDO:
+    notes: >-
+      Call the command repeatedly until `next` equals `total`. It is idempotent. After the first call, the payout cannot
+      be continued, and its name cannot be reused.
+    arguments:
+      from: *from
+    reply: *batch
+    fields: *batch_fields
+    errors:
+      ERR: The payout is unknown or paid, or began before release 0.3.0, or `from` skips a batch.
+  REWARD PAYOUTS:
+    reply: "[map, ...]"
+    reply note: The array is empty if the named payout is unknown.
+    fields: *payout
+    errors: *invalid
+
+  INTERVAL CURRENT:
+    reply: map
+    reply note: Null before the first interval.
+    like: Interval
+    fields: &interval
+      interval:
+      opened_at:
+      due_at: (integer) When the interval is due to close
+      closed_at: (integer or null) When the interval closed; null until every balance includes its outcome
+      leader: (integer) The id of the node that closed the interval, or that opened it if it is still open
+      term: (integer) The Raft term of that leader
+      expected: (integer) The number of turns
+      answered: (integer) The number of answered turns. While the interval is open, only reports count
+      missed: (integer or null) The number of missed turns; null while the interval is open
+      excused: (integer or null) The number of excused turns; null while the interval is open
+      excuse:
+  INTERVAL SHOW:
+    reply: map
+    like: Interval
+    fields: *interval
+    errors:
+      ERR: The interval does not exist, or is no longer kept.
+
+  NOTICE LIST:
+    notes: |
+      The ledger keeps the last 50,000 notices. `about`, `number`, `of` and `text` depend on the kind:
+
+      | Kind | Event | `about` | `number` | `of` | `text` |
+      | --- | --- | --- | --- | --- | --- |
+      | `warning` | A follower is close to a ban | follower | consecutive misses | ban threshold | |
+      | `ban` | A ban began | follower | when it expires | | `misses` or `spam` |
+      | `ban over` | A ban expired | follower | | | |
+      | `pardon` | A ban was lifted | follower | | | the reason |
+      | `payout`, `paid`, `undone` | A payout was completed, paid or undone | payout | | | |
+      | `excused` | Too many followers missed several intervals in a row | | interval | intervals in a row | the excuse |
+      | `counted` | Misses count again | | interval | | |
+      | `outbox` | The queue for MongoDB overflowed | | | | |
+    arguments:
+      after: The serial number of the last notice that you have seen, or 0.
+    reply: "[newest, [[serial, at, kind, about, number, of, text, address, state, has_check, last_miss], ...]]"
+    fields:
+      newest: (integer) The serial number of the newest notice; 0 if there is none
+      serial: (integer) The notice's serial number, from 1 and without gaps
+      at: (integer) When the event happened
+      kind: >-
+        (`warning`, `ban`, `ban over`, `pardon`, `payout`, `paid`, `undone`, `excused`, `counted` or `outbox`) The kind
+        of event
+      about: (string) The name of the follower or payout; otherwise empty
+      number: (integer) Depends on the kind; otherwise 0
+      of: (integer) Depends on the kind; otherwise 0
+      text: (string) Depends on the kind; otherwise empty
+      address: &address (string) The follower's current address from `FOLLOWER NOTIFY`; otherwise empty
+      state: (string) The follower's current state; empty if the notice is not about a follower
+      has_check: (integer) 1 if the follower has a health check, otherwise 0
+      last_miss: (string) What the nodes observed at the follower's last miss; otherwise empty
+    errors: *invalid
+  NOTICE FOLLOWERS:
+    arguments:
+      cursor: &cursor 0 for the first page, then the cursor of the previous reply.
+      payout: The payout whose claims to include.
+    reply: "[cursor, [[name, address, daily, state, balance, claimed, [answered, missed, excused, points]], ...]]"
+    like: Follower
+    fields:
+      cursor: &next_cursor (integer) The cursor of the next page; 0 after the last page
+      name: (string) The follower's name
+      address: *address
+      daily: (integer) 1 if the owner gets a daily summary, otherwise 0
+      state:
+      balance:
+      claimed: (integer) The points that the given payout claimed; otherwise 0
+      answered: (integer) Total answered turns
+      missed: (integer) Total missed turns
+      excused: (integer) Total excused turns
+      points: (integer) The balance plus all points ever claimed
+    errors: *invalid
+  NOTICE LEASE:
+    notes: The lease ensures that only one notifier sends at a time.
+    arguments:
+      run: An id of up to 128 ASCII characters that is unique to this notifier process.
+      milliseconds: The length of the lease, up to 600,000. 0 releases the lease.
+    reply: turn
+    fields:
+      turn: >-
+        (integer) A fencing token for `NOTICE MARK`, which increases whenever another notifier takes over; 0 if another
+        notifier holds the lease
+    errors: *invalid
+  NOTICE MARK:
+    arguments:
+      turn: The fencing token from `NOTICE LEASE`.
+      name: The mark's name, in up to 128 ASCII characters.
+      value: One line of up to 32 KiB. An empty value deletes the mark.
+    reply: stored
+    fields:
+      stored: (integer) 1 if the marks were stored; 0 if another notifier has taken the lease
+    errors:
+      ERR: An argument is invalid, or there would be more than 500,000 marks.
+  NOTICE MARKS:
+    arguments:
+      cursor: *cursor
+    reply: "[cursor, [[name, value], ...]]"
+    fields:
+      cursor: *next_cursor
+      name: (string) The mark's name
+      value: (string) The mark's value
+    errors: *invalid
+
+  RAFT INFO:
+    reply: lines
+    like: status
+    fields:
+      node_id:
+      cluster_name:
+      cluster_id:
+      role:
+      term:
+      leader_id: (integer) The leader's id; 0 if this node knows no leader
+      voted_for: (integer) The node that this node voted for in this term; 0 if none
+      has_quorum: >-
+        (integer) On the leader, 1 if a majority has responded within the last election timeout, otherwise 0. Always 1 on
+        other nodes
+      commit_index:
+      applied_index:
+      last_log_index:
+      first_log_index:
+      snapshot_index:
+      refusal:
+      last_digest_index:
+      voters: (string) The ids of the voting members, separated by commas
+      learners: (string) The ids of the members that do not vote, separated by commas
+      silent: (string) The ids of the peers that do not answer this node's pings, separated by commas
+      pending_requests:
+      database_lag:
+      database_state:
+      disk_free_bytes: *disk_free
+      certificate_expires: *expires
+      users_digest: *users
+      uptime_s:
+      version:
+      rules:
+      newest_rules:
+      run_id:
+      threads: (string) The names of the process's live threads, separated by commas
+      match_ID: (integer) Only on the leader, for each peer's id, the index of the last log entry that the peer has
+  RAFT LEADER:
+    reply: "[id, host, client_port]"
+    reply note: Null if this node knows no leader.
+    fields:
+      id: (integer) The leader's id
+      host: (string) The leader's host
+      client_port: (integer) The leader's client port
+  RAFT MEMBERS:
+    reply: "[map, ...]"
+    fields:
+      id: (integer) The node's id
+      host: (string) The address at which peers and clients reach the node
+      raft_port: (integer) The port for traffic between nodes
+      client_port: (integer) The port for the Redis protocol
+      http_port: (integer) The port for HTTP
+      role: (`leader`, `follower` or `unknown`) `unknown` if the node is unreachable, or if no leader is known
+      voter: (integer) 1 for a voter, 0 for a learner
+  RAFT ADD:
+    notes: >-
+      A learner replicates the log but does not vote. With `AUTO`, the leader promotes the learner once it has caught up.
+    reply: OK
+    errors:
+      ERR: >-
+        An argument is invalid, the id or the address belongs to another member, or the cluster already has 32 members.
+  RAFT PROMOTE:
+    notes: The command waits up to one election timeout for the learner to catch up.
+    reply: OK
+    errors:
+      ERR: The node is not a member, or has not caught up.
+  RAFT REMOVE:
+    notes: A majority of the remaining voters must be reachable. The command waits up to one election timeout for that.
+    reply: OK
+    errors:
+      ERR: The node is not a member or is the last voter, or too few of the remaining voters are reachable.
+  RAFT TRANSFER:
+    reply: OK
+    reply note: The reply is sent once another node is the leader.
+    errors:
+      ERR: The target cannot become the leader, or did not take over in time.
+  RAFT SNAPSHOT:
+    reply: OK
+    reply note: The reply is sent once the snapshot is on disk.
+    errors:
+      ERR: The snapshot could not be written.
+  RAFT DIGEST:
+    notes: At the same index, every node has the same digest.
+    reply: "[index, digest]"
+    fields:
+      index: (integer) The index of the last applied log entry
+      digest: (string) A hash of all replicated state, in hexadecimal
+  RAFT BACKUP:
+    notes: >-
+      [`super-node backup`](cli.md#backup) uses this command. A node keeps an opened snapshot until the client closes it,
+      or until nobody has read from it for 60 seconds.
+    arguments:
+      OPEN: Opens the newest snapshot.
+      READ index offset: Returns up to 256 KiB of the snapshot file from `offset`, or an empty string at its end.
+      CLOSE index: Closes the snapshot, and returns `OK`.
+    reply: "[index, term, size]"
+    reply note: This is the reply to `OPEN`.
+    fields:
+      index: (integer) The index of the snapshot's last log entry, which identifies it in `READ` and `CLOSE`
+      term: (integer) The term of that entry
+      size: (integer) The size of the file in bytes
+    errors:
+      BUSY: Four different snapshots are already open on this node.
+      ERR: An argument is invalid, the node has no snapshot yet, or no snapshot with this index is open.
+
+  ONCE:
+    notes: |
+      A connection can break after a command was sent but before its reply arrived. Wrap the command in `ONCE` to make
+      the retry safe. A retry with the same session and sequence number returns the first reply, through any node, even
+      if that reply was an error.
+
+      ```console
+      $ super-node cli --node 1 ONCE my-session 1 INCR visits
+      1
+      $ super-node cli --node 2 ONCE my-session 1 INCR visits
+      1
+      ```
+
+      A session keeps the replies for its 64 highest sequence numbers. It expires after an hour without use, or earlier
+      if there are more than 100,000 sessions or they take more than 256 MiB. Each user has its own sessions.
+    arguments:
+      session: >-
+        A name of 1 to 128 bytes that does not begin with `~`. With a users file, the limit applies to `user:session`.
+      seq: A sequence number, from 1. Use a new number for each new command.
+      command: Any read or write command except `ONCE`, `ACL SETUSER`, `ACL DELUSER` and `RAFT DIGEST`.
+    reply note: The reply of the inner command.
+    errors:
+      ERR: A [session error](#session-errors), or the inner command is not allowed in `ONCE`.
+
+errors:
+  CLUSTERDOWN:
+    meaning: >-
+      The command was not executed. There is no leader or no quorum, disks are full, or this node is catching up,
+      shutting down or not a member.
+    retry: Yes, preferably on another node.
+  BUSY:
+    meaning: The command was not executed, because too many requests are in flight.
+    retry: Yes, after a pause.
+  INDETERMINATE:
+    meaning: The leader was lost after it had accepted the command. The command may or may not have been executed.
+    retry: Only if the command is idempotent or was sent with [ONCE](#once).
+  NOFOLLOWER:
+    meaning: The follower is unknown, or has left.
+    retry: Yes, after `FOLLOWER JOIN`.
+  NOTURN:
+    meaning: The follower has no open turn in this interval.
+    retry: No. Repeated reports can cause a ban. Send `FOLLOWER JOIN` to learn the next turn.
+  BANNED:
+    meaning: The follower is banned. The second word is the number of seconds left.
+    retry: Yes. Send `FOLLOWER JOIN` once the ban has expired.
+  VERSION:
+    meaning: The follower's version is not in `rewards.follower_version`.
+    retry: Yes, but it fails until you upgrade the follower.
+  OVERCLAIM:
+    meaning: The claim exceeds the balance, and has cost `rewards.penalty` points.
+    retry: Yes, with the same id and amount, and no other rejected claim in between. Otherwise it costs another penalty.
+  NOAUTH:
+    meaning: The client has not authenticated, or its user has changed since it did. The command was not executed.
+    retry: Yes, after authenticating.
+  WRONGPASS:
+    meaning: The user name or password is wrong, or the user is disabled.
+    retry: Only with other credentials. The third wrong password closes the connection.
+  NOPERM:
+    meaning: The user lacks permission for the command, a key or a channel.
+    retry: Yes, but it fails until the user has the permission.
+  NOSCRIPT:
+    meaning: "`EVALSHA` named a script that the node does not implement. `EVAL` returns `ERR unknown script` instead."
+    retry: Yes, but it fails again.
+  EXECABORT:
+    meaning: The transaction was discarded, because a command could not be queued. Nothing was executed.
+    retry: Yes, after fixing that command.
+  NOPROTO:
+    meaning: "`HELLO` requested a protocol version other than 2 or 3."
+    retry: Yes, with version 2 or 3.
+  NODATABASE:
+    meaning: Only in the [HTTP API](http-api.md). MongoDB is unavailable, or does not have the requested data yet.
+    retry: Yes, after a pause.
+  ERR:
+    meaning: Any other error, such as an unknown command or an invalid argument.
+    retry: Yes, unless the message says that the command "was carried out". Most of these errors recur.
+
+session errors:
+  ERR session expired:
+    meaning: The session has expired. This attempt was not executed, but an earlier attempt may have been.
+    retry: Not in a new session, unless you know that no earlier attempt was executed. Use a new session name for new commands.
+  ERR this sequence number is below the last 64:
+    meaning: The number is too old. This attempt was not executed, but an earlier attempt may have been.
+    retry: Not with a new number, unless you know that no earlier attempt was executed.
+  ERR this sequence number of the session was used for another command:
+    meaning: The number belongs to a different command. This command was not executed.
+    retry: Yes, with a new number.
+  ERR the command was carried out before:
+    meaning: The first attempt was executed, but its reply was larger than 4 KiB and was not kept.
+    retry: No. The command has already been executed.
+  ERR a session's name must:
+    meaning: The session name is empty, is too long, or begins with `~`.
+    retry: Yes, with a valid name.
+  ERR a sequence number must:
+    meaning: The sequence number is not a positive integer.
+    retry: Yes, with a valid number.
+
+channels:
+  turns: "`INTERVAL DUE_AT` when an interval opens."
+  rewards:NAME: >-
+    `INTERVAL OUTCOME DELTA BALANCE` after each turn of the follower NAME. `warning misses 30 of 60` before a ban.
+    `warning banned until TIME REASON` when a ban begins.
+  cluster: >-
+    A readable line for each new leader, join, departure, ban, pardon, adjustment and excused interval, and when the
+    queue for MongoDB overflows.
+
+collections:
+  rewards:
+    for: each follower
+    notes: It holds the follower's current state.
+    like: Follower
+    fields:
+      _id: &follower (string) The follower's name
+      node: *follower
+      kind:
+      address:
+      state:
+      amount: "(int64) The balance in points: earned - penalties - claimed + adjusted"
+      earned: (int64)
+      penalties: (int64)
+      claimed: (int64)
+      adjusted: (int64)
+      misses_in_row: (int32)
+      spam: (int32)
+      banned_until: (date or null)
+      ban_reason:
+      pardon_reason:
+      joined_at: (date)
+      updated_at: (date)
+      applied_index: &index (int64) The index of the log entry that produced this version of the document
+  intervals:
+    for: each turn
+    notes: >-
+      If `database.outcomes` is `exceptions`, only missed and excused turns are stored. `excuse`, `why` and `seen` are
+      present only if the nodes probed the follower, or if the turn was in a maintenance window. 1,000 followers with
+      one-minute intervals produce 1.4 million documents a day.
+    like: Turn
+    fields:
+      _id: (object) The interval and the follower, in this order
+      _id.interval: &number (int32) The interval's number
+      _id.node: *follower
+      interval: *number
+      node: *follower
+      opened_at: &opened (date) When the interval opened
+      due_at: &due (date) When the interval was due to close
+      closed_at: (date)
+      outcome:
+      delta: (int64)
+      amount: (int64) The balance after the turn
+      data: (string, binary or null) The data of the follower's report; binary unless it is valid UTF-8; null without a report
+      leader: (int32) The id of the node that closed the interval
+      term: &term (int64) The Raft term of that leader
+      applied_index: *index
+      excuse: (string or null) Why the turn was excused; null if it was not
+      why: (string) A readable explanation of the outcome
+      seen:
+      seen[].node: (int32)
+      seen[].at: (date or null)
+      seen[].ms: (int32 or null)
+  summary:
+    for: each interval
+    like: Interval
+    fields:
+      _id: *number
+      interval: *number
+      opened_at: *opened
+      due_at: *due
+      closed_at: (date)
+      leader: (int32)
+      term: *term
+      expected: "(int32) The number of turns: hit + missed + excused"
+      hit: (int32)
+      missed: (int32)
+      excused: (int32)
+      earned: (int64) Total points earned in the interval
+      penalties: (int64) Total points deducted for misses in the interval
+      excuse:
+  days:
+    for: each follower and each day (UTC) on which the follower changed
+    notes: The values are running totals. To get one day's figures, subtract the follower's previous document.
+    like: Follower
+    fields:
+      _id: (object) The follower and the day, in this order
+      _id.node: *follower
+      _id.day: &day (date) The start of the day
+      node: *follower
+      day: *day
+      amount: (int64) The balance after the day's last change
+      earned: (int64)
+      penalties: (int64)
+      claimed: (int64)
+      adjusted: (int64)
+      answered: (int64) Total answered turns
+      missed: (int64) Total missed turns
+      excused: (int64) Total excused turns
+      applied_index: *index
+  bans:
+    for: each ban
+    fields:
+      _id: (object) The follower and the start of the ban, in this order
+      _id.node: *follower
+      _id.from: &began (date) When the ban began
+      node: *follower
+      from: *began
+      until: (date) When the ban expires, or when a pardon ended it
+      reason: (`misses` or `spam`) The cause of the ban
+      ended_by: "(string or null) `time`, or `pardon: ` followed by the reason; null until the ledger has lifted the ban"
+      applied_index: *index
+  terms:
+    for: each follower that has been given a health check, a weight or a maintenance window
+    notes: It holds these settings as they were last set.
+    like: Follower
+    fields:
+      _id: *follower
+      node: *follower
+      check:
+      check.status: (int32 or null)
+      check.within_ms: (int32 or null)
+      check.certificate_days: (int32 or null)
+      weight: (int32)
+      away: (array) The maintenance windows, in order, including past windows that still count against the budget
+      away[].from: (date)
+      away[].until: (date)
+      away[].reason:
+      applied_index: *index
+  claims:
+    for: each claim
+    notes: >-
+      If a rejected claim is accepted later, the accepted claim replaces it. The penalty for the rejection stays in the
+      follower's `penalties`.
+    fields:
+      _id: (object) The follower and the claim id, in this order
+      _id.node: *follower
+      _id.claim: (string) The claim id
+      node: *follower
+      amount: (int64) Points claimed; negative if an undone payout returned them
+      at: (date) When the claim was made
+      accepted: (boolean) False if the claim exceeded the balance
+      balance: (int64) The balance after the claim
+      applied_index: *index
+      payout: >-
+        (string) The name of the payout that made the claim; empty for the follower's own claim. Absent in documents
+        written before release 0.3.0
+  adjustments:
+    for: each adjustment
+    fields:
+      _id: (object) The follower and the adjustment id, in this order
+      _id.node: *follower
+      _id.adjust: (string) The adjustment id
+      node: *follower
+      amount: (int64) Points added; negative if points were deducted
+      at: (date) When the adjustment was made
+      reason: (string) The reason given
+      balance: (int64) The balance after the adjustment
+      applied_index: *index
+  payouts:
+    for: each payout
+    like: payout
+    fields:
+      _id: (string) The payout's name, which its claims have in `payout`
+      begun_at: (date) When the payout began
+      complete_at: (date or null)
+      paid_at: (date or null)
+      undone_at: (date or null)
+      members: (boolean) Whether the cluster's own nodes take part
+      min: (int64)
+      followers: (int64) The number of followers claimed for
+      points: (int64) The total points claimed
+      applied_index: *index
+  projection:
+    for: the cluster
+    notes: It is the checkpoint that records how far the copy has progressed.
+    fields:
+      _id: (string) The cluster's name
+      applied_index: (int64) MongoDB has every change up to this log index
+      written_by: (int32) The id of the node that wrote the checkpoint
+      at: (date) When the checkpoint was written
+      format: (int32) The format version of all documents. If the field is absent, the version is 1
+      look_again: >-
+        (boolean) True for about a minute after the leader has found MongoDB restored to an older state. The leader
+        then compares all balances again
+      cluster_id: >-
+        (string) The id of the cluster that owns the database, as in `RAFT INFO`. Absent if a release before 0.3.0 wrote
+        the checkpoint
+
+# The release that introduced each command.
+since:
+  0.1.0: [
+    ACL CAT, ACL DRYRUN, ACL GENPASS, ACL GETUSER, ACL HELP, ACL LIST, ACL LOAD, ACL LOG, ACL USERS, ACL WHOAMI,
+    APPEND, ASKING, AUTH, CLIENT GETNAME, CLIENT HELP, CLIENT ID, CLIENT INFO, CLIENT LIST, CLIENT SETINFO,
+    CLIENT SETNAME, CLUSTER HELP, CLUSTER INFO, CLUSTER KEYSLOT, CLUSTER MYID, CLUSTER NODES, CLUSTER SHARDS,
+    CLUSTER SLOTS, COMMAND, COMMAND COUNT, COMMAND DOCS, COMMAND HELP, COMMAND INFO, COMMAND LIST, CONFIG GET,
+    CONFIG HELP, DBSIZE, DECR, DECRBY, DEL, DISCARD, ECHO, EXEC, EXISTS, EXPIRE, FLUSHALL, FOLLOWER HELP,
+    FOLLOWER INFO, FOLLOWER JOIN, FOLLOWER LEAVE, FOLLOWER LIST, FOLLOWER PARDON, FOLLOWER REPORT, GET, GETDEL, GETEX,
+    HELLO, INCR, INCRBY, INFO, INTERVAL CURRENT, INTERVAL HELP, INTERVAL SHOW, KEYS, LATENCY HELP, LATENCY HISTORY,
+    LATENCY LATEST, LATENCY RESET, MGET, MSET, MSETNX, MULTI, ONCE, PERSIST, PEXPIRE, PING, PSUBSCRIBE, PTTL,
+    PUNSUBSCRIBE, QUIT, RAFT ADD, RAFT BACKUP, RAFT DIGEST, RAFT HELP, RAFT INFO, RAFT LEADER, RAFT MEMBERS,
+    RAFT PROMOTE, RAFT REMOVE, RAFT SNAPSHOT, RAFT TRANSFER, READONLY, READWRITE, RESET, REWARD ADJUST,
+    REWARD BALANCE, REWARD CLAIM, REWARD HELP, REWARD HISTORY, REWARD PAYOUT, REWARD TOP, SCAN, SELECT, SET,
+    SLOWLOG GET, SLOWLOG HELP, SLOWLOG LEN, SLOWLOG RESET, STRLEN, SUBSCRIBE, TIME, TTL, TYPE, UNSUBSCRIBE, UNWATCH,
+    WATCH,
+  ]
+  0.3.0: [
+    REWARD DUE, REWARD PAID, REWARD PAYOUTS, REWARD START, REWARD UNDO,
+  ]
+  0.6.0: [
+    ACL DELUSER, ACL SETUSER,
+  ]
+  0.7.0: [
+    CLIENT CACHING, CLIENT TRACKING, COPY, DELEX, EVAL, EVALSHA, EXPIREAT, EXPIRETIME, FLUSHDB, GETRANGE, GETSET,
+    PEXPIREAT, PEXPIRETIME, PSETEX, PUBLISH, PUBSUB CHANNELS, PUBSUB HELP, PUBSUB NUMPAT, PUBSUB NUMSUB,
+    PUBSUB SHARDCHANNELS, PUBSUB SHARDNUMSUB, RENAME, RENAMENX, SCRIPT EXISTS, SCRIPT FLUSH, SCRIPT HELP, SCRIPT LOAD,
+    SETEX, SETNX, SPUBLISH, SSUBSCRIBE, SUNSUBSCRIBE, TOUCH, UNLINK,
+  ]
+  0.8.0: [
+    FOLLOWER AWAY, FOLLOWER BACK, FOLLOWER CHECK, FOLLOWER NOTIFY, FOLLOWER WEIGHT, NOTICE FOLLOWERS, NOTICE HELP,
+    NOTICE LEASE, NOTICE LIST, NOTICE MARK, NOTICE MARKS,
+  ]

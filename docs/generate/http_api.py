@@ -1,0 +1,111 @@
+"""http-api.md: /api/v1 from web/openapi.json, and the other routes of the HTTP port from fields.yaml."""
+
+from __future__ import annotations
+
+from docs.generate.fields import (
+    DATA,
+    OPENAPI,
+    Fields,
+    Tree,
+    field_table,
+    is_inside,
+    of_entry,
+    of_schema,
+    resolved,
+    types_of,
+)
+from docs.generate.markdown import Blocks, code, link, listed, sentence, table
+from web.site import needed
+
+BASE: str = OPENAPI["servers"][0]["url"]
+OPERATIONS: dict[str, Tree] = {BASE + path: each["get"] for path, each in OPENAPI["paths"].items()}
+
+_INTRODUCTION = """\
+# HTTP API reference
+
+Every node serves these routes on its `http_port`, with HTTPS if `security.client_tls` is set. All routes are
+read-only: any method other than GET and HEAD returns 405.
+
+```sh
+curl http://127.0.0.1:7301/api/v1/followers/node-1
+```"""
+
+_AUTHENTICATION = """\
+## Authentication
+
+If `security.users_file` is set, log in as a user of the client port, with its client certificate or with HTTP
+Basic authentication. The user needs permission for the [command](commands.md) that the table above lists for
+the route.
+
+Without a users file, the routes that list a permission require the `Host` header to be an IP address,
+`localhost` or a node's host name, and return 421 otherwise. This prevents DNS rebinding. A reverse proxy must
+send one of these as `Host`."""
+
+
+def page() -> Blocks:
+    yield _INTRODUCTION
+    yield "## Routes"
+    rows = [(code(path), text, _permission(path)) for path, text in DATA["routes"].items()]
+    rows += [
+        (link(f"GET {path}").replace("[GET ", "["), sentence(each["summary"]), _permission(path))
+        for path, each in OPERATIONS.items()
+    ]
+    yield table(("Path", "Description", "Permission"), rows)
+    yield _AUTHENTICATION
+    yield "## GET /status"
+    yield "Returns this node's local state as JSON, with or without a leader. Log indexes begin at 1."
+    yield field_table(of_entry(DATA["shared"]["status"]))
+    yield "## The JSON API"
+    yield OPENAPI["info"]["description"]
+    error = OPENAPI["components"]["responses"]["Error"]
+    yield f"A failed request returns one of these status codes. {sentence(error['description'])} The body:"
+    yield field_table(response_fields(error))
+    for path, operation in OPERATIONS.items():
+        yield from _operation(path, operation)
+    yield "## Shared objects"
+    used = (response_fields(each["responses"]["200"]) for each in OPERATIONS.values())
+    for name in sorted({field.schema for fields in used for field in fields.values()} - {""}):
+        yield f"### {name}"
+        yield field_table(_collapsed(of_schema(OPENAPI["components"]["schemas"][name])))
+
+
+def response_fields(response: Tree) -> Fields:
+    """Return the fields of a JSON response; any other response has none."""
+    content = response["content"].get("application/json")
+    return of_schema(content["schema"]) if content else {}
+
+
+def _operation(path: str, operation: Tree) -> Blocks:
+    yield f"### GET {path}"
+    yield f"{sentence(operation['summary'])} {sentence(operation.get('description', ''))}".strip()
+    parameters = map(resolved, operation.get("parameters", ()))
+    yield table(("Parameter", "In", "Type", "Description"), map(_parameter, parameters))
+    response = operation["responses"]["200"]
+    yield f"**Response:** {sentence(response['description'])}"
+    yield field_table(_collapsed(response_fields(response)))
+
+
+def _parameter(parameter: Tree) -> tuple[str, ...]:
+    schema = resolved(parameter["schema"])
+    kind = "date, as YYYY-MM-DD" if schema.get("format") == "date" else listed(types_of(schema))
+    if schema.get("maximum", 2**32) < 2**32:  # larger bounds only keep a number within 64 bits
+        kind += f", {schema['minimum']:,} to {schema['maximum']:,}"
+    default = f" Default: {code(schema['default'])}." if "default" in schema else ""
+    return code(parameter["name"]), parameter["in"], kind, sentence(parameter["description"]) + default
+
+
+def _collapsed(fields: Fields) -> Fields:
+    """Replace the fields of each shared object with a link to that object."""
+    found: Fields = {}
+    for path, field in fields.items():
+        if any(each.schema and is_inside(path, parent) for parent, each in found.items()):
+            continue
+        linked = {"object": link(field.schema), "array": f"array of {link(field.schema)}"}
+        types = tuple(linked.get(each, each) for each in field.types) if field.schema else field.types
+        found[path] = field._replace(types=types)
+    return found
+
+
+def _permission(path: str) -> str:
+    words = needed(path)
+    return code(b" ".join(words).decode()) if words else "none"

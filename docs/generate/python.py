@@ -1,0 +1,103 @@
+"""python.md: signatures and docstrings of the names that tests/released/surface.yaml promises."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from typing import Any
+
+import yaml
+
+import super_node
+from database import client
+from docs.generate.fields import DATA, of_entry
+from docs.generate.markdown import Blocks, code, code_block, escaped, link, sentence, table
+from raft import RaftNode
+from runtime.program import ROOT
+from status import NodeStatus
+
+_INTRODUCTION = """\
+# Python API reference
+
+The names on this page stay compatible across releases. All other modules are internal.
+
+```python
+from super_node import RaftNode, load_settings
+
+node = RaftNode(1, settings=load_settings("config.yaml"))
+node.start()
+print(node.status().role)
+node.stop()
+```"""
+
+_METHODS = """\
+To embed a node, you need only `start`, `wait`, `status` and `stop`. The other methods are the steps of the
+Raft protocol, which the node's own threads call. "Paper" and "thesis" refer to the Raft paper and to Diego
+Ongaro's dissertation."""
+
+_CLIENT = """\
+Creates MongoDB clients with the node's timeouts and write concern. In a checkout, import this module as
+`database.client`. In an installation, import it as `super_node.database.client`."""
+
+
+def page() -> Blocks:
+    promised = yaml.safe_load((ROOT / "tests/released/surface.yaml").read_text(encoding="utf-8"))["python"]
+    yield _INTRODUCTION
+    yield "\n".join(f"- {link(each)}" for each in ("super_node", "RaftNode", "NodeStatus", "database.client"))
+    yield "## super_node"
+    yield f"The package exports {link('RaftNode')} and the following names."
+    for name in super_node.__all__:
+        if name != "RaftNode":
+            yield from _member(name, getattr(super_node, name))
+    yield "## RaftNode"
+    yield code_block(_signature("class RaftNode", RaftNode.__init__).removesuffix(" -> None"), "python")
+    yield _docstring(RaftNode)
+    yield _METHODS
+    for name, method in vars(RaftNode).items():
+        if name in promised["raft"]["RaftNode"] and name != "__init__":
+            yield from _member(f"RaftNode.{name}", method)
+    yield from _node_status()
+    yield "## database.client"
+    yield _CLIENT
+    for name in promised["database.client"]:
+        yield from _member(name, getattr(client, name))
+
+
+def _node_status() -> Blocks:
+    described = of_entry(DATA["shared"]["status"])
+    descriptions = {name: field.description for name, field in described.items()} | DATA["NodeStatus"]
+    yield "## NodeStatus"
+    yield "`RaftNode.status()` returns this immutable snapshot of a node's state. Any thread may read it."
+    types = inspect.get_annotations(NodeStatus)
+    rows = ((code(name), code(kind), sentence(descriptions[name])) for name, kind in types.items())
+    yield table(("Attribute", "Type", "Description"), rows)
+
+
+def _member(heading: str, member: Any) -> Blocks:
+    name = heading.rpartition(".")[2]
+    yield f"### {heading}"
+    if inspect.isclass(member):
+        yield code_block(f"class {name}({member.__bases__[0].__name__})", "python")
+    else:
+        yield code_block(_signature(f"def {name}", member), "python")
+    yield _docstring(member)
+
+
+def _signature(start: str, function: Callable[..., Any]) -> str:
+    """Return the signature as it is in the source, without `self`. All annotations are strings."""
+    signature = inspect.signature(function)
+    words: list[str] = []
+    for each in signature.parameters.values():
+        if each.kind is each.KEYWORD_ONLY and "*" not in words:
+            words.append("*")
+        if each.name != "self":
+            default = "" if each.default is each.empty else f" = {each.default!r}"
+            words.append(f"{each.name}: {each.annotation}{default}")
+    inside = ", ".join(words)
+    if len(start + inside) > 80:
+        inside = "\n" + "".join(f"    {word},\n" for word in words)
+    return f"{start}({inside}) -> {signature.return_annotation}"
+
+
+def _docstring(member: object) -> str:
+    return escaped(inspect.getdoc(member) or "")

@@ -1,0 +1,285 @@
+"""docs/reference/ is current, and its descriptions match what a running cluster returns and stores."""
+
+from __future__ import annotations
+
+import ast
+import json
+import os
+import re
+import subprocess
+import sys
+import urllib.request
+from collections import defaultdict
+from collections.abc import Iterator
+from datetime import datetime
+from itertools import cycle
+from pathlib import Path
+from typing import Any
+
+import hiredis
+import pytest
+import yaml
+from bson import Int64
+from prometheus_client.parser import text_string_to_metric_families
+
+from commands import COMMANDS, Error
+from database import documents
+from database.client import new_client
+from docs.generate import http_api
+from docs.generate.commands import is_own
+from docs.generate.fields import DATA, Fields, of_entry
+from docs.generate.pages import FOLDER, PAGES, text_of
+from machine import sessions
+from raft import RaftNode
+from setup import HERE, program_files
+from status import NodeStatus
+from tests.database.conftest import server  # noqa: F401 - fixture
+from tests.support.nodes import Nodes, through
+from tests.support.waiting import eventually
+from web import pages
+from web.metric_table import METRICS, PREFIX
+
+
+@pytest.mark.parametrize("name", PAGES)
+def test_the_page_is_current(name: str) -> None:
+    is_current = (FOLDER / name).read_text(encoding="utf-8") == text_of(name)
+    assert is_current, f"docs/reference/{name} is stale: run `make reference`"
+
+
+def test_the_pages_do_not_depend_on_the_environment(tmp_path: Path) -> None:
+    program = "import json; from docs.generate.pages import *; print(json.dumps([*map(text_of, PAGES)]))"
+    variables = {"SUPER_NODE_CONFIG": "other.yaml", "SUPER_NODE_REWARDS__REWARD": "7", "COLUMNS": "30"}
+    environment = os.environ | variables | {"PYTHONPATH": str(HERE)}
+    printed = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, env=environment)
+    assert json.loads(printed) == [*map(text_of, PAGES)]
+
+
+def test_every_command_is_described_once() -> None:
+    names = sorted(name.decode() for name in COMMANDS)
+    assert sorted(name for release in DATA["since"].values() for name in release) == names
+    assert sorted(DATA["commands"]) == [name for name in names if is_own(name)]
+
+
+def test_only_attributes_of_node_status_are_described() -> None:
+    assert DATA["NodeStatus"].keys() <= set(NodeStatus.__struct_fields__)
+
+
+def test_the_error_codes_are_those_in_the_source() -> None:
+    found = set()
+    for name in program_files():
+        source = (HERE / name).read_text(encoding="utf-8") if name.endswith(".py") else ""
+        for call in ast.walk(ast.parse(source if "Error" in source else "")):
+            is_call = isinstance(call, ast.Call)
+            if is_call and ast.unparse(call.func) in ("Error", "RefusedError", "super().__new__"):
+                found.update(re.findall(r"""[( ]f?['"]([A-Z]{3,}) """, ast.unparse(call))[:1])
+    assert found - {"SESSION"} == DATA["errors"].keys()  # SESSION passes only between nodes
+    assert all(each.get("errors", {}).keys() <= found for each in DATA["commands"].values())
+
+
+def test_the_session_errors_are_those_in_the_source() -> None:
+    errors = [each for each in vars(sessions).values() if isinstance(each, Error)]
+    starts = [next((start for start in DATA["session errors"] if e.startswith(start)), e) for e in errors]
+    assert set(starts) == DATA["session errors"].keys()
+
+
+# --- Against a running cluster ---
+
+# Sent again and again until every documented field and error has appeared. `quiet` never reports, `spammer`
+# is banned and pardoned, `banned` stays banned, and the check of `web` always fails.
+SCENARIO = """
+FOLLOWER JOIN w 1.0 a:1 / FOLLOWER REPORT w {turn} data / FOLLOWER JOIN w 2.0 / FOLLOWER JOIN quiet 1.0
+FOLLOWER JOIN spammer 1.0 / FOLLOWER REPORT spammer 999999 a / FOLLOWER PARDON spammer reason
+FOLLOWER JOIN banned 1.0 / FOLLOWER REPORT banned 999999 a / FOLLOWER JOIN gone 1.0 / FOLLOWER LEAVE gone
+FOLLOWER CHECK web {url} STATUS 418 TEXT a WITHIN 100 / FOLLOWER WEIGHT web 2 / FOLLOWER PARDON web reason
+FOLLOWER CHECK tls https://127.0.0.1:{port} CERT 1 / FOLLOWER CHECK no OFF / FOLLOWER PARDON quiet reason
+FOLLOWER AWAY w 4000000000 60 a / FOLLOWER AWAY w {later} 60 a / FOLLOWER AWAY gone now 1 a
+FOLLOWER AWAY banned now 60 a / FOLLOWER BACK banned / FOLLOWER NOTIFY w a@example.org DAILY
+FOLLOWER INFO w / FOLLOWER INFO web / FOLLOWER INFO tls / FOLLOWER INFO banned / FOLLOWER LIST
+REWARD ADJUST w 100 reason a{round} / REWARD CLAIM w 1 c{round} / REWARD CLAIM gone 999 c / REWARD BALANCE w
+REWARD HISTORY web / REWARD TOP / REWARD DUE due 0 / REWARD START undone 1 all run / REWARD PAYOUT undone 0
+REWARD UNDO undone 0 / REWARD PAYOUT paid 0 / REWARD PAID paid / REWARD PAYOUTS / INTERVAL CURRENT
+INTERVAL SHOW 1 / NOTICE LIST 0 / NOTICE FOLLOWERS 0 / NOTICE LEASE run 9 / NOTICE MARK 1 a b / NOTICE MARKS 0
+RAFT INFO / RAFT LEADER / RAFT MEMBERS / RAFT DIGEST / RAFT BACKUP OPEN / ONCE s 0 GET a
+FOLLOWER REPORT no 1 a / FOLLOWER LEAVE no / FOLLOWER INFO no / FOLLOWER WEIGHT no 1
+FOLLOWER BACK no / FOLLOWER PARDON no a / FOLLOWER NOTIFY no OFF / REWARD BALANCE no / REWARD HISTORY no
+FOLLOWER AWAY no now 1 a / REWARD CLAIM no 1 a / REWARD ADJUST no 1 a a
+"""
+FOLLOWERS = ("w", "web", "tls", "gone", "banned", "spammer")
+# What only a change of the members or a fault would provoke. tests/raft/ has these cases.
+NOT_PROVOKED = {
+    *(f"RAFT {word}: OK" for word in ("ADD", "PROMOTE", "REMOVE", "TRANSFER")),
+    *("RAFT SNAPSHOT: ERR", "RAFT BACKUP: BUSY"),
+}
+ONLY_WITH_USERS = "GET /api/v1/followers/{id}: address"
+
+JSON_TYPES = {bool: "boolean", int: "integer", float: "number", str: "string", list: "array", dict: "object"}
+BSON_TYPES = JSON_TYPES | {int: "int32", Int64: "int64", datetime: "date", bytes: "binary"}
+
+
+class Comparison:
+    """Collects real values, and compares them with the documented fields in both directions."""
+
+    def __init__(self) -> None:
+        self.documented: dict[str, Fields] = {}
+        self.seen: dict[str, set[str]] = defaultdict(set)
+        self.wrong: set[str] = set()
+
+    def add(self, place: str, path: str, value: Any, types: dict[type, str] = JSON_TYPES) -> None:
+        """Note a value and its nested fields. The path "" is a whole reply or document."""
+        if path:
+            self.seen[place].add(path)
+            field, kind = self.documented[place].get(path), "null" if value is None else types[type(value)]
+            if field is None or not {kind, f"`{value}`"} & set(field.types):
+                self.wrong.add(f"{place}: {path} is {kind}, documented as {field and field.types}")
+        if isinstance(value, dict):
+            for name, each in value.items():
+                self.add(place, f"{path}.{re.sub(r'[0-9]+$', 'ID', name)}".lstrip("."), each, types)
+        elif isinstance(value, list):
+            for item in filter(lambda each: isinstance(each, dict), value):
+                for name, each in item.items():
+                    self.add(place, f"{path}[].{name}", each, types)
+
+    def add_reply(self, command: str, reply: Any) -> None:
+        shape = DATA["commands"][command].get("reply", "")
+        if isinstance(reply, hiredis.ReplyError):
+            self.seen[command].add(str(reply).split()[0])
+        elif shape == "lines":
+            for name, text in re.findall(r"(\w+):(.*)\r\n", reply):
+                is_text = name in ("voters", "learners", "silent") or not text.isdigit()
+                self.add(command, "", {name: text if is_text else int(text)})
+        elif shape.startswith("OK"):
+            words = [int(word) if word.isdigit() else word for word in reply.split()]
+            self._add_shaped(command, shape.split(), words)
+        else:
+            self._add_shaped(command, yaml.safe_load(shape), reply)
+
+    def _add_shaped(self, command: str, shape: Any, value: Any) -> None:
+        if isinstance(shape, list):
+            parts = zip(cycle(shape[:-1]), value) if shape[-1] == "..." else zip(shape, value, strict=True)
+            for part, each in parts:
+                self._add_shaped(command, part, each)
+        elif shape == "OK":
+            self.seen[command].add(value)
+        else:
+            self.add(command, "" if shape == "map" else shape, value)
+
+    def differences(self) -> set[str]:
+        found = set(self.wrong)
+        for place, fields in self.documented.items():
+            entry = DATA["commands"].get(place, {})
+            expected = {*fields, *entry.get("errors", ()), *re.findall("^OK", entry.get("reply", ""))}
+            found |= {f"{place}: {each}" for each in expected - self.seen[place]}
+            found |= {f"{place}: {each} is not documented" for each in self.seen[place] - expected}
+        return found - NOT_PROVOKED - {ONLY_WITH_USERS}
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Nodes]:  # noqa: F811
+    made = Nodes(
+        tmp_path_factory.mktemp("reference"),
+        2,
+        rewards={"interval_ms": 400, "max_spam": 1, "ban_threshold": 4},
+        database={"uri": server.uri, "name": "reference"},
+        checks={"networks": ["127.0.0.1"]},
+    )
+    try:
+        made.start()
+        eventually(lambda: isinstance(ask(made.leader(), "INTERVAL SHOW 2")[0], dict), "a closed interval")
+        yield made
+    finally:
+        made.stop()
+
+
+def ask(node: RaftNode, *commands: str) -> list[Any]:
+    """Return the RESP3 replies, with text instead of bytes."""
+
+    def decoded(value: Any) -> Any:
+        if isinstance(value, dict):
+            return {name.decode(): decoded(each) for name, each in value.items()}
+        if isinstance(value, list):
+            return [*map(decoded, value)]
+        return value.decode() if isinstance(value, bytes) else value
+
+    return decoded(through(node, ("HELLO", "3"), *(tuple(each.split()) for each in commands))[1:])
+
+
+def get(node: RaftNode, path: str) -> str:
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.member.http_port}{path}", timeout=10) as response:
+        return response.read().decode()
+
+
+def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
+    port, current = node.member.http_port, ask(node, "INTERVAL CURRENT")[0]
+    assert isinstance(current, dict)
+    text = SCENARIO.format(
+        turn=current["interval"],
+        later=current["opened_at"] // 3_600_000 * 3600 + 7200,
+        url=f"http://127.0.0.1:{port}/health/live",
+        port=port,
+        round=number,
+    )
+    commands = re.split(" / |\n", text.strip())
+    if number == 0:
+        commands += ["RAFT SNAPSHOT"]
+        for name, entry in DATA["commands"].items():
+            spec = COMMANDS[name.encode()]
+            if "ERR" in entry.get("errors", ()) and spec.most > 2:  # \x7f is valid in no argument
+                commands += [name + " \x7f" * (max(spec.fewest, 3) - len(name.split()))]
+    for command, reply in zip(commands, ask(node, *commands), strict=True):
+        name = "ONCE" if command.startswith("ONCE") else " ".join(command.split()[:2])
+        if str(reply).split()[0] not in ("CLUSTERDOWN", "INDETERMINATE"):  # possible for any command
+            comparison.add_reply(name, reply)
+
+
+def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes, server: Any) -> None:  # noqa: F811
+    comparison, rounds = Comparison(), iter(range(10**6))
+    responses = {
+        path: http_api.response_fields(operation["responses"]["200"])
+        for path, operation in http_api.OPERATIONS.items()
+    } | {"/status": of_entry(DATA["shared"]["status"])}
+    comparison.documented = {
+        **{name: of_entry(entry) for name, entry in (DATA["commands"] | DATA["collections"]).items()},
+        **{f"GET {path}": fields for path, fields in responses.items() if fields},
+    }
+
+    def compare() -> bool:
+        node = nodes.leader()
+        run_scenario(node, comparison, next(rounds))
+        for path in filter(responses.get, responses):
+            for url in {path.format(id=name) for name in FOLLOWERS}:
+                comparison.add(f"GET {path}", "", json.loads(get(node, url)))
+        for collection in DATA["collections"]:
+            for document in database[collection].find():
+                comparison.add(collection, "", document, BSON_TYPES)
+        assert comparison.wrong or not comparison.differences(), sorted(comparison.differences())
+        return True
+
+    with new_client(server.uri) as client:
+        database = client["reference"]
+        eventually(compare, "every documented field and error, and no other", 40)
+        assert not comparison.wrong, "correct web/openapi.json or docs/generate/fields.yaml"
+        assert set(database.list_collection_names()) == DATA["collections"].keys()
+        for name in DATA["collections"]:
+            indexes = [index["key"] for index in database[name].index_information().values()]
+            expected = [
+                [("_id", 1)],
+                documents.KEYS.get(name),
+                name in documents.EXPIRING and documents.TTL_KEY,
+            ]
+            assert sorted(indexes) == sorted(filter(None, expected))
+
+
+def test_the_documented_routes_exist(nodes: Nodes) -> None:
+    assert set(pages.PATHS) <= DATA["routes"].keys()
+    for path in DATA["routes"]:
+        eventually(lambda path=path: get(nodes.leader(), path.format(id="w", file="style.css")), path, 10)
+
+
+def test_a_node_serves_the_documented_metrics(nodes: Nodes) -> None:
+    text = get(nodes.leader(), "/metrics")
+    served = dict(re.findall(rf"(?m)^# TYPE {PREFIX}(\S+) (\S+)", text))
+    assert served == {name: each.type for name, each in METRICS.items()}
+    for family in text_string_to_metric_families(text):
+        name = family.name.removeprefix(PREFIX) + ("_total" if family.type == "counter" else "")
+        for sample in family.samples if name in METRICS else ():
+            assert sample.labels.keys() - {"le"} == set(METRICS[name].labels)

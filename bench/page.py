@@ -182,7 +182,7 @@ def _clients(found: Found, _amounts: Found) -> list[str]:
         "Seconds from SIGKILL or SIGSTOP of the leader until a client of that node has the answer to a write "
         f"that began afterwards; –: not within {PATIENCE_S:g} s. Of each there are {len(times[0])}. All "
         "clients run at once and write every 20 ms, with the code and the proxy of "
-        f"[When a node dies](redis.md#when-a-node-dies). They are {found['versions']}.",
+        f"[client failover](guides/client-failover.md). They are {found['versions']}.",
         _table(["client", "settings", "killed, median", "worst", "silent, median", "worst"], rows),
     ]
 

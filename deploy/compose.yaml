@@ -1,5 +1,5 @@
-# Three nodes and MongoDB on one machine. docs/deploy.md has the steps: it needs the image of Containerfile,
-# and beside this file the folders of `super-node init --hosts node-1,node-2,node-3`.
+# Three nodes and MongoDB on one machine. Requires the image built from Containerfile and, next to this file,
+# the directories from `super-node init --hosts node-1,node-2,node-3`. See docs/operating/containers.md.
 
 x-node: &node
   image: localhost/super-node

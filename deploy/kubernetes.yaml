@@ -1,5 +1,6 @@
 # Three nodes, for Kubernetes 1.28 or newer. Pod super-node-N is node N, and its host is super-node-N.super-node.
-# docs/deploy.md has the steps: it needs the image of Containerfile, and a Secret of what `super-node init` wrote.
+# Requires the image built from Containerfile, and a Secret with the files from `super-node init`.
+# See docs/operating/containers.md.
 apiVersion: v1
 kind: Service
 metadata:

@@ -78,7 +78,7 @@ def test_three_commands_make_everything_and_say_what_to_write(
 
 
 def test_the_users_that_the_docs_show_are_valid(tmp_path: Path) -> None:
-    text = (ROOT / "docs" / "operations.md").read_text()
+    text = (ROOT / "docs/operating/users.md").read_text()
     lines = [f"user {each}" for each in re.findall(r"^\|.*`([\w-]+ on ~.*)` \|$", text, re.MULTILINE)]
     assert len(lines) >= 5
     file = tmp_path / "users.acl"

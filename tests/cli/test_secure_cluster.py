@@ -134,7 +134,7 @@ def test_the_cashier_of_the_manual_pays(
     cluster: Cluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert cluster.protection is not None
-    (line,) = re.findall(r"`(cashier on .*)`", (ROOT / "docs" / "operations.md").read_text())
+    (line,) = re.findall(r"`(cashier on .*)`", (ROOT / "docs/operating/users.md").read_text())
     users, secret = Path(cluster.security.users_file), "a-secret-for-the-cashier"
     with users.open("a") as file:
         file.write(f"user {line} >{secret}\n".replace("\\|", "|"))

@@ -1,4 +1,4 @@
-"""The followers that docs/followers.md shows, run as they stand there, on a machine that sleeps."""
+"""The example followers of docs/guides/self-reporting.md, run unchanged on a machine that is suspended."""
 
 from __future__ import annotations
 
@@ -32,9 +32,10 @@ PROGRAMS = {
 
 
 def example(language: str) -> str:
-    """The first one in this language."""
-    manual = (ROOT / "docs" / "followers.md").read_text(encoding="utf-8")
-    found = re.search(rf"^```{language}\n(.*?)^```$", manual, re.MULTILINE | re.DOTALL)
+    """Return the example follower that is written in this language."""
+    manual = (ROOT / "docs/guides/self-reporting.md").read_text(encoding="utf-8")
+    examples = manual.partition("\n## A follower in ")[2]
+    found = re.search(rf"^```{language}\n(.*?)^```$", examples, re.MULTILINE | re.DOTALL)
     assert found
     return found[1]
 

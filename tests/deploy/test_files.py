@@ -16,7 +16,7 @@ from settings import load_settings
 from tests.support.cluster import ROOT
 
 DEPLOY = ROOT / "deploy"
-MANUAL = (ROOT / "docs/deploy.md").read_text(encoding="utf-8")
+MANUAL = (ROOT / "docs/operating/containers.md").read_text(encoding="utf-8")
 
 
 def check(*words: str | Path) -> str:
@@ -67,7 +67,7 @@ def test_compose_takes_its_file(tmp_path: Path) -> None:
 
 
 def test_the_services_of_compose_fit_what_init_writes(tmp_path: Path) -> None:
-    init_as_in_the_manual("Containers", tmp_path)
+    init_as_in_the_manual("Docker Compose", tmp_path)
     services = yaml.safe_load((DEPLOY / "compose.yaml").read_text())["services"]
     for member in load_settings(tmp_path / "config.yaml", {}).cluster.nodes:
         service = services[member.host]

@@ -1,4 +1,4 @@
-"""The three locks of docs/redis.md, as they stand there, with contenders on all nodes."""
+"""The three locks of docs/guides/locks.md, run unchanged, with contenders on all nodes."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from runtime.rules import NEWEST
 from tests.support.cluster import ROOT, Cluster, running
 from tests.support.waiting import eventually
 
-SECTION = (ROOT / "docs/redis.md").read_text().partition("## Three ways")[2].partition("\n## ")[0]
-WAYS = re.findall(r"```python\n(.*?)```", SECTION, re.DOTALL)
+PAGE = (ROOT / "docs/guides/locks.md").read_text()
+WAYS = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 TURNS = 10
 
 

@@ -151,7 +151,7 @@ def test_a_restart_does_not_count_old_turns_again(tmp_path: Path) -> None:
 
 
 def test_the_manual_gives_redis_exporter_the_commands_that_it_sends() -> None:
-    manual = (MONITORING.parents[1] / "docs" / "operations.md").read_text()
+    manual = (MONITORING.parents[1] / "docs/operating/monitoring.md").read_text()
     (rights,) = re.findall(r"redis_exporter[^`]+`(\+[^`]+)`", manual)
     sent = "info config|get slowlog|get slowlog|len latency|latest cluster|info client|setname"
     assert set(rights.split()) >= {f"+{name}" for name in sent.split()}

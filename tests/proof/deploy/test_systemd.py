@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from tests.deploy.test_files import MANUAL
 from tests.proof.deploy.machine import HOSTS, Machine
+from tests.support.cluster import ROOT
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.needs_tool("redis-cli")]
@@ -133,7 +133,8 @@ def test_a_follower_runs_under_the_unit_of_the_manual(machine: Machine) -> None:
     install_all(machine)
     machine.type(f"umask 077; {OPERATOR} follower-access w-1 > /etc/follower.access")
     unit_file = machine.root / "etc/systemd/system/super-node-follower.service"
-    unit_file.write_text(re.findall(r"(?s)```ini\n(.*?)```", MANUAL)[0])
+    manual = (ROOT / "docs/operating/systemd.md").read_text(encoding="utf-8")
+    unit_file.write_text(re.findall(r"(?s)```ini\n(.*?)```", manual)[0])
     machine.type("systemctl enable --now super-node-follower")
     eventually(lambda: "w-1" in ask(machine, 1, "FOLLOWER LIST"), "the follower")
 

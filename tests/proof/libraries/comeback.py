@@ -1,4 +1,4 @@
-"""The clients of "When a node dies" in docs/redis.md, at work while their node fails.
+"""The clients of docs/guides/client-failover.md, at work while their node fails.
 
 Their code is taken from that page. test_comeback.py asserts that they come back, bench/comeback.py times it.
 """
@@ -62,8 +62,8 @@ class Client(NamedTuple):
 
 
 def _block(word: str) -> str:
-    section = (ROOT / "docs/redis.md").read_text().split("\n## When a node dies\n")[1].split("\n## ")[0]
-    (found,) = (code for code in re.findall(r"(?ms)^```\w+\n(.*?)^```", section) if word in code)
+    page = (ROOT / "docs/guides/client-failover.md").read_text()
+    (found,) = (code for code in re.findall(r"(?ms)^```\w+\n(.*?)^```", page) if word in code)
     return str(found)
 
 

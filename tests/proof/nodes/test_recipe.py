@@ -19,6 +19,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.process
 PROGRAM = (sys.executable, str(ROOT / "super_node.py"))
+CODE_BLOCK = re.compile(r"```\w+\n(.*?)```", re.DOTALL)
 
 
 def type_in(machine: Path, lines: str) -> tuple[int, str]:
@@ -29,8 +30,9 @@ def type_in(machine: Path, lines: str) -> tuple[int, str]:
 
 
 def test_the_commands_work_on_a_nodes_machine_and_write_no_errors(tmp_path: Path) -> None:
-    recipe = (ROOT / "docs" / "operations.md").read_text().partition("### Users")[2]
-    users, make, security = re.findall(r"```\w+\n(.*?)```", recipe, re.DOTALL)[:3]
+    recipe = (ROOT / "docs/operating/enable-security.md").read_text()
+    make, security = CODE_BLOCK.findall(recipe)
+    users = CODE_BLOCK.findall((ROOT / "docs/operating/users.md").read_text())[0]
     # As they are after the last step of the switch.
     security = security.replace("  insecure: true\n", "").replace(", migrating: true", "")
     make = make.replace("default on nopass ~* &* +@all", "default off")

@@ -1,5 +1,5 @@
 """Nodes of the first release become nodes of this one, one after the other and back again, while clients and
-followers go on: docs/operations.md, "Update". Nothing is lost or doubled, and all nodes judge alike."""
+followers go on: docs/operating/upgrade.md. Nothing is lost or doubled, and all nodes judge alike."""
 
 from __future__ import annotations
 

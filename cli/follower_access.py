@@ -9,12 +9,10 @@ from __future__ import annotations
 import argparse
 import hashlib
 import os
-import re
 import secrets
 import ssl
 import sys
 import tempfile
-import time
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
@@ -30,18 +28,24 @@ from clients.connection import shown_address
 from commands import RefusedError
 from follower.access_file import Access, file_name, to_text
 from ledger.arguments import outside_id
-from remote.link import TRY_AGAIN, Link, LinkLost, client_address, client_settings, error_text, fields
+from remote.cluster import REPLY_TIMEOUT_S, ClusterClient, TryNextNode, UnavailableError
+from remote.link import (
+    TRY_AGAIN,
+    Link,
+    client_address,
+    client_settings,
+    error_text,
+    fields,
+    is_unknown_command,
+)
 from runtime.program import PROGRAM
 from security.pem import for_openssl, read_certificates
 from security.users import hash_of
 from settings import Settings
 
-ANSWER_S = 5.0
-PATIENCE_S = 10.0  # for a leader, and for a new cluster to put its rules in force
-PAUSE_S = 0.2
+RETRY_S = 10.0  # for a leader, and for a new cluster to put its rules in force
 AT_ONCE = 500  # followers
 _COMMAND = "follower-access"
-_NOT_YET = re.compile("does not know a command yet|unknown subcommand 'SETUSER'").search
 # A node that cannot catch up with the log takes its time to refuse each name, so it gets one first.
 _PROBE = ["ACL", "GETUSER", "follower-access.probe"]
 
@@ -79,50 +83,32 @@ def user_of(follower: str) -> str:
     return follower.replace(":", "@")
 
 
-class _Cluster:
-    """Asks through whichever node answers."""
+def _ask_all(cluster: ClusterClient, commands: Sequence[Sequence[str]]) -> list[Any]:
+    """Return one node's replies to these idempotent commands. Raises UnavailableError, ConfigError."""
 
-    def __init__(self, settings: Settings) -> None:
-        self._settings = settings
-        self.address = client_address(settings.cluster.nodes[0])  # of the node that has answered last
+    def request(link: Link) -> list[Any]:
+        _definite(link.ask_all([_PROBE]))
+        return _definite(link.ask_all(commands))
 
-    def ask_all(self, commands: Sequence[Sequence[str]]) -> list[Any]:
-        """The answers to commands that may be repeated. Raises AccessError, ConfigError."""
-        deadline = time.monotonic() + PATIENCE_S
-        while True:
-            problems, answered = [], False
-            for address in dict.fromkeys([self.address, *map(client_address, self._settings.cluster.nodes)]):
-                try:
-                    with Link(address, ANSWER_S, self._settings.security) as link:
-                        answers = link.ask_all([_PROBE])
-                        if _unsettled(answers) is None:
-                            answers = link.ask_all(commands)
-                except LinkLost as reason:
-                    problems.append(f"{shown_address(address)}: {reason}")
-                    continue
-                if (again := _unsettled(answers)) is None:
-                    self.address = address
-                    return answers
-                if _NOT_YET(again):
-                    again = (
-                        "not every node has joined with release 0.6.0 or later: start or update the others"
-                    )
-                problems.append(f"{shown_address(address)}: {again}")
-                answered = True
-            if not answered or time.monotonic() > deadline:
-                raise AccessError("; ".join(problems))
-            time.sleep(PAUSE_S)
+    return cluster.run(request)
 
 
-def _unsettled(answers: list[Any]) -> str | None:
-    """The first error after which another node, or a later try, may do better."""
-    errors = filter(None, map(error_text, answers))
-    return next((each for each in errors if each.startswith(TRY_AGAIN) or _NOT_YET(each)), None)
+def _definite(replies: list[Any]) -> list[Any]:
+    """Return the replies. Raises TryNextNode if another node, or a later attempt, may do better."""
+    for error in filter(None, map(error_text, replies)):
+        if error.startswith(TRY_AGAIN):
+            raise TryNextNode(error)
+        if is_unknown_command(error):
+            raise TryNextNode(
+                "not every node has joined with release 0.6.0 or later: start or upgrade the others"
+            )
+    return replies
 
 
-def _for_all(cluster: _Cluster, settings: Settings) -> Access:
-    """What is the same for all followers; `page` lacks the name. Raises AccessError, OSError."""
-    members, default = cluster.ask_all([["RAFT", "MEMBERS"], ["ACL", "GETUSER", "default"]])
+def _for_all(cluster: ClusterClient, settings: Settings) -> Access:
+    """What is the same for all followers; `page` lacks the name. Raises AccessError, UnavailableError,
+    OSError."""
+    members, default = _ask_all(cluster, [["RAFT", "MEMBERS"], ["ACL", "GETUSER", "default"]])
     if error := error_text(members) or error_text(default):
         raise AccessError(error)
     nodes = [fields(each) for each in members]
@@ -141,7 +127,7 @@ def _for_all(cluster: _Cluster, settings: Settings) -> Access:
         file = Path(security.tls.ca or "")
         ca = "".join(each.public_bytes(Encoding.PEM).decode() for each in read_certificates(file))
         shown = ssl.get_server_certificate(
-            cluster.address, ca_certs=for_openssl(file, "certificate"), timeout=ANSWER_S
+            cluster.address, ca_certs=for_openssl(file, "certificate"), timeout=REPLY_TIMEOUT_S
         )
         fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(shown)).hexdigest()
     page = f"{'https' if ca else 'http'}://{shown_address((asked['host'], asked['http_port']))}/f/"
@@ -151,11 +137,11 @@ def _for_all(cluster: _Cluster, settings: Settings) -> Access:
 
 
 def _give(
-    cluster: _Cluster, shared: Access, names: list[str], options: argparse.Namespace
+    cluster: ClusterClient, shared: Access, names: list[str], options: argparse.Namespace
 ) -> Iterator[Access]:
-    """Makes the users, and tells of each follower that gets none. Raises AccessError."""
+    """Makes the users, and tells of each follower that gets none. Raises AccessError, UnavailableError."""
     wanted: list[tuple[Access, list[str]]] = []
-    known = cluster.ask_all([["ACL", "GETUSER", user_of(name)] for name in names])
+    known = _ask_all(cluster, [["ACL", "GETUSER", user_of(name)] for name in names])
     for name, described in zip(names, known, strict=True):
         user, secret = user_of(name), secrets.token_hex(24)
         if problem := error_text(described) or _why_not(name, described, options):
@@ -167,8 +153,8 @@ def _give(
         own = {"follower": name, "user": user, "secret": secret, "page": shared.page + name}
         wanted.append((replace(shared, **own), ["ACL", "SETUSER", user, *rules, f"#{hash_of(secret)}"]))
     try:
-        answers = cluster.ask_all([words for _, words in wanted]) if wanted else []
-    except AccessError as error:
+        answers = _ask_all(cluster, [words for _, words in wanted]) if wanted else []
+    except UnavailableError as error:
         raise AccessError(f"{error}. Should a user have been made all the same, use --new-secret") from None
     for (access, _), answer in zip(wanted, answers, strict=True):
         if problem := error_text(answer):
@@ -210,7 +196,8 @@ def run(options: argparse.Namespace) -> int:
     settings = client_settings(options.config)
     made: list[Access] = []
     names = list(dict.fromkeys(name for each in options.names for name in each))
-    cluster, directory = _Cluster(settings), options.dir
+    cluster = ClusterClient(map(client_address, settings.cluster.nodes), settings.security, RETRY_S)
+    directory = options.dir
     try:
         shared = _for_all(cluster, settings)
         if directory is not None:
@@ -223,8 +210,10 @@ def run(options: argparse.Namespace) -> int:
                 elif not options.json:
                     print("\n" * bool(made) + to_text(access), end="")
                 made.append(access)
-    except (AccessError, OSError) as error:
+    except (AccessError, UnavailableError, OSError) as error:
         failed(_COMMAND, error)
+    finally:
+        cluster.close()
     if options.json:
         print_json(made)
     elif made:

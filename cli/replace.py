@@ -15,7 +15,6 @@ from __future__ import annotations
 
 import argparse
 import os
-import time
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
@@ -32,14 +31,14 @@ from raft.storage import confirmed, identity
 from raft.storage.disk import Disk, ensure_directory
 from raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
 from raft.storage.identity import DirectoryLock
-from remote.link import TRY_AGAIN, Link, LinkLost, client_address, error_text, fields
+from remote.cluster import REPLY_TIMEOUT_S, ClusterClient, UnavailableError
+from remote.link import Link, LinkLost, client_address, error_text, fields, is_not_a_member
 from remote.reports import ask_cluster, ask_node
 from runtime.program import PROGRAM
 from runtime.sockets import try_port
 from settings import Member, SecuritySettings, Settings, load_settings
 
-ANSWER_S = 5.0  # for one answer
-PATIENCE_S = 30.0  # for one change of the members, whatever happens to the leader meanwhile
+RETRY_S = 30.0  # for one change of the members, whatever happens to the leader meanwhile
 
 
 class ReplaceError(Exception):
@@ -65,7 +64,7 @@ def replace(settings: Settings, node_id: int, config: Path, tell: Callable[[str]
     others = _find_others(settings, node_id)
     tell(f"node {node_id} is stopped, and {_named(others)} can do without it")
 
-    _order(settings.security, others, ("RAFT", "REMOVE", str(node_id)), done="is not a member")
+    _change_membership(settings.security, others, "REMOVE", node_id)
     tell(f"node {node_id} is removed from the cluster")
 
     try:
@@ -81,7 +80,7 @@ def replace(settings: Settings, node_id: int, config: Path, tell: Callable[[str]
 
     me = settings.member(node_id)
     ports = (str(port) for port in (me.raft_port, me.client_port, me.http_port))
-    _order(settings.security, others, ("RAFT", "ADD", str(node_id), me.host, *ports, "AUTO"))
+    _change_membership(settings.security, others, "ADD", node_id, me.host, *ports, "AUTO")
     tell(f"node {node_id} is added to the cluster again: it votes once it has caught up")
     return Replaced(node_id, settings.cluster.name, str(directory), old_data, start_line(config, node_id))
 
@@ -180,7 +179,7 @@ def _members(settings: Settings, listed: tuple[Member, ...], node_id: int) -> tu
         raise ReplaceError(f"no other node of cluster.nodes answers: {problems}")
     best = max(known, key=lambda each: (bool(each.number("leader_id")), each.number("term") or 0))
     try:
-        with Link(client_address(best.member), ANSWER_S, settings.security) as link:
+        with Link(client_address(best.member), REPLY_TIMEOUT_S, settings.security) as link:
             answer = link.ask("RAFT", "MEMBERS")
         told = [{name: fields(each)[name] for name in Member.__struct_fields__} for each in answer]
         members = msgspec.convert(told, tuple[Member, ...])
@@ -192,26 +191,19 @@ def _members(settings: Settings, listed: tuple[Member, ...], node_id: int) -> tu
 # --- the cluster's part
 
 
-def _order(
-    security: SecuritySettings, members: Sequence[Member], words: Sequence[str], *, done: str | None = None
+def _change_membership(
+    security: SecuritySettings, members: Sequence[Member], action: str, node_id: int, *arguments: str
 ) -> None:
-    """Has the cluster carry out a change of its members, through any of them. done: part of an error that
-    means that there is nothing to do. Raises ReplaceError."""
-    deadline = time.monotonic() + PATIENCE_S
-    while True:
-        for member in members:
-            try:
-                with Link(client_address(member), ANSWER_S, security) as link:
-                    problem = error_text(link.ask(*words))
-            except LinkLost as error:
-                problem = f"CLUSTERDOWN {error}"
-            if problem is None or (done is not None and done in problem):
-                return
-            if not problem.startswith(TRY_AGAIN):
-                raise ReplaceError(f"node {member.id} answers to {' '.join(words[:3])}: {problem}")
-            if time.monotonic() > deadline:
-                raise ReplaceError(f"{' '.join(words[:3])}: {problem}. Run this again")
-        time.sleep(0.2)
+    """Send RAFT ADD or RAFT REMOVE through any of the members. Raises ReplaceError."""
+    command = ("RAFT", action, str(node_id))
+    try:
+        with ClusterClient(map(client_address, members), security, RETRY_S, wait_for_nodes=True) as cluster:
+            error = error_text(cluster.reply_to(*command, *arguments))
+    except UnavailableError as unavailable:
+        raise ReplaceError(f"{' '.join(command)}: {unavailable}. Run this again") from unavailable
+    if error is not None and not (action == "REMOVE" and is_not_a_member(error, node_id)):
+        replied = next(each for each in members if client_address(each) == cluster.address)
+        raise ReplaceError(f"node {replied.id} answers to {' '.join(command)}: {error}")
 
 
 # --- the disk's part

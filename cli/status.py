@@ -20,6 +20,7 @@ from cli.options import Between, add_config, add_json, command_line
 from cli.output import console, print_json
 from ledger.arguments import MEMBER_PREFIX
 from remote.link import (
+    Failure,
     Link,
     LinkLost,
     client_address,
@@ -31,13 +32,6 @@ from runtime.formatting import duration
 from settings import DatabaseSettings, Member, Settings, is_loopback
 
 _SETTLED_S = 5
-_UNREACHED = (
-    "no answer in time",
-    "no route to host",
-    "network is unreachable",
-    "name or service not known",
-    "temporary failure in name resolution",
-)
 
 
 def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[str]:
@@ -83,7 +77,7 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
 
 def _how_to_start(report: NodeReport, config: Path) -> str | None:
     number, host = report.member.id, report.member.host
-    if report.problem == "connection refused":
+    if report.failure is Failure.REFUSED:
         if is_loopback(host):
             return f"node {number} is not started: type `{start_line(config, number)}`"
         return (
@@ -91,7 +85,7 @@ def _how_to_start(report: NodeReport, config: Path) -> str | None:
             f"  (once installed: `sudo systemctl start super-node@{number}`; "
             f"by hand: `super-node --id {number}`)"
         )
-    if report.problem in _UNREACHED and not is_loopback(host):
+    if report.failure is Failure.UNREACHABLE and not is_loopback(host):
         return (
             f"node {number}: is {host} up and known here, and is its port {report.member.client_port} open?"
         )
@@ -99,7 +93,7 @@ def _how_to_start(report: NodeReport, config: Path) -> str | None:
 
 
 def _has_no_follower(leader: Member, settings: Settings) -> bool:
-    """But for the nodes themselves. False if the leader does not tell this user."""
+    """Return whether the only followers are the nodes themselves. False if this user may not list them."""
     try:
         with Link(client_address(leader), TIMEOUT_S, settings.security) as link:
             answer = link.ask("FOLLOWER", "LIST", "0", "COUNT", "100")
@@ -111,6 +105,10 @@ def _has_no_follower(leader: Member, settings: Settings) -> bool:
     return False
 
 
+def _refusals(cluster: ClusterReport) -> list[str]:
+    return [f"node {number}: {reason}" for number, reason in cluster.refusals.items()]
+
+
 def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> Group:
     """The table for people, and below it a line for each node that needs them. steps: what is missing."""
     verdict = (
@@ -119,7 +117,7 @@ def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> Group:
         else f"NO LEADER: {escape(cluster.problem or '')}"
     )
     lost = [f"node {each.member.id}: {each.problem}" for each in cluster.nodes if each.problem]
-    lost += cluster.refusals
+    lost += _refusals(cluster)
     if cluster.database_problem:
         lost.append(cluster.database_problem)
     table = Table(
@@ -192,7 +190,7 @@ def to_tree(cluster: ClusterReport, steps: Sequence[str] = ()) -> dict[str, Any]
         "leader": cluster.leader,
         "term": cluster.term,
         "problem": cluster.problem,
-        "refusals": cluster.refusals,
+        "refusals": _refusals(cluster),
         "database": {"state": cluster.database_state, "problem": cluster.database_problem},
         "notes": cluster.notes(time.time()),
         "missing": [" ".join(step.split()) for step in steps],

@@ -1,89 +1,101 @@
-"""Which troubles the cluster has, for its operator: those that have lasted, until they are over for as long.
-
-A trouble's text is "what: why, and what to do". The part before the colon tells it from the others.
-"""
+"""Derives the operator's alerts from the nodes' reports, and debounces them."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from remote.reports import ClusterReport
 from runtime.program import PROGRAM
 from status import ENDS_SOON_DAYS
 
-LITTLE_SPACE = 10**9  # bytes
-MANY_ROWS = 50_000  # more than an interval leaves for MongoDB
-_MONGODB = "MongoDB "
+LOW_DISK_BYTES = 10**9
+MAX_DATABASE_LAG = 50_000  # rows: more than one interval queues for MongoDB
+_DATABASE_DOWN, _DATABASE_BLOCKED, _DATABASE_BEHIND = _DATABASE_ALERTS = (
+    "MongoDB is away",
+    "MongoDB gets nothing",
+    "MongoDB is behind",
+)
 
 
-def name_of(trouble: str) -> str:
-    """The same as long as it is the same trouble."""
-    return trouble.partition(": ")[0]
+class Alert(NamedTuple):
+    """A problem that the operator should know of. `detail` gives the cause and the fix.
+
+    `name` identifies the alert, and is stored in the ledger (notify/marks.py). Do not reword a name: after an
+    upgrade, the operator would be told that the old alert is over and that a new one has begun.
+    """
+
+    name: str
+    detail: str
 
 
-def troubles_of(cluster: ClusterReport, known: Iterable[str], now_s: float) -> list[str]:
-    """What is wrong now. known: troubles from before; they go on while nobody can tell."""
-    found, unknown = [], []
+def cluster_alerts(cluster: ClusterReport, active: Iterable[Alert], now_s: float) -> list[Alert]:
+    """Return the cluster's current problems. An `active` alert is kept while no node can report on it."""
+    found: list[Alert] = []
+    unknown: set[str] = set()
+    unreachable = {each.member.id: each.problem for each in cluster.nodes if each.problem}
     leader = next((each for each in cluster.nodes if each.member.id == cluster.leader), None)
     if leader is None:
-        cure = f"Nothing is written, and nobody earns. `{PROGRAM} status` says what to do"
-        found.append(f"No leader with a quorum: {cluster.problem}. {cure}")
-        unknown.append(_MONGODB)
-    away = {each.member.id: each.problem for each in cluster.nodes if each.problem}
-    if leader is not None:
-        # What counts is whether the leader hears a member: config.yaml may lack some, and list former ones.
+        advice = f"Nothing is written, and nobody earns. `{PROGRAM} status` says what to do"
+        found.append(Alert("No leader with a quorum", f"{cluster.problem}. {advice}"))
+        unknown.update(_DATABASE_ALERTS)
+    else:
+        # The leader's view counts: config.yaml may lack some members, and list former ones.
         silent = [int(each) for each in leader.info.get("silent", "").split(",") if each.isdecimal()]
-        away = {number: away.get(number) or "the leader does not hear it" for number in silent}
-        found += _of_database(cluster, leader.number("database_lag") or 0)
-    found += [f"Node {n} is away: {why}. Start it, or read its log" for n, why in away.items()]
-    found += [each.replace(": ", " is refused: ", 1).replace("node", "Node", 1) for each in cluster.refusals]
+        unreachable = {number: unreachable.get(number) or "the leader does not hear it" for number in silent}
+        found += _database_alerts(cluster, leader.number("database_lag") or 0)
+    found += [
+        Alert(f"Node {n} is away", f"{why}. Start it, or read its log") for n, why in unreachable.items()
+    ]
+    found += [Alert(f"Node {n} is refused", why) for n, why in cluster.refusals.items()]
     for report in cluster.nodes:
         number, free = report.member.id, report.number("disk_free_bytes")
-        disk, certificate = f"The disk of node {number} ", f"The certificate of node {number} "
+        disk = f"The disk of node {number} is nearly full"
+        certificate = f"The certificate of node {number} ends soon"
         if report.problem and (leader is None or cluster.lists(report)):
-            unknown += [disk, certificate]
-        if free is not None and free < LITTLE_SPACE:
-            found.append(f"{disk}is nearly full: {free // 10**6} MB are left. Make room")
-        if 0 < (ends := report.number("certificate_expires") or 0) < now_s + ENDS_SOON_DAYS * 86400:
-            day, cure = time.strftime("%Y-%m-%d", time.gmtime(ends)), f"{PROGRAM} certs node {number}"
-            found.append(f"{certificate}ends soon: on {day}. `{cure}` makes a new one")
-    return found + [each for each in known if each.startswith(tuple(unknown))]
+            unknown.update((disk, certificate))
+        if free is not None and free < LOW_DISK_BYTES:
+            found.append(Alert(disk, f"{free // 10**6} MB are left. Make room"))
+        if 0 < (expires := report.number("certificate_expires") or 0) < now_s + ENDS_SOON_DAYS * 86400:
+            day = time.strftime("%Y-%m-%d", time.gmtime(expires))
+            found.append(Alert(certificate, f"on {day}. `{PROGRAM} certs node {number}` makes a new one"))
+    return found + [each for each in active if each.name in unknown]
 
 
-def _of_database(cluster: ClusterReport, lag: int) -> Iterator[str]:
+def _database_alerts(cluster: ClusterReport, lag: int) -> Iterator[Alert]:
     if cluster.database_state == "away":
-        yield f"{_MONGODB}is away: start it, or correct database.uri. Followers are paid without it"
+        yield Alert(_DATABASE_DOWN, "start it, or correct database.uri. Followers are paid without it")
     elif cluster.database_problem:
-        yield f"{_MONGODB}gets nothing: {cluster.database_problem}"
-    elif lag > MANY_ROWS:
-        yield f"{_MONGODB}is behind: {lag:,} rows wait for it. See whether it is overloaded"
+        yield Alert(_DATABASE_BLOCKED, cluster.database_problem)
+    elif lag > MAX_DATABASE_LAG:
+        yield Alert(_DATABASE_BEHIND, f"{lag:,} rows wait for it. See whether it is overloaded")
 
 
-class Lasting:
-    """troubles: by name, those that were seen for lasts_s, and have not been gone for as long."""
+class AlertTracker:
+    """Activates an alert that has persisted for `delay_s`, and resolves one that has been gone as long."""
 
-    def __init__(self, lasts_s: float) -> None:
-        self.troubles: dict[str, str] = {}
-        self._lasts_s = lasts_s
+    def __init__(self, delay_s: float) -> None:
+        self.active: dict[str, Alert] = {}  # by name
+        self._delay_s = delay_s
         self._changed_at: dict[str, float] = {}
         self._first_s: float | None = None
         self._watched_s = 0.0
 
-    def is_over(self, name: str) -> bool:
-        """Also of a trouble that an earlier run of notify has told of."""
-        return self._watched_s >= self._lasts_s and name not in self.troubles and name not in self._changed_at
+    def is_resolved(self, name: str) -> bool:
+        """Return whether the alert is over. It may have been sent by an earlier run of the daemon."""
+        return self._watched_s >= self._delay_s and name not in self.active and name not in self._changed_at
 
-    def see(self, found: Iterable[str], now_s: float) -> None:
-        """These are there now."""
+    def observe(self, found: Iterable[Alert], now_s: float) -> None:
+        """Record the problems that exist now."""
         if self._first_s is None:
             self._first_s = now_s
         self._watched_s = now_s - self._first_s
-        seen = {name_of(each): each for each in found}
-        changed = [name for name in seen | self.troubles if (name in seen) != (name in self.troubles)]
+        seen = {each.name: each for each in found}
+        changed = [name for name in seen | self.active if (name in seen) != (name in self.active)]
         self._changed_at = {name: self._changed_at.get(name, now_s) for name in changed}
         for name in changed:
-            if now_s - self._changed_at[name] >= self._lasts_s:
+            if now_s - self._changed_at[name] >= self._delay_s:
                 del self._changed_at[name]
-                if self.troubles.pop(name, None) is None:
-                    self.troubles[name] = seen[name]
+                if self.active.pop(name, None) is None:
+                    self.active[name] = seen[name]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from clients.connection import shown_address
 from notify.addresses import OPERATOR, Addresses, read_addresses
-from notify.alerts import Lasting, troubles_of
+from notify.alerts import Alert, AlertTracker, cluster_alerts
 from notify.delivery import AddressError, send
 from notify.marks import Marks
 from notify.notifier import AT_ONCE, Notifier
@@ -28,18 +28,18 @@ def serve(settings: Settings, file: AddressFile, alert_after_s: float, ending: t
     if not file.addresses.operators:
         _say(f"nobody is told of the cluster's troubles: that takes a row {OPERATOR} in the file")
     with connect(settings, RETRY_S) as cluster, ThreadPoolExecutor(AT_ONCE + 1) as pool:
-        marks, lasting, look_at = Marks(cluster.ask, time.monotonic), Lasting(alert_after_s), 0.0
-        notifier = Notifier(settings.cluster.name, marks, lasting, pool, send, _say)
+        marks, alerts, poll_at = Marks(cluster.ask, time.monotonic), AlertTracker(alert_after_s), 0.0
+        notifier = Notifier(settings.cluster.name, marks, alerts, pool, send, _say)
         notifier.use(file.addresses)
         ask = partial(ask_cluster, settings.cluster.nodes, settings.security)
-        looking: Future[ClusterReport] | None = pool.submit(ask)  # a silent node must not hold messages up
+        polling: Future[ClusterReport] | None = pool.submit(ask)  # a silent node must not hold messages up
         notifier.pages = _pages(settings, settings.cluster.nodes[0])
         while not ending.is_set():
-            if looking is not None and looking.done():
-                _look(settings, looking.result(), file, notifier, lasting)
-                looking, look_at = None, time.monotonic() + min(POLL_S, alert_after_s / 2)
-            elif looking is None and time.monotonic() >= look_at:
-                looking = pool.submit(ask)
+            if polling is not None and polling.done():
+                _poll(settings, polling.result(), file, notifier, alerts)
+                polling, poll_at = None, time.monotonic() + min(POLL_S, alert_after_s / 2)
+            elif polling is None and time.monotonic() >= poll_at:
+                polling = pool.submit(ask)
             notifier.step()
             notifier.pause()
         notifier.finish()
@@ -57,7 +57,10 @@ def _read(path: Path) -> Addresses:
 
 
 class AddressFile:
-    """addresses: as it last had them without a mistake. problem: its mistake now. Raises AddressError."""
+    """The address file, which is read again when it changes. Raises AddressError if it is invalid at first.
+
+    `addresses` is its last valid content, and `problem` its current error.
+    """
 
     def __init__(self, path: Path | None) -> None:
         self._path = path
@@ -86,17 +89,17 @@ class AddressFile:
         return self.problem is None
 
 
-def _look(
-    settings: Settings, cluster: ClusterReport, file: AddressFile, notifier: Notifier, lasting: Lasting
+def _poll(
+    settings: Settings, cluster: ClusterReport, file: AddressFile, notifier: Notifier, alerts: AlertTracker
 ) -> None:
     if file.changed():
         notifier.use(file.addresses)
-    found = [*troubles_of(cluster, lasting.troubles, time.time()), *notifier.failing()]
+    found = [*cluster_alerts(cluster, alerts.active.values(), time.time()), *notifier.failing()]
     if file.problem:
-        found.append(f"The file of notify is wrong: {file.problem}")
+        found.append(Alert("The file of notify is wrong", file.problem))
     if notifier.problem and cluster.healthy:
-        found.append(f"No owner is told anything: {notifier.problem}")
-    lasting.see(found, time.monotonic())
+        found.append(Alert("No owner is told anything", notifier.problem))
+    alerts.observe(found, time.monotonic())
     notifier.pages = _pages(settings, min(cluster.nodes, key=lambda each: each.problem is not None).member)
 
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from ledger import notices
 from ledger.arguments import MEMBER_PREFIX
 from ledger.followers import ACTIVE, BANNED, LEFT
-from notify.alerts import name_of
+from notify.alerts import Alert
 from notify.delivery import Message
 from runtime.formatting import counted, utc_minute
 
@@ -38,7 +38,7 @@ class Event(NamedTuple):
     why: str = ""
 
 
-class Standing(NamedTuple):
+class FollowerRow(NamedTuple):
     """A row of NOTICE FOLLOWERS."""
 
     name: str
@@ -145,17 +145,21 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
     return f"a notice of the kind {event.kind!r}", ["Update notify: it is older than the nodes."]
 
 
-def of_troubles(cluster: str, begun: Sequence[str], over: Sequence[str], left: Sequence[str]) -> Message:
-    """over, left: the names of those that have ended, and of those from before that go on."""
-    lines = [*(f"{each}." for each in begun), *(f"Over: {each}." for each in over)]
-    title = _title(cluster, name_of(begun[0]) if begun else f"Over: {over[0]}", len(lines) - 1)
+def of_alerts(cluster: str, begun: Sequence[Alert], over: Sequence[str], left: Sequence[str]) -> Message:
+    """Return the operator's message. `over` names the resolved alerts, `left` earlier ones still active."""
+    lines = [*(f"{each.name}: {each.detail}." for each in begun), *(f"Over: {each}." for each in over)]
+    title = _title(cluster, begun[0].name if begun else f"Over: {over[0]}", len(lines) - 1)
     if left or not begun:
         lines.append(f"Not over yet: {'; '.join(left)}." if left else "All is well again.")
     return Message(title, "\n".join(lines), bool(begun))
 
 
 def of_day(
-    cluster: str, pages: str, followers: Sequence[Standing], before: Mapping[str, Sums], since_ms: int | None
+    cluster: str,
+    pages: str,
+    followers: Sequence[FollowerRow],
+    before: Mapping[str, Sums],
+    since_ms: int | None,
 ) -> Message:
     """before: the sums of the last summary, which was made at since_ms."""
     rows = []

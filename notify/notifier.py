@@ -19,12 +19,12 @@ import msgspec
 
 from ledger.notices import MOST_NOTICES, OF_FOLLOWER, OF_PAYOUT
 from ledger.outbox import DAY_MS
-from notify import messages as texts
+from notify import messages
 from notify.addresses import Addresses, Row
-from notify.alerts import Lasting, name_of
+from notify.alerts import Alert, AlertTracker
 from notify.delivery import AddressError, Message
 from notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
-from notify.messages import Event, Standing, Sums
+from notify.messages import Event, FollowerRow, Sums
 from remote.cluster import ClusterError
 from runtime.formatting import counted
 from runtime.program import PROGRAM
@@ -36,7 +36,7 @@ FIRST_RETRY_S, LAST_RETRY_S = 5.0, 900.0
 REREAD_S = 60.0  # while an address fails: it may have been taken back
 MOST_FAILING = 20  # addresses that the operator is told of
 
-Send = Callable[[str, str | None, Message], None]  # notify_sending.send
+Send = Callable[[str, str | None, Message], None]  # notify.delivery.send
 
 
 class _Summary(msgspec.Struct, array_like=True):
@@ -53,7 +53,7 @@ class _Queue:
     whose: str
     ready_at: float
     events: list[Event] = field(default_factory=list)
-    day: list[Standing] = field(default_factory=list)
+    day: list[FollowerRow] = field(default_factory=list)
 
 
 class _Failure(NamedTuple):
@@ -72,14 +72,17 @@ class _Sending(NamedTuple):
 
 
 class Notifier:
-    """lasting: what operators are to know. pages: see notify_texts.of_events. problem: why the
-    notices cannot be read. clock: monotonic seconds; wall: time.time."""
+    """Queues the notices for each address, and sends them together with the operator's alerts.
+
+    `pages` is the URL prefix of the followers' pages. `problem` says why the notices cannot be read.
+    `clock` returns monotonic seconds, and `wall` seconds since the epoch.
+    """
 
     def __init__(
         self,
         cluster_name: str,
         marks: Marks,
-        lasting: Lasting,
+        alerts: AlertTracker,
         pool: Executor,
         send: Send,
         say: Callable[[str], None],
@@ -89,7 +92,7 @@ class Notifier:
         self._name, self._marks, self._pool, self._send = cluster_name, marks, pool, send
         self._say, self._clock, self._wall = say, clock, wall
         self.addresses = Addresses()
-        self._lasting = lasting
+        self._alerts = alerts
         self.pages = ""
         self.problem: str | None = None
         self._state = ""  # as the log last told it
@@ -107,17 +110,19 @@ class Notifier:
         self.addresses, self._reread, self._day_at = addresses, True, 0
         self._failures = {address: each._replace(again_at=0) for address, each in self._failures.items()}
 
-    def failing(self) -> Iterator[str]:
-        """Troubles: owners' addresses that take no messages."""
+    def failing(self) -> Iterator[Alert]:
+        """Yield alerts for the owners' addresses to which delivery fails."""
         if self._clock() < self._lost_at + DAY_MS / 1000:
             why = f"while their addresses failed, {MOST_NOTICES:,} newer notices came. The log has more"
-            yield f"Messages to owners were lost within the last day: {why}"
+            yield Alert("Messages to owners were lost within the last day", why)
         owners = (
             each for each in self._failures if each in self._queues and each not in self.addresses.operators
         )
         for address in islice(owners, MOST_FAILING):
             cure = f"They are tried for a day. `{PROGRAM} notify FILE --test NAME` tries each address"
-            yield f"Messages wait for {self._queues[address].whose}: {self._failures[address].why}. {cure}"
+            yield Alert(
+                f"Messages wait for {self._queues[address].whose}", f"{self._failures[address].why}. {cure}"
+            )
 
     def step(self) -> None:
         """Note what has arrived, read what is new, and begin to send what is due."""
@@ -130,15 +135,15 @@ class Notifier:
             self._queues, self._failures = {}, {}
         except ClusterError as error:
             self.problem = str(error)
-            self._reread, state = True, f"no notices can be read: {self.problem}"
-        if name_of(state) != name_of(self._state):
-            self._say(state)
+            self._reread, state = True, "no notices can be read"
+        if state != self._state:
+            self._say(state if self.problem is None else f"{state}: {self.problem}")
         self._state = state
         # Without a quorum no run can take the lease, but notify must still report the lost quorum.
         if self._marks.may_send or (self.problem and not self._marks.stands_by):
-            self._tell_troubles()
+            self._send_alerts()
         if not self.problem:
-            self._tell_owners()
+            self._send_notices()
 
     def pause(self) -> None:
         """Until a message has arrived, or it is time to read again."""
@@ -214,7 +219,7 @@ class Notifier:
                 for address in self.addresses.operators:
                     if (lost := last_lost - max(after, self._got(address, place))) > 0:
                         found.setdefault(address, []).append(
-                            Event(last_lost, self._now_ms(), texts.DROPPED, "", lost)
+                            Event(last_lost, self._now_ms(), messages.DROPPED, "", lost)
                         )
             for notice in page:
                 for address, event in self._addressed(notice):
@@ -240,7 +245,7 @@ class Notifier:
         if notice.kind in OF_FOLLOWER:
             yield from ((address, notice) for address in self.addresses.of(notice.about, notice.address))
         elif notice.kind in OF_PAYOUT:
-            for each in self._marks.pages(Standing, "FOLLOWERS", notice.about):
+            for each in self._marks.pages(FollowerRow, "FOLLOWERS", notice.about):
                 for address in self.addresses.of(each.name, each.address) if each.claimed else ():
                     yield address, notice._replace(about=each.name, number=each.claimed, text=notice.about)
         else:
@@ -248,9 +253,9 @@ class Notifier:
 
     def _read_day(self, today: int) -> None:
         """Queue a summary for each address that wants one, and has got none today."""
-        wanted: dict[str, list[Standing]] = {}
+        wanted: dict[str, list[FollowerRow]] = {}
         unused = set(self.addresses.rows)
-        for each in self._marks.pages(Standing, "FOLLOWERS"):
+        for each in self._marks.pages(FollowerRow, "FOLLOWERS"):
             unused.difference_update(self.addresses.rows_of(each.name))
             for address, daily in self.addresses.of(each.name, each.address, bool(each.daily)).items():
                 if daily:
@@ -296,31 +301,31 @@ class Notifier:
         future = self._pool.submit(self._send, address, self.addresses.mail_server, message)
         self._sending[address] = _Sending(whose, message.title, future, done)
 
-    def _tell_troubles(self) -> None:
+    def _send_alerts(self) -> None:
         for address in filter(self._is_free, self.addresses.operators):
             name = f"troubles {key_of(address)}"
             told = msgspec.json.decode(self._marks.values.get(name, "[]"), type=list[str])
-            begun = {each: text for each, text in self._lasting.troubles.items() if each not in told}
-            over = [each for each in told if self._lasting.is_over(each)]
+            begun = {each: alert for each, alert in self._alerts.active.items() if each not in told}
+            over = [each for each in told if self._alerts.is_resolved(each)]
             if begun or over:
                 left = [each for each in told if each not in over]
-                message = texts.of_troubles(self._name, [*begun.values()], over, left)
+                message = messages.of_alerts(self._name, [*begun.values()], over, left)
                 value = msgspec.json.encode([*left, *begun]).decode() if left or begun else ""
                 self._begin(address, "the operator", message, partial(self._marks.put, name, value))
 
-    def _tell_owners(self) -> None:
+    def _send_notices(self) -> None:
         for address, queue in self._queues.items():
             if len(self._sending) >= AT_ONCE or not self._marks.may_send:
                 break
             if self._clock() < queue.ready_at or not self._is_free(address):
                 continue
             if queue.events:
-                message = texts.of_events(self._name, self.pages, queue.events)
+                message = messages.of_events(self._name, self.pages, queue.events)
                 done = partial(self._events_sent, address, queue.events[-1].serial)
             elif queue.day:
                 last = self._last_summary(address)
-                message = texts.of_day(self._name, self.pages, queue.day, last.sums, last.at)
-                made = _Summary(self._day_at, {each.name: each.sums for each in queue.day[: texts.LISTED]})
+                message = messages.of_day(self._name, self.pages, queue.day, last.sums, last.at)
+                made = _Summary(self._day_at, {each.name: each.sums for each in queue.day[: messages.LISTED]})
                 done = partial(self._day_sent, address, made)
             else:
                 continue

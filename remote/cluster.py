@@ -96,7 +96,7 @@ class ClusterClient:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._disconnect()
+        self.close()
 
     @property
     def address(self) -> Address:
@@ -112,7 +112,7 @@ class ClusterClient:
             try:
                 return request(self._link)
             except (LinkLost, TryNextNode):
-                self._disconnect()
+                self.close()
                 self._nodes.rotate(-1)
                 raise
 
@@ -139,7 +139,8 @@ class ClusterClient:
             raise OldRulesError(f"the cluster still has the rules of an older release: {fix}")
         raise ClusterError(error)
 
-    def _disconnect(self) -> None:
+    def close(self) -> None:
+        """Close the connection. The next request opens a new one."""
         if self._link is not None:
             self._link.close()
             self._link = None

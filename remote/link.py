@@ -7,10 +7,13 @@ How it connects and logs in stands in `security` of config.yaml. Errors name the
 from __future__ import annotations
 
 import argparse
+import errno
 import os
 import re
+import socket
 import time
 from collections.abc import Sequence
+from enum import Enum, auto
 from pathlib import Path
 from typing import Any
 
@@ -38,8 +41,20 @@ _CODES: tuple[tuple[type[Exception], str], ...] = (
 )
 
 
+class Failure(Enum):
+    """Why a connection failed, as far as callers need to distinguish."""
+
+    REFUSED = auto()  # the host is up, but nothing listens on the port
+    UNREACHABLE = auto()  # a timeout, no route, or a name that does not resolve
+    OTHER = auto()
+
+
 class LinkLost(Exception):
-    """The node cannot be reached, or does not answer in time."""
+    """The node cannot be reached, rejects the login, or does not reply in time."""
+
+    def __init__(self, reason: str, failure: Failure = Failure.OTHER) -> None:
+        super().__init__(reason)
+        self.failure = failure
 
 
 class Link:
@@ -103,10 +118,10 @@ class Link:
         try:
             answers: list[Any] = pipeline.execute(raise_on_error=False)
         except (redis.RedisError, OSError) as error:
-            raise LinkLost(self._reason(error)) from error
+            raise self._lost(error) from error
         for answer in answers:
             if isinstance(answer, redis.ConnectionError):
-                raise LinkLost(self._reason(answer))
+                raise self._lost(answer)
         self._answered = True
         return answers
 
@@ -123,7 +138,7 @@ class Link:
                     raise LinkLost("did not confirm the subscription")
                 confirmed += message["type"] == "subscribe"
         except (redis.RedisError, OSError) as error:
-            raise LinkLost(self._reason(error)) from error
+            raise self._lost(error) from error
         self._answered = True
 
     def next_message(self, timeout_s: float) -> tuple[str, str] | None:
@@ -131,7 +146,7 @@ class Link:
         try:
             message = self._heard(timeout_s, ignore_subscribe_messages=True)
         except (redis.RedisError, OSError) as error:
-            raise LinkLost(self._reason(error)) from error
+            raise self._lost(error) from error
         if message is None or message["type"] != "message":
             return None
         return message["channel"], message["data"]
@@ -144,6 +159,9 @@ class Link:
         if message is not None and message["type"] == "pong":  # redis-py's name for any text: we never ping
             raise LinkLost("sent what is no message")
         return message
+
+    def _lost(self, error: Exception) -> LinkLost:
+        return LinkLost(self._reason(error), _failure(error))
 
     def _reason(self, error: Exception) -> str:
         """Why the connection failed, in a few words: redis-py's own are long, and repeat the address."""
@@ -172,6 +190,19 @@ class Link:
         if isinstance(cause, OSError) and cause.strerror:
             return cause.strerror.lower()
         return str(error) or type(error).__name__
+
+
+def _failure(error: Exception) -> Failure:
+    if isinstance(error, redis.TimeoutError):
+        return Failure.UNREACHABLE
+    match error.__cause__ or error.__context__:
+        case ConnectionRefusedError():
+            return Failure.REFUSED
+        case socket.gaierror(errno=socket.EAI_NONAME | socket.EAI_AGAIN):
+            return Failure.UNREACHABLE
+        case OSError(errno=errno.EHOSTUNREACH | errno.ENETUNREACH):
+            return Failure.UNREACHABLE
+    return Failure.OTHER
 
 
 def client_settings(config: Path, *, needed: bool = True) -> Settings:
@@ -219,7 +250,7 @@ def error_text(answer: Any) -> str | None:
 
 
 # The next two errors have only the generic code ERR, and released nodes cannot be given another. Their first
-# words are therefore part of the protocol; tests/remote/test_link.py compares them with the node's.
+# words are therefore part of the protocol.
 
 
 def is_unknown_command(error: str) -> bool:

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from remote.link import OPEN, Address, Link, LinkLost, client_address, error_text, whole_number
+from remote.link import OPEN, Address, Failure, Link, LinkLost, client_address, error_text, whole_number
 from runtime.program import PROGRAM
 from settings import Member, SecuritySettings, Settings
 from status import ENDS_SOON_DAYS
@@ -21,11 +21,12 @@ _DATABASE_PROBLEMS = {
 
 
 class NodeReport(msgspec.Struct, frozen=True):
-    """What one node answered to RAFT INFO (`info`), or why it did not (`problem`)."""
+    """One node's reply to RAFT INFO (`info`), or why there is none (`problem` in words, and `failure`)."""
 
     member: Member
     info: dict[str, str]
     problem: str | None = None
+    failure: Failure | None = None  # None if the node replied, even with an error
 
     def number(self, name: str) -> int | None:
         """A field as a whole number; None when it is missing or is none."""
@@ -33,12 +34,12 @@ class NodeReport(msgspec.Struct, frozen=True):
 
     @property
     def newest_rules(self) -> int:
-        """That its release knows: runtime/rules.py. Release 0.1.0 does not say."""
+        """The newest rules version that the node knows. Release 0.1.0 does not report it."""
         return self.number("newest_rules") or 1
 
 
 class ClusterReport(msgspec.Struct, frozen=True):
-    """All nodes. leader: the id of the one with a quorum behind it; None, and `problem` says why."""
+    """The reports of all nodes. `leader` is the id of a leader with a quorum; if None, `problem` says why."""
 
     nodes: tuple[NodeReport, ...]
     leader: int | None
@@ -95,15 +96,15 @@ class ClusterReport(msgspec.Struct, frozen=True):
         return max((report.number("rules") or 1 for report in self.nodes), default=1)
 
     @property
-    def refusals(self) -> list[str]:
-        """Which nodes the others refuse until somebody does something, and what."""
-        found = []
+    def refusals(self) -> dict[int, str]:
+        """The nodes that the others reject until the operator acts: the reason and the fix, by node id."""
+        found = {}
         for report in self.nodes:
             refusal = report.info.get("refusal")
             if not refusal and self._is_member(report) and report.newest_rules < self._rules:
                 refusal = "refused by the others, its release does not know their rules: install theirs"
             if refusal:
-                found.append(f"node {report.member.id}: {refusal}")
+                found[report.member.id] = refusal
         return found
 
     @property
@@ -129,7 +130,7 @@ def ask_node(member: Member, security: SecuritySettings = OPEN, timeout_s: float
         with Link(client_address(member), timeout_s, security) as link:
             answer = link.ask("RAFT", "INFO")
     except LinkLost as reason:
-        return NodeReport(member, {}, str(reason))
+        return NodeReport(member, {}, str(reason), reason.failure)
     if (error := error_text(answer)) is not None:
         return NodeReport(member, {}, error)
     info = parse_info(str(answer))

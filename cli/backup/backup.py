@@ -27,8 +27,10 @@ from raft.storage.disk import Disk, ensure_directory
 from raft.storage.errors import CorruptFileError, DiskFullError, StorageError
 from raft.storage.snapshot_format import SnapshotHeader
 from raft.storage.snapshots import NewSnapshotFile, SnapshotFile
+from remote.cluster import ClusterClient, TryNextNode, UnavailableError
 from remote.link import (
     OPEN,
+    TRY_AGAIN,
     Address,
     Link,
     LinkLost,
@@ -114,7 +116,8 @@ class Source:
     def read(self, index: int, offset: int) -> bytes:
         """The next piece; empty at the end. Raises NotOpenError, and LinkLost when the connection broke."""
         answer = self._connected().ask("RAFT", "BACKUP", "READ", str(index), str(offset))
-        if (error := error_text(answer)) is not None and "no backup of entry" in error:
+        # A well-formed READ gets the generic code ERR for one reason only: a disk error stops the node.
+        if (error := error_text(answer)) is not None and not error.startswith((*TRY_AGAIN, "NOPERM")):
             raise NotOpenError(error)
         if not isinstance(self._judge("RAFT BACKUP READ", answer), bytes):
             raise BackupError(f"{self}: answers {answer!r:.100} to RAFT BACKUP READ")
@@ -144,22 +147,21 @@ class Source:
 def find_source(addresses: Sequence[Address], security: SecuritySettings = OPEN) -> tuple[Source, int]:
     """The first node that answers a linearizable read, and an entry that covers all that was acknowledged
     before. Raises BackupError naming each node and why it did not."""
-    problems = []
-    for address in addresses:
-        host, port = address
-        try:
-            with Link(address, ASK_S, security) as link:
-                # The second read is of a later turn: by then the node has published what the first one saw.
-                for answer in (link.ask("DBSIZE"), link.ask("DBSIZE"), info := link.ask("RAFT", "INFO")):
-                    if (error := error_text(answer)) is not None:
-                        raise LinkLost(error)
-        except LinkLost as reason:
-            problems.append(f"{host}:{port}: {reason}")
-            continue
-        fields = parse_info(str(info))
-        applied = max(0, whole_number(fields.get("applied_index", "")) or 0)
-        return Source(address, fields.get("node_id", "?"), security), applied
-    raise BackupError(f"no node answers a read: {'; '.join(problems)}")
+    try:
+        with ClusterClient(addresses, security) as cluster:
+            info = cluster.run(_info_after_read)
+    except UnavailableError as error:
+        raise BackupError(f"no node answers a read: {error}") from error
+    applied = max(0, whole_number(info.get("applied_index", "")) or 0)
+    return Source(cluster.address, info.get("node_id", "?"), security), applied
+
+
+def _info_after_read(link: Link) -> dict[str, str]:
+    # The second read runs in a later iteration: by then the node has published what the first read saw.
+    for reply in (link.ask("DBSIZE"), link.ask("DBSIZE"), info := link.ask("RAFT", "INFO")):
+        if (error := error_text(reply)) is not None:
+            raise TryNextNode(error)
+    return parse_info(str(info))
 
 
 # --- the backup

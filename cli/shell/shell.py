@@ -19,51 +19,54 @@ from cli.options import add_config, add_json, command_line
 from cli.output import failed
 from cli.shell.session import Session
 from cli.shell.text import for_eyes, for_programs, harmless, in_one_line, words_of
-from remote.link import LinkLost, client_settings
+from remote.cluster import UnavailableError, try_nodes
+from remote.link import LinkLost, client_address, client_settings
 from runtime.program import PROGRAM
 from settings import ConfigError, Member, SecuritySettings
 
 _OWN_OPTIONS = ("--json", "--node", "--config")
 
 
-class CliError(Exception):
+class ShellError(Exception):
     """No further command can be sent; the text says why, and what became of the last one."""
 
 
-class Client:
-    """Talks to the first of these nodes that answers, and stays with it: a transaction, a login or a
-    subscription belongs to its connection. status: what to type if none answers."""
+class ShellClient:
+    """Connects to the first node that is available, and stays there.
+
+    A transaction, a login or a subscription belongs to its connection. `status` is the command line to
+    suggest if no node is available. Raises ShellError."""
 
     def __init__(self, nodes: Sequence[Member], security: SecuritySettings, status: str) -> None:
-        self._untried, self._security = list(nodes), security
-        self._problems: dict[str, list[str]] = {}  # the ids of the nodes that have each
+        self._untried = {client_address(each): each for each in nodes}
+        self._security = security
         self._used = False
         self.in_transaction = False
-        session = self._next_session()
-        if session is None:
-            told = (f"node {', '.join(ids)}: {problem}" for problem, ids in self._problems.items())
-            raise CliError(f"nothing was sent: {'; '.join(told)}. `{status}` says more")
-        self.session = session
+        try:
+            self.session = self._next_session()
+        except UnavailableError as error:
+            ids_by_reason: dict[str, list[str]] = {}
+            for each in nodes:
+                ids_by_reason.setdefault(error.failures[client_address(each)], []).append(str(each.id))
+            reasons = (f"node {', '.join(ids)}: {reason}" for reason, ids in ids_by_reason.items())
+            raise ShellError(f"nothing was sent: {'; '.join(reasons)}. `{status}` says more") from error
 
     def close(self) -> None:
-        """Ends the connection."""
+        """Close the connection."""
         self.session.close()
 
-    def _next_session(self) -> Session | None:
-        while self._untried:
-            member = self._untried.pop(0)
-            try:
-                return Session(member, self._security)
-            except LinkLost as error:
-                self._problems.setdefault(str(error), []).append(str(member.id))
-        return None
+    def _next_session(self) -> Session:
+        """Connect to a node that has not been tried yet. Raises UnavailableError."""
+        return try_nodes([*self._untried], lambda node: Session(self._untried.pop(node), self._security))
 
     def replies(self, words: Sequence[bytes]) -> Iterator[Any]:
-        """The command's reply; after SUBSCRIBE all messages, without an end. Raises CliError."""
+        """The command's reply; after SUBSCRIBE all messages, without an end. Raises ShellError."""
         name = words[0].upper()
         reply = self._ask(words)
         while not self._used and isinstance(reply, Exception) and str(reply).startswith("CLUSTERDOWN"):
-            if (other := self._next_session()) is None:
+            try:
+                other = self._next_session()
+            except UnavailableError:
                 break
             self.close()
             self.session = other
@@ -80,7 +83,7 @@ class Client:
             while name in (b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE"):
                 yield self.session.next_message()
         except LinkLost as error:
-            raise CliError(f"node {self.session.member.id}: {error}. No more messages come") from error
+            raise ShellError(f"node {self.session.member.id}: {error}. No more messages come") from error
 
     def _ask(self, words: Sequence[bytes]) -> Any:
         try:
@@ -90,7 +93,7 @@ class Client:
             fate = "The command may or may not have been executed, and was not sent again"
             if self.in_transaction and words[0].upper() != b"EXEC":
                 fate = "The transaction was not executed"
-            raise CliError(f"node {self.session.member.id}: {error}. {fate}") from error
+            raise ShellError(f"node {self.session.member.id}: {error}. {fate}") from error
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -118,7 +121,7 @@ def run(options: argparse.Namespace) -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")  # for a terminal that knows no UTF-8
     try:
-        with closing(Client(nodes, settings.security, command_line(options.config, "status"))) as client:
+        with closing(ShellClient(nodes, settings.security, command_line(options.config, "status"))) as client:
             if not words and sys.stdin.isatty():
                 return _prompt(client, options.json)
             if not words:
@@ -126,8 +129,8 @@ def run(options: argparse.Namespace) -> int:
             elif not _say(client, words, options.json):
                 return 1
             if client.in_transaction:
-                raise CliError("MULTI without EXEC executes nothing: give all its lines on standard input")
-    except CliError as error:
+                raise ShellError("MULTI without EXEC executes nothing: give all its lines on standard input")
+    except ShellError as error:
         return failed("cli", harmless(str(error)))
     return 0
 
@@ -145,8 +148,8 @@ def _command(words: list[str]) -> list[str]:
     return words
 
 
-def _say(client: Client, words: Sequence[bytes], as_json: bool) -> bool:
-    """Prints the replies to a command; whether there was no error among them. Raises CliError."""
+def _say(client: ShellClient, words: Sequence[bytes], as_json: bool) -> bool:
+    """Prints the replies to a command; whether there was no error among them. Raises ShellError."""
     good, messages = True, words[0].upper().endswith(b"SUBSCRIBE")
     for reply in client.replies(words):
         good = good and not any(
@@ -161,24 +164,24 @@ def _say(client: Client, words: Sequence[bytes], as_json: bool) -> bool:
     return good
 
 
-def _script(client: Client, as_json: bool) -> None:
-    """Runs the lines of standard input until one fails: the next may rely on it. Raises CliError."""
+def _script(client: ShellClient, as_json: bool) -> None:
+    """Runs the lines of standard input until one fails: the next may rely on it. Raises ShellError."""
     for number, read in enumerate(sys.stdin.buffer, 1):
         line = read.removeprefix(b"\xef\xbb\xbf").strip()
         try:
             words = [] if line.startswith(b"#") else words_of(line)
         except ValueError as error:
-            raise CliError(f"line {number}: {error}. Neither it nor any later one was sent") from None
+            raise ShellError(f"line {number}: {error}. Neither it nor any later one was sent") from None
         try:
             good = not words or _say(client, words, as_json)
-        except CliError as error:
-            raise CliError(f"line {number}: {error}. No later line was sent") from error
+        except ShellError as error:
+            raise ShellError(f"line {number}: {error}. No later line was sent") from error
         if not good:
-            raise CliError(f"line {number} has failed. No later line was sent")
+            raise ShellError(f"line {number} has failed. No later line was sent")
 
 
-def _prompt(client: Client, as_json: bool) -> int:
-    """Runs what is typed until Ctrl-D, `quit` or `exit`. Raises CliError."""
+def _prompt(client: ShellClient, as_json: bool) -> int:
+    """Runs what is typed until Ctrl-D, `quit` or `exit`. Raises ShellError."""
     with suppress(ImportError):
         import_module("readline")  # input() then lets people edit, and recall lines; none is saved
     while True:

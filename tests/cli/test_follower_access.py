@@ -104,7 +104,7 @@ def test_a_node_without_a_quorum_is_not_asked_for_each_name(
             return [["host", "127.0.0.1", "client_port", 1, "http_port", 2]]
         return None if words[-1] in ("default", "admin") else FakeError("CLUSTERDOWN no leader")
 
-    monkeypatch.setattr("cli.follower_access.PATIENCE_S", 0.0)
+    monkeypatch.setattr("cli.follower_access.RETRY_S", 0.0)
     with fake_cluster(nodes=1) as cluster:
         cluster.script = answer
         names = ["admin", *(f"w-{number}" for number in range(30))]

@@ -13,6 +13,7 @@ from rich.console import Console
 
 import super_node
 from cli.status import missing, to_table, to_tree
+from remote.link import Failure
 from remote.reports import ClusterReport, NodeReport, ask_cluster, judge, parse_info
 from runtime.formatting import duration
 from settings import Member, load_settings, settings_from
@@ -69,7 +70,7 @@ def test_new_rules_wait_for_a_node_of_the_release_before_and_then_keep_it_out() 
     raised = judge(reports(f"{leader}{newer}2", info(2), f"{info(3)}{newer}2"))
     assert not raised.sound
     assert raised.notes(now_s=0) == []
-    (refusal,) = raised.refusals
+    (refusal,) = to_tree(raised)["refusals"]
     assert refusal.startswith("node 2: refused by the others") and "install" in refusal
     assert refusal in shown(raised, 200)
     removed = info(1, "leader", voters="1,3")
@@ -220,15 +221,15 @@ def test_it_says_what_to_type_on_which_machine(uri: str, local: bool) -> None:
     settings = settings_from({"cluster": {"nodes": nodes}, "database": {"uri": uri}}, check_security=False)
     first = NodeReport(nodes[0], parse_info(info(1, leader=0) + "\r\nsilent:2,3"))
     refused, away = (
-        NodeReport(nodes[1], {}, "connection refused"),
-        NodeReport(nodes[2], {}, "no answer in time"),
+        NodeReport(nodes[1], {}, "connection refused", Failure.REFUSED),
+        NodeReport(nodes[2], {}, "no answer in time", Failure.UNREACHABLE),
     )
     start, reach, majority, *database = missing(judge((first, refused, away)), settings, Path("config.yaml"))
     assert "on host-2 type `sudo sh machine-2/install.sh 2`" in start
     assert "host-3" in reach and "7201" in reach
     assert "2 of 3" in majority
     assert ["database.uri" in each for each in database] == [True] * local
-    second = replace(refused, info=parse_info(info(2, leader=0)), problem=None)
+    second = replace(refused, info=parse_info(info(2, leader=0)), problem=None, failure=None)
     assert (
         "open port 7101 of host-2" in missing(judge((first, second, away)), settings, Path("config.yaml"))[1]
     )

@@ -10,10 +10,9 @@ import pytest
 
 from commands import Error
 from ledger import notice_commands, notices
-from notify import marks as notify_marks
 from notify import notifier
 from notify.addresses import OPERATOR, Addresses, Row
-from notify.alerts import Lasting
+from notify.alerts import Alert, AlertTracker
 from notify.delivery import AddressError, Message
 from notify.marks import LEASE_S, Marks
 from notify.notifier import Notifier
@@ -41,8 +40,8 @@ class World(Executor):
         self.slow: set[str] = set()
         self.hanging: list[Future[None]] = []
         self.quorum = True
-        self.runs: dict[Notifier, Lasting] = {}
-        self.troubles: list[str] = []
+        self.runs: dict[Notifier, AlertTracker] = {}
+        self.troubles: list[str] = []  # each "name: detail"
 
     def now(self) -> float:
         return self.book.at_ms / 1000
@@ -72,11 +71,11 @@ class World(Executor):
         return Addresses([Row(line, *row) for line, row in enumerate(self.rows, 2)])
 
     def start(self) -> Notifier:
-        lasting, marks = Lasting(60), Marks(self.ask, self.now)
-        run = Notifier("c", marks, lasting, self, print, self.log.append, self.now, self.now)
+        alerts, marks = AlertTracker(60), Marks(self.ask, self.now)
+        run = Notifier("c", marks, alerts, self, print, self.log.append, self.now, self.now)
         run.use(self.addresses())
         run.pages = "http://n/f/"
-        self.runs[run] = lasting
+        self.runs[run] = alerts
         self.wait(1)
         return run
 
@@ -90,8 +89,10 @@ class World(Executor):
     def wait(self, seconds: int = 5, step_s: int = 1) -> None:
         for _ in range(0, seconds, step_s):
             self.book.at_ms += step_s * 1000
-            for run, lasting in self.runs.items():
-                lasting.see([*self.troubles, *run.failing()], self.now())
+            for run, alerts in self.runs.items():
+                alerts.observe(
+                    [*(Alert(*each.split(": ")) for each in self.troubles), *run.failing()], self.now()
+                )
                 run.step()
 
     def miss(self, turns: int, *answering: str) -> None:
@@ -112,7 +113,7 @@ class World(Executor):
 def world(monkeypatch: pytest.MonkeyPatch) -> World:
     for name in ("NOTICES_A_PAGE", "FOLLOWERS_A_PAGE", "MARKS_A_PAGE"):
         monkeypatch.setattr(notice_commands, name, 2)
-    monkeypatch.setattr(notify_marks, "_BYTES_AT_ONCE", 1)
+    monkeypatch.setattr("notify.marks._BYTES_AT_ONCE", 1)
     return World()
 
 
@@ -218,9 +219,9 @@ def test_of_two_one_sends_and_the_other_takes_over(world: World) -> None:
     assert world.take() == WARNED
     world.miss(1, "a1", "a2")
     world.wait(1)
-    lasting = world.runs.pop(first)  # it stands still, with a message in its queue
+    alerts = world.runs.pop(first)  # it stands still, with a message in its queue
     world.wait(2 * LEASE_S)
-    world.runs[first] = lasting
+    world.runs[first] = alerts
     world.wait()
     assert [title[:11] for title in world.take()["bob"]] == ["b is banned"]
 

@@ -9,7 +9,7 @@ import pytest
 
 import super_node
 from notify.addresses import read_addresses
-from notify.alerts import name_of, troubles_of
+from notify.alerts import Alert, cluster_alerts
 from notify.daemon import AddressFile
 from notify.delivery import AddressError, Message, send, service_for
 from notify.messages import Event, of_events
@@ -193,10 +193,13 @@ def troubles(*said: str | None, known: tuple[str, ...] = ()) -> list[str]:
         reports.append(
             NodeReport(member, {}, "connection refused") if lines is None else NodeReport(member, info)
         )
-    return [name_of(each) for each in troubles_of(judge(tuple(reports)), known, 1000)]
+    return [
+        each.name for each in cluster_alerts(judge(tuple(reports)), [Alert(name, "") for name in known], 1000)
+    ]
 
 
 def test_what_is_a_trouble() -> None:
+    """The ledger stores these names, so they must not change."""
     assert troubles("database_lag:20000\ndisk_free_bytes:5000000000", "", "", None) == []
     assert troubles("silent:3", "", None) == troubles("silent:3", "", "") == ["Node 3 is away"]
     assert troubles("", None, None) == ["No leader with a quorum", "Node 2 is away", "Node 3 is away"]

@@ -1,0 +1,40 @@
+"""How a link classifies failed connections and error replies."""
+
+from __future__ import annotations
+
+import errno
+import socket
+from unittest.mock import Mock
+
+import pytest
+
+from raft.worker.requests import UNKNOWN_COMMAND
+from remote.link import Failure, Link, LinkLost, error_text, is_unknown_command
+from tests.support.fake_nodes import FakeError, fake_cluster
+
+
+@pytest.mark.parametrize(
+    ("error", "failure"),
+    [
+        (ConnectionRefusedError(errno.ECONNREFUSED, "in any language"), Failure.REFUSED),
+        (TimeoutError(), Failure.UNREACHABLE),
+        (OSError(errno.EHOSTUNREACH, "in any language"), Failure.UNREACHABLE),
+        (OSError(errno.ENETUNREACH, "in any language"), Failure.UNREACHABLE),
+        (socket.gaierror(socket.EAI_NONAME, "in any language"), Failure.UNREACHABLE),
+        (socket.gaierror(socket.EAI_AGAIN, "in any language"), Failure.UNREACHABLE),
+        (OSError(errno.EMFILE, "in any language"), Failure.OTHER),
+    ],
+)
+def test_a_failure_is_classified_by_its_type(
+    error: OSError, failure: Failure, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(socket, "getaddrinfo", Mock(side_effect=error))
+    with Link(("127.0.0.1", 1), 1.0) as link, pytest.raises(LinkLost) as lost:
+        link.ask("PING")
+    assert lost.value.failure is failure
+
+
+def test_the_reply_of_a_cluster_with_older_rules_is_recognised() -> None:
+    with fake_cluster(1) as cluster, Link(cluster.nodes[0].address, 5.0) as link:
+        cluster.script = lambda _node, words: FakeError(UNKNOWN_COMMAND) if words == ("NEW",) else ...
+        assert is_unknown_command(error_text(link.ask("NEW")) or "")

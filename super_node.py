@@ -26,39 +26,21 @@ __all__ = ["ConfigError", "RaftNode", "load_settings", "main", "raft_node_worker
 
 NODE = "cli.node"  # runs where no command is given
 COMMANDS = {
-    "init": (
-        "cli.init.init",
-        "a new cluster: config.yaml, certificates, users, and a folder for each machine",
-    ),
-    "demo": ("demo.demo", "everything on this machine: database, nodes and followers; Ctrl-C ends all of it"),
-    "follower": ("cli.follower", "the reference follower: joins, answers its turns, survives lost nodes"),
-    "follower-access": ("cli.follower_access", "make a follower's user, and the text that its owner needs"),
-    "status": ("cli.status", "what every node says of itself; exit 0 if there is a leader and all is well"),
-    "cli": ("cli.shell.shell", "send a command to the cluster, logged in as config.yaml says"),
-    "rewards": (
-        "cli.payouts.rewards",
-        "who earned what: turns, points and uptime of each follower, from MongoDB",
-    ),
-    "payout": ("cli.payouts.payout", "claim what every follower has, once, and print the list to pay"),
-    "payouts": ("cli.payouts.payouts", "which payouts there were, and which are still to be paid"),
-    "notify": ("cli.notify", "tell owners of warnings, bans and payouts, and the operator of troubles"),
-    "backup": (
-        "cli.backup.backup",
-        "one consistent, checksummed copy of a running cluster's data in one file",
-    ),
-    "restore": (
-        "cli.backup.restore",
-        "make the data directories of a new cluster, that of config.yaml, from a backup",
-    ),
-    "replace": (
-        "cli.replace",
-        "bring back a node whose data is damaged or lost: on its machine, from the other nodes",
-    ),
-    "certs": ("cli.certs", "make the CA of this cluster, and certificates for its nodes and clients"),
-    "verify": (
-        "cli.backup.verify",
-        "check a stopped node's data, or a backup, and change nothing; exit 0 if sound",
-    ),
+    "init": ("cli.init.init", "generate the configuration, certificates and users of a new cluster"),
+    "demo": ("demo.demo", "run a database, a cluster and sample followers on this machine"),
+    "follower": ("cli.follower", "run a follower that reports to the cluster in each of its turns"),
+    "follower-access": ("cli.follower_access", "create a follower's login and the access file for its owner"),
+    "status": ("cli.status", "show the state of every node and the health of the cluster"),
+    "cli": ("cli.shell.shell", "send a command to the cluster, or open an interactive shell"),
+    "rewards": ("cli.payouts.rewards", "report each follower's turns, points and uptime from MongoDB"),
+    "payout": ("cli.payouts.payout", "claim all followers' points, and print the list to pay"),
+    "payouts": ("cli.payouts.payouts", "list all payouts and their states"),
+    "notify": ("cli.notify", "send notifications to owners and alerts to the operator"),
+    "backup": ("cli.backup.backup", "back up a running cluster to a file"),
+    "restore": ("cli.backup.restore", "create the data directories of a new cluster from a backup"),
+    "replace": ("cli.replace", "rebuild a node whose data is damaged or lost"),
+    "certs": ("cli.certs", "create a CA, or issue a certificate for a node or a client"),
+    "verify": ("cli.backup.verify", "check the integrity of a data directory or a backup"),
 }
 # Commands of older scripts: the exit code, and what to type instead.
 OLD_COMMANDS = {
@@ -144,20 +126,27 @@ def build_parser(arguments: Sequence[str]) -> argparse.ArgumentParser:
     """The parser for these arguments. It knows the options of those commands alone that are among them, so
     that a node does not load what only other commands need."""
     parser = argparse.ArgumentParser(
-        prog=PROGRAM, description="A Raft cluster that keeps an honest ledger of who did their work."
+        prog=PROGRAM,
+        description="A Raft cluster that checks a fleet's uptime and keeps a replicated ledger of rewards "
+        "and penalties. Run a node with --id N, or give a command.",
+        epilog="Each command has its own --help. Exit codes: 0 for success, 1 for a failure, 2 for invalid "
+        "arguments or configuration.",
     )
     parser.add_argument(
-        "--id", type=int, metavar="N", help="run node N of the config until SIGTERM or Ctrl-C"
+        "--id", type=int, metavar="N", help="run node N of the configuration until SIGTERM or Ctrl-C"
     )
     parser.add_argument(
-        "--version", dest="say_version", action="store_true", help="the version, and whether it runs compiled"
+        "--version",
+        dest="say_version",
+        action="store_true",
+        help="print the version, and whether the program is compiled",
     )
     parser.add_argument("--die-with-parent", type=int, metavar="PID", help=argparse.SUPPRESS)
     add_config(parser)
     parser.set_defaults(config=config_file())
     commands = parser.add_subparsers(dest="command", title="commands", metavar="COMMAND")
     for name, (module, text) in COMMANDS.items():
-        command = commands.add_parser(name, help=text, description=text)
+        command = commands.add_parser(name, help=text)
         if name in arguments:
             import_module(own_module(module)).add_options(command)
     return parser

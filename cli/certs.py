@@ -24,18 +24,25 @@ _USER = re.compile(r"[A-Za-z0-9._-]{1,64}")  # what may stand in the name of a f
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node certs`."""
+    parser.description = "Create a CA, or issue a certificate that it signs. No file is ever overwritten."
     what = parser.add_subparsers(dest="what", required=True, metavar="WHAT")
     for name, text in (
-        ("init", f"make a CA for a cluster that exists; `{PROGRAM} init` makes a new cluster, with one"),
-        ("node", "make the certificate of a node"),
-        ("client", "make a certificate that logs a client in without a secret"),
+        ("init", f"create a CA for an existing cluster (`{PROGRAM} init` creates the CA of a new cluster)"),
+        ("node", "issue a node's certificate"),
+        ("client", "issue a client certificate, which logs a user in without a password"),
     ):
-        each = what.add_parser(name, help=text, description=text)
+        each = what.add_parser(name, help=text, description=f"{text[0].upper()}{text[1:]}.")
         if name == "node":
-            each.add_argument("node_id", type=int, metavar="N", help="its id in cluster.nodes")
+            each.add_argument("node_id", type=int, metavar="N", help="node id, as in cluster.nodes")
         if name == "client":
-            each.add_argument("user", type=_user, metavar="NAME", help="its name in security.users_file")
-        each.add_argument("--dir", type=Path, default=Path("certs"), metavar="DIR", help="default: certs")
+            each.add_argument("user", type=_user, metavar="NAME", help="user name, as in security.users_file")
+        each.add_argument(
+            "--dir",
+            type=Path,
+            default=Path("certs"),
+            metavar="DIR",
+            help="directory of the CA and the certificates (default: certs)",
+        )
         add_config(each)
 
 

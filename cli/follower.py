@@ -15,25 +15,36 @@ from settings import ConfigError
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node follower`."""
+    parser.description = (
+        "Run a follower: join the cluster, report in each turn, and fail over when a node is "
+        "unavailable. Give either an access file, or --id and --connect. A service that has a health "
+        "check does not need this program."
+    )
     add_config(parser)
     parser.add_argument(
         "access",
         nargs="?",
         type=Path,
         metavar="FILE",
-        help="the text that `follower-access` has made: with it no option and no config.yaml is needed",
+        help="access file from `follower-access`; it replaces config.yaml, --id and --connect",
     )
-    parser.add_argument("--id", dest="follower_id", metavar="NAME")
+    parser.add_argument("--id", dest="follower_id", metavar="NAME", help="follower id")
     parser.add_argument(
         "--connect",
         type=addresses,
         metavar="HOST:PORT[,HOST:PORT…]",
-        help="client ports of nodes",
+        help="client addresses of the nodes",
     )
-    parser.add_argument("--version", help="the version it claims to have; default: FILE's, else 1.0")
-    parser.add_argument("--address", default="", help="where it can be found, for the record")
-    parser.add_argument("--leave", action="store_true", help="leave the cluster when it is stopped")
-    parser.add_argument("--log-format", choices=("text", "json"), default="text")
+    parser.add_argument(
+        "--version", help="version to report to the cluster (default: the version in FILE, otherwise 1.0)"
+    )
+    parser.add_argument(
+        "--address", default="", help="the follower's own address; the cluster only records it"
+    )
+    parser.add_argument("--leave", action="store_true", help="leave the cluster on exit")
+    parser.add_argument(
+        "--log-format", choices=("text", "json"), default="text", help="log format (default: text)"
+    )
 
 
 def run(options: argparse.Namespace) -> int:

@@ -56,13 +56,21 @@ class AccessError(Exception):
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node follower-access`."""
+    parser.description = (
+        "Create a user for each follower, and print the access file that its owner passes to the "
+        "`follower` command. The password is shown only once."
+    )
     add_config(parser)
-    parser.add_argument("names", nargs="+", type=_names, metavar="NAME", help="the ids of the followers")
+    parser.add_argument("names", nargs="+", type=_names, metavar="NAME", help="follower ids")
     parser.add_argument(
-        "--dir", type=Path, help="write a file NAME.access for each into it, not to the screen"
+        "--dir",
+        type=Path,
+        help="write a file NAME.access for each follower to this directory instead of printing it",
     )
     parser.add_argument(
-        "--new-secret", action="store_true", help="also if a follower has one: the old secret ends at once"
+        "--new-secret",
+        action="store_true",
+        help="replace an existing password; the old password stops working immediately",
     )
     add_json(parser)
 

@@ -22,21 +22,33 @@ from settings import Settings
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node notify`."""
+    parser.description = (
+        "Notify owners of warnings, bans and payouts, and alert the operator to problems in the "
+        "cluster. Runs until SIGTERM or Ctrl-C. If several instances run, one sends and the others "
+        "stand by."
+    )
     add_config(parser)
     parser.add_argument(
-        "file", type=Path, nargs="?", metavar="FILE", help="CSV with the columns follower, address and daily"
+        "file",
+        type=Path,
+        nargs="?",
+        metavar="FILE",
+        help="CSV file with the columns follower, address and (optionally) daily; without it, only addresses "
+        "set with FOLLOWER NOTIFY are used",
     )
     parser.add_argument(
         "--test",
         metavar="WHO",
-        help="send one trial message to the addresses of this follower, or of `operator`, and end",
+        help="send a test message to the addresses of follower WHO, or of the operator if WHO is `operator`, "
+        "and exit",
     )
     parser.add_argument(
         "--trouble-after",
         type=Between(1, 86400),
         default=60,
         metavar="SECONDS",
-        help="how long a trouble, or its end, lasts until the operator is told; default: 60",
+        help="how long a problem must persist before the operator is alerted, and be gone before it is "
+        "reported as resolved (default: 60)",
     )
 
 

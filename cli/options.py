@@ -24,29 +24,33 @@ def command_line(config: Path, *words: str) -> str:
 
 def add_config(parser: argparse.ArgumentParser) -> None:
     """Adds --config FILE. It has no default here: so the one given before the command's name counts too."""
-    text = "default: what the variable SUPER_NODE_CONFIG says, else config.yaml"
+    text = "configuration file (default: $SUPER_NODE_CONFIG if set, otherwise config.yaml)"
     parser.add_argument("--config", type=Path, default=argparse.SUPPRESS, metavar="FILE", help=text)
 
 
 def add_json(parser: argparse.ArgumentParser) -> None:
     """Adds --json."""
-    parser.add_argument("--json", action="store_true", help="for programs")
+    parser.add_argument("--json", action="store_true", help="print JSON")
 
 
 def add_csv(parser: argparse.ArgumentParser) -> None:
     """Adds --csv."""
-    parser.add_argument("--csv", action="store_true", help="for programs: spreadsheets change some names")
+    parser.add_argument(
+        "--csv",
+        action="store_true",
+        help="print CSV; spreadsheets alter names such as 0042, so use --xlsx for those",
+    )
 
 
 def add_xlsx(parser: argparse.ArgumentParser) -> None:
     """Adds --xlsx FILE: options.xlsx is a Path or None."""
-    text = "write a spreadsheet too, for people; a file that somebody else has saved stays as it is"
+    text = "also write a spreadsheet; a file that another program has saved is never overwritten"
     parser.add_argument("--xlsx", type=Path, metavar="FILE", help=text)
 
 
 def add_no_members(parser: argparse.ArgumentParser) -> None:
     """Adds --no-members."""
-    parser.add_argument("--no-members", action="store_true", help="leave out the cluster's own nodes")
+    parser.add_argument("--no-members", action="store_true", help="exclude the cluster's own nodes")
 
 
 class Between:

@@ -247,9 +247,14 @@ def _named(members: Sequence[Member]) -> str:
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node replace`."""
+    parser.description = (
+        "Rebuild a node whose data is damaged, lost or restored to an older state. Stop the node, and "
+        "run this command on its machine. The command removes the node from the cluster, renames its "
+        "data directory, and adds the node again. If interrupted, it is safe to run again."
+    )
     add_config(parser)
     parser.add_argument(
-        "--id", dest="node_id", type=int, required=True, metavar="N", help="the node; it must be stopped"
+        "--id", dest="node_id", type=int, required=True, metavar="N", help="id of the stopped node"
     )
     add_json(parser)
 

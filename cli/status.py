@@ -205,6 +205,11 @@ def _value(text: str) -> int | str:
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node status`."""
+    parser.description = (
+        "Show the state of every node, and how to fix any problem found. The exit code is 1 if there is "
+        "no leader with a quorum, if the cluster rejects one of its nodes, or if writes to MongoDB are "
+        "blocked until the operator acts."
+    )
     add_config(parser)
     add_json(parser)
     parser.add_argument(
@@ -213,7 +218,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         const=2,
         metavar="SECONDS",
-        help="again and again; default: 2",
+        help="refresh every SECONDS until Ctrl-C (default: 2)",
     )
 
 

@@ -59,25 +59,43 @@ MOST_SECURE = 200  # followers with a login, and so a thread, of their own
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node demo`."""
+    parser.description = (
+        "Run a database, a cluster, sample followers and sample web services on this machine. Ctrl-C "
+        "stops all of them."
+    )
     add_config(parser)
-    parser.add_argument("--nodes", type=Between(1, 50), default=3, metavar="N", help="default: 3")
-    parser.add_argument("--followers", type=Between(0, 5000), default=12, metavar="N", help="default: 12")
     parser.add_argument(
-        "--data-dir", type=Path, default=Path("demo-data"), metavar="DIR", help="default: demo-data"
+        "--nodes", type=Between(1, 50), default=3, metavar="N", help="number of nodes (default: 3)"
+    )
+    parser.add_argument(
+        "--followers",
+        type=Between(0, 5000),
+        default=12,
+        metavar="N",
+        help="number of followers that send reports (default: 12)",
+    )
+    parser.add_argument(
+        "--data-dir",
+        type=Path,
+        default=Path("demo-data"),
+        metavar="DIR",
+        help="directory for data and logs (default: demo-data)",
     )
     parser.add_argument(
         "--ports",
         type=Between(1024, 65000),
         default=7100,
         metavar="BASE",
-        help="node N listens on BASE+N, BASE+100+N (clients) and BASE+200+N, the web services on "
-        "BASE+200; the database's port does not move; default: 7100",
+        help="node N listens on BASE+N (Raft), BASE+100+N (clients) and BASE+200+N (HTTP), and the web "
+        "services on BASE+200; the database port is not affected (default: 7100)",
     )
     parser.add_argument(
-        "--secure", action="store_true", help="with TLS, and users who may do more or less than others"
+        "--secure", action="store_true", help="enable TLS, and create users with different permissions"
     )
     parser.add_argument(
-        "--keep", action="store_true", help="go on with the data of the last demo; default: begin afresh"
+        "--keep",
+        action="store_true",
+        help="continue with the data of the previous demo instead of starting empty",
     )
 
 

@@ -300,21 +300,35 @@ def _check_target(file: Path, force: bool) -> None:
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node backup`."""
+    parser.description = (
+        "Write a consistent, checksummed snapshot of a running cluster to one file. The backup contains "
+        "every write that was acknowledged before the command started."
+    )
     add_config(parser)
     parser.usage = "%(prog)s [options] FILE\n       %(prog)s [options] --dir DIR [--keep N]"
     target = parser.add_mutually_exclusive_group(required=True)
-    target.add_argument("file", nargs="?", type=Path, metavar="FILE", help="the file to write")
-    text = "for cron: write a file there that is named after the time; outside a terminal print only errors"
-    target.add_argument("--dir", type=Path, metavar="DIR", help=text)
-    text = "then remove all but the newest N that --dir has written of this cluster; default: remove none"
-    parser.add_argument("--keep", type=Between(1, 1_000_000), metavar="N", help=text)
+    target.add_argument("file", nargs="?", type=Path, metavar="FILE", help="backup file to write")
+    target.add_argument(
+        "--dir",
+        type=Path,
+        metavar="DIR",
+        help="write a timestamped file to DIR; outside a terminal, as in cron, print only errors",
+    )
+    parser.add_argument(
+        "--keep",
+        type=Between(1, 1_000_000),
+        metavar="N",
+        help="with --dir: keep the newest N backups of this cluster, and delete older ones (default: keep "
+        "all)",
+    )
     parser.add_argument(
         "--connect",
         type=addresses,
         metavar="HOST:PORT[,HOST:PORT…]",
-        help="client ports of nodes; the first that answers is asked. Default: the nodes of config.yaml",
+        help="client addresses of the nodes; the first available node is used (default: the nodes in the "
+        "configuration)",
     )
-    parser.add_argument("--force", action="store_true", help="overwrite FILE if it is there")
+    parser.add_argument("--force", action="store_true", help="overwrite FILE if it exists")
     add_json(parser)
 
 

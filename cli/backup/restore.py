@@ -269,8 +269,13 @@ def _move(built: dict[int, Path], targets: dict[int, Path]) -> None:
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node restore`."""
+    parser.description = (
+        "Create a data directory for every node in the configuration from a backup. The result is a new "
+        "cluster, which rejects the nodes of the old cluster. Ledger changes made after the backup are "
+        "recovered from MongoDB."
+    )
     add_config(parser)
-    parser.add_argument("file", type=Path, metavar="FILE", help="a backup, or a snapshot-….snap of a node")
+    parser.add_argument("file", type=Path, metavar="FILE", help="a backup, or a node's snapshot-….snap file")
     add_json(parser)
     later = parser.add_mutually_exclusive_group()
     later.add_argument(
@@ -278,10 +283,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="[NAME=]FILE",
-        help="the list of a payout whose money was sent after the backup; may be repeated",
+        help="the list of a payout that was paid after the backup, so that it is not paid again; may be "
+        "repeated",
     )
     later.add_argument(
-        "--backup-only", action="store_true", help="take over nothing that MongoDB knows, as for a drill"
+        "--backup-only",
+        action="store_true",
+        help="do not recover later changes from MongoDB, for example in a restore drill",
     )
 
 

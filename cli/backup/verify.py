@@ -285,8 +285,15 @@ def _check_segment(path: Path, advance: Advance) -> str:
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node verify`."""
+    parser.description = (
+        "Check the integrity of a stopped node's data directory, or of a backup, without changing it. "
+        "The exit code is 0 if the data is intact."
+    )
     parser.add_argument(
-        "directory", type=Path, metavar="DATA_DIR", help="of one node: data/node-1; or a backup"
+        "directory",
+        type=Path,
+        metavar="DATA_DIR",
+        help="a node's data directory, such as data/node-1, or a backup file",
     )
     add_json(parser)
 

@@ -43,32 +43,41 @@ _Answer = TypeVar("_Answer")
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node init`."""
+    parser.description = (
+        "Generate config.yaml, certificates and users for a new cluster, and a directory to copy to "
+        "each machine. In a terminal, init prompts for the settings unless --hosts or --json is given. "
+        "It never overwrites a file."
+    )
     parser.add_argument(
         "--hosts",
         nargs="+",
         action="extend",
         metavar="A,B,C",
-        help="the machines, each as HOST or HOST:PORT; default: three nodes on this machine",
+        help="the machines that run the nodes, each as HOST or HOST:PORT (default: three nodes on this "
+        "machine)",
     )
-    parser.add_argument("--name", help=f"of the cluster; default: {_DEFAULTS.cluster.name}")
+    parser.add_argument("--name", help=f"cluster name (default: {_DEFAULTS.cluster.name})")
     parser.add_argument(
         "--database",
         metavar="URI",
-        help=f"MongoDB, as HOST or mongodb://…; default: {_URI_VARIABLE}, the place for one with a password",
+        help=f"MongoDB server, as HOST or mongodb://… (default: ${_URI_VARIABLE}; use that variable if the "
+        "URI contains a password)",
     )
     parser.add_argument(
         "--port",
         type=Between(1024 + APART, 65535 - APART),
-        help=f"for clients; nodes use the one {APART} below, HTTP the one above; default: {CLIENT_PORT}",
+        help=f"client port; the Raft port is {APART} lower and the HTTP port {APART} higher (default: "
+        f"{CLIENT_PORT})",
     )
     parser.add_argument(
-        "--dir", type=meant_path, default=".", help="where the files go; default: the working directory"
+        "--dir", type=meant_path, default=".", help="output directory (default: the current directory)"
     )
     parser.add_argument(
         "--machine",
         type=Between(1, 2**31 - 1),
         metavar="N",
-        help="later on: only write the folder machine-N, for a node added to config.yaml or a lost one",
+        help="for an existing cluster: write only the directory machine-N, for a node that you added to "
+        "config.yaml or for a replacement machine",
     )
     add_json(parser)
 

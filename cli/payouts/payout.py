@@ -136,23 +136,33 @@ def _sum(claims: Sequence[Claim]) -> str:
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node payout`."""
+    parser.description = (
+        "Claim every follower's balance, and print the list to pay. The command is idempotent: with the "
+        "same NAME it resumes an interrupted payout or prints the same list again, and never claims "
+        "points twice."
+    )
     add_config(parser)
     add_json(parser)
     add_csv(parser)
     add_xlsx(parser)
     add_no_members(parser)
-    parser.add_argument("name", metavar="NAME", help="such as 2026-11; each name pays a follower once")
+    parser.add_argument("name", metavar="NAME", help="name of the payout, such as 2026-11")
     parser.add_argument(
         "--min",
         type=Between(1, 10**15),
         default=1,
         metavar="N",
-        help="followers with fewer points keep them for the next payout; the first run's N counts",
+        help="skip followers with fewer than N points, which keep them for the next payout; the first run of "
+        "a payout fixes N (default: 1)",
     )
     instead = parser.add_mutually_exclusive_group()
-    instead.add_argument("--dry-run", action="store_true", help="print the list, and claim nothing")
-    instead.add_argument("--undo", action="store_true", help="give the points back, unless it is paid")
-    instead.add_argument("--paid", action="store_true", help="note that the money is sent: no way back")
+    instead.add_argument("--dry-run", action="store_true", help="print the list without claiming any points")
+    instead.add_argument(
+        "--undo", action="store_true", help="return the claimed points, unless the payout is marked as paid"
+    )
+    instead.add_argument(
+        "--paid", action="store_true", help="mark the payout as paid; it can then no longer be undone"
+    )
 
 
 def run(options: argparse.Namespace) -> int:

@@ -16,6 +16,9 @@ from runtime.formatting import utc_minute
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node payouts`."""
+    parser.description = (
+        "List all payouts, newest first, with the state of each and the next step for unfinished ones."
+    )
     add_config(parser)
     add_json(parser)
 

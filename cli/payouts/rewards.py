@@ -37,13 +37,20 @@ def since(text: str) -> datetime:
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node rewards`."""
+    parser.description = "Report each follower's turns, points and uptime, from the history in MongoDB."
     add_config(parser)
     add_json(parser)
     add_csv(parser)
     add_xlsx(parser)
     add_no_members(parser)
-    text = "24h, 7d, 4w, or a day such as 2026-11-01; whole days (UTC) are counted. Default: 24h"
-    parser.add_argument("--since", type=since, default="24h", metavar="TIME", help=text)
+    parser.add_argument(
+        "--since",
+        type=since,
+        default="24h",
+        metavar="TIME",
+        help="start of the report: an age such as 24h, 7d or 4w, or a date such as 2026-11-01; rounded down "
+        "to midnight UTC (default: 24h)",
+    )
 
 
 def run(options: argparse.Namespace) -> int:

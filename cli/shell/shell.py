@@ -98,16 +98,21 @@ class ShellClient:
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node cli`."""
+    parser.description = (
+        "Send a command to the cluster, with the TLS settings and the login from the configuration. "
+        "Without a command, open an interactive shell, or run the lines of standard input until one "
+        "fails."
+    )
     add_config(parser)
     add_json(parser)
     parser.add_argument(
-        "--node", type=int, metavar="N", help="ask this node; default: the first that answers"
+        "--node", type=int, metavar="N", help="connect to node N (default: the first available node)"
     )
     parser.add_argument(
         "words",
         nargs=argparse.REMAINDER,
         metavar="WORDS",
-        help="a command, such as REWARD BALANCE w-1; options stand before it. Default: read lines",
+        help="a command and its arguments, such as REWARD BALANCE w-1; put options before the command",
     )
 
 

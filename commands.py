@@ -246,7 +246,7 @@ def _note(new: Command) -> None:
                 CONNECTION,
                 words=2,
                 group=new.group,
-                help="Explains the subcommands",
+                help="Lists the subcommands",
             )
             about(_explain)
         CONTAINERS[container][second] = new

@@ -43,12 +43,12 @@ def make_fit_for_log(users: Users, words: Words) -> Error | None:
     return None
 
 
-@_acl("ACL WHOAMI", words=2, help="Answers the name of this connection's user")
+@_acl("ACL WHOAMI", words=2, help="Returns the name of this connection's user")
 def _who_am_i(connection: Connection, _words: Words) -> Reply:
     return connection.user.name
 
 
-@_acl("ACL CAT [category]", words=(2, 3), help="Lists the categories, or the commands of one")
+@_acl("ACL CAT [category]", words=(2, 3), help="Lists the ACL categories, or the commands in a category")
 def _cat(_connection: Connection, words: Words) -> Reply:
     found = categories()
     if len(words) == 2:
@@ -57,7 +57,7 @@ def _cat(_connection: Connection, words: Words) -> Reply:
     return Error(f"ERR Unknown category '{shown(words[2])}'") if named is None else [*named]
 
 
-@_acl("ACL GENPASS [bits]", words=(2, 3), help="Makes a secret of 256 bits, or of as many as are asked for")
+@_acl("ACL GENPASS [bits]", words=(2, 3), help="Generates a random password; the default is 256 bits")
 def _generate(_connection: Connection, words: Words) -> Reply:
     bits = integer(words[2]) if len(words) == 3 else 256
     if not 0 < bits <= _MOST_BITS:
@@ -65,13 +65,13 @@ def _generate(_connection: Connection, words: Words) -> Reply:
     return secrets.token_hex((bits + 7) // 8)[: (bits + 3) // 4]
 
 
-@_admin("ACL USERS", words=2, help="Lists the names of the users")
+@_admin("ACL USERS", words=2, help="Lists the user names")
 def _users(connection: Connection, _words: Words) -> Reply:
     users = connection.server.users
     return [*users.by_name, *[name for name in list(users.of_cluster or ()) if name not in users.by_name]]
 
 
-@_admin("ACL LIST", words=2, help="Lists the users with their rights, as in the users file")
+@_admin("ACL LIST", words=2, help="Lists the users and their permissions in ACL file format")
 def _list(connection: Connection, _words: Words) -> Reply:
     users = connection.server.users
     of_cluster = dict(users.of_cluster or {})  # in one step: the worker may change it
@@ -82,7 +82,7 @@ def _list(connection: Connection, _words: Words) -> Reply:
     return [*lines]
 
 
-@_admin("ACL GETUSER username", words=3, help="Describes a user")
+@_admin("ACL GETUSER username", words=3, help="Returns a user's permissions")
 def _get_user(connection: Connection, words: Words) -> Reply:
     user = _named(connection, words[2])
     return None if user is None else user.describe()
@@ -95,7 +95,7 @@ def _named(connection: Connection, name: bytes) -> User | None:
 @_admin(
     "ACL DRYRUN username command [arg ...]",
     words=(4, ANY),
-    help="Answers whether a user may say a command, which is not carried out",
+    help="Checks whether a user may run a command, without executing it",
 )
 def _dry_run(connection: Connection, words: Words) -> Reply:
     user = _named(connection, words[2])
@@ -110,7 +110,7 @@ def _dry_run(connection: Connection, words: Words) -> Reply:
 @_admin(
     "ACL LOG [count | RESET]",
     words=(2, 3),
-    help="Lists the newest refused commands and logins, or with RESET forgets them",
+    help="Lists recently rejected commands and logins; RESET clears the list",
 )
 def _log(connection: Connection, words: Words) -> Reply:
     log = connection.server.users.log
@@ -120,7 +120,7 @@ def _log(connection: Connection, words: Words) -> Reply:
     return [*log.latest(max(0, integer(words[2])) if len(words) == 3 else _LOGGED)]
 
 
-@_admin("ACL LOAD", words=2, slow=True, help="Reads the users file again; who has changed is disconnected")
+@_admin("ACL LOAD", words=2, slow=True, help="Reloads the users file and disconnects users that have changed")
 def _load(connection: Connection, _words: Words) -> Reply:
     try:
         connection.server.users.load()

@@ -214,7 +214,7 @@ _SECTIONS: dict[str, Callable[[NodeStatus, ServerState], _Fields]] = {
     CONNECTION,
     words=(1, ANY),
     group="server",
-    help="Describes this node as INFO sections",
+    help="Returns information and statistics about this node",
 )
 def _info(connection: Connection, words: Words) -> Reply:
     wanted = _wanted_sections(words)
@@ -248,7 +248,7 @@ def _ids(numbers: tuple[int, ...]) -> str:
     return ",".join(map(str, numbers))
 
 
-@_command("RAFT INFO", words=2, help="Describes this node's part in consensus")
+@_command("RAFT INFO", words=2, help="Returns this node's Raft state and status")
 def _raft_info(connection: Connection, _words: Words) -> Reply:
     """RAFT INFO. leader_id and voted_for are 0 for none; lists are separated by commas. threads: the names of
     all that live in this process, so that a missing one shows."""
@@ -289,7 +289,7 @@ def _raft_info(connection: Connection, _words: Words) -> Reply:
     return lines(fields)
 
 
-@_command("RAFT LEADER", words=2, admin=True, help="Answers who leads: id, host, client port")
+@_command("RAFT LEADER", words=2, admin=True, help="Returns the leader's id, host and client port")
 def _raft_leader(connection: Connection, _words: Words) -> Reply:
     """RAFT LEADER: [id, host, client_port], null when this node knows of none."""
     status = connection.server.backend.status()
@@ -340,7 +340,7 @@ def _shard(status: NodeStatus) -> list[Member]:
     return [leader, *(member for member in status.members if member.id != leader.id)]
 
 
-@_command("CLUSTER SLOTS", words=2, help="Answers the slot ranges and their nodes")
+@_command("CLUSTER SLOTS", words=2, help="Returns the slot ranges and their nodes")
 def _cluster_slots(connection: Connection, _words: Words) -> Reply:
     """CLUSTER SLOTS: without silent replicas, as in Redis, since clients connect to every node in it."""
     status = connection.server.backend.status()
@@ -354,7 +354,7 @@ def _cluster_slots(connection: Connection, _words: Words) -> Reply:
     return [[0, _LAST_SLOT, *nodes]] if nodes else []
 
 
-@_command("CLUSTER SHARDS", words=2, help="Answers the shards and their nodes")
+@_command("CLUSTER SHARDS", words=2, help="Returns the shards and their nodes")
 def _cluster_shards(connection: Connection, _words: Words) -> Reply:
     status = connection.server.backend.status()
     leader_known = status.leader_id is not None
@@ -380,7 +380,7 @@ def _offset(status: NodeStatus, member: Member) -> int:
     return dict(status.match).get(member.id, 0)
 
 
-@_command("CLUSTER NODES", words=2, help="Lists the nodes, one a line")
+@_command("CLUSTER NODES", words=2, help="Lists the nodes, one per line")
 def _cluster_nodes(connection: Connection, _words: Words) -> Reply:
     """CLUSTER NODES: id address flags master ping-sent pong-received epoch link slots, one node a line."""
     status = connection.server.backend.status()
@@ -412,7 +412,7 @@ def _node_address(member: Member) -> str:
     return address
 
 
-@_command("CLUSTER INFO", words=2, help="Describes the cluster as a cluster client expects it")
+@_command("CLUSTER INFO", words=2, help="Returns the cluster's state in Redis Cluster format")
 def _cluster_info(connection: Connection, _words: Words) -> Reply:
     status = connection.server.backend.status()
     usable = status.leader_id is not None and status.has_quorum
@@ -435,7 +435,7 @@ def _cluster_info(connection: Connection, _words: Words) -> Reply:
     )
 
 
-@_command("CLUSTER MYID", words=2, help="Answers this node's cluster id")
+@_command("CLUSTER MYID", words=2, help="Returns this node's Redis Cluster id")
 def _cluster_my_id(connection: Connection, _words: Words) -> Reply:
     status = connection.server.backend.status()
     return cluster_id(status.cluster_name, status.node_id)

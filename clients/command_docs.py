@@ -133,7 +133,7 @@ def _names() -> tuple[bytes, ...]:
     return tuple(dict.fromkeys(each.container or name for name, each in COMMANDS.items()))
 
 
-@_server("COMMAND DOCS [command-name ...]", words=(2, ANY), help="Documents commands")
+@_server("COMMAND DOCS [command-name ...]", words=(2, ANY), help="Returns the documentation of commands")
 def _command_docs(_connection: Connection, words: Words) -> Reply:
     """A map that leaves out what does not exist."""
     wanted = [word.upper() for word in words[2:]] or _names()
@@ -178,17 +178,17 @@ def _argument_doc(argument: Argument) -> Reply:
 _FLAGS = {READ: "readonly", WRITE: "write"}
 
 
-@_server("COMMAND", words=(1, ANY), help="Describes every command")
+@_server("COMMAND", words=(1, ANY), help="Returns details of all commands")
 def _command(_connection: Connection, _words: Words) -> Reply:
     return [_entry(name) for name in _names()]
 
 
-@_server("COMMAND COUNT", words=2, help="Answers the number of commands")
+@_server("COMMAND COUNT", words=2, help="Returns the number of commands")
 def _command_count(_connection: Connection, _words: Words) -> Reply:
     return len(_names())
 
 
-@_server("COMMAND LIST", words=(2, ANY), help="Lists the names of the commands")
+@_server("COMMAND LIST", words=(2, ANY), help="Lists the command names")
 def _command_list(_connection: Connection, words: Words) -> Reply:
     """Filters are not supported."""
     if len(words) > 2:
@@ -196,7 +196,9 @@ def _command_list(_connection: Connection, words: Words) -> Reply:
     return [name.decode().lower() for name in _names()]
 
 
-@_server("COMMAND INFO [command-name ...]", words=(2, ANY), help="Describes the commands named, or all")
+@_server(
+    "COMMAND INFO [command-name ...]", words=(2, ANY), help="Returns details of the named commands, or of all"
+)
 def _command_info(_connection: Connection, words: Words) -> Reply:
     """Null for what does not exist."""
     wanted = [word.upper() for word in words[2:]] or _names()

@@ -107,23 +107,23 @@ def _client_list(connection: Connection, words: Words) -> Reply:
     return "".join(describe(client) + "\n" for client in chosen)
 
 
-@_connection("CLIENT INFO", words=2, help="Describes this connection")
+@_connection("CLIENT INFO", words=2, help="Returns information about this connection")
 def _client_info(connection: Connection, _words: Words) -> Reply:
     return describe(connection) + "\n"
 
 
-@_connection("CLIENT ID", words=2, help="Answers this connection's number")
+@_connection("CLIENT ID", words=2, help="Returns this connection's id")
 def _client_id(connection: Connection, _words: Words) -> Reply:
     return connection.number
 
 
-@_connection("CLIENT SETNAME connection-name", words=3, help="Names this connection")
+@_connection("CLIENT SETNAME connection-name", words=3, help="Sets this connection's name")
 def _client_set_name(connection: Connection, words: Words) -> Reply:
     connection.name = _checked_name("Client names", words[2])
     return OK
 
 
-@_connection("CLIENT GETNAME", words=2, help="Answers this connection's name")
+@_connection("CLIENT GETNAME", words=2, help="Returns this connection's name")
 def _client_get_name(connection: Connection, _words: Words) -> Reply:
     return connection.name or None
 
@@ -131,7 +131,7 @@ def _client_get_name(connection: Connection, _words: Words) -> Reply:
 @_connection(
     "CLIENT SETINFO LIB-NAME libname | LIB-VER libver",
     words=4,
-    help="Notes the client library's name or version",
+    help="Sets the client library's name or version",
 )
 def _client_set_info(connection: Connection, words: Words) -> Reply:
     attribute = words[2].lower()
@@ -155,7 +155,7 @@ def _checked_name(what: str, name: bytes) -> bytes:
 
 
 @_connection(
-    "PING [message]", words=(1, ANY), subscribed=True, quick=True, help="Answers PONG, or the message given"
+    "PING [message]", words=(1, ANY), subscribed=True, quick=True, help="Returns PONG, or the given message"
 )
 def _ping(connection: Connection, words: Words) -> Reply | Raw:
     if len(words) > 2:
@@ -165,12 +165,12 @@ def _ping(connection: Connection, words: Words) -> Reply | Raw:
     return words[1] if len(words) == 2 else Simple("PONG")
 
 
-@_connection("ECHO message", words=2, quick=True, help="Answers the message given")
+@_connection("ECHO message", words=2, quick=True, help="Returns the given message")
 def _echo(_connection: Connection, words: Words) -> Reply:
     return words[1]
 
 
-@_connection("SELECT index", words=2, help="Chooses the database; there is only database 0")
+@_connection("SELECT index", words=2, help="Selects the database; only database 0 exists")
 def _select(_connection: Connection, words: Words) -> Reply:
     return OK if integer(words[1]) == 0 else Error("ERR DB index is out of range")
 
@@ -194,7 +194,7 @@ def _quit(connection: Connection, _words: Words) -> Reply:
     reach=Reach.OPEN,
     at_once=True,
     subscribed=True,
-    help="Puts the connection back to how it began",
+    help="Resets the connection to its initial state",
 )
 def _reset(connection: Connection, _words: Words) -> Reply:
     connection.server.subscriptions.remove(connection)
@@ -251,7 +251,7 @@ _HELLO_NEEDS_AUTH = Error("NOAUTH HELLO needs AUTH <user> <secret> behind the ve
     "HELLO [protover [AUTH username password] [SETNAME clientname]]",
     words=(1, ANY),
     reach=Reach.OPEN,
-    help="Chooses RESP2 or RESP3 and describes the server",
+    help="Selects RESP2 or RESP3 and returns information about the server",
 )
 def _hello(connection: Connection, words: Words) -> Reply:
     """Nothing changes unless all of it is right. Redis checks in the same order."""
@@ -296,18 +296,18 @@ def _hello(connection: Connection, words: Words) -> Reply:
 _scripting = partial(command, kind=CONNECTION, group="scripting")
 
 
-@_scripting("SCRIPT LOAD script", words=3, help="Answers the SHA-1 of a known script")
+@_scripting("SCRIPT LOAD script", words=3, help="Returns the SHA-1 of a supported script")
 def _script_load(_connection: Connection, words: Words) -> Reply:
     sha = script_table.sha_of(words[2])
     return sha if sha in script_table.KNOWN else script_table.unknown(sha)
 
 
-@_scripting("SCRIPT EXISTS sha1 [sha1 ...]", words=(3, ANY), help="Tells which scripts are known")
+@_scripting("SCRIPT EXISTS sha1 [sha1 ...]", words=(3, ANY), help="Returns which scripts are supported")
 def _script_exists(_connection: Connection, words: Words) -> Reply:
     return [int(sha.lower() in script_table.KNOWN) for sha in words[2:]]
 
 
-@_scripting("SCRIPT FLUSH [ASYNC|SYNC]", words=(2, ANY), help="Accepted; the known scripts stay known")
+@_scripting("SCRIPT FLUSH [ASYNC|SYNC]", words=(2, ANY), help="Accepted; has no effect")
 def _script_flush(_connection: Connection, words: Words) -> Reply:
     return OK if b" ".join(words[2:]).upper() in (b"", b"ASYNC", b"SYNC") else SYNTAX_ERROR
 
@@ -315,14 +315,16 @@ def _script_flush(_connection: Connection, words: Words) -> Reply:
 # --- The node, as Redis tools ask ---
 
 
-@_server("TIME", words=1, help="Answers this node's clock as seconds and microseconds")
+@_server("TIME", words=1, help="Returns this node's time in seconds and microseconds")
 def _time(_connection: Connection, _words: Words) -> Reply:
     seconds, nanoseconds = divmod(time.time_ns(), 1_000_000_000)
     return [b"%d" % seconds, b"%d" % (nanoseconds // 1000)]
 
 
 @_server(
-    "CONFIG GET parameter [parameter ...]", words=(3, ANY), help="Answers the settings whose names match"
+    "CONFIG GET parameter [parameter ...]",
+    words=(3, ANY),
+    help="Returns the Redis settings that match the patterns",
 )
 def _config_get(connection: Connection, words: Words) -> Reply:
     server = connection.server
@@ -351,7 +353,7 @@ def _config_get(connection: Connection, words: Words) -> Reply:
     return found
 
 
-@_cluster("CLUSTER KEYSLOT key-name", words=3, help="Answers the hash slot of a key")
+@_cluster("CLUSTER KEYSLOT key-name", words=3, help="Returns a key's hash slot")
 def _key_slot(_connection: Connection, words: Words) -> Reply:
     """CRC16 (XMODEM) of the key, or of what stands in its first braces if that is not empty."""
     key = words[2]

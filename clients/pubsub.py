@@ -29,13 +29,13 @@ _stop = partial(_pubsub, words=(1, ANY), reach=Reach.NOTHING, subscribed=True)
 # --- Publishing ---
 
 
-@_pubsub("PUBLISH channel message", words=3, reach=Reach.MESSAGE, help="Sends a message")
+@_pubsub("PUBLISH channel message", words=3, reach=Reach.MESSAGE, help="Publishes a message")
 @_pubsub(
     "SPUBLISH shardchannel message",
     words=3,
     keys=ONE,
     reach=Reach.MESSAGE,
-    help="Sends a message on a sharded channel",
+    help="Publishes a message on a shard channel",
 )
 def _publish(connection: Connection, words: Words) -> Reply:
     if connection.user.revoked:  # while the message waited for room in the mailbox
@@ -59,22 +59,22 @@ def why_not_published(connection: Connection, words: Words) -> Error | None:
 # --- Listening ---
 
 
-@_listen("SUBSCRIBE channel [channel ...]", reach=Reach.CHANNELS, help="Listens to channels")
-@_listen("PSUBSCRIBE pattern [pattern ...]", reach=Reach.PATTERNS, help="Listens to channels that match")
+@_listen("SUBSCRIBE channel [channel ...]", reach=Reach.CHANNELS, help="Subscribes to channels")
+@_listen("PSUBSCRIBE pattern [pattern ...]", reach=Reach.PATTERNS, help="Subscribes to channel patterns")
 @_listen(
     "SSUBSCRIBE shardchannel [shardchannel ...]",
     keys=ALL,
     reach=Reach.CHANNELS,
-    help="Listens to sharded channels",
+    help="Subscribes to shard channels",
 )
 def _subscribe(connection: Connection, words: Words) -> Raw:
     sort = Sort(words[0].lower().removesuffix(b"subscribe"))
     return Raw(connection.server.subscriptions.subscribe(connection, words[1:], sort))
 
 
-@_stop("UNSUBSCRIBE [channel ...]", help="Stops listening to channels")
-@_stop("PUNSUBSCRIBE [pattern ...]", help="Stops listening to patterns")
-@_stop("SUNSUBSCRIBE [shardchannel ...]", keys=ALL, help="Stops listening to sharded channels")
+@_stop("UNSUBSCRIBE [channel ...]", help="Unsubscribes from channels")
+@_stop("PUNSUBSCRIBE [pattern ...]", help="Unsubscribes from channel patterns")
+@_stop("SUNSUBSCRIBE [shardchannel ...]", keys=ALL, help="Unsubscribes from shard channels")
 def _unsubscribe(connection: Connection, words: Words) -> Raw:
     sort = Sort(words[0].lower().removesuffix(b"unsubscribe"))
     return Raw(connection.server.subscriptions.unsubscribe(connection, words[1:], sort))
@@ -87,8 +87,8 @@ def _asked_about(words: Words) -> Sort:
     return Sort.SHARD if words[1].upper().startswith(b"SHARD") else Sort.CHANNEL
 
 
-@_pubsub("PUBSUB CHANNELS [pattern]", words=(2, ANY), help="Lists the channels with subscribers here")
-@_pubsub("PUBSUB SHARDCHANNELS [pattern]", words=(2, ANY), help="Lists sharded channels in use here")
+@_pubsub("PUBSUB CHANNELS [pattern]", words=(2, ANY), help="Lists this node's active channels")
+@_pubsub("PUBSUB SHARDCHANNELS [pattern]", words=(2, ANY), help="Lists this node's active shard channels")
 def _channels(connection: Connection, words: Words) -> Reply:
     if len(words) > 3:
         name = words[1].decode("ascii")
@@ -97,8 +97,10 @@ def _channels(connection: Connection, words: Words) -> Reply:
     return [name for name in connection.server.subscriptions.of(_asked_about(words)) if matches(name)]
 
 
-@_pubsub("PUBSUB NUMSUB [channel ...]", words=(2, ANY), help="Counts channels' subscribers on this node")
-@_pubsub("PUBSUB SHARDNUMSUB [shardchannel ...]", words=(2, ANY), help="Counts sharded subscribers here")
+@_pubsub("PUBSUB NUMSUB [channel ...]", words=(2, ANY), help="Counts channel subscribers on this node")
+@_pubsub(
+    "PUBSUB SHARDNUMSUB [shardchannel ...]", words=(2, ANY), help="Counts shard subscribers on this node"
+)
 def _count_subscribers(connection: Connection, words: Words) -> Reply:
     listeners = connection.server.subscriptions.of(_asked_about(words))
     return [each for name in words[2:] for each in (name, len(listeners.get(name, ())))]

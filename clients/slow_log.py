@@ -17,7 +17,7 @@ _server = partial(command, kind=CONNECTION, group="server", admin=True)  # other
 @_server(
     "SLOWLOG GET [count]",
     words=(2, 3),
-    help="Lists the latest slow commands: 10, the number given, or with -1 all",
+    help="Lists recent slow commands: 10 by default, or all with -1",
 )
 def _slowlog_get(connection: Connection, words: Words) -> Reply:
     """Number, time, microseconds, words, client's address and name of each."""
@@ -35,25 +35,27 @@ def _slowlog_get(connection: Connection, words: Words) -> Reply:
     ]
 
 
-@_server("SLOWLOG LEN", words=2, help="Counts the slow commands that are kept")
+@_server("SLOWLOG LEN", words=2, help="Returns the length of the slow log")
 def _slowlog_len(connection: Connection, _words: Words) -> Reply:
     return len(connection.server.meter.slow_commands)
 
 
-@_server("SLOWLOG RESET", words=2, help="Forgets the slow commands")
+@_server("SLOWLOG RESET", words=2, help="Clears the slow log")
 def _slowlog_reset(connection: Connection, _words: Words) -> Reply:
     connection.server.meter.slow_commands.clear()
     return OK
 
 
-@_server("LATENCY LATEST", words=2, help="Answers the latest and the longest delay of each event")
+@_server("LATENCY LATEST", words=2, help="Returns the latest and the highest latency of each event")
 def _latency_latest(connection: Connection, _words: Words) -> Reply:
     """Event, time of the latest, its ms, ms of the longest ever."""
     events = connection.server.meter.spikes.copy()
     return [[event, *spikes.latest[-1], spikes.longest_ms] for event, spikes in events.items()]
 
 
-@_server("LATENCY HISTORY event", words=3, help="Lists the delays of an event: command, aof-fsync-always")
+@_server(
+    "LATENCY HISTORY event", words=3, help="Lists the latency spikes of an event: command or aof-fsync-always"
+)
 def _latency_history(connection: Connection, words: Words) -> Reply:
     """Time and ms of each."""
     event = words[2].decode("utf-8", "replace").lower()
@@ -62,7 +64,9 @@ def _latency_history(connection: Connection, words: Words) -> Reply:
 
 
 @_server(
-    "LATENCY RESET [event ...]", words=(2, ANY), help="Forgets the delays of the events named, or of all"
+    "LATENCY RESET [event ...]",
+    words=(2, ANY),
+    help="Clears the latency history of the named events, or of all",
 )
 def _latency_reset(connection: Connection, words: Words) -> Reply:
     """Answers how many events had any."""

@@ -34,7 +34,7 @@ _connection = partial(command, kind=CONNECTION, group="connection", nested=False
 @_connection(
     "CLIENT TRACKING ON|OFF [OPTIN|OPTOUT]",
     words=(3, ANY),
-    help="Lets node-redis and redis-py work with their caches, which stay empty",
+    help="Lets node-redis and redis-py run with client-side caching enabled; nothing is cached",
 )
 def _tracking(connection: Connection, words: Words) -> Reply:
     switch = words[2].upper()
@@ -62,7 +62,7 @@ def _refusal(when: str) -> Error:
     return Error(f"ERR CLIENT TRACKING is refused {when}: no keys are tracked, turn the client's cache off")
 
 
-@_connection("CLIENT CACHING YES|NO", words=3, help="Accepted after CLIENT TRACKING ON; changes nothing")
+@_connection("CLIENT CACHING YES|NO", words=3, help="Accepted after CLIENT TRACKING ON; has no effect")
 def _caching(connection: Connection, words: Words) -> Reply:
     if not connection.tracking:
         return Error("ERR CLIENT CACHING needs CLIENT TRACKING ON before it")

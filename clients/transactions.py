@@ -69,7 +69,7 @@ def _multi(connection: Connection, _words: Words) -> Reply:
     return OK
 
 
-@_transactions("EXEC", words=1, at_once=True, help="Carries out the transaction as one log entry")
+@_transactions("EXEC", words=1, at_once=True, help="Executes the transaction as one log entry")
 def _exec(connection: Connection, _words: Words) -> Reply | AskWorker:
     queue, watched = connection.queue, connection.watched
     if queue is None:
@@ -88,7 +88,7 @@ def _null_as_array(answer: bytes) -> bytes:
     return NULL_ARRAY if answer == NULL_BYTES[2] else answer
 
 
-@_transactions("DISCARD", words=1, at_once=True, help="Drops the transaction")
+@_transactions("DISCARD", words=1, at_once=True, help="Discards the transaction")
 def _discard(connection: Connection, _words: Words) -> Reply:
     if connection.queue is None:
         return Error("ERR DISCARD without MULTI")
@@ -102,7 +102,7 @@ def _discard(connection: Connection, _words: Words) -> Reply:
     keys=ALL,
     alone=True,
     at_once=True,
-    help="Lets EXEC fail if one of these keys changes",
+    help="Makes EXEC abort if one of these keys changes",
 )
 def _watch(connection: Connection, words: Words) -> Reply | AskWorker:
     if connection.queue is not None:
@@ -121,7 +121,7 @@ def _watched(connection: Connection, keys: Iterable[bytes], answer: bytes) -> by
     return OK_BYTES
 
 
-@_transactions("UNWATCH", words=1, help="Forgets the watched keys")
+@_transactions("UNWATCH", words=1, help="Stops watching all keys")
 def _unwatch(connection: Connection, _words: Words) -> Reply:
     connection.watched = {}
     return OK

@@ -52,7 +52,7 @@ def _checked(member: Member) -> Member:
     "FOLLOWER JOIN name version [address]",
     words=(4, 5),
     reach=Reach.FOLLOWER,
-    help="Admits a follower; answers OK, the interval of its next turn, and in how many ms that opens",
+    help="Admits a follower that sends its own reports, and returns its next turn",
 )
 def join(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Admit, admit again, or refuse with BANNED or VERSION. A retry is OK again, and a way to ask.
@@ -87,7 +87,10 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
 
 
 @_follower(
-    "FOLLOWER LEAVE name", words=3, reach=Reach.FOLLOWER, help="Takes a follower out; it keeps its balance"
+    "FOLLOWER LEAVE name",
+    words=3,
+    reach=Reach.FOLLOWER,
+    help="Stops scoring a follower; it keeps its balance",
 )
 def leave(ledger: Ledger, context: Context, words: Words) -> Reply:
     """No more turns. A ban stands until its end, and then leaves the follower left."""
@@ -106,7 +109,7 @@ def leave(ledger: Ledger, context: Context, words: Words) -> Reply:
     words=4,
     reach=Reach.FOLLOWER,
     admin=True,
-    help="Ends a ban early and keeps the reason",
+    help="Lifts a ban early and records the reason",
 )
 def pardon(ledger: Ledger, context: Context, words: Words) -> Reply:
     """The follower begins again without misses."""

@@ -52,7 +52,7 @@ def set_budget(ledger: Ledger, _context: Context, words: Words) -> Reply:
 @_follower(
     "FOLLOWER AWAY name from seconds reason",
     words=6,
-    help="Announces a maintenance: neither pay nor punishment. from: now, +seconds, Unix time or a date",
+    help="Announces a maintenance window, in which turns neither earn nor cost points",
 )
 def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
     """It excuses every turn that it touches, but for one that is open already. A retry is OK again."""
@@ -94,7 +94,7 @@ def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
 @_follower(
     "FOLLOWER BACK name [from]",
     words=(3, 4),
-    help="Ends the maintenance under way, or takes back that of this time; the budget gets the rest",
+    help="Ends the current maintenance window, or cancels a future window",
 )
 def come_back(ledger: Ledger, context: Context, words: Words) -> Reply:
     follower, now_ms = ledger.known(arguments.follower_id(words[2])), context.at_ms

@@ -25,7 +25,7 @@ PAYOUTS_OWN = OF_PAYOUT, UNDONE = " (payout)", " (undone)"
     words=5,
     reach=Reach.FOLLOWER,
     group="rewards",
-    help="Takes an amount off a balance, once per claim id; answers what is left",
+    help="Deducts an amount from a balance, once per claim id, and returns the new balance",
 )
 def claim(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Asked again, the first answer again: for ever if it was accepted, else until the balance covers it or
@@ -104,7 +104,7 @@ def make_claim(
     reach=Reach.FOLLOWER,
     admin=True,
     group="rewards",
-    help="Corrects a balance by an amount, once per adjust-id; answers the new balance",
+    help="Corrects a balance by an amount, once per adjustment id, and returns the new balance",
 )
 def adjust(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Settles a dispute: what has happened stays as it is. Asked again, the first answer again."""

@@ -36,7 +36,7 @@ _command = partial(command, on=Ledger, group="followers", admin=True, rules=Rule
     WRITE,
     words=(4, 5),
     reach=Reach.FOLLOWER,
-    help="Says where a follower's owner is told: a mail address, a URL of apprise, or OFF",
+    help="Sets or removes the address at which a follower's owner is notified",
 )
 def notify(ledger: Ledger, _context: Context, words: Words) -> Reply:
     address, daily, known = words[3].decode("latin-1"), len(words) == 5, ledger.notices.addresses
@@ -63,7 +63,7 @@ def notify(ledger: Ledger, _context: Context, words: Words) -> Reply:
     READ,
     words=3,
     slow=True,
-    help="Answers the newest notice's number, and the next 200 notices that are kept",
+    help="Returns up to 200 notices after the given serial number",
 )
 def list_notices(ledger: Ledger, _context: Context, words: Words) -> Reply:
     """Of each: the fields of a Notice; then, as they are now, its follower's address, state, whether it has a
@@ -89,7 +89,7 @@ def _as_now(ledger: Ledger, notice: Notice) -> list[Reply]:
     READ,
     words=(3, 4),
     slow=True,
-    help="Answers the next cursor, 0 at the end, and 1000 followers with their addresses and sums",
+    help="Returns up to 1000 followers with their notification addresses and totals",
 )
 def list_followers(ledger: Ledger, _context: Context, words: Words) -> Reply:
     """Of each: name, address, daily, state, balance, what the payout has claimed; and its sums: turns
@@ -112,7 +112,7 @@ def list_followers(ledger: Ledger, _context: Context, words: Words) -> Reply:
     "NOTICE LEASE run milliseconds",
     WRITE,
     words=4,
-    help="Takes or renews the right to send; answers its turn, or 0 while another run has it",
+    help="Acquires or renews the lease for sending notifications",
 )
 def lease(ledger: Ledger, context: Context, words: Words) -> Reply:
     """The turn stays the same as long as no other run has had the lease, also if it ran out meanwhile."""
@@ -130,7 +130,7 @@ def lease(ledger: Ledger, context: Context, words: Words) -> Reply:
     "NOTICE MARK turn name value [name value ...]",
     WRITE,
     words=(5, ANY),
-    help="Keeps what was sent; an empty value deletes. Answers 1, or 0 if another run has taken the lease",
+    help="Stores marks, in which the notifier records what it has sent",
 )
 def mark(ledger: Ledger, _context: Context, words: Words) -> Reply:
     if len(words) % 2 == 0:
@@ -158,7 +158,7 @@ def mark(ledger: Ledger, _context: Context, words: Words) -> Reply:
     READ,
     words=3,
     slow=True,
-    help="Answers the next cursor, 0 at the end, and 500 marks with their values",
+    help="Returns up to 500 marks with their values",
 )
 def marks(ledger: Ledger, _context: Context, words: Words) -> Reply:
     """The cursor holds as long as no mark is deleted: only the run that has the lease does that."""

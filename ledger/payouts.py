@@ -37,7 +37,7 @@ _payout = partial(command, on=Ledger, group="rewards")
     kind=WRITE,
     words=6,
     rules=Rules.PAYOUT_RECORDS,
-    help="Begins a payout, unless somebody did, and describes it; outside: without the cluster's nodes",
+    help="Begins a payout unless it already exists, and returns its state",
 )
 def start(ledger: Ledger, context: Context, words: Words) -> Reply:
     """run: a text of the caller's, by which it sees in the description whether it has begun the payout."""
@@ -52,7 +52,7 @@ def start(ledger: Ledger, context: Context, words: Words) -> Reply:
     "REWARD PAYOUT name from [min]",
     kind=WRITE,
     words=(4, 5),
-    help="Claims the balances of 1000 followers; answers how far it got, of how many, and who has what",
+    help="Claims the balances of the next 1000 followers for a payout",
 )
 def payout(ledger: Ledger, context: Context, words: Words) -> Reply:
     """from: 0, then the first number of the last answer, until it is equal to the second. What was claimed
@@ -81,7 +81,7 @@ def payout(ledger: Ledger, context: Context, words: Words) -> Reply:
     words=(4, 6),
     rules=Rules.PAYOUT_RECORDS,
     slow=True,
-    help="Answers what REWARD PAYOUT would, and changes nothing",
+    help="Returns what REWARD PAYOUT would claim, without changing anything",
 )
 def due(ledger: Ledger, _context: Context, words: Words) -> Reply:
     name, begin, least, members = _name(words[2]), integer(words[3], "from", low=0), _least(words[4:]), True
@@ -107,7 +107,7 @@ def due(ledger: Ledger, _context: Context, words: Words) -> Reply:
     kind=WRITE,
     words=4,
     rules=Rules.PAYOUT_RECORDS,
-    help="Gives 1000 followers back what a payout that is not paid has claimed; answers as REWARD PAYOUT",
+    help="Refunds the claims of an unpaid payout to the next 1000 followers",
 )
 def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Once, in pieces like the payout, which is over from the first piece on."""
@@ -138,7 +138,7 @@ def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
     kind=WRITE,
     words=3,
     rules=Rules.PAYOUT_RECORDS,
-    help="Notes that the followers have got what a payout has claimed: it cannot be undone any more",
+    help="Marks a payout as paid, after which it cannot be undone",
 )
 def paid(ledger: Ledger, context: Context, words: Words) -> Reply:
     name = _name(words[2])
@@ -156,7 +156,7 @@ def paid(ledger: Ledger, context: Context, words: Words) -> Reply:
     kind=READ,
     words=(2, 3),
     rules=Rules.PAYOUT_RECORDS,
-    help="Describes the last 1000 payouts, the newest first, or that one",
+    help="Returns the last 1000 payouts, newest first, or the named payout",
 )
 def payouts(ledger: Ledger, _context: Context, words: Words) -> Reply:
     if len(words) == 3:

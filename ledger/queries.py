@@ -31,7 +31,7 @@ _MAX_EXAMINED = 10_000  # followers looked at in one FOLLOWER LIST, however few 
     "FOLLOWER INFO name",
     words=3,
     reach=Reach.FOLLOWER,
-    help="Describes a follower; turn: the interval that waits for its answer",
+    help="Returns a follower's state, balance, settings and recent turns",
 )
 def follower_info(ledger: Ledger, context: Context, words: Words) -> Reply:
     """The fields of the `rewards` document, with balance for amount, and what concerns it now: how many more
@@ -82,7 +82,7 @@ def _many_wanted(words: Words) -> bool:
     "FOLLOWER LIST [cursor [COUNT n] [STATE active|banned|left]]",
     words=(2, 7),
     slow=_many_wanted,
-    help="Answers the next cursor, 0 at the end, and a page of names",
+    help="Lists the names of the followers, one page at a time",
 )
 def list_followers(ledger: Ledger, _context: Context, words: Words) -> Reply:
     """The cursor is a place in join order: nobody is skipped or told twice, whoever joins meanwhile."""
@@ -123,7 +123,7 @@ def _wrong_options(words: Words) -> RefusedError:
     return RefusedError(wrong_use(COMMANDS[b" ".join(words[:2]).upper()]))
 
 
-@_reward("REWARD BALANCE name", words=3, reach=Reach.FOLLOWER, help="Answers a follower's balance")
+@_reward("REWARD BALANCE name", words=3, reach=Reach.FOLLOWER, help="Returns a follower's balance")
 def balance(ledger: Ledger, _context: Context, words: Words) -> Reply:
     return ledger.known(follower_id(words[2])).balance
 
@@ -132,7 +132,7 @@ def balance(ledger: Ledger, _context: Context, words: Words) -> Reply:
     "REWARD TOP [n]",
     words=(2, 3),
     slow=True,
-    help="Answers the n (10) highest balances, each after its follower's name",
+    help="Returns the followers with the highest balances",
 )
 def top(ledger: Ledger, _context: Context, words: Words) -> Reply:
     """Equal balances in the order in which the followers joined."""
@@ -144,7 +144,7 @@ def top(ledger: Ledger, _context: Context, words: Words) -> Reply:
     "REWARD HISTORY name [COUNT n]",
     words=(3, 5),
     reach=Reach.FOLLOWER,
-    help="Answers the last n (10) turns, newest first: interval, outcome, delta, balance, closed_at",
+    help="Returns a follower's most recent turns, newest first",
 )
 def history(ledger: Ledger, _context: Context, words: Words) -> Reply:
     name, count = follower_id(words[2]), _HISTORY_COUNT
@@ -156,9 +156,7 @@ def history(ledger: Ledger, _context: Context, words: Words) -> Reply:
     return [list(outcome) for outcome in outcomes]
 
 
-@_reward(
-    "INTERVAL CURRENT", words=2, reach=Reach.NOTHING, help="Describes the open interval, or the last one"
-)
+@_reward("INTERVAL CURRENT", words=2, reach=Reach.NOTHING, help="Returns the open or the latest interval")
 def current_interval(ledger: Ledger, _context: Context, _words: Words) -> Reply:
     """Null before the first."""
     intervals = ledger.intervals
@@ -168,7 +166,7 @@ def current_interval(ledger: Ledger, _context: Context, _words: Words) -> Reply:
 
 
 @_reward(
-    "INTERVAL SHOW interval", words=3, reach=Reach.NOTHING, help="Describes one of the last 1000 intervals"
+    "INTERVAL SHOW interval", words=3, reach=Reach.NOTHING, help="Returns one of the last 1000 intervals"
 )
 def show_interval(ledger: Ledger, _context: Context, words: Words) -> Reply:
     number = integer(words[2], "interval")

@@ -132,7 +132,7 @@ def open_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     words=5,
     reach=Reach.FOLLOWER,
     group="followers",
-    help="Answers the follower's turn; OK: it counts. Then its next one, as after JOIN",
+    help="Reports for a follower's turn, and returns its next turn",
 )
 def report(ledger: Ledger, context: Context, words: Words) -> Reply:
     """An answer counts once if it stands in the log between its ~OPEN and its ~CLOSE. Where a check or a

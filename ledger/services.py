@@ -41,7 +41,7 @@ _admin = partial(
 @_admin(
     "FOLLOWER CHECK name url [STATUS n] [TEXT text] [WITHIN ms] [CERT days]",
     words=(4, 12),
-    help="Admits a follower, whose http, https or tcp service the nodes then test; url OFF ends that",
+    help="Admits a follower and sets its HTTP, HTTPS or TCP health check; OFF removes the check",
 )
 def set_check(ledger: Ledger, context: Context, words: Words) -> Reply:
     """It replaces the check before. With OFF the follower has to report."""
@@ -89,7 +89,7 @@ def _check(raw_url: bytes, options: Words) -> Check:
 @_admin(
     "FOLLOWER WEIGHT name n",
     words=4,
-    help="Multiplies a follower's reward and penalty for a turn, from the next interval on",
+    help="Sets the factor for a follower's rewards and penalties, from the next interval on",
 )
 def set_weight(ledger: Ledger, context: Context, words: Words) -> Reply:
     weight = arguments.integer(words[3], f"weight (1 to {MAX_WEIGHT})", 1, MAX_WEIGHT)

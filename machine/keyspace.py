@@ -54,10 +54,10 @@ _server = partial(command, on=KeyValue, group="server")
     words=(2, ANY),
     keys=ALL,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Removes keys, as DEL does",
+    help="Deletes keys, as DEL does",
 )
 @_generic(
-    "DEL key [key ...]", WRITE, words=(2, ANY), keys=ALL, help="Removes keys and counts those that existed"
+    "DEL key [key ...]", WRITE, words=(2, ANY), keys=ALL, help="Deletes keys and returns how many existed"
 )
 def delete(kv: KeyValue, words: Words) -> Reply:
     removed = 0
@@ -72,7 +72,7 @@ def delete(kv: KeyValue, words: Words) -> Reply:
     WRITE,
     words=(3, ANY),
     keys=ONE,
-    help="Lets a key expire after a number of seconds",
+    help="Sets a key's time to live in seconds",
 )
 def expire(kv: KeyValue, words: Words) -> Reply:
     return _expire(kv, words, kv.at_ms, 1000)
@@ -83,7 +83,7 @@ def expire(kv: KeyValue, words: Words) -> Reply:
     WRITE,
     words=(3, ANY),
     keys=ONE,
-    help="Lets a key expire after a number of milliseconds",
+    help="Sets a key's time to live in milliseconds",
 )
 def pexpire(kv: KeyValue, words: Words) -> Reply:
     return _expire(kv, words, kv.at_ms, 1)
@@ -95,7 +95,7 @@ def pexpire(kv: KeyValue, words: Words) -> Reply:
     words=(3, ANY),
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Lets a key expire at a Unix time",
+    help="Sets a key's expiry as a Unix time",
 )
 def expireat(kv: KeyValue, words: Words) -> Reply:
     return _expire(kv, words, 0, 1000)
@@ -107,7 +107,7 @@ def expireat(kv: KeyValue, words: Words) -> Reply:
     words=(3, ANY),
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Lets a key expire at a Unix time in ms",
+    help="Sets a key's expiry as a Unix time in ms",
 )
 def pexpireat(kv: KeyValue, words: Words) -> Reply:
     return _expire(kv, words, 0, 1)
@@ -126,7 +126,7 @@ def _expire(kv: KeyValue, words: Words, from_ms: int, unit_ms: int) -> Reply:
     return 1
 
 
-@_generic("PERSIST key", WRITE, words=2, keys=ONE, help="Removes the expiry of a key")
+@_generic("PERSIST key", WRITE, words=2, keys=ONE, help="Removes a key's expiry")
 def persist(kv: KeyValue, words: Words) -> Reply:
     return kv.keep_for_good(words[1])
 
@@ -137,7 +137,7 @@ def persist(kv: KeyValue, words: Words) -> Reply:
     words=3,
     keys=TWO,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Gives a key another name, with its expiry",
+    help="Renames a key and keeps its expiry",
 )
 def rename(kv: KeyValue, words: Words) -> Reply:
     _, key, new_key = words
@@ -155,7 +155,7 @@ def rename(kv: KeyValue, words: Words) -> Reply:
     words=3,
     keys=TWO,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Gives a key another name, if no key has that",
+    help="Renames a key if the new name is unused",
 )
 def renamenx(kv: KeyValue, words: Words) -> Reply:
     if words[1] not in kv.values:
@@ -172,7 +172,7 @@ def renamenx(kv: KeyValue, words: Words) -> Reply:
     words=(3, ANY),
     keys=TWO,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Copies a value, with its expiry",
+    help="Copies a value and its expiry to another key",
 )
 def copy(kv: KeyValue, words: Words) -> Reply:
     source, destination, replaces = words[1], words[2], copy_replaces(words[3:])
@@ -193,14 +193,14 @@ def copy(kv: KeyValue, words: Words) -> Reply:
     words=(1, ANY),
     admin=True,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Removes all keys, as FLUSHALL does",
+    help="Deletes all keys, as FLUSHALL does",
 )
 @_server(
     "FLUSHALL [ASYNC|SYNC]",
     WRITE,
     words=(1, ANY),
     admin=True,
-    help="Removes all keys; followers and rewards stay",
+    help="Deletes all keys; the ledger is not affected",
 )
 def flushall(kv: KeyValue, words: Words) -> Reply:
     if len(words) > 2 or (len(words) == 2 and words[1].upper() not in (b"ASYNC", b"SYNC")):
@@ -232,18 +232,18 @@ def exists(kv: KeyValue, words: Words) -> Reply:
     return sum(kv.visible(key) is not None for key in words[1:])
 
 
-@_generic("TYPE key", READ, words=2, keys=ONE, help="Answers the type of a key: string or none")
+@_generic("TYPE key", READ, words=2, keys=ONE, help="Returns a key's type: string or none")
 def type_of(kv: KeyValue, words: Words) -> Reply:
     return _NONE if kv.visible(words[1]) is None else _STRING
 
 
-@_generic("TTL key", READ, words=2, keys=ONE, help="Answers the seconds a key has left")
+@_generic("TTL key", READ, words=2, keys=ONE, help="Returns a key's time to live in seconds")
 def ttl(kv: KeyValue, words: Words) -> Reply:
     """Rounded; -1 without expiry, -2 without key."""
     return _seconds(kv.left_ms(words[1]))
 
 
-@_generic("PTTL key", READ, words=2, keys=ONE, help="Answers the milliseconds a key has left")
+@_generic("PTTL key", READ, words=2, keys=ONE, help="Returns a key's time to live in milliseconds")
 def pttl(kv: KeyValue, words: Words) -> Reply:
     return kv.left_ms(words[1])
 
@@ -254,7 +254,7 @@ def pttl(kv: KeyValue, words: Words) -> Reply:
     words=2,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Answers the Unix time at which a key expires",
+    help="Returns a key's expiry as a Unix time",
 )
 def expiretime(kv: KeyValue, words: Words) -> Reply:
     return _seconds(kv.expires_at(words[1]))
@@ -266,7 +266,7 @@ def expiretime(kv: KeyValue, words: Words) -> Reply:
     words=2,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Answers when a key expires, in Unix ms",
+    help="Returns a key's expiry as a Unix time in ms",
 )
 def pexpiretime(kv: KeyValue, words: Words) -> Reply:
     return kv.expires_at(words[1])
@@ -277,13 +277,13 @@ def _seconds(ms: int) -> int:
     return ms if ms < 0 else (ms + 500) // 1000
 
 
-@_server("DBSIZE", READ, words=1, help="Counts the keys")
+@_server("DBSIZE", READ, words=1, help="Returns the number of keys")
 def dbsize(kv: KeyValue, _words: Words) -> Reply:
     hidden = sum(at_ms <= kv.reader_ms for at_ms in kv.expiries.values()) if kv.hides_any() else 0
     return len(kv.values) - hidden
 
 
-@_generic("KEYS pattern", READ, words=2, slow=True, help="Answers all keys that match a pattern")
+@_generic("KEYS pattern", READ, words=2, slow=True, help="Returns all keys that match a pattern")
 def keys(kv: KeyValue, words: Words) -> Reply:
     return _matching(kv, list(kv.values), words[1])
 
@@ -298,7 +298,7 @@ def _many_wanted(words: Words) -> bool:
     READ,
     words=(2, ANY),
     slow=_many_wanted,
-    help="Walks through the keys a page at a time",
+    help="Iterates over the keys, one page at a time",
 )
 def scan(kv: KeyValue, words: Words) -> Reply:
     """See machine/keys.py for the cursor."""

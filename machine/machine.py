@@ -322,10 +322,8 @@ _scripting = partial(
 )
 
 
-@_scripting("EVAL script numkeys [key ...] [arg ...]", WRITE, help="Does what a known script does")
-@_scripting(
-    "EVALSHA sha1 numkeys [key ...] [arg ...]", WRITE, help="Does what the script with this SHA-1 does"
-)
+@_scripting("EVAL script numkeys [key ...] [arg ...]", WRITE, help="Runs a supported script")
+@_scripting("EVALSHA sha1 numkeys [key ...] [arg ...]", WRITE, help="Runs a supported script by its SHA-1")
 def evaluate(machine: Machine, words: Words) -> Reply:
     return script_table.run(machine.kv, machine.rules, words)
 
@@ -412,7 +410,7 @@ def compare(machine: Machine, _words: Words) -> Reply:
     nested=False,
     admin=True,
     group="cluster",
-    help="Answers the applied index and the hash of all replicated state",
+    help="Returns the applied index and a hash of all replicated state",
 )
 def digest(machine: Machine, _words: Words) -> Reply:
     return [machine.applied_index, machine.digest()]

@@ -228,7 +228,7 @@ _string = partial(command, on=KeyValue, group="string")
     WRITE,
     words=(3, ANY),
     keys=ONE,
-    help="Sets a key, if need be only under a condition or for a time",
+    help="Sets a key's value, optionally with a condition or an expiry",
 )
 def set_value(kv: KeyValue, words: Words) -> Reply:
     if len(words) > 3:
@@ -268,7 +268,7 @@ def _set_with(kv: KeyValue, key: bytes, value: bytes, options: SetOptions) -> Re
     words=4,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Sets a key for a number of seconds",
+    help="Sets a key's value with an expiry in seconds",
 )
 def setex(kv: KeyValue, words: Words) -> Reply:
     kv.put_until(words[1], words[3], expiry_ms((b"EX", words[2]), kv.at_ms, "setex"))
@@ -281,7 +281,7 @@ def setex(kv: KeyValue, words: Words) -> Reply:
     words=4,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Sets a key for a number of milliseconds",
+    help="Sets a key's value with an expiry in milliseconds",
 )
 def psetex(kv: KeyValue, words: Words) -> Reply:
     kv.put_until(words[1], words[3], expiry_ms((b"PX", words[2]), kv.at_ms, "psetex"))
@@ -294,7 +294,7 @@ def psetex(kv: KeyValue, words: Words) -> Reply:
     words=3,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Sets a key and answers the value that it had",
+    help="Sets a key's value and returns the previous value",
 )
 def getset(kv: KeyValue, words: Words) -> Reply:
     before = kv.values.get(words[1])
@@ -308,7 +308,7 @@ def getset(kv: KeyValue, words: Words) -> Reply:
     words=(2, ANY),
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Removes a key if it has a value, or another",
+    help="Deletes a key, optionally depending on its value",
 )
 def delex(kv: KeyValue, words: Words) -> Reply:
     key = words[1]
@@ -323,7 +323,7 @@ def delex(kv: KeyValue, words: Words) -> Reply:
     return int(kv.remove(key) is not None)
 
 
-@_string("GETDEL key", WRITE, words=2, keys=ONE, help="Answers the value of a key and removes the key")
+@_string("GETDEL key", WRITE, words=2, keys=ONE, help="Returns a key's value and deletes the key")
 def getdel(kv: KeyValue, words: Words) -> Reply:
     return kv.remove(words[1])
 
@@ -334,7 +334,7 @@ def getdel(kv: KeyValue, words: Words) -> Reply:
     WRITE,
     words=(2, ANY),
     keys=ONE,
-    help="Answers the value of a key and changes its expiry",
+    help="Returns a key's value and changes its expiry",
 )
 def getex(kv: KeyValue, words: Words) -> Reply:
     key = words[1]
@@ -350,7 +350,11 @@ def getex(kv: KeyValue, words: Words) -> Reply:
 
 
 @_string(
-    "MSET key value [key value ...]", WRITE, words=(3, ANY), keys=KEY_VALUES, help="Sets several keys at once"
+    "MSET key value [key value ...]",
+    WRITE,
+    words=(3, ANY),
+    keys=KEY_VALUES,
+    help="Sets several keys atomically",
 )
 def mset(kv: KeyValue, words: Words) -> Reply:
     if len(words) % 2 == 0:
@@ -373,7 +377,7 @@ def mset(kv: KeyValue, words: Words) -> Reply:
     WRITE,
     words=(3, ANY),
     keys=KEY_VALUES,
-    help="Sets several keys at once if none of them exists",
+    help="Sets several keys atomically if none of them exists",
 )
 def msetnx(kv: KeyValue, words: Words) -> Reply:
     if len(words) % 2 == 0:
@@ -384,22 +388,22 @@ def msetnx(kv: KeyValue, words: Words) -> Reply:
     return 1
 
 
-@_string("INCR key", WRITE, words=2, keys=ONE, help="Adds one to a number")
+@_string("INCR key", WRITE, words=2, keys=ONE, help="Increments an integer by one")
 def incr(kv: KeyValue, words: Words) -> Reply:
     return kv.add(words[1], 1)
 
 
-@_string("DECR key", WRITE, words=2, keys=ONE, help="Takes one from a number")
+@_string("DECR key", WRITE, words=2, keys=ONE, help="Decrements an integer by one")
 def decr(kv: KeyValue, words: Words) -> Reply:
     return kv.add(words[1], -1)
 
 
-@_string("INCRBY key increment", WRITE, words=3, keys=ONE, help="Adds to a number")
+@_string("INCRBY key increment", WRITE, words=3, keys=ONE, help="Increments an integer by an amount")
 def incrby(kv: KeyValue, words: Words) -> Reply:
     return kv.add(words[1], integer(words[2]))
 
 
-@_string("DECRBY key decrement", WRITE, words=3, keys=ONE, help="Takes from a number")
+@_string("DECRBY key decrement", WRITE, words=3, keys=ONE, help="Decrements an integer by an amount")
 def decrby(kv: KeyValue, words: Words) -> Reply:
     decrement = integer(words[2])
     if decrement == LEAST:
@@ -407,7 +411,7 @@ def decrby(kv: KeyValue, words: Words) -> Reply:
     return kv.add(words[1], -decrement)
 
 
-@_string("APPEND key value", WRITE, words=3, keys=ONE, help="Adds bytes at the end of a value")
+@_string("APPEND key value", WRITE, words=3, keys=ONE, help="Appends bytes to a key's value")
 def append(kv: KeyValue, words: Words) -> Reply:
     _, key, tail = words
     before = len(kv.values.get(key, b""))
@@ -426,12 +430,12 @@ def append(kv: KeyValue, words: Words) -> Reply:
 # --- reads ---
 
 
-@_string("GET key", READ, words=2, keys=ONE, help="Answers the value of a key")
+@_string("GET key", READ, words=2, keys=ONE, help="Returns a key's value")
 def get(kv: KeyValue, words: Words) -> Reply:
     return kv.visible(words[1])
 
 
-@_string("MGET key [key ...]", READ, words=(2, ANY), keys=ALL, help="Answers the values of several keys")
+@_string("MGET key [key ...]", READ, words=(2, ANY), keys=ALL, help="Returns the values of several keys")
 def mget(kv: KeyValue, words: Words) -> Reply:
     found = [kv.visible(key) for key in words[1:]]
     if sum([len(value) for value in found if value is not None]) > LONGEST_VALUE:
@@ -439,7 +443,7 @@ def mget(kv: KeyValue, words: Words) -> Reply:
     return [*found]
 
 
-@_string("STRLEN key", READ, words=2, keys=ONE, help="Answers the length of a value in bytes")
+@_string("STRLEN key", READ, words=2, keys=ONE, help="Returns the length of a value in bytes")
 def strlen(kv: KeyValue, words: Words) -> Reply:
     return len(kv.visible(words[1]) or b"")
 
@@ -450,7 +454,7 @@ def strlen(kv: KeyValue, words: Words) -> Reply:
     words=4,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
-    help="Answers a part of a value",
+    help="Returns a substring of a value",
 )
 def getrange(kv: KeyValue, words: Words) -> Reply:
     """Start and end belong to the part; negative ones count from the value's end."""

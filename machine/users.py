@@ -77,9 +77,7 @@ _acl = partial(
 )
 
 
-@_acl(
-    "ACL SETUSER username [rule ...]", check=_check_set, help="Makes or changes a user of the whole cluster"
-)
+@_acl("ACL SETUSER username [rule ...]", check=_check_set, help="Creates or modifies a cluster-wide user")
 def set_user(table: UserTable, words: Words) -> Reply:
     """Takes all of the rules, or none."""
     if error := _check_set(words):
@@ -106,7 +104,7 @@ def set_user(table: UserTable, words: Words) -> Reply:
 @_acl(
     "ACL DELUSER username [username ...]",
     check=_check_delete,
-    help="Deletes users of the cluster, and ends their connections",
+    help="Deletes cluster-wide users and closes their connections",
 )
 def delete_users(table: UserTable, words: Words) -> Reply:
     """Answers how many there were."""

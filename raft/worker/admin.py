@@ -88,7 +88,7 @@ class Transfers:
     reach=Reach.NOTHING,
     admin=True,
     group="cluster",
-    help="Hands the leadership over, to this member if one is named",
+    help="Transfers the leadership, optionally to the given member",
 )
 def transfer(core: RaftCore, words: Words, now: float) -> str | None:
     """Begins it, or says why not. It is answered once another node leads, or none has taken over in time."""
@@ -349,7 +349,7 @@ _change = partial(command, kind=LEADER, on=Membership, reach=Reach.NOTHING, admi
 @_change(
     "RAFT ADD id host raft_port client_port http_port [AUTO]",
     words=(7, 8),
-    help="Adds a member as a learner; AUTO: a voter once it has caught up",
+    help="Adds a node to the cluster as a learner; AUTO promotes it once it has caught up",
 )
 def add(state: CoreState, words: Words) -> Configuration | None:
     """The configuration that is wanted, None if it is in force already, as of the functions below."""
@@ -368,7 +368,7 @@ def add(state: CoreState, words: Words) -> Configuration | None:
     return configuration.with_learner(server, promote=promote)
 
 
-@_change("RAFT PROMOTE id", words=3, help="Gives a learner its vote")
+@_change("RAFT PROMOTE id", words=3, help="Promotes a learner to a voter")
 def promote(state: CoreState, words: Words) -> Configuration | None:
     node_id, configuration = _member(state, words), state.configuration
     if node_id in configuration.voters:
@@ -381,7 +381,7 @@ def promote(state: CoreState, words: Words) -> Configuration | None:
     return configuration.with_voter(node_id)
 
 
-@_change("RAFT REMOVE id", words=3, help="Removes a member")
+@_change("RAFT REMOVE id", words=3, help="Removes a node from the cluster")
 def remove(state: CoreState, words: Words) -> Configuration | None:
     node_id = _member(state, words)
     changed = state.configuration.without(node_id)

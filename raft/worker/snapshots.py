@@ -214,6 +214,6 @@ _snapshot = command(
     reach=Reach.NOTHING,
     admin=True,
     group="cluster",
-    help="Has this node take a snapshot now",
+    help="Takes a snapshot on this node now",
 )
 _snapshot(Snapshots.take)

@@ -14,6 +14,7 @@ from docs.generate.markdown import Blocks, code, code_block, escaped, link, sent
 from runtime.program import PROGRAM
 
 _NAME = "super-node"
+_WIDTH = 100  # of a usage line
 
 _INTRODUCTION = """\
 # Command-line reference
@@ -68,7 +69,7 @@ def _command(name: str, parser: argparse.ArgumentParser) -> Blocks:
     yield _prose(parser.description or "")
     subcommands = _subcommands(parser)
     if not subcommands:
-        yield code_block(" ".join((_NAME, name, *_usage(parser))))
+        yield code_block(_wrapped(f"{_NAME} {name}", _usage(parser)))
     yield _argument_table(parser)
     if parser.epilog:
         yield code_block(parser.epilog.strip().replace(PROGRAM, _NAME))
@@ -99,6 +100,15 @@ def _usage(parser: argparse.ArgumentParser) -> list[str]:
         else:
             words.append(_syntax(action) if _is_required(action) else f"[{_syntax(action)}]")
     return list(dict.fromkeys(words))
+
+
+def _wrapped(start: str, words: list[str]) -> str:
+    lines = [start]
+    for word in words:
+        if len(lines[-1] + word) >= _WIDTH:
+            lines.append(" " * len(start))
+        lines[-1] += f" {word}"
+    return "\n".join(lines)
 
 
 def _is_required(action: argparse.Action) -> bool:

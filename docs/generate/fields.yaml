@@ -161,9 +161,8 @@ commands:
   FOLLOWER CHECK:
     notes: >-
       From the next interval on, every voting node probes the service once per turn, and the majority decides the
-      outcome. The command replaces any previous check. `FOLLOWER CHECK name OFF` removes the check, and the follower
-      must then send reports. The command does not validate the address against `checks.networks`; each node does that
-      when it probes.
+      outcome. The command replaces any previous check. After `FOLLOWER CHECK name OFF`, the follower must send reports.
+      The command does not validate the address against `checks.networks`; each node does that when it probes.
     arguments:
       url: >-
         `http://…`, `https://…` or `tcp://host:port`, in up to 1,024 ASCII characters and without a user, a password or
@@ -195,7 +194,7 @@ commands:
   FOLLOWER REPORT:
     notes: >-
       An acknowledged report counts even if nodes fail afterwards, unless a health check or a maintenance window decides
-      the turn. The command is idempotent.
+      the turn. Repeating an acknowledged report changes nothing.
     arguments:
       interval: The interval of the turn, from the previous reply to `JOIN` or `REPORT`.
       data: Up to 1,024 bytes, which are stored with the turn in MongoDB. May be empty.
@@ -563,8 +562,7 @@ commands:
       role: (`leader`, `follower` or `unknown`) `unknown` if the node is unreachable, or if no leader is known
       voter: (integer) 1 for a voter, 0 for a learner
   RAFT ADD:
-    notes: >-
-      A learner replicates the log but does not vote. With `AUTO`, the leader promotes the learner once it has caught up.
+    notes: A learner replicates the log but does not vote. Without `AUTO`, promote it with `RAFT PROMOTE`.
     reply: OK
     errors:
       ERR: >-
@@ -715,8 +713,8 @@ channels:
     `INTERVAL OUTCOME DELTA BALANCE` after each turn of the follower NAME. `warning misses 30 of 60` before a ban.
     `warning banned until TIME REASON` when a ban begins.
   cluster: >-
-    A readable line for each new leader, join, departure, ban, pardon, adjustment and excused interval, and when the
-    queue for MongoDB overflows.
+    A line that begins with `leader`, `joined`, `left`, `banned`, `pardoned`, `adjusted`, `excused` (an interval) or
+    `outbox full` (the queue for MongoDB has overflowed).
 
 collections:
   rewards:

@@ -32,7 +32,7 @@ def link(heading: str) -> str:
 
 def escaped(text: str) -> str:
     """Escape plain text, such as a help text, so that Markdown shows it as is. Code spans stay."""
-    return re.sub(r"(`[^`]*`)|[*<~]|__", lambda found: found[1] or f"\\{found[0]}", text)
+    return re.sub(r"(`[^`]*`)|[*<~]", lambda found: found[1] or f"\\{found[0]}", text)
 
 
 def sentence(text: str) -> str:

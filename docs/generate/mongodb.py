@@ -17,8 +17,8 @@ of one cluster. Treat the collections as read-only; you may add indexes of your 
 
 ```js
 use super_node
-db.rewards.find()                                              // every follower's balance
-db.intervals.find({node: "node-1"}).sort({interval: -1}).limit(10)    // one follower's last turns
+db.rewards.find()                                                   // every follower's balance
+db.intervals.find({node: "node-1"}).sort({interval: -1}).limit(10)  // one follower's last turns
 ```
 
 Types are BSON types, and dates are UTC. The field `node` is always a follower's name, except in `seen`."""

@@ -50,7 +50,7 @@ def page() -> Blocks:
         if name != "RaftNode":
             yield from _member(name, getattr(super_node, name))
     yield "## RaftNode"
-    yield code_block(_signature("class RaftNode", RaftNode.__init__).removesuffix(" -> None"), "python")
+    yield code_block(_signature("class RaftNode", RaftNode).removesuffix(" -> None"), "python")
     yield _docstring(RaftNode)
     yield _METHODS
     for name, method in vars(RaftNode).items():
@@ -84,15 +84,15 @@ def _member(heading: str, member: Any) -> Blocks:
 
 
 def _signature(start: str, function: Callable[..., Any]) -> str:
-    """Return the signature as it is in the source, without `self`. All annotations are strings."""
+    """Return the signature as it is in the source. All annotations are strings."""
     signature = inspect.signature(function)
     words: list[str] = []
     for each in signature.parameters.values():
         if each.kind is each.KEYWORD_ONLY and "*" not in words:
             words.append("*")
-        if each.name != "self":
-            default = "" if each.default is each.empty else f" = {each.default!r}"
-            words.append(f"{each.name}: {each.annotation}{default}")
+        annotation = "" if each.annotation is each.empty else f": {each.annotation}"
+        default = "" if each.default is each.empty else f" = {each.default!r}"
+        words.append(each.name + annotation + default)
     inside = ", ".join(words)
     if len(start + inside) > 80:
         inside = "\n" + "".join(f"    {word},\n" for word in words)

@@ -1,4 +1,4 @@
-"""docs/benchmarks.md, from the results of one run. Its prose tells the method, never the outcome."""
+"""docs/benchmarks.md, from the results of one run. Its prose describes the method, never the outcome."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from bench.timed_node import LONG_MS
 
 Found = Mapping[str, Any]
 
-# Of redis-server's rate, by load: b0272b2 and RedisRaft as measured on other days, and the goal.
+# Ratios to redis-server's rate, by load: release 0.1.0 and RedisRaft (measured on other days), and the goal.
 RATIOS = {
     "SET, 1 client": (0.29, 0.49, 0.50),
     "SET, 50 clients": (0.39, 0.50, 0.65),
@@ -31,27 +31,34 @@ BESIDE_CHECKS = 0.95  # of the rate without them
 HEAD = """\
 # Benchmarks
 
-`make bench` makes this page from one run; [performance](internals/performance.md) tells where the time goes.
+`make bench` generates this page from a single run, whose raw results are in `bench/results.yaml`. The
+[performance page](internals/performance.md) explains where the time goes.
 
-Measured {started} at commit {commit}, in {minutes} minutes: {cores} cores ({cpu}), {memory_gib} GiB,
-Linux {kernel}, Python {python}; {program}; {redis}; {etcd}. The load average before was {load}.
+- **Run:** started {started}, took {minutes} minutes; load average before the run: {load}.
+- **Machine:** {cores} cores ({cpu}), {memory_gib} GiB, Linux {kernel}, Python {python}.
+- **Software:** {program}; {redis}; {etcd}.
 
-Three nodes on loopback with the shipped settings, so every write is on disk at a majority; values of 64
-bytes, {tenth:,} keys. Nodes, peers and load share the cores. The yardstick is `redis-server` alone with
-`appendfsync always`: one process, no consensus. In each round `redis-benchmark` loads one system after
-the other for about {seconds} s. A ratio is taken within a round; tables give the median of the rounds,
-and in brackets the quartiles. CPU is that of the loaded node + the mean of the other members."""
+## Method
+
+Unless a section says otherwise, three nodes run on loopback with the default settings, so every write is on
+disk at a majority before it is acknowledged. There are {tenth:,} keys with values of 64 bytes. The nodes, the
+systems they are compared with and the load generator share the same cores.
+
+The baseline is a single `redis-server` with `appendfsync always`, which has no replication or consensus. In
+each round, `redis-benchmark` loads each system in turn for about {seconds} s. Ratios are computed within a
+round. Tables show the median of the rounds, with the quartiles in parentheses. CPU time is given as that of
+the node under load + the mean of the other nodes."""
 
 AGAIN = """\
-## Run it again
+## Run the benchmarks
 
-```
-make bench                                          # everything, and this page: 23 minutes at most
-make bench-quick                                    # the five ratios alone: 2 minutes
-make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # two builds in turns
-make bench BENCH="--only million --million 200000"  # some cases, other amounts; --help lists them
-make bench BENCH="--only clients"                   # the clients of a node that dies: 4 minutes
-.venv/bin/python -m bench --render                  # this page again, from bench/results.yaml
+```sh
+make bench                                          # run everything and rewrite this page: up to 23 minutes
+make bench-quick                                    # only the five ratios to redis-server: 2 minutes
+make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # compare two builds
+make bench BENCH="--only million --million 200000"  # selected cases with other sizes; see --help
+make bench BENCH="--only clients"                   # client failover: 4 minutes
+.venv/bin/python -m bench --render                  # regenerate this page from bench/results.yaml
 ```"""
 
 
@@ -84,7 +91,7 @@ def _speed(found: Compared, amounts: Found) -> list[str]:
         _table(
             [
                 "× redis-server",
-                "b0272b2 ¹",
+                "0.1.0 ¹",
                 "RedisRaft ¹",
                 "goal",
                 f"this run, {amounts['rounds']} rounds",
@@ -92,16 +99,17 @@ def _speed(found: Compared, amounts: Found) -> list[str]:
             ],
             rows,
         ),
-        "¹ Not measured by this run: taken on other days, in turns with redis-server on a machine with 2 "
-        "cores. b0272b2 is an earlier commit of super node, RedisRaft a Raft module for Redis in C.",
+        "¹ Not part of this run. These ratios were measured on other days, alternating with redis-server on "
+        "a machine with 2 cores. 0.1.0 is the first release of super node. RedisRaft is a Raft module for "
+        "Redis, written in C.",
         _compared(found),
     ]
 
 
 def _etcd(found: Compared, _amounts: Found) -> list[str]:
     return [
-        "etcd has three members and its default settings. Its Puts come over gRPC from "
-        "bench/etcd_client.py, which is Python, where `redis-benchmark` is C.",
+        "etcd runs with three members and its default settings. Its load generator, bench/etcd_client.py, "
+        "sends Puts over gRPC and is written in Python, whereas `redis-benchmark` is written in C.",
         _compared(found),
     ]
 
@@ -118,8 +126,8 @@ def _scripts(found: Compared, _amounts: Found) -> list[str]:
             [load, _number(median(ours["rate"])), "" if ours is incr else _spread(_ratios(ours, incr))]
         )
     return [
-        "50 clients and one key. The count is that of the library limits. The unlock is redis-py's, sent as "
-        "text, for a lock that is another's.",
+        "50 clients use one key. The script `count` is the counter of the rate-limit library `limits`. The "
+        "script `unlock` is redis-py's lock release, sent as text, for a lock that another client holds.",
         _table(["load", "per second", "÷ INCR"], rows),
     ]
 
@@ -129,7 +137,7 @@ def _keys(found: Found, amounts: Found) -> list[str]:
         [system, f"{empty:,.0f}", f"{full:,.0f}", f"{(full - empty) * 2**20 / amounts['keys']:,.0f}"]
         for system, (empty, full) in found["memory_mib"].items()
     ]
-    head = ["one process", "empty, MiB", f"with {amounts['keys']:,} keys, MiB", "bytes a key"]
+    head = ["one process", "empty, MiB", f"with {amounts['keys']:,} keys, MiB", "bytes per key"]
     return [_compared(found["loads"]), _table(head, rows)]
 
 
@@ -146,8 +154,8 @@ def _steady(found: Found, amounts: Found) -> list[str]:
         for key, name in names.items()
     ]
     return [
-        f"SETs of 50 clients without a pause, with `snapshot_every_entries: {SNAPSHOT_EVERY}`. Snapshots of "
-        f"the leader meanwhile: {found['snapshots']}. Elections: {found['elections']}.",
+        f"50 clients send SETs continuously, with `snapshot_every_entries: {SNAPSHOT_EVERY}`. Snapshots "
+        f"taken by the leader during the run: {found['snapshots']}. Elections: {found['elections']}.",
         _table(
             [
                 f"{amounts['rounds']} slices of {5 * amounts['seconds']:g} s",
@@ -166,8 +174,8 @@ def _failover(found: Found, _amounts: Found) -> list[str]:
     figures = map(_number, (min(gaps), median(gaps), percentile(gaps, 90), max(gaps)))
     row = [str(len(gaps)), *figures, f"median < {FAILOVER_MS} ms", _verdict(median(gaps) < FAILOVER_MS)]
     return [
-        "From SIGKILL of the leader until a write that began afterwards, through either of the other "
-        "nodes, is answered OK. The killed node has caught up before the next kill. No other load.",
+        "The time from SIGKILL of the leader until one of the other nodes acknowledges a write that was sent "
+        "after the kill. The killed node catches up before the next kill. There is no other load.",
         _table(["kills", "best ms", "median ms", "p90 ms", "worst ms", "goal", ""], [row]),
     ]
 
@@ -179,11 +187,12 @@ def _clients(found: Found, _amounts: Found) -> list[str]:
         figures = (pick(each) for each in times for pick in (median, max))
         rows.append([*client.split("|"), *("–" if took == math.inf else f"{took:.2f}" for took in figures)])
     return [
-        "Seconds from SIGKILL or SIGSTOP of the leader until a client of that node has the answer to a write "
-        f"that began afterwards; –: not within {PATIENCE_S:g} s. Of each there are {len(times[0])}. All "
-        "clients run at once and write every 20 ms, with the code and the proxy of "
-        f"[client failover](guides/client-failover.md). They are {found['versions']}.",
-        _table(["client", "settings", "killed, median", "worst", "silent, median", "worst"], rows),
+        "The seconds from SIGKILL (killed) or SIGSTOP (frozen) of the leader until a client of that node "
+        "receives the reply to a write that it sent after the signal. A dash means no reply within "
+        f"{PATIENCE_S:g} s. Each kind of failure was repeated {len(times[0])} times. All clients run "
+        "concurrently and write every 20 ms, using the code and the proxy configuration in "
+        f"[client failover](guides/client-failover.md). Versions: {found['versions']}.",
+        _table(["client", "settings", "killed, median", "worst", "frozen, median", "worst"], rows),
     ]
 
 
@@ -200,11 +209,10 @@ def _followers(found: Found, amounts: Found) -> list[str]:
         ],
     ]
     return [
-        f"{found['followers']:,} followers, each with a connection of its own and a turn every "
-        f"{amounts['interval_s']:g} s; 2 % of them, others each time, miss it. MongoDB is one "
-        f"`{found['database']}` on the same cores. A step is what a worker does between two waits, "
-        f"timed by bench/timed_node.py; steps below {LONG_MS:g} ms count as "
-        f"{LONG_MS:g}.",
+        f"{found['followers']:,} followers each have their own connection and a turn every "
+        f"{amounts['interval_s']:g} s. In each interval, a different 2% of them miss their turn. MongoDB is "
+        f"a single `{found['database']}` on the same cores. A step is one iteration of a node's worker loop, "
+        f"timed by bench/timed_node.py. Steps shorter than {LONG_MS:g} ms count as {LONG_MS:g} ms.",
         _table(["", "measured", "goal", ""], rows),
         *_phases(found),
     ]
@@ -214,24 +222,28 @@ def _checks(found: Found, amounts: Found) -> list[str]:
     ratios, (made, due) = _ratios(found, {"rate": found["without"]}), found["tests"]
     turns = " / ".join(f"{found['turns'][key]:,}" for key in ("answered", "excused", "missed"))
     rows = [
-        ["SETs a second without checks", _number(median(found["without"])), "", ""],
+        ["SETs per second without checks", _number(median(found["without"])), "", ""],
         [
             f"with checks ÷ without, {len(ratios)} rounds",
             _spread(ratios),
             f"> {BESIDE_CHECKS}",
             _verdict(median(ratios) > BESIDE_CHECKS and made >= 0.99 * due),
         ],
-        ["tests that reached the server", f"{made:,} of {due:,}", "", ""],
-        ["nodes whose tests had too little spare time", str(found["replaced"]), "", ""],
+        ["probes that reached the server", f"{made:,} of {due:,}", "", ""],
+        ["nodes whose probes needed more than idle CPU time", str(found["replaced"]), "", ""],
         ["turns answered / excused / missed", turns, "", ""],
-        *([f"CPU of an {name} test, µs", _number(us), "", ""] for name, us in found["cpu_us"].items()),
+        *(
+            [f"CPU of an {name.upper()} probe, µs", _number(us), "", ""]
+            for name, us in found["cpu_us"].items()
+        ),
     ]
     return [
-        f"SETs of 50 clients without a pause. In every second interval of {amounts['checks_interval_s']:g} s "
-        f"each node tests {found['checks']:,} http checks, which is {A_MINUTE:,} a minute; in the two around "
-        "it the same followers have no check. The three nodes' tests and the web server share the cores with "
-        "the load. The goal counts only if 99 % of the tests are made. The turns include the members' own. "
-        "CPU is that of the process that tests; for https it is taken afterwards, without the load.",
+        "50 clients send SETs continuously. In every second interval of "
+        f"{amounts['checks_interval_s']:g} s, each node probes {found['checks']:,} HTTP services, a rate of "
+        f"{A_MINUTE:,} per minute. In the intervals before and after, the same followers have no health "
+        "check. The probes of all three nodes and the web server share the cores with the load. The goal "
+        "counts as reached only if 99% of the probes are made. The turns include those of the cluster's own "
+        "nodes. CPU time is that of the probing process; HTTPS is measured afterwards, without the load.",
         _table(["", "measured", "goal", ""], rows),
     ]
 
@@ -249,30 +261,33 @@ def _million(found: Found, amounts: Found) -> list[str]:
                 f"≤ {LONG_STEP_MS}",
                 _verdict(ms <= LONG_STEP_MS),
             ]
-            for name, ms in zip(("ms on the clock", "ms of CPU"), longest.values(), strict=True)
+            for name, ms in zip(("wall-clock ms", "CPU ms"), longest.values(), strict=True)
         ),
     ]
     durations = {
-        "snapshot": "the snapshot",
-        "hash": "the hash",
-        "restart": "until the killed node has caught up",
+        "snapshot": "snapshot",
+        "hash": "digest",
+        "restart": "catch-up of the killed node",
     }
     others = {
         **{
-            f"{name}, s (closes meanwhile)": f"{_number(found[key]['seconds'])} ({found[key]['closes']})"
+            f"{name}, s (intervals closed meanwhile)": (
+                f"{_number(found[key]['seconds'])} ({found[key]['closes']})"
+            )
             for key, name in durations.items()
         },
-        "elections; the kill and the handover take one each": str(found["elections"]),
-        "JOINs a second": _number(count / phases[JOINING]["seconds"]),
+        "elections (one each for the kill and the transfer)": str(found["elections"]),
+        "JOINs per second": _number(count / phases[JOINING]["seconds"]),
         "leader's memory, MiB": _number(full),
-        "of it for each follower, bytes": _number((full - empty) * 2**20 / count),
+        "memory per follower, bytes": _number((full - empty) * 2**20 / count),
     }
     return [
-        f"{count:,} followers on 99 connections; an interval of {amounts['million_interval_s']:g} s has up "
-        f"to {TURNS:,} turns. The snapshot is asked for half a second before a close. So is the hash: the "
-        "killed node is handed the lead again, and has one due. Its steps while it catches up do not "
-        "count. MongoDB is the demo's stand-in at the lowest priority, with `outcomes: exceptions`: a "
-        "database that is not meant to keep up.",
+        f"{count:,} followers share 99 connections. An interval of {amounts['million_interval_s']:g} s has "
+        f"up to {TURNS:,} turns. The snapshot is requested half a second before an interval closes. The "
+        "digest (a hash of all data) starts at the same point: the leadership is transferred back to the "
+        "killed node, which is then due to compute a digest. The steps of that node do not count while it "
+        "catches up. MongoDB is the demo's stand-in, with `outcomes: exceptions` and the lowest priority; it "
+        "is not expected to keep up.",
         _table(
             ["", "measured", "goal", ""], [*rows, *([name, value, "", ""] for name, value in others.items())]
         ),
@@ -281,7 +296,7 @@ def _million(found: Found, amounts: Found) -> list[str]:
 
 
 def _phases(found: Found) -> list[str]:
-    head = ["phase", "s", "longest step, ms", "most CPU of a step, ms", f"steps over {LONG_STEP_MS} ms"]
+    head = ["phase", "s", "longest step, ms", "longest step, CPU ms", f"steps over {LONG_STEP_MS} ms"]
     rows = [
         [
             name,
@@ -294,7 +309,8 @@ def _phases(found: Found) -> list[str]:
     ]
     errors = ", ".join(f"{count:,} {code}" for code, count in found["errors"].items()) or "none"
     table = _table([*head, "busiest node, cores", "REPORT p50 / p99 ms"], rows)
-    return [table, f"Errors that followers met, and went on after: {errors}."]
+    lost = " LOST means that the connection broke." if "LOST" in found["errors"] else ""
+    return [table, f"Errors that the followers received and recovered from: {errors}.{lost}"]
 
 
 def _lost(what: str, lost: int, found: Found) -> list[str]:
@@ -309,7 +325,9 @@ def _compared(found: Compared) -> str:
             figures = (_number(median(series[key])) for key in ("rate", "p50_ms", "p99_ms"))
             ratio = "" if system == OURS else _spread(_ratios(systems[OURS], series))
             rows.append([load if system == OURS else "", system, *figures, cpu, ratio])
-    return _table(["load", "system", "per second", "p50 ms", "p99 ms", "CPU µs/op", "super node ÷ it"], rows)
+    return _table(
+        ["load", "system", "per second", "p50 ms", "p99 ms", "CPU µs/op", "super node ÷ system"], rows
+    )
 
 
 def _ratios(ours: Series, theirs: Series) -> list[float]:
@@ -334,15 +352,15 @@ def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
-    "speed": ("Beside redis-server", _speed),
-    "etcd": ("Beside etcd", _etcd),
-    "sizes": ("Reads through a follower, large values, five nodes", _sizes),
+    "speed": ("Compared with redis-server", _speed),
+    "etcd": ("Compared with etcd", _etcd),
+    "sizes": ("Reads through a Raft follower, large values, five nodes", _sizes),
     "scripts": ("Scripts", _scripts),
     "keys": ("Many keys", _keys),
     "steady": ("Steady load with snapshots", _steady),
-    "failover": ("kill -9 of the leader", _failover),
-    "clients": ("Clients of a node that dies", _clients),
+    "failover": ("Leader failover", _failover),
+    "clients": ("Client failover", _clients),
     "followers": ("Followers with MongoDB", _followers),
-    "checks": ("Checks beside SETs", _checks),
+    "checks": ("Health checks under write load", _checks),
     "million": ("A million followers", _million),
 }

@@ -12,7 +12,7 @@ import urllib.request
 from collections import defaultdict
 from collections.abc import Iterator
 from datetime import datetime
-from itertools import cycle
+from itertools import count, cycle
 from pathlib import Path
 from typing import Any
 
@@ -87,6 +87,7 @@ def test_the_session_errors_are_those_in_the_source() -> None:
 # Sent again and again until every documented field and error has appeared. `quiet` never reports, `spammer`
 # is banned and pardoned, `banned` stays banned, and the check of `web` always fails.
 SCENARIO = """
+FOLLOWER PARDON w reason
 FOLLOWER JOIN w 1.0 a:1 / FOLLOWER REPORT w {turn} data / FOLLOWER JOIN w 2.0 / FOLLOWER JOIN quiet 1.0
 FOLLOWER JOIN spammer 1.0 / FOLLOWER REPORT spammer 999999 a / FOLLOWER PARDON spammer reason
 FOLLOWER JOIN banned 1.0 / FOLLOWER REPORT banned 999999 a / FOLLOWER JOIN gone 1.0 / FOLLOWER LEAVE gone
@@ -105,12 +106,12 @@ FOLLOWER BACK no / FOLLOWER PARDON no a / FOLLOWER NOTIFY no OFF / REWARD BALANC
 FOLLOWER AWAY no now 1 a / REWARD CLAIM no 1 a / REWARD ADJUST no 1 a a
 """
 FOLLOWERS = ("w", "web", "tls", "gone", "banned", "spammer")
-# What only a change of the members or a fault would provoke. tests/raft/ has these cases.
+# These need a membership change, a fault or a users file, which the scenario does not have.
 NOT_PROVOKED = {
     *(f"RAFT {word}: OK" for word in ("ADD", "PROMOTE", "REMOVE", "TRANSFER")),
     *("RAFT SNAPSHOT: ERR", "RAFT BACKUP: BUSY"),
+    "GET /api/v1/followers/{id}: address",
 }
-ONLY_WITH_USERS = "GET /api/v1/followers/{id}: address"
 
 JSON_TYPES = {bool: "boolean", int: "integer", float: "number", str: "string", list: "array", dict: "object"}
 BSON_TYPES = JSON_TYPES | {int: "int32", Int64: "int64", datetime: "date", bytes: "binary"}
@@ -168,9 +169,10 @@ class Comparison:
         for place, fields in self.documented.items():
             entry = DATA["commands"].get(place, {})
             expected = {*fields, *entry.get("errors", ()), *re.findall("^OK", entry.get("reply", ""))}
-            found |= {f"{place}: {each}" for each in expected - self.seen[place]}
+            missing = {f"{place}: {each}" for each in expected - self.seen[place]} - NOT_PROVOKED
+            found |= {f"{each} is documented, but never appeared" for each in missing}
             found |= {f"{place}: {each} is not documented" for each in self.seen[place] - expected}
-        return found - NOT_PROVOKED - {ONLY_WITH_USERS}
+        return found
 
 
 @pytest.fixture(scope="module")
@@ -219,12 +221,12 @@ def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
         round=number,
     )
     commands = re.split(" / |\n", text.strip())
-    if number == 0:
-        commands += ["RAFT SNAPSHOT"]
-        for name, entry in DATA["commands"].items():
-            spec = COMMANDS[name.encode()]
-            if "ERR" in entry.get("errors", ()) and spec.most > 2:  # \x7f is valid in no argument
-                commands += [name + " \x7f" * (max(spec.fewest, 3) - len(name.split()))]
+    if "OK" not in comparison.seen["RAFT SNAPSHOT"]:
+        commands.append("RAFT SNAPSHOT")
+    for name, entry in DATA["commands"].items():
+        spec = COMMANDS[name.encode()]
+        if "ERR" in entry.get("errors", ()) and spec.most > 2:  # \x7f is not a valid first argument
+            commands.append(name + " \x7f" * (max(spec.fewest, 3) - len(name.split())))
     for command, reply in zip(commands, ask(node, *commands), strict=True):
         name = "ONCE" if command.startswith("ONCE") else " ".join(command.split()[:2])
         if str(reply).split()[0] not in ("CLUSTERDOWN", "INDETERMINATE"):  # possible for any command
@@ -232,7 +234,7 @@ def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
 
 
 def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes, server: Any) -> None:  # noqa: F811
-    comparison, rounds = Comparison(), iter(range(10**6))
+    comparison, rounds = Comparison(), count()
     responses = {
         path: http_api.response_fields(operation["responses"]["200"])
         for path, operation in http_api.OPERATIONS.items()

@@ -125,16 +125,18 @@ groups:
     A follower is a machine or service that the cluster scores once per turn. Its name has 1 to 64 characters from
     `A-Z a-z 0-9 _ . : -`, and cannot be `.` or `..`. Names that begin with `node-` are reserved for the cluster's own
     nodes, and `JOIN`, `REPORT`, `LEAVE` and `CHECK` reject them. A reason is one line of up to 256 bytes of UTF-8.
+    [Concepts](../concepts.md) explains turns, outcomes and bans.
   REWARD: >-
     For every follower, balance = earned − penalties − claimed + adjusted. Claim ids, adjustment ids and payout names
-    have 1 to 128 printable ASCII characters. [`super-node payout`](cli.md#payout) runs the payout commands for you.
+    have 1 to 128 printable ASCII characters. [`super-node payout`](cli.md#payout) runs the payout commands for you;
+    see the [payouts guide](../guides/payouts.md).
   INTERVAL: An interval is one round of scoring. Intervals are numbered from 1.
   NOTICE: >-
     [`super-node notify`](cli.md#notify) uses these commands to read events from the ledger and to record what it has
     sent. You need them only to write a notifier of your own.
   RAFT: >-
     The leader makes one membership change at a time, and replies once the change is committed. `RAFT ADD` and
-    `RAFT PROMOTE` are idempotent.
+    `RAFT PROMOTE` are idempotent. See [membership](../operating/membership.md) for the procedures.
   redis: >-
     These commands behave as they do in Redis, apart from the differences noted below each table. All values are
     strings, and there is one database.
@@ -145,16 +147,17 @@ groups:
   transactions: A transaction is one log entry, so it is applied completely or not at all, even if nodes fail.
   scripting: >-
     Nodes do not run Lua. They recognise the scripts of common lock and rate-limit libraries by their SHA-1, and run
-    native equivalents.
+    native equivalents. See [Redis libraries](../redis.md).
   pubsub: >-
     A message published on any node reaches the subscribers on all nodes, at most once. Messages do not go through the
-    log. The replies of `PUBLISH` and `PUBSUB` count only the subscribers of the node that you ask.
+    log. The replies of `PUBLISH` and `PUBSUB` count only the subscribers of the node that you ask. The
+    [publish and subscribe guide](../guides/pubsub.md) has the limits.
   connection: >-
     Nodes do not track keys for client-side caching. `CLIENT TRACKING` accepts only node-redis 6.4 or later and redis-py
     8.2 or later, and invalidates every key that they read.
   server: >-
     `INFO`, `SLOWLOG` and `LATENCY` describe the node that you ask. `ACL SETUSER` and `ACL DELUSER` change the users of
-    the whole cluster, and are not allowed in `MULTI` or `ONCE`.
+    the whole cluster, and are not allowed in `MULTI` or `ONCE`. See [users and permissions](../operating/users.md).
   cluster: To a Redis Cluster client, the cluster is one shard, and the leader holds all slots.
 
 commands:

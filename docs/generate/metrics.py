@@ -10,7 +10,8 @@ _INTRODUCTION = """\
 
 Every node serves {count} metrics in the Prometheus format at `/metrics` on its `http_port`, in addition to
 the standard `process_*` and `python_info` metrics. If the cluster has users, the scraper needs permission for
-`INFO`. `deploy/monitoring/` has a scrape configuration, alert rules and a Grafana dashboard.
+`INFO`. `deploy/monitoring/` has a scrape configuration, alert rules and a Grafana dashboard; see
+[monitoring](../operating/monitoring.md).
 
 - Where etcd has the same metric, the name is etcd's with `supernode_` in place of `etcd_`.
 - Every node applies the same ledger, so every node reports the ledger metrics for the whole cluster. Do not

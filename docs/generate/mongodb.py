@@ -14,6 +14,7 @@ _INTRODUCTION = """\
 The leader copies the ledger and its history to the database `database.name`. The copy is asynchronous: the
 cluster keeps working while MongoDB is unreachable, and catches up afterwards. One database holds the ledger
 of one cluster. Treat the collections as read-only; you may add indexes of your own.
+[Operating MongoDB](../operating/mongodb.md) covers setup and outages.
 
 ```js
 use super_node

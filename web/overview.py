@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from commands import Error
+from runtime.formatting import counted
 from settings import Member
 from status import Figures, History, NodeStatus, why_no_quorum, why_not_ready
 from status.meter import Meter
@@ -146,14 +147,15 @@ def health(status: NodeStatus) -> tuple[str, str]:
     silent = [member.id for member in status.members if member.id in status.silent]
     spare = len(status.voters) - len(status.voters) // 2 - 1 - sum(each in status.voters for each in silent)
     count = len(status.members) - len(silent)
-    answering = f"{count} of {len(status.members)} members {'answers' if count == 1 else 'answer'}"
+    reachable = f"{count} of {len(status.members)} members reachable"
     reason = status.refusal or why_not_ready(status)
     leads = why_no_quorum(status) is None and status.leader_id not in silent
     if reason is None and not leads:
-        reason = f"node {status.leader_id} leads term {status.term}, but does not answer"
+        reason = f"node {status.leader_id} leads term {status.term}, but is unreachable"
     if reason is not None:
-        return "warning" if leads else "critical", f"Not ready: {reason}, {answering}"
-    state = f"node {status.leader_id} leads, {answering}, {max(spare, 0) or 'none'} may fail"
+        return "warning" if leads else "critical", f"Not ready: {reason}, {reachable}"
+    tolerance = f"tolerates {counted(spare, 'failure')}" if spare > 0 else "cannot tolerate a failure"
+    state = f"node {status.leader_id} is the leader, {reachable}, {tolerance}"
     if silent:
-        return "warning", f"No answer from {', '.join(f'node {each}' for each in silent)}: {state}"
+        return "warning", f"No response from {', '.join(f'node {each}' for each in silent)}: {state}"
     return "ok", f"Healthy: {state}"

@@ -186,7 +186,7 @@ def test_shows_what_a_node_knows_before_the_first_leader(page: Page) -> None:
     serve(page, lambda path: {**overview(), **known, "fleet": None, "ledger_age_s": None, "troubles": []})
     page.goto(NODE)
     expect(page.get_by_role("status").first).to_have_text(health["text"])
-    expect(page.locator("#troubles")).to_have_text("None since this node was started.")
+    expect(page.locator("#troubles")).to_have_text("None since this node started.")
 
 
 def test_says_how_old_the_figures_of_a_silent_node_are(page: Page) -> None:
@@ -197,7 +197,7 @@ def test_says_how_old_the_figures_of_a_silent_node_are(page: Page) -> None:
     expect(page.get_by_role("status").first).to_have_text("Healthy: node 2 leads")
     silent = True
     page.clock.run_for(POLL_MS)
-    expect(page.get_by_role("status").first).to_have_text("Node 1 does not answer")
+    expect(page.get_by_role("status").first).to_have_text("Node 1 is unreachable")
     expect(page.locator("#seen")).to_contain_text("ago")
     links = page.locator("#seen a")
     assert [link.get_attribute("href") for link in links.all()] == [
@@ -242,14 +242,14 @@ def test_rests_while_it_is_hidden(page: Page) -> None:
 def test_an_owner_reads_why(page: Page) -> None:
     serve(page, lambda path: follower())
     page.goto(f"{NODE}/f/w-1")
-    expect(page.get_by_role("status")).to_have_text("Active, but it missed its last 2 turns")
-    expect(page.locator("#seen")).to_contain_text("8 more misses in a row would bring a ban")
+    expect(page.get_by_role("status")).to_have_text("Active, but missed its last 2 turns")
+    expect(page.locator("#seen")).to_contain_text("8 more misses in a row would result in a ban")
     expect(page.locator("#turns li")).to_have_count(5)
     expect(page.locator("#reasons li")).to_contain_text(
         ["2 turns missed", "1 turn excused: the leader changed"]
     )
     expect(page.locator("#record li")).to_contain_text(
-        ["Adjusted by +25: w-1", "Paid out: 43 points (2026-11)", "Ended by a pardon: a mistake"]
+        ["Adjusted by +25: w-1", "Claimed: 43 points (2026-11)", "Ended by a pardon: a mistake"]
     )
     expect(page.locator("#points")).to_contain_text("7 days+20")
     expect(page.locator("#rules")).to_contain_text(f"more than 30% of at least {FEWEST_TURNS} turns")
@@ -274,10 +274,10 @@ def test_an_owner_reads_what_became_of_its_points(page: Page) -> None:
     expect(page.locator("#record li span")).to_have_text(
         [
             re.compile(r"^Payout 11: 40 points, paid 18 Dec.* GMT\+9$"),
-            "Payout 12: 50 points, still to be paid",
+            "Payout 12: 50 points, not yet paid",
             "Payout 13: 60 points, undone",
-            "Payout 13 was undone: 60 points came back",
-            "Paid out: 70 points (mine)",
+            "Payout 13 was undone: 60 points returned",
+            "Claimed: 70 points (mine)",
         ]
     )
 
@@ -305,9 +305,9 @@ def test_an_owner_asks_for_earlier_turns(page: Page) -> None:
     page.goto(f"{NODE}/f/w-1")
     turns, kept = page.locator("#turns li"), page.locator("#kept")
     expect(turns).to_have_count(5)
-    more = page.get_by_role("button", name="Earlier turns")
+    more = page.get_by_role("button", name="Load earlier turns")
     more.click()
-    expect(kept).to_have_text("Not known: MongoDB does not answer.")
+    expect(kept).to_have_text("Unavailable: MongoDB does not answer.")
     with page.expect_request("**/turns/w-1?before=12&count=100"):
         more.click()
     expect(turns).to_have_count(7)
@@ -321,7 +321,7 @@ def test_an_owner_asks_for_earlier_turns(page: Page) -> None:
     expect(turns).to_have_count(9)
     expect(turns.first).to_contain_text("Interval 5,")
     expect(kept).to_have_text(
-        "These are all that are kept. Of earlier turns only missed and excused ones are kept."
+        "No earlier turns are stored. Older turns are stored only if they were missed or excused."
     )
     expect(page.locator("#reasons li").last).to_contain_text("1 turn missed")
 
@@ -354,8 +354,8 @@ def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
     page.set_viewport_size({"width": 360, "height": 640})
     visit(page, book, "web")
     expect(page.locator("#check")).to_have_text(
-        f"https://web.example/{LONG}<b> has to answer with a status from 200 to 299 and the text “{EVIL}” "
-        "within 150 ms. Its certificate has to be valid for 7 more days."
+        f"https://web.example/{LONG}<b> must respond with a status from 200 to 299 and the text “{EVIL}” "
+        "within 150 ms. Its certificate must be valid for at least 7 more days."
     )
     expect(page.locator("#last-miss")).to_contain_text(
         "(node 3: 200 in 84 ms; 1 and 2: wrong status 500 in 84 ms)"
@@ -370,12 +370,12 @@ def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
             "no word",
         ]
     )
-    expect(page.locator("#away li")).to_contain_text(["Was away", "Will be away"])
-    expect(page.locator("#budget")).to_contain_text("Left this month (UTC): 30 minutes of 1 hour.")
+    expect(page.locator("#away li")).to_contain_text(["Completed", "Scheduled"])
+    expect(page.locator("#budget")).to_contain_text("remaining this month (UTC): 30 minutes of 1 hour.")
     expect(page.locator("#rules")).to_contain_text(
-        "weight is 3. An answer in time earns 30 points; a missed turn costs 15."
+        "weight 3. An answered turn earns 30 points, and a missed turn costs 15."
     )
-    picture = page.get_by_role("img", name="4 turns tested, 1 missed; mean 84 ms")
+    picture = page.get_by_role("img", name="4 turns checked, 1 missed; mean 84 ms")
     assert [picture.locator(part).count() for part in (".missed", ".away", ".limit")] == [1, 1, 1]
     expect(page.locator(".scale span")).to_have_text(["200 ms", "100 ms", "0 ms"])
     assert float(picture.locator(".limit").get_attribute("y1") or 0) == 25
@@ -402,11 +402,11 @@ def test_nobody_is_told_to_join_who_has_no_program(page: Page) -> None:
         judge(book, web="rrr")
     for name in ("web", "node-2"):
         visit(page, book, name)
-        expect(page.locator("#seen")).to_contain_text("The ban ends by itself in 10 minutes.")
-        assert not re.search("join|of version", page.locator("body").inner_text())
+        expect(page.locator("#seen")).to_contain_text("The ban expires in 10 minutes.")
+        assert not re.search("join|run version", page.locator("body").inner_text())
     book.ok("FOLLOWER LEAVE", "web")
     visit(page, book, "web")
-    expect(page.locator("#next")).to_have_text("No turn until an admin sets its check again")
+    expect(page.locator("#next")).to_have_text("No turns until an admin sets its health check again")
 
 
 def test_a_page_under_older_rules_has_neither_tests_nor_maintenance(page: Page) -> None:
@@ -415,17 +415,17 @@ def test_a_page_under_older_rules_has_neither_tests_nor_maintenance(page: Page) 
     book.take_office("node-1")
     book.round()
     visit(page, book, "node-1")
-    expect(page.locator("#rules")).to_contain_text("The leader pings it")
-    expect(page.locator("#reasons")).to_contain_text("1 turn missed: it did not answer pings")
+    expect(page.locator("#rules")).to_contain_text("The leader pings this node")
+    expect(page.locator("#reasons")).to_contain_text("1 turn missed: the node did not respond to pings")
     assert not page.locator("#tests").is_visible() and not page.locator("#maintenance").is_visible()
 
 
 @pytest.mark.parametrize(
     ("turns", "told"),
     [
-        ({}, ": 3 of 12 have answered"),
-        ({"tested": 6, "away": 2}, ": 3 of 4 have answered, 6 being tested, 2 in maintenance"),
-        ({"tested": 12, "answered": 0}, ": 12 being tested"),
+        ({}, ": 3 of 12 have reported"),
+        ({"tested": 6, "away": 2}, ": 3 of 4 have reported, 6 being checked, 2 in maintenance"),
+        ({"tested": 12, "answered": 0}, ": 12 being checked"),
     ],
 )
 def test_services_that_are_being_tested_do_not_look_dead(
@@ -436,7 +436,7 @@ def test_services_that_are_being_tested_do_not_look_dead(
     serve(page, lambda path: shown)
     page.goto(NODE)
     expect(page.locator("#interval")).to_have_text(re.compile(f"{told}$"))
-    expect(page.locator("#intervals title")).to_contain_text("Excused: in a maintenance, or")
+    expect(page.locator("#intervals title")).to_contain_text("Excused: maintenance, or")
 
 
 def test_follows_a_failover_and_finds_a_follower(page: Page, tmp_path: Path) -> None:

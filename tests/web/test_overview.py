@@ -21,10 +21,14 @@ from web.overview import Overview, health
 @pytest.mark.parametrize(
     ("changes", "level", "begins"),
     [
-        ({}, "ok", "Healthy: node 2 leads, 3 of 3 members answer, 1 may fail"),
-        ({"silent": (3,)}, "warning", "No answer from node 3: node 2 leads, 2 of 3 members answer, none may"),
+        ({}, "ok", "Healthy: node 2 is the leader, 3 of 3 members reachable, tolerates 1 failure"),
+        (
+            {"silent": (3,)},
+            "warning",
+            "No response from node 3: node 2 is the leader, 2 of 3 members reachable, cannot tolerate",
+        ),
         ({"last_log_index": 500}, "warning", "Not ready: node 1 has 495 entries of its log to apply"),
-        ({"silent": (2,)}, "critical", "Not ready: node 2 leads term 7, but does not answer, 2 of 3"),
+        ({"silent": (2,)}, "critical", "Not ready: node 2 leads term 7, but is unreachable, 2 of 3"),
         ({"leader_id": None, "silent": (2, 3)}, "critical", "Not ready: node 1 knows of no leader in term 7"),
         (
             {"role": "leader", "leader_id": 1, "has_quorum": False},

@@ -11,10 +11,10 @@ export async function ask(path, patienceMs = PATIENCE_MS) {
 }
 
 function reason(code) {
-  if (code === 401 || code === 403) return "You lack the right to see this";
-  if (code === 404) return "No follower of this name has ever joined";
-  if (code === 503) return "The cluster cannot answer now: it has no leader, or too much to do";
-  return `The node answered with the HTTP code ${code}`;
+  if (code === 401 || code === 403) return "You do not have permission to view this page";
+  if (code === 404) return "There is no follower with this name";
+  if (code === 503) return "The cluster is unavailable: it has no leader, or is overloaded";
+  return `The node returned HTTP status ${code}`;
 }
 
 /**

@@ -23,7 +23,7 @@ export function intervalStrip(intervals) {
       return shape("rect", { class: outcome, x, y, width: 8, height });
     });
     const { interval: name, closed_at, leader, excused, excuse } = interval;
-    const why = excused ? `. Excused: ${excuse ?? "in a maintenance, or the nodes' tests gave no majority"}` : "";
+    const why = excused ? `. Excused: ${excuse ?? "maintenance, or no majority in the health check"}` : "";
     const title = `Interval ${name}, closed at ${time(closed_at)} by node ${leader}: ${inWords(interval)}${why}`;
     return shape("g", {}, shape("title", {}, title), parts);
   });
@@ -46,7 +46,7 @@ function inWords(turns) {
 export function hourChart(title, unit, samples) {
   const span = [60, 180, SAMPLES].find((most) => samples.length <= most);
   const highest = Math.max(0, ...samples); // null counts as 0
-  const [now, peak] = [number(samples.at(-1), unit), `highest ${number(highest, unit)}`];
+  const [now, peak] = [number(samples.at(-1), unit), `peak ${number(highest, unit)}`];
   let path = "";
   samples.forEach((value, n) => {
     if (value === null) return;
@@ -98,8 +98,8 @@ export function responseChart(points, turnMs, away, limitMs) {
   const told = timesInWords(sum((each) => each.turns), sum((each) => each.missed), mean && Math.round(mean), longest);
   const caption = `Response times since ${time(points[0].at)}: ${told}`;
   const keys = {
-    hit: "mean", longest: "longest", missed: "turns missed", away: shownAway.length > 0 && "maintenance",
-    limit: limitMs && `limit ${number(limitMs, " ms")}${limitMs > top ? ", above the picture" : ""}`,
+    hit: "mean", longest: "maximum", missed: "missed turns", away: shownAway.length > 0 && "maintenance",
+    limit: limitMs && `limit ${number(limitMs, " ms")}${limitMs > top ? ", off the scale" : ""}`,
   };
   const labels = (name, texts) =>
     element("p", { class: name, "aria-hidden": "true" }, texts.map((text) => element("span", {}, text)));
@@ -114,8 +114,8 @@ export function responseChart(points, turnMs, away, limitMs) {
 }
 
 function timesInWords(turns, missed, mean, longest) {
-  const times = mean === null ? "" : `; mean ${number(mean, " ms")}, longest ${number(longest, " ms")}`;
-  return `${count(turns, "turn")} tested, ${number(missed)} missed${times}`;
+  const times = mean === null ? "" : `; mean ${number(mean, " ms")}, maximum ${number(longest, " ms")}`;
+  return `${count(turns, "turn")} checked, ${number(missed)} missed${times}`;
 }
 
 /** The next round number whose half is round too. */

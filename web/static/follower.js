@@ -69,7 +69,7 @@ function joined(history, known) {
 function drawTurns() {
   show("turns", [...turns].reverse().map(square));
   const reasons = silences(turns).map((period) => reason(period, latest));
-  show("reasons", reasons.length ? reasons : element("li", { class: "none" }, "It answered all of them."));
+  show("reasons", reasons.length ? reasons : element("li", { class: "none" }, "None."));
   drawFindings(earlier ? turns : turns.slice(0, SHOWN));
 }
 
@@ -81,8 +81,8 @@ document.getElementById("more").addEventListener("click", async () => {
   turns.push(...page.turns.filter(({ interval }) => interval < turns.at(-1).interval));
   drawTurns();
   show("kept",
-    page.problem ? `Not known: ${page.problem}. ` : page.before === null && "These are all that are kept. ",
-    latest.policy?.outcomes === "exceptions" && "Of earlier turns only missed and excused ones are kept.");
+    page.problem ? `Unavailable: ${page.problem}. ` : page.before === null && "No earlier turns are stored. ",
+    latest.policy?.outcomes === "exceptions" && "Older turns are stored only if they were missed or excused.");
 });
 
 function drawPoints() {
@@ -109,48 +109,48 @@ function drawRecord({ problem, periods: found, adjustments, bans, claims }) {
   lines.sort(([one], [other]) => other - one);
   const shown = lines.slice(0, SHOWN).map(([at, text]) =>
     element("li", {}, element("time", {}, time(at)), element("span", {}, text)));
-  const none = problem ? `Not known: ${problem}` : "None.";
+  const none = problem ? `Unavailable: ${problem}` : "None.";
   show("record", shown.length ? shown : element("li", { class: "none" }, none));
 }
 
 function claimed({ id: name, amount, accepted, payout, paid_at, undone_at }) {
-  if (!accepted) return `Refused to pay out ${number(amount)}: too much`;
-  if (!payout) return `Paid out: ${count(amount, "point")} (${name})`;
-  if (amount < 0) return `Payout ${payout} was undone: ${count(-amount, "point")} came back`;
-  const state = paid_at ? `paid ${time(paid_at)}` : undone_at ? "undone" : "still to be paid";
+  if (!accepted) return `Claim of ${count(amount, "point")} rejected: insufficient balance`;
+  if (!payout) return `Claimed: ${count(amount, "point")} (${name})`;
+  if (amount < 0) return `Payout ${payout} was undone: ${count(-amount, "point")} returned`;
+  const state = paid_at ? `paid ${time(paid_at)}` : undone_at ? "undone" : "not yet paid";
   return `Payout ${payout}: ${count(amount, "point")}, ${state}`;
 }
 
 /** Why it was banned. */
 function cause(reason) {
-  return reason === "spam" ? "it sent too many answers out of turn" : "it missed too many turns in a row";
+  return reason === "spam" ? "it sent too many reports out of turn" : "it missed too many turns in a row";
 }
 
 function drawSilence(error) {
   document.getElementById("top").className = "unknown";
-  show("health", error.code ? error.message : "The node does not answer");
-  if (latestAt) show("seen", `What you see is from ${time(latestAt)}, ${ago(latestAt)}`);
+  show("health", error.code ? error.message : "The node is unreachable");
+  if (latestAt) show("seen", `Last updated ${time(latestAt)}, ${ago(latestAt)}`);
 }
 
 /** How the follower stands: a level, which gives the colour, a sentence, and what comes next. */
 function standing(follower) {
   const { state, banned_until, ban_reason, misses_in_row: misses, misses_to_ban: left } = follower;
-  if (state === "left") return ["unknown", "Has left", `It has no turns until ${comeback(follower)}.`];
+  if (state === "left") return ["unknown", "Left the cluster", `This follower gets no turns until ${comeback(follower)}.`];
   if (state === "banned") {
     const seconds = Math.ceil((banned_until - Date.now()) / 1000);
     const when = seconds > 0 ? `in ${duration(seconds)}` : "now";
-    const next = !isTested(follower) ? `It may join again ${when}.`
-      : follower.departed ? `It has left, and has no turns until ${comeback(follower)}.`
-      : `The ban ends by itself ${seconds > 0 ? when : "with the next interval"}.`;
+    const next = !isTested(follower) ? `The follower may join again ${when}.`
+      : follower.departed ? `The follower has left, and gets no turns until ${comeback(follower)}.`
+      : `The ban expires ${seconds > 0 ? when : "with the next interval"}.`;
     return ["critical", `Banned until ${time(banned_until)}, because ${cause(ban_reason)}`, next];
   }
   const away = awayNow(follower);
   if (away) return ["ok", `In maintenance until ${time(away.until)}`, `Reason: “${away.reason}”.`];
   const more = misses ? "more " : "";
-  const next = `${count(left, `${more}miss`, `${more}misses`)} in a row would bring a ban.`;
+  const next = `${count(left, `${more}miss`, `${more}misses`)} in a row would result in a ban.`;
   if (!misses) return ["ok", "Active", next];
   const turns = misses === 1 ? "turn" : `${number(misses)} turns`;
-  return [misses >= left ? "warning" : "ok", `Active, but it missed its last ${turns}`, next];
+  return [misses >= left ? "warning" : "ok", `Active, but missed its last ${turns}`, next];
 }
 
 /** Whether the nodes' tests decide its turns, not its reports. */
@@ -161,15 +161,15 @@ function isTested({ kind, check }) {
 /** What gives a follower that is not active turns again. */
 function comeback(follower) {
   if (!isTested(follower)) return "it joins again";
-  if (follower.state === "banned" && !follower.departed) return "its ban is over";
-  return follower.check ? "an admin sets its check again" : "it is a member of the cluster again";
+  if (follower.state === "banned" && !follower.departed) return "its ban expires";
+  return follower.check ? "an admin sets its health check again" : "it is a member of the cluster again";
 }
 
 function nextTurn(follower) {
   const { state, turn, next_turn, next_turn_at } = follower;
-  if (state !== "active") return `No turn until ${comeback(follower)}`;
-  if (turn !== null && (isTested(follower) || awayNow(follower))) return `It has a turn in interval ${turn}, which is open`;
-  if (turn !== null) return `Interval ${turn} waits for its answer now`;
+  if (state !== "active") return `No turns until ${comeback(follower)}`;
+  if (turn !== null && (isTested(follower) || awayNow(follower))) return `Current turn: interval ${turn}`;
+  if (turn !== null) return `Current turn: interval ${turn}, waiting for a report`;
   return `Next turn: interval ${next_turn}, at ${time(next_turn_at)}`;
 }
 
@@ -197,11 +197,11 @@ function reason(period, { kind, check }) {
   const [newest, oldest] = [period[0], period.at(-1)];
   const from = newest === oldest ? "" : `${time(oldest.closed_at)} to `;
   const lost = period.reduce((sum, turn) => sum + turn.delta, 0);
-  const silence = kind === "member" ? "it did not answer pings"
-    : `no ${check ? "right " : ""}answer came before the interval ended`;
+  const silence = kind === "member" ? "the node did not respond to pings"
+    : `no ${check ? "valid response" : "report"} arrived before the interval ended`;
   const why = newest.outcome === "missed"
     ? `missed${newest.why ? ` (${newest.why})` : `: ${silence}`}. ${change(lost)} points.`
-    : `excused: ${newest.excuse ?? "it was nobody's fault"}. Nothing earned, nothing lost.`;
+    : `excused: ${newest.excuse ?? "the follower was not at fault"}. No points earned or lost.`;
   return element("li", {},
     element("time", {}, from + time(newest.closed_at)),
     element("span", {}, `${count(period.length, "turn")} ${why}`));
@@ -213,21 +213,21 @@ function rules(follower) {
   const [earned, lost] = [reward, penalty].map((points) => Math.min(points * weight, MOST_POINTS));
   const byMajority = "weight" in follower; // under older rules the leader alone judges a member
   return [
-    `A follower has a turn every ${duration(interval_ms * turn_every / 1000)}.`,
-    check && "Each voting node tests it once in a turn, and the majority of those that could test decides. " +
-      "If too few could, or they are split, the turn is excused. It needs no program of its own.",
+    `Each follower is scored in one turn every ${duration(interval_ms * turn_every / 1000)}.`,
+    check && "Each voting node runs the health check once per turn, and the majority of the results decides. " +
+      "If there are too few results, or no majority, the turn is excused. The service needs no follower program.",
     kind === "member" && (byMajority
-      ? "The other nodes ping it in each turn. A majority decides, in which it has a voice itself if any node reaches it."
-      : "The leader pings it in each turn."),
-    (weight === 1 ? "" : `Its weight is ${number(weight)}. `) +
-      `An answer in time earns ${count(earned, "point")}; a missed turn costs ${number(lost)}.`,
-    "A missed turn is excused if the leader changed, if most nodes were away, or if more than " +
+      ? "The other nodes ping this node in each turn, and the majority decides. If any node reaches it, its own vote counts too."
+      : "The leader pings this node in each turn."),
+    (weight === 1 ? "" : `This follower has weight ${number(weight)}. `) +
+      `An answered turn earns ${count(earned, "point")}, and a missed turn costs ${number(lost)}.`,
+    "A missed turn is excused if the leader changed, if most nodes were unreachable, or if more than " +
       `${policy.excuse_above_percent}% of at least 10 turns were missed in the same interval.`,
-    `A follower excused ${count(ban_threshold, "time")} in a row because others missed the turn too counts as gone: ` +
-      "from then on its misses cost points.",
-    `${count(ban_threshold, "missed turn")} in a row bring a ban of ${duration(ban_cooldown_s)}` +
-      (isTested(follower) ? ", which ends by itself." : `; so do ${count(max_spam, "answer")} out of turn.`),
-    check && `If it sends reports too, ${count(max_spam, "report")} out of turn bring a ban.`,
-    !isTested(follower) && `Followers have to be of version ${[policy.follower_version].flat().join(" or ")}.`,
+    `A follower that is excused ${count(ban_threshold, "time")} in a row because other followers also missed is considered down. ` +
+      "Its further misses cost points.",
+    `Missing ${count(ban_threshold, "turn")} in a row results in a ban of ${duration(ban_cooldown_s)}` +
+      (isTested(follower) ? ", which expires automatically." : `. So does sending ${count(max_spam, "report")} out of turn.`),
+    check && `Sending ${count(max_spam, "report")} out of turn also results in a ban.`,
+    !isTested(follower) && `Followers must run version ${[policy.follower_version].flat().join(" or ")}.`,
   ];
 }

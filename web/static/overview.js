@@ -24,7 +24,7 @@ function draw(overview) {
   document.getElementById("top").className = health.level;
   show("place", cluster);
   show("health", health.text);
-  show("seen", `As node ${node} sees it in term ${term}, at ${time(at)}`);
+  show("seen", `Reported by node ${node} in term ${term}, at ${time(at)}`);
   drawMembers(overview);
   drawIntervals(overview);
   if (overview.fleet) drawFleet(overview.fleet);
@@ -35,15 +35,15 @@ function draw(overview) {
 /** The node does not answer, or not with an overview: say so, and who else could be asked. */
 function drawSilence(error) {
   history = null; // the node may have been started anew: ask for all of it
-  document.title = "No answer – super node";
+  document.title = "Unreachable – super node";
   document.getElementById("top").className = "unknown";
   const name = latest ? `Node ${latest.node}` : "This node";
-  show("health", error.code ? error.message : `${name} does not answer`);
+  show("health", error.code ? error.message : `${name} is unreachable`);
   if (!latest) return;
   const others = latest.members.filter((member) => member.id !== latest.node);
   const links = others.map(({ id, url }, n) => [n > 0 && " or ", element("a", { href: url }, `node ${id}`)]);
-  const age = `What you see is from ${time(latest.at)}, ${ago(latestAt)}. `;
-  show("seen", age, links.length > 0 && "Ask ", links);
+  const age = `Last updated ${time(latest.at)}, ${ago(latestAt)}. `;
+  show("seen", age, links.length > 0 && "Try ", links);
 }
 
 /** known with the samples of news that it lacks; only news if there is a gap or the node was started anew. */
@@ -62,15 +62,15 @@ function drawMembers({ members, node }) {
   const columns = {
     "Member": ({ id, url }) =>
       element("a", { href: url, "aria-current": id === node && "page" }, `Node ${id}`),
-    "State": state,
-    "Behind": ({ behind, role }) =>
+    "Role": state,
+    "Log lag": ({ behind, role }) =>
       element("span", { class: behind > FAR_BEHIND && "bad" }, role === "leader" ? "–" : number(behind)),
     "Round trip": (member) => number(member.round_trip_ms, " ms"),
     "Fsync, p99": (member) => number(member.fsync_p99_ms, " ms"),
     "Commands": (member) => number(member.commands_s, " /s"),
     "Disk free": (member) => bytes(member.disk_free_bytes),
     "Version": (member) => member.version ?? number(null),
-    "Certificate": ({ certificate_days: days, version }) =>
+    "Certificate expiry": ({ certificate_days: days, version }) =>
       days !== null ? count(days, "day") : version ? "none" : number(null),
   };
   const names = Object.keys(columns);
@@ -84,8 +84,8 @@ function drawMembers({ members, node }) {
 }
 
 function state({ role, heard_s }) {
-  if (role === "silent" && heard_s !== null) return `silent for ${duration(Math.round(heard_s))}`;
-  return { leader: "leads", follower: "follows", learner: "learns" }[role] ?? role;
+  if (role === "silent" && heard_s !== null) return `unreachable for ${duration(Math.round(heard_s))}`;
+  return { follower: "Raft follower", silent: "unreachable" }[role] ?? role;
 }
 
 function drawIntervals({ interval, intervals, ledger_age_s: age }) {
@@ -99,8 +99,8 @@ function drawIntervals({ interval, intervals, ledger_age_s: age }) {
 function progress({ expected, answered, tested = 0, away = 0 }) {
   const reporting = Math.max(answered, expected - tested - away);
   return [
-    (reporting > 0 || !expected) && `${number(answered)} of ${number(reporting)} have answered`,
-    tested > 0 && `${number(tested)} being tested`,
+    (reporting > 0 || !expected) && `${number(answered)} of ${number(reporting)} have reported`,
+    tested > 0 && `${number(tested)} being checked`,
     away > 0 && `${number(away)} in maintenance`,
   ].filter(Boolean).join(", ");
 }
@@ -122,7 +122,7 @@ function none(text) {
 }
 
 function drawHour(node) {
-  show("hour", `measured by node ${node}`);
+  show("hour", `Measured by node ${node}`);
   show("charts",
     hourChart("Commands", " /s", history.commands_s),
     hourChart("Latency, p99", " ms", history.latency_p99_ms),
@@ -133,9 +133,9 @@ function drawTroubles({ troubles, database }) {
   const newest = [...troubles].sort((one, other) => other.at - one.at).slice(0, TROUBLES);
   const lines = newest.map(({ at, what }) =>
     element("li", {}, element("time", {}, time(at)), element("span", {}, what)));
-  show("troubles", lines.length ? lines : none("None since this node was started."));
+  show("troubles", lines.length ? lines : none("None since this node started."));
   const rows = database.waiting_rows;
-  show("database", rows ? `${count(rows, "row")} to be written to MongoDB` : "MongoDB has everything");
+  show("database", rows ? `${count(rows, "row")} queued for MongoDB` : "MongoDB is up to date");
 }
 
 // --- finding a follower --------------------------------------------------------------------------------
@@ -146,18 +146,18 @@ const MATCHES = 12;
 document.getElementById("search").addEventListener("submit", async (event) => {
   event.preventDefault();
   const text = document.getElementById("name").value.trim();
-  show("found", "Looking …");
+  show("found", "Searching …");
   try {
     const { found, all } = await find(text);
     const matches = found.slice(0, MATCHES).map(({ id, state, balance }) =>
       listed(id, state === "active" ? number(balance) : state));
     show("found",
       element("ul", {}, matches),
-      found.length === 0 && `There is no “${text}”. `,
-      found.length > MATCHES ? "There are more: type more of the name."
-        : !all && `Only the first ${number(PAGES * 1000)} followers were looked at.`);
+      found.length === 0 && `No follower matches “${text}”. `,
+      found.length > MATCHES ? "More followers match. Type more of the name."
+        : !all && `Only the first ${number(PAGES * 1000)} followers were searched.`);
   } catch (error) {
-    show("found", error.code ? error.message : "The node does not answer.");
+    show("found", error.code ? error.message : "The node is unreachable.");
   }
 });
 

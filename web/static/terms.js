@@ -15,7 +15,7 @@ export function awayNow({ away = [] }) {
 export function drawTests(follower) {
   const { kind, check, policy, history, last_miss: miss, response_times: points = [] } = follower;
   document.getElementById("tests").hidden = !check && !points.length;
-  show("check", check ? checked(check) : kind === "member" ? "The other nodes ping it." : "It has no check now.");
+  show("check", check ? checked(check) : kind === "member" ? "The other nodes ping this node." : "This follower no longer has a health check.");
   const missedSince = history.some(({ interval, outcome }) => outcome === "missed" && interval > miss?.interval);
   show("last-miss", miss && !missedSince && `Last miss: interval ${miss.interval}, ${time(miss.at)} (${miss.why}).`);
   const away = [...follower.was_away ?? [], ...follower.away ?? []].filter(({ from }) => from < Date.now());
@@ -25,13 +25,13 @@ export function drawTests(follower) {
 
 function checked({ url, status, text, within_ms, certificate_days }) {
   const wanted = [
-    /^tcp/i.test(url) ? "take a connection" : `answer with ${status ? `status ${status}` : "a status from 200 to 299"}`,
+    /^tcp/i.test(url) ? "accept a connection" : `respond with ${status ? `status ${status}` : "a status from 200 to 299"}`,
     text && ` and the text “${text}”`,
     within_ms && ` within ${number(within_ms, " ms")}`,
     ".",
-    certificate_days && ` Its certificate has to be valid for ${count(certificate_days, "more day")}.`,
+    certificate_days && ` Its certificate must be valid for at least ${count(certificate_days, "more day")}.`,
   ];
-  return [element("code", {}, url), " has to ", wanted];
+  return [element("code", {}, url), " must ", wanted];
 }
 
 /** A row for each of these turns that the nodes have tested, and a column for each node. */
@@ -44,7 +44,7 @@ export function drawFindings(turns) {
     nodes.map((node) => element("td", { "data-label": `Node ${node}` }, finding(seen.find((each) => each.node === node)))));
   const heads = ["Turn", ...nodes.map((node) => `Node ${node}`)].map((name) => element("th", { scope: "col" }, name));
   show("findings", tested.length > 0 && [
-    element("h3", {}, "What each node saw"),
+    element("h3", {}, "Results by node"),
     element("table", {}, element("thead", {}, element("tr", {}, heads)), element("tbody", {}, tested.map(row))),
   ]);
 }
@@ -61,14 +61,14 @@ function finding(seen) {
 
 export function drawMaintenance({ away = [], was_away: over = [], away_left_s: left, away_rules: rules }) {
   const lines = [...over, ...away].map(({ from, until, reason }) => {
-    const state = until <= Date.now() ? "Was away" : from <= Date.now() ? "Is away" : "Will be away";
+    const state = until <= Date.now() ? "Completed, lasted" : from <= Date.now() ? "In progress" : "Scheduled";
     return element("li", {}, element("time", {}, time(from)), element("span", {}, `${state} until ${time(until)}: ${reason}`));
   });
   document.getElementById("maintenance").hidden = !lines.length && !rules?.away_budget_s;
-  show("away", lines.length ? lines : element("li", { class: "none" }, "None is announced."));
+  show("away", lines.length ? lines : element("li", { class: "none" }, "No maintenance is scheduled."));
   show("budget", rules && [
-    `Left this ${rules.away_budget_per} (UTC): ${length(left)} of ${length(rules.away_budget_s)}. `,
-    "Turns in a maintenance earn and cost nothing. Announce it with FOLLOWER AWAY",
-    rules.away_notice_s ? `, at least ${length(rules.away_notice_s)} ahead.` : ".",
+    `Maintenance time remaining this ${rules.away_budget_per} (UTC): ${length(left)} of ${length(rules.away_budget_s)}. `,
+    "Turns during maintenance neither earn nor cost points. Schedule maintenance with FOLLOWER AWAY",
+    rules.away_notice_s ? `, at least ${length(rules.away_notice_s)} in advance.` : ".",
   ]);
 }

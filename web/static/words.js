@@ -39,7 +39,7 @@ export function duration(seconds) {
 /** 8 hours, 1 hour 30 minutes, 45 seconds: not rounded. */
 export function length(seconds) {
   const parts = { hour: Math.floor(seconds / 3600), minute: Math.floor(seconds / 60) % 60, second: seconds % 60 };
-  return Object.entries(parts).filter(([, n]) => n).map(([unit, n]) => count(n, unit)).join(" ") || "nothing";
+  return Object.entries(parts).filter(([, n]) => n).map(([unit, n]) => count(n, unit)).join(" ") || "0 seconds";
 }
 
 /** 1.5 GB */

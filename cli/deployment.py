@@ -1,4 +1,4 @@
-"""A node as a service, as deploy/install.sh makes it: what to type, and whose its files are."""
+"""Facts about a deployment: machine directories, the systemd unit, file ownership and MongoDB's location."""
 
 from __future__ import annotations
 

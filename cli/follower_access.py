@@ -1,7 +1,7 @@
-"""`super-node follower-access NAME …`: makes a user for each follower, and the text that its owner needs.
+"""`super-node follower-access NAME …`: creates a user for each follower, and the access file for its owner.
 
-The secret is made here, and only its hash is sent. A follower that has a user already is left as it is,
-unless --new-secret says otherwise.
+The password is generated here, and only its hash is sent. A follower that already has a user is left
+unchanged, unless --new-secret is given.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What commands print: JSON for programs, text for people, a progress bar, one line for a failure."""
+"""Output that the commands share: JSON, tables, a progress bar, and error messages."""
 
 from __future__ import annotations
 

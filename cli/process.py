@@ -41,7 +41,7 @@ def _time(record: logging.LogRecord) -> str:
 
 
 class TextFormatter(logging.Formatter):
-    """`time LEVEL node thread: message`; a traceback follows on lines of its own."""
+    """Formats a record as `time LEVEL node thread: message`, followed by any traceback."""
 
     def __init__(self, name: str) -> None:
         super().__init__()
@@ -59,7 +59,7 @@ class TextFormatter(logging.Formatter):
 
 
 class JsonFormatter(logging.Formatter):
-    """{"time", "level", "node", "thread", "message"} and, with a traceback, "exception"."""
+    """Formats a record as JSON with the fields time, level, node, thread, message and, if any, exception."""
 
     def __init__(self, name: str) -> None:
         super().__init__()
@@ -79,11 +79,10 @@ class JsonFormatter(logging.Formatter):
 
 
 class StopSignal:
-    """SIGTERM and SIGINT (and `also`) as an event: `requested` tells whether one came.
+    """Records SIGTERM, SIGINT and the signals in `also`: `requested` is true once one has arrived.
 
-    Build it in the main thread. A signal in `also` stays ignored where it is ignored, as nohup does SIGHUP.
-
-    The handler only sets a flag. A threading.Event has a lock, which the interrupted code may hold.
+    Create it in the main thread. A signal in `also` that is ignored, as SIGHUP is under nohup, stays ignored.
+    The handler only sets a flag: a threading.Event has a lock, which the interrupted code might hold.
     """
 
     def __init__(self, also: Sequence[signal.Signals] = ()) -> None:
@@ -104,7 +103,7 @@ class StopSignal:
 
 
 class NodeSignals(StopSignal):
-    """StopSignal that also notes SIGHUP, which ends no node."""
+    """A StopSignal that also records SIGHUP, which makes a node reload instead of exit."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -1,14 +1,14 @@
-"""`super-node replace --id N`: brings back a node whose data is damaged, lost or set back.
+"""`super-node replace --id N`: rebuilds a node whose data is damaged, lost or restored to an older state.
 
-It runs on the node's machine and has the other members give the node everything again:
+It runs on the node's machine, and lets the node receive all data from the other members:
 
-1. check that the node is stopped, and that the others have a leader without it
-2. RAFT REMOVE: the others forget the node, and with it every promise that its old data may have lost
-3. rename the old data directory; nothing is deleted
-4. make a new one. Its founding members are the others: the node joins their cluster, and never founds one
-5. RAFT ADD … AUTO: the node gets the log, and votes once it has caught up
+1. Check that the node is stopped, and that the other members have a leader without it.
+2. RAFT REMOVE: the cluster no longer relies on any vote or acknowledgement that the node may have lost.
+3. Rename the old data directory. Nothing is deleted.
+4. Create a new directory whose founding members are the other nodes, so the node can only join their cluster.
+5. RAFT ADD … AUTO: the node receives the log, and votes once it has caught up.
 
-Each step may be done twice: cut short anywhere, the command is simply run again.
+Every step is idempotent, so an interrupted run can be repeated.
 """
 
 from __future__ import annotations
@@ -42,12 +42,11 @@ RETRY_S = 30.0  # for one change of the members, whatever happens to the leader 
 
 
 class ReplaceError(Exception):
-    """The node cannot be replaced now; the text says why. What was done before counts: run it again."""
+    """The node cannot be replaced now. Completed steps remain, and the command can be run again."""
 
 
 class Replaced(msgspec.Struct, frozen=True):
-    """The node's new place. old_data: where its old directory is now, None if there was none; start: what to
-    type next."""
+    """The result. `old_data` is the renamed directory, if any; `start` is the node's start command."""
 
     id: int
     cluster: str

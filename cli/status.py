@@ -1,4 +1,4 @@
-"""`super-node status`: what every node says of itself, as a table for people or JSON for programs."""
+"""`super-node status`: shows the state of every node and the cluster's problems, as a table or as JSON."""
 
 from __future__ import annotations
 

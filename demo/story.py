@@ -59,12 +59,12 @@ class Story:
     def _payment(self) -> None:
         try:
             with connect(self._settings, RETRY_S) as cluster:
-                told = pay_out(cluster, self._payout)
+                result = pay_out(cluster, self._payout)
         except ClusterError as error:
             self._say(f"payout {self._payout}: {error}")
             return
-        points = sum(points for _, points in told.claims)
-        self._say(f"payout {self._payout}: {points} points to {len(told.claims)} followers")
-        self._say(told.note)
+        points = sum(points for _, points in result.claims)
+        self._say(f"payout {self._payout}: {points} points to {len(result.claims)} followers")
+        self._say(result.note)
         if self._payment in self._scenes:
             self._say("it is run again soon, and will take nothing more: the list stays the same")

@@ -1,8 +1,8 @@
-"""The one text that a follower's owner needs: `follower-access` writes it, `follower FILE` reads it.
+"""The access file for a follower's owner: `follower-access` writes it, and `follower FILE` reads it.
 
-Lines of `key: value`, comments behind #, and at the end the cluster's CA as PEM. OpenSSL skips all that
-stands before a certificate, so the same file is the CA's file for curl and redis-py. Nothing is indented and
-each node has a line of its own, so that it can be pasted into a mail.
+It has lines of `key: value`, comments after #, and finally the cluster's CA as PEM. OpenSSL skips everything
+before a certificate, so curl and redis-py can use the same file as their CA file. Nothing is indented and
+each node has its own line, so that the text survives being pasted into an email.
 """
 
 from __future__ import annotations
@@ -29,8 +29,10 @@ _MOST_BYTES = 1 << 20
 
 
 class Access(msgspec.Struct, frozen=True):
-    """connect: HOST:PORT of each node. fingerprint: SHA-256 of the certificate that the page shows. ca: PEM.
-    Both are empty without TLS."""
+    """The content of an access file. `connect` has the HOST:PORT of each node.
+
+    `fingerprint` is the SHA-256 of the page's certificate, and `ca` is PEM. Both are empty without TLS.
+    """
 
     cluster: str
     follower: str

@@ -1,13 +1,13 @@
-"""`super-node follower`: the reference follower. The demo runs a dozen of them with the same code.
+"""The follower's side of the protocol. `super-node follower` runs one follower, and the demo runs many.
 
-What a follower does, through any node of the cluster:
+A follower talks to any node of the cluster:
 
-1. It sends JOIN. The answer, OK 17 54000, is its next turn: interval 17, which opens in 54,000 ms.
-2. It sleeps until then and answers the interval with REPORT, whose answer is the next turn again.
-3. When it is banned, it sends JOIN again after the ban; when an answer is another than expected, at once.
-4. When its node is lost, silent or without a leader, it sends the same again through the next one: JOIN and
-   REPORT may be repeated, and count once.
-5. When its machine has slept, it sends JOIN at once: its turn may be open now, or over.
+1. It sends JOIN. The reply, such as OK 17 54000, is its next turn: interval 17, which opens in 54,000 ms.
+2. It sleeps until then and sends REPORT. The reply is again its next turn.
+3. If it is banned, it sends JOIN when the ban expires. After any unexpected reply, it sends JOIN immediately.
+4. If its node is unreachable or has no leader, it resends the command to the next node. JOIN and REPORT are
+   idempotent.
+5. If its machine was suspended, it sends JOIN immediately, because its turn may be open or over.
 """
 
 from __future__ import annotations
@@ -40,11 +40,11 @@ _NEXT_TURN = re.compile(r"OK ([0-9]{1,18}) ([0-9]{1,12})")
 
 
 class NodeUnfitError(Exception):
-    """This node cannot be used at the moment; the text says why."""
+    """The node cannot serve followers at the moment. The message says why."""
 
 
 class Follower:
-    """One follower: what it sends, and what it learns from the answers. Belongs to its pool's thread."""
+    """The state of one follower: its next turn and its next command. Only its pool's thread uses it."""
 
     def __init__(self, name: str, version: str = "1.0", address: str = "") -> None:
         self.name = name

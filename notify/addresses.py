@@ -1,11 +1,11 @@
-"""The file of `super-node notify`: which follower belongs to which address, as a spreadsheet saves it.
+"""Reads the address file, a CSV file that maps followers to notification addresses.
 
     follower,address,daily
     (operator),ops@example.org,
     (mail server),mailtos://user:secret@example.org,
     gateway-*,jsons://example.net/hook,yes
 
-No error repeats a cell: any may be an address in the wrong place, with its secret.
+Error messages never quote a cell, because any cell might hold a misplaced address with a password.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _DAILY = {
 
 
 class Row(NamedTuple):
-    """followers: a name, a pattern with * and ?, OPERATOR or MAIL_SERVER."""
+    """A row of the file. `followers` is a name, a pattern with * and ?, OPERATOR or MAIL_SERVER."""
 
     line: int
     followers: str
@@ -41,7 +41,7 @@ class Row(NamedTuple):
 
 
 class Addresses:
-    """What the file says. operators: addresses. rows: those of owners. skipped: lines without an address."""
+    """The file's content: the `operators`' addresses, the owners' `rows`, and `skipped` line numbers."""
 
     def __init__(self, rows: Sequence[Row] = ()) -> None:
         self.skipped = [row.line for row in rows if not row.address]

@@ -1,6 +1,6 @@
-"""Sends one message to one address, through apprise. Any thread.
+"""Sends one message to one address through apprise. Thread-safe.
 
-Nothing here shows an address, or what apprise says of one: both can hold secrets.
+Errors never include the address or apprise's own messages, because both can contain passwords.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ logging.getLogger("apprise").propagate = False
 
 
 class AddressError(Exception):
-    """An address cannot be used, or took no message; the text says why."""
+    """An address is invalid, or delivery to it failed. The message says why."""
 
 
 class Message(NamedTuple):
-    """Plain text. alarming: chats show it in another colour."""
+    """A plain-text message. Chat services show an `alarming` message in another colour."""
 
     title: str
     body: str

@@ -1,10 +1,10 @@
-"""What `super-node notify` remembers in the cluster, and the lease by which one run at a time may send.
+"""Stores delivery progress in the ledger as marks, under a lease that lets only one daemon send at a time.
 
     mark           value
-    place          each notice up to this one is sent, but to the addresses that have a mark `waits`
-    waits KEY      the notices after this one are not sent to that address yet
-    troubles KEY   JSON: the troubles that this operator was told of, and not of their end
-    daily KEY      JSON: when the last summary was made, and the sums of the followers in it
+    place          every notice up to this serial is delivered, except to addresses with a `waits` mark
+    waits KEY      the notices after this serial are not yet delivered to that address
+    troubles KEY   JSON: the names of the alerts sent to that operator and not yet reported as resolved
+    daily KEY      JSON: the time of the last summary, and the totals of the followers in it
 
 KEY is a hash of the address.
 """
@@ -29,7 +29,7 @@ _Answer = TypeVar("_Answer")
 
 
 class LeaseLost(Exception):
-    """Another run sends."""
+    """Another daemon holds the lease."""
 
 
 def key_of(address: str) -> str:
@@ -38,9 +38,11 @@ def key_of(address: str) -> str:
 
 
 class Marks:
-    """ask: ClusterClient.ask. clock: monotonic seconds. stands_by: at the last try another run had the lease.
+    """A local copy of the marks, and the lease. `stands_by` is true while another daemon holds the lease.
 
-    Whatever asks the cluster renews the lease first, and raises ClusterError or LeaseLost."""
+    `ask` is ClusterClient.ask, and `clock` returns monotonic seconds. Every method that contacts the cluster
+    renews the lease first, and raises ClusterError or LeaseLost.
+    """
 
     def __init__(self, ask: Callable[..., Any], clock: Callable[[], float]) -> None:
         self._ask, self._clock = ask, clock

@@ -1,4 +1,4 @@
-"""What the messages of `super-node notify` say."""
+"""Builds the title and body of each notification."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Chooses the messages for each address, and when to send them. One thread calls `step`; a pool sends.
+"""Decides which message goes to which address, and when. One thread calls `step`; a thread pool sends.
 
-Each address has a queue of its own, and at most one message on its way. What waits can be read from the
-cluster again at any time: notify/marks.py. A message is noted there after it was sent.
+Each address has its own queue, and at most one message in flight. The queues can be rebuilt from the ledger
+at any time (notify/marks.py). Delivery is at-least-once: a message is recorded only after it has been sent.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class _Summary(msgspec.Struct, array_like=True):
 
 @dataclass
 class _Queue:
-    """What waits for one address. whose: for the log. day: its followers, while a summary is due."""
+    """The pending items of one address. `whose` is for the log; `day` lists followers if a summary is due."""
 
     whose: str
     ready_at: float
@@ -63,7 +63,7 @@ class _Failure(NamedTuple):
 
 
 class _Sending(NamedTuple):
-    """done: notes that the message has arrived."""
+    """A message in flight. `done` records its delivery."""
 
     whose: str
     title: str

@@ -1,7 +1,7 @@
-"""A client's view of one node: commands in pipelines, published messages, errors as `CODE text`.
+"""A connection to one node, with pipelined commands, subscriptions, and errors as `CODE text`.
 
-A thin layer over redis-py: no retries of its own, every wait bounded. A Link belongs to one thread.
-How it connects and logs in stands in `security` of config.yaml. Errors name the key to change.
+It is a thin layer over redis-py that never retries, and puts a timeout on every wait. TLS and the login come
+from `security` in config.yaml, and error messages name the key to change. A Link belongs to one thread.
 """
 
 from __future__ import annotations
@@ -58,10 +58,10 @@ class LinkLost(Exception):
 
 
 class Link:
-    """A connection for commands and, after `subscribe`, one for messages. timeout_s bounds each wait.
+    """A connection for commands and, after `subscribe`, a second connection for messages.
 
-    security: whether to speak TLS, and whom to log in. text=False: strings in answers come as bytes, for data
-    that is no text. Raises ConfigError if a file that security names cannot be read.
+    `timeout_s` limits each wait. With text=False, strings in replies are returned as bytes. Raises
+    ConfigError if a file that `security` names cannot be read.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""Finds out why a client's TLS with a node has failed, and says it with the cure."""
+"""Diagnoses a failed TLS connection to a node, and suggests the fix."""
 
 from __future__ import annotations
 

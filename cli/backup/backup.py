@@ -1,8 +1,9 @@
-"""`super-node backup FILE`: one consistent, checksummed snapshot of a live cluster in one file.
+"""`super-node backup FILE`: writes a consistent, checksummed snapshot of a running cluster to one file.
 
-What was acknowledged before the command began is in it: a linearizable read through the node comes first, and
-the snapshot must be of an entry at or behind it. The file is one of raft/storage/snapshot_format.py, byte for
-byte what the node has on disk. It appears under its name only once every checksum has been read back.
+The backup contains every write that was acknowledged before the command started: the command first does a
+linearizable read on the node, and accepts only a snapshot at or after that entry. The file is a byte-for-byte
+copy of the node's snapshot (raft/storage/snapshot_format.py). It gets its final name only after every
+checksum has been verified.
 """
 
 from __future__ import annotations
@@ -51,11 +52,11 @@ TAKES = 3
 
 
 class BackupError(Exception):
-    """The backup failed; the text names the node or the file. Nothing is left behind."""
+    """The backup failed and left no file behind. The message names the node or the file."""
 
 
 class NotOpenError(Exception):
-    """The node does not know the backup (any more)."""
+    """The snapshot is not open on the node, which has restarted or closed it after a timeout."""
 
 
 class Backup(msgspec.Struct, frozen=True):

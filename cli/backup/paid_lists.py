@@ -1,8 +1,8 @@
-"""Reads what `payout NAME` has printed with --csv, --json or --xlsx, also after somebody saved it in a
-spreadsheet: with other separators, empty rows, a title above or a sum below.
+"""Reads the list that `payout NAME` wrote with --csv, --json or --xlsx.
 
-In a CSV file a spreadsheet changes names: 0042 to 42, 1e5 to 1E+05. A name there that may have been another
-one is refused, unless a ' stands before it. In the other two kinds of file names stay as they are.
+The list may since have been saved from a spreadsheet, with other separators, empty rows, a title or a total.
+Spreadsheets alter names in CSV files: 0042 becomes 42, and 1e5 becomes 1E+05. A name that may have been
+altered is rejected, unless it is prefixed with '. Names in JSON and xlsx files are not altered.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _THOUSANDS = re.compile(r"\d{1,3}(?:([ ,.'’])\d{3})(?:\1\d{3})*")
 
 
 class PaidListError(Exception):
-    """The file cannot be used; the text names it, the line and the cure."""
+    """The list cannot be used. The message names the file, the line and the fix."""
 
 
 class PaidList(NamedTuple):

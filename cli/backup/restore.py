@@ -1,12 +1,12 @@
-"""`super-node restore FILE`: the data directories of a new cluster from one snapshot file.
+"""`super-node restore FILE`: creates the data directories of a new cluster from one snapshot file.
 
-Every node of config.yaml gets a directory whose snapshot is that of FILE: a backup, or a node's own
-snapshot-….snap. The cluster is a new one though it may bear the old name: a new random cluster id and new
-identities, known to the configuration from the start, so that members of the old cluster are refused and the
-restored nodes may vote at once.
+FILE is a backup, or a node's own snapshot-….snap. Every node in config.yaml gets a directory with that
+snapshot. The cluster is new even if it keeps the old name: it has a new random cluster id and new node
+identities. Its configuration lists these identities from the start, so members of the old cluster are
+rejected and the restored nodes can vote immediately.
 
-All directories are built under <data_dir>/.restore-…, made durable, read back as a start would, and only then
-renamed: what stands under node-<id> is whole, whenever this command is cut short.
+The directories are built under <data_dir>/.restore-…, synced, read back as at startup, and only then renamed.
+So node-<id> is always complete, even if the command is interrupted.
 """
 
 from __future__ import annotations
@@ -24,7 +24,13 @@ from pathlib import Path
 import msgspec
 from rich.markup import escape
 
-from cli.backup.roll_forward import CameLater, LaterError, bring_up_to_date, later_lines, to_warning
+from cli.backup.roll_forward import (
+    RecoveredChanges,
+    RollForwardError,
+    describe_changes,
+    roll_forward,
+    to_warning,
+)
 from cli.backup.verify import LoadedFile, load_file, verify
 from cli.options import add_config, add_json, command_line
 from cli.output import (
@@ -69,11 +75,11 @@ class RestoredNode(msgspec.Struct, frozen=True):
 
 
 class Restored(msgspec.Struct, frozen=True):
-    """A new cluster, ready to be started: the state of `backup_of` after entry `index`, at `backup_at`.
+    """A new cluster that is ready to start, with the state of `backup_of` at entry `index` and `backup_at`.
 
-    later: what came after that and is in the state as well; None: nothing was taken over.
-    leftovers: what earlier calls that were cut short have left; to be removed by hand.
-    users: how many users of the cluster the backup has. addresses: likewise, of FOLLOWER NOTIFY.
+    later: the changes recovered from after the backup, or None if recovery was skipped.
+    leftovers: directories of earlier, interrupted restores, which the operator should remove.
+    users, addresses: how many cluster users and FOLLOWER NOTIFY addresses the backup contains.
     """
 
     file: str
@@ -87,7 +93,7 @@ class Restored(msgspec.Struct, frozen=True):
     nodes: tuple[RestoredNode, ...]
     leftovers: tuple[str, ...]
     backup_at: datetime
-    later: CameLater | None
+    later: RecoveredChanges | None
     users: int = 0
     addresses: int = 0
 
@@ -106,8 +112,8 @@ def restore(
     loaded = _load(file, stage, advance)
     header, machine, backup_at = loaded.header, loaded.machine, to_date(loaded.machine.at_ms)
     try:
-        later = None if paid is None else bring_up_to_date(loaded, settings, paid, stage, advance)
-    except LaterError as error:
+        later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance)
+    except RollForwardError as error:
         raise RestoreError(f"{error}. Nothing was restored") from error
     backup_of, machine.cluster_name = machine.cluster_name, settings.cluster.name
     configuration = new_configuration(settings, later.predecessor if later else "")
@@ -326,7 +332,7 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
         f"cluster id {restored.cluster_id}",
         *(f"node {node.id}: {escape(node.directory)}" for node in restored.nodes),
         "",
-        *(escape(line) for line in later_lines(restored.later)),
+        *(escape(line) for line in describe_changes(restored.later)),
         "",
         "Next:",
         "1. Stop what still runs of the old cluster: its nodes are refused by the new ones, but would go on "

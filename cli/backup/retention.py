@@ -1,4 +1,4 @@
-"""The files of `backup --dir DIR --keep N`: what they are called, and which of them go."""
+"""Names the files of `backup --dir DIR`, and deletes old backups for `--keep N`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""For `restore`: brings a backup's state up to date, with what MongoDB and the lists of payouts know."""
+"""Rolls a backup's state forward for `restore`, with later changes from MongoDB and from payout lists."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ RULES = 3  # the first ones whose state has all that is taken over, but for term
 RULES_OF_TERMS = 8
 
 
-class LaterError(Exception):
-    """The state cannot be brought up to date; the text says why, and the cure."""
+class RollForwardError(Exception):
+    """The state cannot be rolled forward. The message gives the cause and the fix."""
 
 
-class LaterPayout(msgspec.Struct, frozen=True):
+class RecoveredPayout(msgspec.Struct, frozen=True):
     """What a payout has claimed since the backup."""
 
     payout: str
@@ -39,19 +39,20 @@ class LaterPayout(msgspec.Struct, frozen=True):
     complete: bool
 
 
-class CameLater(msgspec.Struct, frozen=True):
-    """What came after the backup, as far as it is known. claims and adjustments are the followers' own.
+class RecoveredChanges(msgspec.Struct, frozen=True):
+    """A summary of the changes recovered from after the backup. `claims` does not include payouts.
 
-    database: "continued": the cluster goes on in MongoDB's old one; "empty"; "other": it needs another one.
-    warning: why payouts and claims may be missing; None: they are not.
-    predecessor: the id of the cluster in whose database it goes on; "": none, or not known.
+    database: "continued" if the new cluster keeps using the old database, "empty" if that database is empty,
+        or "other" if the new cluster needs another database.
+    warning: why payouts and claims may be missing, or None.
+    predecessor: the id of the cluster whose database is continued, or "" if there is none or it is unknown.
     """
 
     database: str
     warning: str | None = None
     predecessor: str = ""
     known_until: datetime | None = None  # by MongoDB
-    payouts: tuple[LaterPayout, ...] = ()
+    payouts: tuple[RecoveredPayout, ...] = ()
     claims: int = 0
     claimed: int = 0
     adjustments: int = 0
@@ -61,10 +62,10 @@ class CameLater(msgspec.Struct, frozen=True):
     terms: int = 0  # followers whose check, weight or maintenance has changed
 
 
-def bring_up_to_date(
+def roll_forward(
     loaded: LoadedFile, settings: Settings, paid: Sequence[str], stage: Stage, advance: Advance
-) -> CameLater:
-    """Changes the loaded state. paid: the lists of payouts, each FILE or NAME=FILE. Raises LaterError."""
+) -> RecoveredChanges:
+    """Update the loaded state. `paid` has payout lists, as FILE or NAME=FILE. Raises RollForwardError."""
     machine, ledger = loaded.machine, loaded.machine.ledger
     before = _totals(ledger)
     later, database, warning = _ask_mongodb(loaded, settings, stage, advance)
@@ -82,19 +83,21 @@ def bring_up_to_date(
             claims += add_from_list(ledger, context, listed.payout, listed.claims)
         ledger.check()
     except PaidListError as problem:
-        raise LaterError(str(problem)) from problem
+        raise RollForwardError(str(problem)) from problem
     except RefusedError as problem:
-        raise LaterError(f"{str(problem.error).removeprefix('ERR ')}: is it the right list?") from problem
+        raise RollForwardError(
+            f"{str(problem.error).removeprefix('ERR ')}: is it the right list?"
+        ) from problem
     except InvariantError as problem:
         cure = "set a new database.name, and restore with --paid for each payout since"
-        raise LaterError(f"MongoDB's documents contradict themselves: {problem}; {cure}") from problem
+        raise RollForwardError(f"MongoDB's documents contradict themselves: {problem}; {cure}") from problem
     if later is not None or paid:
         machine.applied_index, machine.rules = index, context.rules
     accepted = [each for each in claims if each.accepted]
     own = [each.amount for each in accepted if not isinstance(each, PayoutClaim)]
     adjustments = [each.amount for each in later.adjustments] if later else []
     after = _totals(ledger)
-    return CameLater(
+    return RecoveredChanges(
         database=database,
         warning=warning,
         predecessor=later.cluster_id if later and database == "continued" else "",
@@ -131,13 +134,13 @@ def _ask_mongodb(
     try:
         cluster_id = decode_configuration(loaded.header.configuration).cluster_id
     except ConfigurationFormatError as problem:
-        raise LaterError(f"the backup's configuration cannot be read: {problem}") from problem
+        raise RollForwardError(f"the backup's configuration cannot be read: {problem}") from problem
     backup = Backup(machine.ledger, machine.applied_index, machine.at_ms, machine.cluster_name, cluster_id)
     stage("reading from MongoDB what came later", len(machine.ledger.followers.in_order))
     try:
         later = read_later(settings.database, backup, advance, pause)
     except InUseError as problem:
-        raise LaterError(f"{problem}, or restore with --backup-only") from problem
+        raise RollForwardError(f"{problem}, or restore with --backup-only") from problem
     except (AwayError, OtherLedgerError) as problem:
         return None, "other", str(problem)
     except NothingLaterError as problem:
@@ -147,13 +150,13 @@ def _ask_mongodb(
     return later, database, "MongoDB has nothing from after the backup" if nothing else None
 
 
-def _payouts(ledger: Ledger, claims: Sequence[Claim]) -> tuple[LaterPayout, ...]:
+def _payouts(ledger: Ledger, claims: Sequence[Claim]) -> tuple[RecoveredPayout, ...]:
     sums: dict[str, list[int]] = {}
     for each in claims:
         if isinstance(each, PayoutClaim):
             sums.setdefault(each.payout, []).append(each.amount)
     return tuple(
-        LaterPayout(name, sum(n > 0 for n in some), sum(some), _is_complete(ledger.payouts[name]))
+        RecoveredPayout(name, sum(n > 0 for n in some), sum(some), _is_complete(ledger.payouts[name]))
         for name, some in sorted(sums.items())
     )
 
@@ -165,7 +168,7 @@ def _is_complete(payout: Payout) -> bool:
 # --- for people
 
 
-def to_warning(later: CameLater) -> str:
+def to_warning(later: RecoveredChanges) -> str:
     """What may go wrong, and what to do about it."""
     return (
         f"{later.warning}. Payouts and claims since the backup that are not named here are unknown and would "
@@ -175,7 +178,7 @@ def to_warning(later: CameLater) -> str:
     )
 
 
-def later_lines(later: CameLater | None) -> list[str]:
+def describe_changes(later: RecoveredChanges | None) -> list[str]:
     """What came after the backup."""
     if later is None:
         return [

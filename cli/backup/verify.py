@@ -1,10 +1,9 @@
-"""`super-node verify DATA_DIR`: is everything that a stopped node has on disk sound? Changes nothing.
+"""`super-node verify DATA_DIR`: checks the integrity of a stopped node's data, without changing it.
 
-A file instead of a directory is taken for a backup (or a snapshot of a node's) and checked by itself.
+If DATA_DIR is a file, it is checked as a backup or snapshot.
 
-Every file is looked at by itself, so that all damage is told and not only the first; of a snapshot the state
-is loaded. The verdict is also that of a real start: the node's own code opens the directory, over a disk that
-only reads.
+Each file is checked separately, so that all damage is reported, and each snapshot's state is loaded. The
+verdict matches that of a real start: the node's own code opens the directory, through a read-only disk.
 """
 
 from __future__ import annotations
@@ -45,7 +44,7 @@ LARGE = 1 << 20  # bytes of a snapshot
 
 
 class FileReport(msgspec.Struct, frozen=True):
-    """One file. what: identity, hard state, log or snapshot; content: for people; problem: None if sound."""
+    """The result for one file. `what` is its kind, `content` describes it, `problem` is None if intact."""
 
     file: str
     what: str
@@ -55,8 +54,11 @@ class FileReport(msgspec.Struct, frozen=True):
 
 
 class DirectoryReport(msgspec.Struct, frozen=True):
-    """A whole data directory. sound: a node would start from it; problem: why it would not; notes: what it
-    would put right when it starts."""
+    """The result for a data directory.
+
+    `sound` is true if a node would start from it; otherwise `problem` says why not. `notes` lists what a node
+    would repair at startup.
+    """
 
     directory: str
     sound: bool
@@ -68,7 +70,7 @@ class DirectoryReport(msgspec.Struct, frozen=True):
 
 
 class LoadedFile(NamedTuple):
-    """A snapshot file, all of it verified. of_prerelease: 74e8c6b wrote it."""
+    """A fully verified snapshot file. `of_prerelease` is true if a version before 0.1.0 wrote it."""
 
     header: snapshot_format.SnapshotHeader
     machine: Machine
@@ -81,7 +83,7 @@ class LoadedFile(NamedTuple):
 
 
 class ReadOnlyDisk(Disk):
-    """Reads what is there; what a start would change is left undone, and writing is refused."""
+    """A disk that skips the repairs of a normal start, and rejects writes."""
 
     def open(self, path: Path, *, create: bool = False) -> int:
         if create:

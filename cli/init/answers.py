@@ -1,4 +1,4 @@
-"""What people answer to `init`, and the settings that it means. A wrong one raises ValueError."""
+"""Turns the options and answers given to `init` into settings. Invalid input raises ValueError."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""The files that `init` writes: all of them or none, and none over another.
+"""Writes the files of `init`. It writes all of them or none, and never overwrites a file.
 
-config.yaml  users.acl  certs/     the operator's: with ca.key, and the keys of all nodes
-machine-N/                         the same with the keys of node N and of the operator alone;
-                                   install.sh, super-node@.service
+config.yaml  users.acl  certs/     for the operator, including ca.key and the keys of all nodes
+machine-N/                         the same files with only the keys of node N and of the operator,
+                                   plus install.sh and super-node@.service
 """
 
 from __future__ import annotations

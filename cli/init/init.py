@@ -1,7 +1,7 @@
-"""`super-node init`: all files of a new cluster, a folder for each machine, and what to type there.
+"""`super-node init`: generates the files of a new cluster, and a directory for each machine.
 
-At a terminal it asks, unless --hosts is given. `--machine N` writes one machine's folder later on: for a node
-that is added, or for a machine that takes a lost one's place.
+In a terminal it prompts for the settings, unless --hosts is given. `--machine N` writes one machine's
+directory later, for an added node or a replacement machine.
 """
 
 from __future__ import annotations

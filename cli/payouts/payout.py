@@ -1,8 +1,8 @@
-"""`super-node payout NAME`: claims what every follower has, and prints the list to pay.
+"""`super-node payout NAME`: claims every follower's balance, and prints the list to pay.
 
-The cluster itself knows how far a payout got. So it does not matter how often this runs, where it broke off,
-or whether two do it at the same time: every point is claimed once, and the list is the same. Each run says
-whether the list is new: if not, somebody may have paid it.
+The ledger records a payout's progress, so the command is idempotent. It can be repeated, interrupted or run
+twice at once: every point is claimed once, and the list is the same. Each run reports whether the list is
+new, because a list that is not new may already have been paid.
 """
 
 from __future__ import annotations
@@ -37,8 +37,8 @@ from runtime.formatting import counted, utc_minute
 _HEAD = ("follower", "points")
 
 
-class Told(NamedTuple):
-    """What a run has to say of a payout."""
+class PayoutResult(NamedTuple):
+    """The outcome of one run of the command."""
 
     state: str  # for programs: new, continued, complete, paid, undone, dry run
     since_ms: int | None
@@ -51,7 +51,7 @@ class Told(NamedTuple):
 
 def pay_out(
     cluster: ClusterClient, name: str, progress: Progress = quiet, least: int = 1, *, members: bool = True
-) -> Told:
+) -> PayoutResult:
     """Claims what the payout has not claimed yet, and tells the whole list. members: with the cluster's
     own nodes. Raises ClusterError."""
     own = secrets.token_hex(8)
@@ -76,24 +76,24 @@ def pay_out(
         nodes = "with" if first.members else "without"
         note += f". As the first run wanted it: --min {first.least}, {nodes} the cluster's own nodes"
     recorded = first.applied_index is not None
-    return Told(
+    return PayoutResult(
         state, since_ms, note, claims, before, to_pay=recorded and state != "paid", repeated=state != "new"
     )
 
 
 def preview(
     cluster: ClusterClient, name: str, progress: Progress, least: int = 1, *, members: bool = True
-) -> Told:
+) -> PayoutResult:
     """What pay_out would claim now; changes nothing. Raises ClusterError."""
     claims = all_claims(cluster, "DUE", name, str(least), _who(members), progress=progress)
     note = "dry run, nothing claimed"
     earlier = list_payouts(cluster, name)
     for known in earlier:
         note += f"; this payout is there already, {_standing(known)[2]}"
-    return Told("dry run", None, note, claims, repeated=bool(earlier))
+    return PayoutResult("dry run", None, note, claims, repeated=bool(earlier))
 
 
-def undo(cluster: ClusterClient, name: str, progress: Progress) -> Told:
+def undo(cluster: ClusterClient, name: str, progress: Progress) -> PayoutResult:
     """Gives every follower back what the payout has claimed, once. Raises ClusterError."""
     done_before = any(each.state == "undone" for each in list_payouts(cluster, name))
     claims = all_claims(cluster, "UNDO", name, progress=progress)
@@ -101,15 +101,17 @@ def undo(cluster: ClusterClient, name: str, progress: Progress) -> Told:
     note = f"undone, {_sum(claims)} given back"
     if done_before:
         note = f"undone since {utc_minute(since_ms)}, nothing given back now"
-    return Told("undone", since_ms, note, claims, repeated=done_before)
+    return PayoutResult("undone", since_ms, note, claims, repeated=done_before)
 
 
-def note_paid(cluster: ClusterClient, name: str, progress: Progress) -> Told:
+def note_paid(cluster: ClusterClient, name: str, progress: Progress) -> PayoutResult:
     """Notes that the money is sent. Raises ClusterError."""
     cluster.ask("REWARD", "PAID", name)
     since_ms = list_payouts(cluster, name)[0].paid_at
     claims = all_claims(cluster, "DUE", name, progress=progress)
-    return Told("paid", since_ms, f"paid since {utc_minute(since_ms)}, cannot be undone any more", claims)
+    return PayoutResult(
+        "paid", since_ms, f"paid since {utc_minute(since_ms)}, cannot be undone any more", claims
+    )
 
 
 def _standing(payout: Payout) -> tuple[str, int | None, str]:
@@ -185,54 +187,54 @@ def run(options: argparse.Namespace) -> int:
                 upto(done, total)
 
             if options.paid:
-                told = note_paid(cluster, name, progress)
+                result = note_paid(cluster, name, progress)
             elif options.undo:
-                told = undo(cluster, name, progress)
+                result = undo(cluster, name, progress)
             else:
                 work = preview if options.dry_run else pay_out
-                told = work(cluster, name, progress, options.min, members=not options.no_members)
+                result = work(cluster, name, progress, options.min, members=not options.no_members)
     except ClusterError as error:
         return failed("payout", with_advice(error))
     except SpreadsheetError as error:
         return failed("payout", error)
-    if told.repeated or sys.stderr.isatty():
-        print(f"payout {name}: {told.note}", file=sys.stderr)
+    if result.repeated or sys.stderr.isatty():
+        print(f"payout {name}: {result.note}", file=sys.stderr)
     if options.json:
-        print_json(_for_programs(name, told))
+        print_json(_for_programs(name, result))
     elif options.csv:
-        sys.stdout.writelines(to_csv(_HEAD, told.claims))
+        sys.stdout.writelines(to_csv(_HEAD, result.claims))
     else:
-        _print_list(name, told, command_line(options.config, "payout", name))
+        _print_list(name, result, command_line(options.config, "payout", name))
     if options.xlsx is not None:
-        notes = ((of, name), ("state", told.note))
+        notes = ((of, name), ("state", result.note))
         try:
-            write_xlsx(options.xlsx, f"{of} {name}", _HEAD, told.claims, notes)
+            write_xlsx(options.xlsx, f"{of} {name}", _HEAD, result.claims, notes)
         except SpreadsheetError as error:
             return failed("payout", error)
     return 0
 
 
-def _for_programs(name: str, told: Told) -> dict[str, Any]:
+def _for_programs(name: str, result: PayoutResult) -> dict[str, Any]:
     return {
         "payout": name,
-        "claims": [{"follower": who, "points": n} for who, n in told.claims],
-        "state": told.state,
-        "since": to_date(told.since_ms),
-        "note": told.note,
-        "claimed_before": told.before,
+        "claims": [{"follower": who, "points": n} for who, n in result.claims],
+        "state": result.state,
+        "since": to_date(result.since_ms),
+        "note": result.note,
+        "claimed_before": result.before,
     }
 
 
-def _print_list(name: str, told: Told, command: str) -> None:
+def _print_list(name: str, result: PayoutResult, command: str) -> None:
     """The list for people. Where this run has claimed a part of it, a column tells which."""
     head: tuple[str, ...] = _HEAD
-    rows: Sequence[tuple[str | int, ...]] = told.claims
-    if told.state == "continued":
+    rows: Sequence[tuple[str | int, ...]] = result.claims
+    if result.state == "continued":
         head = (*head, "claimed")
-        rows = [(*row, "before" if n < told.before else "since then") for n, row in enumerate(rows)]
-    sums = (counted(len(rows), "follower"), sum(points for _, points in told.claims), "")[: len(head)]
+        rows = [(*row, "before" if n < result.before else "since then") for n, row in enumerate(rows)]
+    sums = (counted(len(rows), "follower"), sum(points for _, points in result.claims), "")[: len(head)]
     print_table(f"payout {name}", head, rows, sums)
-    print(told.note)
-    if told.to_pay:
+    print(result.note)
+    if result.to_pay:
         print(f"once the money is sent: {command} --paid")
         print(f"to give the points back: {command} --undo")

@@ -1,4 +1,4 @@
-"""`super-node payouts` lists all payouts, the newest first, and tells what to do next for each."""
+"""`super-node payouts`: lists all payouts, newest first, with the next step for each unfinished one."""
 
 from __future__ import annotations
 

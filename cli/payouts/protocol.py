@@ -21,7 +21,7 @@ def quiet(_done: int, _total: int) -> None:
 
 
 class Payout(msgspec.Struct):
-    """What the ledger tells of a payout; times in ms. It knows little of those that older releases began."""
+    """A payout as the ledger describes it. Times are in ms. Payouts of older releases lack some fields."""
 
     name: str
     least: int = msgspec.field(name="min")

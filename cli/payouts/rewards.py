@@ -1,4 +1,4 @@
-"""`super-node rewards`: who earned what, from the days that the cluster has written to MongoDB."""
+"""`super-node rewards`: reports each follower's turns and points from the daily totals in MongoDB."""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@ from database.xlsx import Cell, TooManyRowsError, own_title, to_xlsx
 
 
 class SpreadsheetError(Exception):
-    """No file was written; the text says which, and why. One that was there before is unchanged."""
+    """The file was not written, and any existing file is unchanged. The message says why."""
 
 
 def write_xlsx(

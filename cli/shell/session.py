@@ -1,7 +1,7 @@
-"""The connection of `cli`: one to one node, with replies as the node gave them.
+"""The shell's connection to one node, which returns replies unchanged.
 
-A Link will not do: redis-py rewrites replies and errors, and connects again unasked, which would let the rest
-of a transaction run outside of it.
+A Link is not suitable: redis-py rewrites replies and errors, and it reconnects silently, which would let the
+rest of a transaction run outside the transaction.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ QUIET_S = 10.0  # without a message, until a PING; as long for its answer
 
 
 class Session:
-    """Logged in, and in RESP3, which tells maps from lists. Raises LinkLost, ConfigError."""
+    """A logged-in connection in RESP3, which distinguishes maps from lists. Raises LinkLost, ConfigError."""
 
     def __init__(self, member: Member, security: SecuritySettings) -> None:
         self.member = member

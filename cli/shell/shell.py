@@ -1,7 +1,8 @@
-"""`super-node cli WORDS…`: sends commands to the cluster, logged in as config.yaml says.
+"""`super-node cli WORDS…`: sends commands to the cluster, with the login from config.yaml.
 
-Without words it reads lines: from a prompt, or from standard input, where the first error ends it. A command
-goes to another node only after CLUSTERDOWN, which says that it was not executed.
+Without arguments it reads commands from a prompt, or from standard input until the first error. Commands need
+not be idempotent, so a command is resent to another node only after CLUSTERDOWN, which guarantees that it was
+not executed.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from typing import Any
 from cli.options import add_config, add_json, command_line
 from cli.output import failed
 from cli.shell.session import Session
-from cli.shell.text import for_eyes, for_programs, harmless, in_one_line, words_of
+from cli.shell.text import escape_unprintable, in_one_line, split_line, to_json, to_text
 from remote.cluster import UnavailableError, try_nodes
 from remote.link import LinkLost, client_address, client_settings
 from runtime.program import PROGRAM
@@ -28,7 +29,7 @@ _OWN_OPTIONS = ("--json", "--node", "--config")
 
 
 class ShellError(Exception):
-    """No further command can be sent; the text says why, and what became of the last one."""
+    """No further command can be sent. The message says why, and whether the last command was executed."""
 
 
 class ShellClient:
@@ -136,7 +137,7 @@ def run(options: argparse.Namespace) -> int:
             if client.in_transaction:
                 raise ShellError("MULTI without EXEC executes nothing: give all its lines on standard input")
     except ShellError as error:
-        return failed("cli", harmless(str(error)))
+        return failed("cli", escape_unprintable(str(error)))
     return 0
 
 
@@ -160,7 +161,7 @@ def _say(client: ShellClient, words: Sequence[bytes], as_json: bool) -> bool:
         good = good and not any(
             isinstance(x, Exception) for x in (reply if isinstance(reply, list) else [reply])
         )
-        show = for_programs if as_json else in_one_line if messages else for_eyes
+        show = to_json if as_json else in_one_line if messages else to_text
         print(
             show(reply),
             file=sys.stderr if isinstance(reply, Exception) and not as_json else sys.stdout,
@@ -174,7 +175,7 @@ def _script(client: ShellClient, as_json: bool) -> None:
     for number, read in enumerate(sys.stdin.buffer, 1):
         line = read.removeprefix(b"\xef\xbb\xbf").strip()
         try:
-            words = [] if line.startswith(b"#") else words_of(line)
+            words = [] if line.startswith(b"#") else split_line(line)
         except ValueError as error:
             raise ShellError(f"line {number}: {error}. Neither it nor any later one was sent") from None
         try:
@@ -192,7 +193,7 @@ def _prompt(client: ShellClient, as_json: bool) -> int:
     while True:
         prompt = f"node {client.session.member.id}{' (MULTI)' if client.in_transaction else ''}> "
         try:
-            words = words_of(os.fsencode(input(prompt if sys.stdout.isatty() else "")))
+            words = split_line(os.fsencode(input(prompt if sys.stdout.isatty() else "")))
         except EOFError:
             print(file=sys.stderr)
             return 0

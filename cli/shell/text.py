@@ -1,6 +1,6 @@
-"""Between people and `cli`: the words of a typed line, and replies for eyes and for programs.
+"""Splits a typed line into arguments, and formats replies as text or JSON.
 
-Both ways use redis-cli's quotes, so that a value that is shown in quotes can be typed again.
+Both directions use redis-cli's quoting, so a value that is shown in quotes can be typed in again.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _ESCAPED = {"\n": "\\n", "\r": "\\r", "\t": "\\t", '"': '\\"', "\\": "\\\\"}
 _PIECE = re.compile(rb"""(\s+)|"((?:[^"\\]|\\.)*+)"|'((?:\\'|[^'])*+)'|([^\s"']+)|(.)""", re.DOTALL)
 
 
-def words_of(line: bytes) -> list[bytes]:
+def split_line(line: bytes) -> list[bytes]:
     r"""Spaces part the words, but not in "…", which knows \n and \xff, or in '…'. Raises ValueError."""
     words: list[list[bytes]] = [[]]
     for found in _PIECE.finditer(line):
@@ -38,7 +38,7 @@ def _unescaped(found: re.Match[bytes]) -> bytes:
     return bytes([int(found[1][1:], 16)]) if len(found[1]) == 3 else _ESCAPES.get(found[1], found[1])
 
 
-def for_eyes(reply: Any) -> str:
+def to_text(reply: Any) -> str:
     """The reply as lines without a character that a terminal would obey."""
     if isinstance(reply, bytes) and b"\n" in reply.rstrip():  # as INFO
         lines = [line.decode(errors="surrogateescape") for line in reply.replace(b"\r\n", b"\n").split(b"\n")]
@@ -64,7 +64,7 @@ def in_one_line(value: Any) -> str:
     if value is None:
         return "(nil)"
     if isinstance(value, Exception):
-        return f"(error) {harmless(str(value))}"
+        return f"(error) {escape_unprintable(str(value))}"
     if isinstance(value, dict | list):
         return " ".join(map(in_one_line, value)) or "(empty)"
     if not isinstance(value, bytes):
@@ -72,10 +72,10 @@ def in_one_line(value: Any) -> str:
     text = value.decode(errors="surrogateescape")
     if text and text.isprintable() and text == text.strip() and text[0] not in '"(':
         return text
-    return '"' + "".join(_ESCAPED.get(char) or harmless(char) for char in text) + '"'
+    return '"' + "".join(_ESCAPED.get(char) or escape_unprintable(char) for char in text) + '"'
 
 
-def harmless(text: str) -> str:
+def escape_unprintable(text: str) -> str:
     r"""With \xNN for the bytes of all that is not printable."""
     return "".join(
         char if char.isprintable() else "".join(f"\\x{n:02x}" for n in char.encode(errors="surrogateescape"))
@@ -83,7 +83,7 @@ def harmless(text: str) -> str:
     )
 
 
-def for_programs(reply: Any) -> str:
+def to_json(reply: Any) -> str:
     """One line of JSON, in ASCII. An error is {"error": …}, a string that is no UTF-8 {"base64": …}."""
     return json.dumps(_plain(reply), separators=(",", ":"))
 

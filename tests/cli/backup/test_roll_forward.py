@@ -12,7 +12,7 @@ import pytest
 
 import super_node
 from cli.backup.restore import Restored, RestoreError, restore
-from cli.backup.roll_forward import later_lines
+from cli.backup.roll_forward import describe_changes
 from database.client import new_client
 from database.writer import LedgerWriter
 from demo.mongodb import EmbeddedServer
@@ -104,7 +104,7 @@ def test_a_backup_under_older_rules_gets_the_terms_that_came_with_newer_ones(los
     lost.project()
     later = lost.restore().later
     assert later is not None and (later.terms, later.joined) == (2, 1)
-    assert any("maintenance of 2 followers" in line for line in later_lines(later))
+    assert any("maintenance of 2 followers" in line for line in describe_changes(later))
     storage, machine = opened(lost.settings, 2)
     storage.close()
     assert machine.rules == 8 and machine.ledger.terms.latest == lost.data.machine.ledger.terms.latest

@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import super_node
-from cli.shell.text import for_eyes, for_programs, in_one_line, words_of
+from cli.shell.text import in_one_line, split_line, to_json, to_text
 from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, FakeNode, encode, fake_cluster
 
 
@@ -125,7 +125,7 @@ def test_messages_are_printed_until_the_node_is_lost(bench: Bench) -> None:
 
 def test_maps_and_lists_for_eyes_and_for_programs() -> None:
     reply = [{b"id": 1, b"names": [b"a", None]}, [], b"", b"\xff", ValueError("ERR no")]
-    assert for_eyes(reply).splitlines() == [
+    assert to_text(reply).splitlines() == [
         "1) id:    1",
         "   names: 1) a",
         "          2) (nil)",
@@ -135,23 +135,23 @@ def test_maps_and_lists_for_eyes_and_for_programs() -> None:
         "5) (error) ERR no",
     ]
     plain = [{"id": 1, "names": ["a", None]}, [], "", {"base64": "/w=="}, {"error": "ERR no"}]
-    assert json.loads(for_programs(reply)) == plain
-    assert for_eyes(b"a:1\r\nb:2\r\n") == "a:1\nb:2"
+    assert json.loads(to_json(reply)) == plain
+    assert to_text(b"a:1\r\nb:2\r\n") == "a:1\nb:2"
 
 
 @given(st.binary() | st.text(st.sampled_from("a \n\r\x1b\x7f\x9b\u202e\"'\\é")).map(str.encode))
 def test_no_reply_can_harm_a_terminal_and_what_is_quoted_can_be_typed_again(value: bytes) -> None:
     for reply in (value, [value], {value: value}, ValueError(value.decode(errors="replace"))):
-        assert for_eyes(reply).replace("\n", "").isprintable()
-        assert for_programs(reply).isprintable()
+        assert to_text(reply).replace("\n", "").isprintable()
+        assert to_json(reply).isprintable()
     if (shown := in_one_line(value)).startswith('"'):
-        assert words_of(shown.encode()) == [value]
+        assert split_line(shown.encode()) == [value]
 
 
 @pytest.mark.parametrize("line", [b'SET k {"a":"b"}', b"SET n o'neil's"])
 def test_quotes_inside_a_word_are_not_silently_dropped(line: bytes) -> None:
     with pytest.raises(ValueError, match="closing quote"):
-        words_of(line)
+        split_line(line)
 
 
 def test_a_subscription_ends_when_its_node_answers_no_more(

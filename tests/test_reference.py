@@ -87,13 +87,12 @@ def test_the_session_errors_are_those_in_the_source() -> None:
 # Sent again and again until every documented field and error has appeared. `quiet` never reports, `spammer`
 # is banned and pardoned, `banned` stays banned, and the check of `web` always fails.
 SCENARIO = """
-FOLLOWER PARDON w reason
-FOLLOWER JOIN w 1.0 a:1 / FOLLOWER REPORT w {turn} data / FOLLOWER JOIN w 2.0 / FOLLOWER JOIN quiet 1.0
+FOLLOWER REPORT w {turn} data / FOLLOWER JOIN w 2.0 / FOLLOWER JOIN quiet 1.0
 FOLLOWER JOIN spammer 1.0 / FOLLOWER REPORT spammer 999999 a / FOLLOWER PARDON spammer reason
 FOLLOWER JOIN banned 1.0 / FOLLOWER REPORT banned 999999 a / FOLLOWER JOIN gone 1.0 / FOLLOWER LEAVE gone
 FOLLOWER CHECK web {url} STATUS 418 TEXT a WITHIN 100 / FOLLOWER WEIGHT web 2 / FOLLOWER PARDON web reason
 FOLLOWER CHECK tls https://127.0.0.1:{port} CERT 1 / FOLLOWER CHECK no OFF / FOLLOWER PARDON quiet reason
-FOLLOWER AWAY w 4000000000 60 a / FOLLOWER AWAY w {later} 60 a / FOLLOWER AWAY gone now 1 a
+FOLLOWER AWAY w +3600 60 a / FOLLOWER AWAY gone now 1 a
 FOLLOWER AWAY banned now 60 a / FOLLOWER BACK banned / FOLLOWER NOTIFY w a@example.org DAILY
 FOLLOWER INFO w / FOLLOWER INFO web / FOLLOWER INFO tls / FOLLOWER INFO banned / FOLLOWER LIST
 REWARD ADJUST w 100 reason a{round} / REWARD CLAIM w 1 c{round} / REWARD CLAIM gone 999 c / REWARD BALANCE w
@@ -211,11 +210,10 @@ def get(node: RaftNode, path: str) -> str:
 
 
 def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
-    port, current = node.member.http_port, ask(node, "INTERVAL CURRENT")[0]
-    assert isinstance(current, dict)
+    port, joined = node.member.http_port, ask(node, "FOLLOWER PARDON w reason", "FOLLOWER JOIN w 1.0 a:1")[1]
+    assert str(joined).startswith("OK "), joined
     text = SCENARIO.format(
-        turn=current["interval"],
-        later=current["opened_at"] // 3_600_000 * 3600 + 7200,
+        turn=joined.split()[1],
         url=f"http://127.0.0.1:{port}/health/live",
         port=port,
         round=number,

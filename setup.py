@@ -30,7 +30,7 @@ from setuptools.command.build_py import build_py
 HERE = Path(__file__).resolve().parent
 FOLDERS = (
     "runtime", "settings", "status", "security", "ledger", "machine", "database", "checks", "clients", "raft",
-    "web", "remote", "follower", "notify", "cli", "demo",
+    "web", "fleet", "server", "remote", "follower", "notify", "cli", "demo",
 )  # fmt: skip
 OTHER_FILES = (
     "super_node.py", "commands.py", "config.yaml", "web/openapi.json", "web/static/*",
@@ -44,13 +44,13 @@ COMPILED = (
     "clients/connection.py", "clients/port.py", "clients/request.py", "clients/resp.py",
     "machine/keys.py", "machine/keyspace.py", "machine/machine.py", "machine/script_table.py",
     "machine/scripts.py", "machine/strings.py", "status/meter.py",
-    "raft/node.py",
+    "fleet/fleet.py", "fleet/intervals.py", "raft/node.py", "raft/worker/parts.py",
     "raft/core/core.py", "raft/core/election.py", "raft/core/log.py", "raft/core/reads.py",
     "raft/core/replication.py", "raft/core/state.py",
     "raft/peers/frames.py", "raft/peers/links.py", "raft/peers/network.py",
     "raft/storage/log_store.py", "raft/storage/record.py", "raft/storage/segments.py",
     "raft/worker/clock.py", "raft/worker/digests.py", "raft/worker/disk_trouble.py",
-    "raft/worker/forwarding.py", "raft/worker/intervals.py", "raft/worker/pings.py", "raft/worker/reads.py",
+    "raft/worker/forwarding.py", "raft/worker/pings.py", "raft/worker/reads.py",
     "raft/worker/requests.py", "raft/worker/router.py", "raft/worker/snapshots.py",
     "raft/worker/disk_writer.py", "raft/worker/status_board.py", "raft/worker/writes.py",
 )  # fmt: skip

@@ -42,8 +42,8 @@ from demo.plan import (
 from demo.protection import ADMIN, MONITOR, Protection, protect
 from demo.services import Services
 from demo.story import Story
+from fleet.intervals import policy
 from follower.pool import Follower, FollowerPool
-from raft.worker.startup import policy
 from remote.link import OPEN, Link, LinkLost, client_address
 from remote.reports import ask_cluster
 from runtime.program import INSTALLED, PROGRAM, START, own_module

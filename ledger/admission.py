@@ -13,7 +13,7 @@ from ledger import arguments
 from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, OUTSIDE, Follower
 from ledger.intervals import PIECE
 from ledger.outbox import BanRow
-from ledger.state import Context, Ledger
+from ledger.state import BanEvent, Context, Ledger
 
 _follower = partial(command, kind=WRITE, on=Ledger, group="followers")
 
@@ -135,7 +135,7 @@ def ban(ledger: Ledger, context: Context, follower: Follower, cause: str, cooldo
     ledger.events.bans[cause] += 1
     ledger.notices.banned(context, follower)
     _record_ban(ledger, context, follower, None)
-    ledger.events.cluster(f"banned {follower.id} until {follower.banned_until} {cause}")
+    ledger.events.cluster(BanEvent(follower.id, follower.banned_until, cause))
     # "warning", as before a ban: listeners take anything else for an outcome.
     ledger.events.follower(follower.id, f"warning banned until {follower.banned_until} {cause}")
 

@@ -325,6 +325,19 @@ def is_own_channel(channel: bytes) -> bool:
     return channel in (b"turns", b"cluster") or channel.startswith(b"rewards:")
 
 
+class BanEvent(str):
+    """The message that announces a ban on the channel `cluster`, with its values as attributes."""
+
+    follower_id: str
+    until_ms: int
+    cause: str
+
+    def __new__(cls, follower_id: str, until_ms: int, cause: str) -> BanEvent:
+        event = super().__new__(cls, f"banned {follower_id} until {until_ms} {cause}")
+        event.follower_id, event.until_ms, event.cause = follower_id, until_ms, cause
+        return event
+
+
 class Events:
     """What subscribers hear: (channel, payload) pairs, gathered until they are taken.
 

@@ -36,6 +36,7 @@ from commands import (
 )
 from ledger import away, notice_commands, pages, payouts, rewards, services  # noqa: F401  # describe commands
 from ledger.state import Context, Ledger
+from ledger.state import InvariantError as InvariantError  # Machine.digest raises it
 from machine import keyspace, script_table, snapshot  # noqa: F401  # keyspace describes commands
 from machine.sessions import (
     SessionTable,

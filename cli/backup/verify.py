@@ -37,6 +37,7 @@ from raft.storage.errors import (
 from raft.storage.node_storage import NodeStorage
 from raft.storage.record import FormatError, VersionMismatchError, decode_header, scan_segment
 from raft.storage.snapshots import SnapshotFile
+from raft.worker.prerelease import refuse_prerelease
 from runtime.program import own_module
 from runtime.rules import OtherReleaseError
 
@@ -207,6 +208,7 @@ def _start(directory: Path) -> tuple[str | None, list[str], identity.Identity | 
         if not Disk().exists(path):
             raise IdentityError(f"{path}: missing: nobody can tell whose data this is")
         who = identity.decode_identity(path.read_bytes(), path)
+        refuse_prerelease(directory, ReadOnlyDisk())
         node = NodeStorage.open(
             directory, who.cluster, who.node_id, fsync=False, disk=ReadOnlyDisk(), prepare_ahead=False
         )

@@ -97,7 +97,7 @@ class Delivered(msgspec.Struct, frozen=True, array_like=True, tag="pud", gc=Fals
 
 
 class Found(msgspec.Struct, frozen=True, array_like=True, tag="fo"):
-    """For the leader: more of the sender's findings in an interval, by follower (raft/worker/testing.py).
+    """For the leader: more of the sender's findings in an interval, by follower (fleet/health_checks.py).
     Only once version 8 of the rules is in force."""
 
     interval: int

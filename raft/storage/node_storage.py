@@ -13,7 +13,6 @@ from raft.storage.errors import DamageError
 from raft.storage.hard_state import HardStateFile
 from raft.storage.identity import DirectoryLock, Identity, check_identity, correct_addresses
 from raft.storage.log_store import SEGMENT_BYTES, LogStore
-from raft.storage.prerelease import refuse_prerelease
 from raft.storage.snapshots import SnapshotStore
 
 
@@ -45,15 +44,14 @@ class NodeStorage:
         founding: the founding members, which a new directory notes; of an existing one only their addresses
         are changed, and only while its log is empty. Other arguments as for LogStore.
 
-        Raises DirectoryLockedError, IdentityError, FormatVersionError, PrereleaseError, DamageError,
-        StorageError, DiskFullError (only while a new directory is set up). After an error nothing stays open.
+        Raises DirectoryLockedError, IdentityError, FormatVersionError, DamageError, StorageError,
+        DiskFullError (only while a new directory is set up). After an error nothing stays open.
         """
         disk = disk or Disk()
         ensure_directory(disk, directory)
         lock = DirectoryLock(directory, disk)
         log = None
         try:
-            refuse_prerelease(directory, disk)
             identity = check_identity(directory, cluster, node_id, founding=founding, disk=disk)
             hard_state = HardStateFile(directory, disk)
             hard_state.load()

@@ -31,7 +31,7 @@ from raft.core.core import RaftCore
 from raft.core.reconfiguration import caught_up, refuse_removal
 from raft.core.state import CoreState, Role
 from raft.storage.snapshots import RawReader, SnapshotStore
-from raft.worker.outside import Members
+from raft.worker.interfaces import Members
 from raft.worker.requests import NO_SPACE, NOT_LEADER, Requests
 from settings import Member
 

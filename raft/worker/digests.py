@@ -22,13 +22,12 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from ledger.state import InvariantError
-from machine.machine import Machine
+from machine.machine import InvariantError, Machine
 from machine.snapshot import row_count
 from raft.core.core import RaftCore
 from raft.peers.messages import DigestReport
 from raft.worker.child import ChildSnapshot, Result, fork_result
-from raft.worker.outside import Network
+from raft.worker.interfaces import Network
 from runtime.program import PROGRAM
 
 log = logging.getLogger(__name__)

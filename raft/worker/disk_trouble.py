@@ -27,7 +27,7 @@ from pathlib import Path
 from raft.core.core import RaftCore
 from raft.core.state import Role
 from raft.storage.disk import DiskCall
-from raft.worker.outside import Log
+from raft.worker.interfaces import Log
 from raft.worker.requests import NO_SPACE
 from raft.worker.router import RequestRouter
 from status.meter import FULL_DISK, Meter

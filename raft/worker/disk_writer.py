@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import logging
+import threading
 from collections.abc import Callable
 from typing import Any, TypeVar
 
 from raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
 from raft.storage.errors import DiskFullError
 from raft.worker.clock import Clock
-from raft.worker.outside import Storage
+from raft.worker.interfaces import Storage
 from status.meter import FULL_DISK, Meter
 
 log = logging.getLogger(__name__)
@@ -23,13 +24,18 @@ class DiskWriter:
 
     A full disk is the one error to outlive, since nothing was promised to anyone yet. While the writer waits,
     this node is silent: a leader is replaced, a follower does not count. while_full(now, waited_ms) is called
-    at each try, so that clients need not wait as long.
+    at each try, so that clients need not wait as long. The wait ends with an error once `stopping` is set.
     """
 
     def __init__(
-        self, storage: Storage, clock: Clock, while_full: Callable[[float, float], None], meter: Meter
+        self,
+        storage: Storage,
+        clock: Clock,
+        while_full: Callable[[float, float], None],
+        meter: Meter,
+        stopping: threading.Event,
     ) -> None:
-        self.stopping = False  # the worker ends after its turn: do not wait for space
+        self._stopping = stopping
         self._storage = storage
         self._log = storage.log
         self._clock = clock
@@ -63,7 +69,7 @@ class DiskWriter:
         since_ms = self._clock.monotonic_ms()
         cure = "waiting for space: free some on this disk, nothing is lost"
         self._meter.tell(FULL_DISK, f"{error}; {cure}", logging.ERROR, log)
-        while not self.stopping:
+        while not self._stopping.is_set():
             self._clock.sleep(RETRY_S)
             now = self._clock.monotonic_ms()
             self._while_full(now, now - since_ms)

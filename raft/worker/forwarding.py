@@ -32,7 +32,7 @@ from machine.sessions import (
 from raft.core.state import CoreState
 from raft.peers.messages import Forward, ForwardReply
 from raft.worker.admin import transfer, worker_command
-from raft.worker.outside import Network
+from raft.worker.interfaces import Network
 from raft.worker.requests import NO_SPACE, NOT_TAKEN, RETRY_MS, UNKNOWN_COMMAND, Requests
 from raft.worker.writes import MAX_ENTRY_COMMANDS, WORD_BYTES, Proposals
 from runtime.rules import NEWEST

@@ -19,7 +19,7 @@ from clients.request import NEVER
 from raft.core.invariants import ProtocolViolation
 from raft.core.state import CoreState
 from raft.peers.messages import Delivered, Published
-from raft.worker.outside import Network
+from raft.worker.interfaces import Network
 from runtime.rules import Rules
 from security.quiet_log import QuietLog
 

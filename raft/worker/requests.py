@@ -14,7 +14,7 @@ from clients.request import BUSY, NEVER, BriefRead, Request
 from commands import Error
 from machine.machine import Machine
 from raft.core.state import CoreState
-from raft.worker.outside import Poller
+from raft.worker.interfaces import Poller
 
 NO_LEADER = Error("CLUSTERDOWN no leader is known and none was elected in time; the command was not executed")
 NOT_TAKEN = Error("CLUSTERDOWN the leader did not take the command in time; it was not executed")

@@ -19,7 +19,7 @@ from raft.storage.snapshots import SnapshotStore
 from raft.worker.admin import Backups, Membership, Transfers, worker_command
 from raft.worker.clock import Clock
 from raft.worker.forwarding import Forwarding, accept, may_be_logged
-from raft.worker.outside import Network
+from raft.worker.interfaces import Network
 from raft.worker.reads import Reads, may_pass_on
 from raft.worker.requests import NOT_LEADER, Requests
 from raft.worker.writes import Proposals

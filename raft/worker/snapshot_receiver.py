@@ -21,7 +21,7 @@ from raft.core.state import Role
 from raft.storage.errors import DiskFullError, SnapshotRefusedError
 from raft.storage.snapshot_format import SnapshotHeader
 from raft.storage.snapshots import NewSnapshotFile
-from raft.worker.outside import Network, Storage
+from raft.worker.interfaces import Network, Storage
 from raft.worker.writes import Applier
 
 log = logging.getLogger(__name__)

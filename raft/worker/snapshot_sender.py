@@ -25,7 +25,7 @@ from raft.core.snapshots import needs_snapshot
 from raft.core.state import CoreState
 from raft.storage.errors import CorruptSnapshotError
 from raft.storage.snapshots import RawReader, SnapshotInfo, SnapshotStore
-from raft.worker.outside import Network
+from raft.worker.interfaces import Network
 
 log = logging.getLogger(__name__)
 

@@ -17,7 +17,7 @@ from machine.machine import Machine
 from raft.storage.errors import StorageError
 from raft.storage.snapshots import SnapshotStore
 from raft.worker.child import ChildSnapshot, Outcome, Result, take_snapshot
-from raft.worker.outside import Log
+from raft.worker.interfaces import Log
 from raft.worker.snapshot_sender import SnapshotSender
 from raft.worker.writes import Applier
 

@@ -1,4 +1,4 @@
-"""What a node begins with: its founding members, the machine of its newest snapshot, its settings."""
+"""Reads the state that a node starts with: its founding members and its newest snapshot."""
 
 from __future__ import annotations
 
@@ -6,12 +6,6 @@ import logging
 import time
 from collections.abc import Callable, Iterable
 
-import msgspec
-
-from database.client import new_client
-from database.projector import Projector
-from ledger.policy import Policy
-from ledger.terms import AwayRules
 from machine.machine import Machine
 from machine.snapshot import SnapshotFormatError
 from raft.core.configuration import Configuration, ConfigurationFormatError, Server, decode_configuration
@@ -19,10 +13,8 @@ from raft.core.state import CoreOptions
 from raft.storage.errors import IdentityError, StorageError
 from raft.storage.identity import Identity
 from raft.storage.snapshots import SnapshotInfo, SnapshotStore
-from raft.worker.projection import ProjectorFeed
 from runtime.rules import OtherReleaseError
-from settings import Member, RaftSettings, Settings
-from status.meter import Meter
+from settings import Member, RaftSettings
 
 log = logging.getLogger(__name__)
 
@@ -41,39 +33,6 @@ def core_options(raft: RaftSettings) -> CoreOptions:
         leave_out_ms=LEAVE_OUT_MS,
         lease_reads=raft.lease_reads,
         cache_bytes=64 << 20,
-    )
-
-
-def policy(settings: Settings) -> Policy:
-    """The `rewards` section as it travels in the log, with database.outcomes."""
-    keys = msgspec.structs.asdict(settings.rewards)
-    return msgspec.convert(keys | {"outcomes": settings.database.outcomes}, Policy)
-
-
-def away_rules(settings: Settings) -> AwayRules:
-    """The keys of that section which Policy does not have: its fields are those of the first release."""
-    return msgspec.convert(settings.rewards, AwayRules, from_attributes=True)
-
-
-def new_projector(
-    settings: Settings,
-    node_id: int,
-    feed: ProjectorFeed,
-    on_fatal: Callable[[str, BaseException], None],
-    meter: Meter,
-) -> Projector:
-    """The thread that writes the ledger to MongoDB, not started."""
-    database = settings.database
-    return Projector(
-        feed,
-        lambda: new_client(database.uri),
-        database.name,
-        settings.cluster.name,
-        node_id,
-        uri=database.uri,
-        intervals_ttl_days=database.intervals_ttl_days,
-        on_fatal=on_fatal,
-        meter=meter,
     )
 
 

@@ -15,7 +15,7 @@ from raft.core.state import CoreState, Role
 from raft.peers.confirmations import Confirmations
 from raft.peers.members import SET_BACK, how_to_replace
 from raft.worker.digests import DigestComparison
-from raft.worker.outside import Network
+from raft.worker.interfaces import Network
 from raft.worker.pings import PingBoard
 from raft.worker.requests import Requests
 from raft.worker.snapshots import Snapshots

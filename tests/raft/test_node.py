@@ -6,6 +6,7 @@ import random
 import socket
 import threading
 from collections.abc import Callable, Iterator
+from functools import reduce
 from pathlib import Path
 from typing import Any
 
@@ -89,10 +90,10 @@ def test_has_responded_follows_the_pings(nodes: Nodes) -> None:
 
 def test_send_ping_request_sends_a_ping(nodes: Nodes) -> None:
     one, two = nodes.by_id[1], nodes.by_id[2]
-    before = one.pings._peers[2].nonce
+    before = one.parts.pings._peers[2].nonce
     one.send_ping_request(2)
-    eventually(lambda: one.pings._peers[2].nonce > before, "the ping leaving", 5)
-    eventually(lambda: one.pings._peers[2].unanswered == 0, "its answer", 5)
+    eventually(lambda: one.parts.pings._peers[2].nonce > before, "the ping leaving", 5)
+    eventually(lambda: one.parts.pings._peers[2].unanswered == 0, "its answer", 5)
     assert two.has_responded(1)
 
 
@@ -230,12 +231,13 @@ def broken_worker(node: RaftNode) -> None:
     node.post(fail)
 
 
-def broken_method(name: str) -> Callable[[RaftNode], None]:
+def broken_method(path: str) -> Callable[[RaftNode], None]:
     def spoil(node: RaftNode) -> None:
         def fail(*_: object) -> None:
             raise RuntimeError("injected")
 
-        setattr(node, name, fail)
+        *owners, name = path.split(".")
+        setattr(reduce(getattr, owners, node), name, fail)
 
     return spoil
 
@@ -244,7 +246,7 @@ BROKEN = {
     "raft-worker": broken_worker,
     "heartbeat": broken_method("send_heartbeat"),
     "ping": broken_method("is_raft_leader"),
-    "status": broken_method("publish_status"),
+    "status": broken_method("parts.board.publish"),
 }
 
 

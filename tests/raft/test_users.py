@@ -73,7 +73,7 @@ def page(node: RaftNode, path: str, user: str) -> int:
 def behind(node: RaftNode) -> Iterator[None]:
     """The node takes part in Raft and passes commands on, but applies nothing: as after a restart."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(node.applier, "advance", lambda: False)
+        patch.setattr(node.parts.applier, "advance", lambda: False)
         yield
 
 

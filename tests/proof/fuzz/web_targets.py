@@ -12,12 +12,12 @@ import msgspec
 
 from clients.resp import encode_reply
 from commands import Error, RefusedError, Reply, Words
+from fleet.summary import summary
 from machine.machine import Machine
 from raft.core.configuration import decode_configuration, encode_configuration
 from raft.peers.frames import MessageError
 from raft.peers.messages import ForwardReply
 from raft.worker import admin
-from raft.worker.summary import summary
 from security.users import Users
 from settings import Member
 from status import NodeStatus

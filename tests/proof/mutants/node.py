@@ -1,4 +1,4 @@
-"""Bugs put back into raft/node.py, raft/worker, raft/peers and clients, by file."""
+"""Bugs put back into raft/node.py, raft/worker, raft/peers, fleet and clients, by file."""
 
 from __future__ import annotations
 
@@ -43,19 +43,19 @@ MUTANTS = (
     Mutant(
         0,
         "raft/node.py",
-        "                self.disk.save_hard_state(effects.hard_state)\n",
+        "                parts.disk.save_hard_state(effects.hard_state)\n",
         "                pass\n",
         "term and vote are not stored",
     ),
     Mutant(
         0,
         "raft/node.py",
-        "            self.disk.write_log(effects.log)\n",
+        "            parts.disk.write_log(effects.log)\n",
         "            last = effects.log[-1]\n"
         "            if hasattr(last, 'entries'):\n"
         "                end = last.entries[-1]\n"
         "                self.core.disk_done(end.index, end.term, self.now)\n"
-        "            self.disk.write_log(effects.log)\n",
+        "            parts.disk.write_log(effects.log)\n",
         "a leader counts itself before its fsync",
     ),
     Mutant(
@@ -111,7 +111,7 @@ MUTANTS = (
     ),
     Mutant(
         0,
-        "raft/worker/intervals.py",
+        "fleet/intervals.py",
         "        return min([newest, *map(self._network.newest_rules, peers)])\n",
         "        return newest if peers else 0\n",
         "a leader raises the rules though a member does not know them",
@@ -160,16 +160,16 @@ MUTANTS = (
     ),
     Mutant(
         0,
-        "raft/worker/testing.py",
+        "fleet/health_checks.py",
         "            if number == self._own.number:\n",
         "            if True:\n",
         "a late finding counts for the next interval",
     ),
     Mutant(
         0,
-        "raft/worker/testing.py",
-        "in self._heard.items() if number == interval.number}",
-        "in self._heard.items()}",
+        "fleet/health_checks.py",
+        "in self._received.items() if number == interval.number}",
+        "in self._received.items()}",
         "a silent node's last findings count again",
     ),
 )

@@ -35,14 +35,15 @@ STAGES = {
     "raft/core": ("tests/raft/core/test_scripts.py", "tests/raft/core", "tests/raft/worker"),
     "raft/storage": ("tests/raft/storage",),
     "raft/worker": ("tests/raft/worker", "tests/raft/test_followers.py"),
+    "fleet": ("tests/fleet", "tests/raft/test_followers.py"),
     "machine": ("tests/machine", "tests/raft/worker"),
     "clients": ("tests/clients", "tests/raft/worker"),
     "raft/peers": ("tests/raft/peers",),
-    "raft/node.py": ("tests/raft/worker/test_turn.py", "tests/raft/test_node.py", "tests/raft/test_disk.py"),
+    "raft/node.py": ("tests/raft/worker/test_loop.py", "tests/raft/test_node.py", "tests/raft/test_disk.py"),
     "ledger": ("tests/ledger", "tests/machine"),
     "database": ("tests/database",),
 }
-SIMULATED = ("raft/core", "raft/storage", "raft/worker", "raft/node.py", "machine", "ledger")
+SIMULATED = ("raft/core", "raft/storage", "raft/worker", "raft/node.py", "fleet", "machine", "ledger")
 
 
 @dataclass(slots=True)

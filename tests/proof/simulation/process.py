@@ -1,6 +1,6 @@
 """A simulated process: a real RaftNode, whose turns stop whenever they touch the disk or the network.
 
-    RaftNode.turn ──▶ Connections, StoppingStorage ──▶ pause("fsync") ──▶ the simulation, which lets other
+    RaftNode.iterate ──▶ Connections, StoppingStorage ──▶ pause("fsync") ──▶ the simulation, which lets other
                                                                         nodes run, or this one die
 
 Each turn runs in a greenlet. So a crash may come between any two effects, in the order in which raft/node.py
@@ -19,6 +19,7 @@ from greenlet import GreenletExit, getcurrent, greenlet
 from msgspec.structs import asdict
 
 from checks.rounds import Tester
+from fleet.projector_feed import ProjectorFeed
 from ledger.state import Events
 from machine.machine import Machine
 from raft.core.configuration import Configuration, encode_configuration
@@ -30,7 +31,6 @@ from raft.node import RaftNode
 from raft.peers.messages import Forward, NodeMessage, PeerMessage
 from raft.storage.errors import DiskFullError
 from raft.storage.snapshots import SnapshotStore
-from raft.worker.projection import ProjectorFeed
 from raft.worker.snapshot_receiver import Incoming, SnapshotReceiver
 from raft.worker.writes import Applier
 from runtime.rules import NEWEST, OtherReleaseError
@@ -208,11 +208,11 @@ class SimulatedNode:
         process.core.state.log.cache_bytes = self.disk.options.cache_bytes
         process.machine.newest_rules = self.newest_rules
         self._refuse_unknown_rules(process.machine)
-        process.feed = SimulatedFeed(self.connections.wake)
-        process.snapshot_receiver = SimulatedReceiver(self, process)
-        process.snapshot_sender.repeat_ms = REPEAT_MS
+        process.fleet.feed = SimulatedFeed(self.connections.wake)
+        process.parts.snapshot_receiver = SimulatedReceiver(self, process)
+        process.parts.snapshot_sender.repeat_ms = REPEAT_MS
         if self.scenario.snapshots is not None:
-            process.snapshot_sender.chunk_bytes = self.scenario.snapshots.chunk_bytes
+            process.parts.snapshot_sender.chunk_bytes = self.scenario.snapshots.chunk_bytes
         self._watch(process)
         self.process = process
         self.observer.started(self)
@@ -280,7 +280,7 @@ class SimulatedNode:
             # As if its disk were full. This turn must not keep house: it would see that there is space.
             process.router.pass_reads_on = True
             process.housekeeping_ms = float("inf")
-        self.turn = Turn(lambda: process.turn(self._looking_between(received)))
+        self.turn = Turn(lambda: process.iterate(self._looking_between(received)))
         return self.turn
 
     def _looking_between(
@@ -326,7 +326,7 @@ class SimulatedNode:
         """Fork a child that writes what is applied now, if that is news."""
         process = self.process
         assert process is not None
-        if self.child is not None or process.snapshot_receiver.loading or not self.applied:
+        if self.child is not None or process.parts.snapshot_receiver.loading or not self.applied:
             return False
         last = self.applied[-1]
         if last.index <= self.disk.snapshot.index:
@@ -352,7 +352,7 @@ class SimulatedNode:
     def compact(self) -> None:
         """Remove at most one file of the log (Snapshots._compact)."""
         assert self.process is not None
-        pinned = self.process.snapshot_sender.pinned_index()
+        pinned = self.process.parts.snapshot_sender.pinned_index()
         upto = min(self.compact_to, len(self.applied), self.disk.snapshot.index)
         if pinned is not None:
             upto = min(upto, pinned)
@@ -400,13 +400,13 @@ class SimulatedNode:
         assert self.process is not None
         if data != self.applied_configuration:
             raise AssertionError(f"the snapshot's header says {data!r}, not {self.applied_configuration!r}")
-        self.process.applier.configuration = data
+        self.process.parts.applier.configuration = data
 
     def abort_snapshot(self) -> int:
         """Forget a snapshot that comes in. Returns how much of it had come."""
         assert self.process is not None
-        incoming = self.process.snapshot_receiver.incoming
-        self.process.snapshot_receiver.drop()
+        incoming = self.process.parts.snapshot_receiver.incoming
+        self.process.parts.snapshot_receiver.drop()
         self.load_job = self.loaded = None
         return 0 if incoming is None else incoming.file.size
 
@@ -417,7 +417,7 @@ class SimulatedReceiver(SnapshotReceiver):
 
     def __init__(self, node: SimulatedNode, process: RaftNode) -> None:
         machine, applier = cast(Machine, node), cast(Applier, node)
-        super().__init__(process.core, machine, applier, process.storage, process.network)
+        super().__init__(process.core, machine, applier, process.parts.storage, process.parts.network)
         self.node = node
 
     def _start_loading(self, incoming: Incoming) -> None:
@@ -475,7 +475,7 @@ class Clock:
 
 
 class Connections:
-    """One process' connections to the others (raft.worker.outside.Network)."""
+    """One process' connections to the others (raft.worker.interfaces.Network)."""
 
     cluster_heard = other_data_wanted = reached = False
 
@@ -530,7 +530,7 @@ class Connections:
 
 
 class StoppingStorage:
-    """The node's open data directory (raft.worker.outside.Storage): the process may die before each write."""
+    """The node's data directory (raft.worker.interfaces.Storage): the process may die before each write."""
 
     def __init__(self, node: SimulatedNode) -> None:
         self.node = node
@@ -551,7 +551,7 @@ class StoppingStorage:
 
 
 class StoppingLog:
-    """The log on the node's disk (raft.worker.outside.Log)."""
+    """The log on the node's disk (raft.worker.interfaces.Log)."""
 
     def __init__(self, node: SimulatedNode) -> None:
         self.node = node

@@ -160,7 +160,7 @@ class Projector:
 
     def __init__(self, node: SimulatedNode, mongo: Mongo) -> None:
         assert node.process is not None
-        self.node, self.feed, self.mongo = node, node.process.feed, mongo
+        self.node, self.feed, self.mongo = node, node.process.fleet.feed, mongo
         nobody = SimpleNamespace(server_descriptions=dict)
         client: Any = SimpleNamespace(get_database=lambda *_, **__: mongo.tables, topology_description=nobody)
         self.writer = LedgerWriter(client, "sim", CLUSTER, node.node_id)

@@ -125,6 +125,8 @@ LAYERS = (
     ("clients", "raft.core"),
     ("raft.storage", "raft.peers", "web"),
     ("raft.worker",),
+    ("fleet",),
+    ("server",),
     ("raft.node",),
     ("raft",),
     ("remote",),
@@ -148,6 +150,24 @@ def test_imports_run_one_way(path: Path) -> None:
         other = part_of(module)
         if other != own and other in layer:
             assert layer[other] < layer[own], f"{name_of(path)} imports {module}"
+
+
+APPLICATION = {"machine", "ledger", "clients", "checks", "database", "web"}
+
+
+@pytest.mark.parametrize("part", ["raft.core", "raft.storage", "raft.peers"])
+def test_consensus_storage_and_transport_load_no_application_code(part: str) -> None:
+    graph = import_graph()
+    loaded = {name for name in graph if part_of(name) == part}
+    while more := set().union(*(graph[name] for name in loaded)) - loaded:
+        loaded |= more
+    assert {name for name in loaded if part_of(name) in APPLICATION} == set()
+
+
+def test_the_worker_knows_only_the_state_machine_and_the_clients() -> None:
+    paths = (ROOT / "raft" / "worker").glob("*.py")
+    used = {part_of(module) for path in paths for module, _ in imports(parse(path))}
+    assert used & APPLICATION == {"machine", "clients"}
 
 
 @pytest.mark.parametrize("path", SOURCES, ids=name_of)

@@ -14,6 +14,7 @@ from types import SimpleNamespace
 from typing import Any, TypeVar
 
 from clients.request import Request
+from fleet.intervals import policy
 from machine.sessions import decode_batch, decode_commands, encode_batch
 from raft.core.configuration import Configuration
 from raft.core.effects import HardState
@@ -27,7 +28,7 @@ from raft.storage.node_storage import NodeStorage
 from raft.worker.admin import Backups
 from raft.worker.child import take_snapshot
 from raft.worker.snapshots import Fork
-from raft.worker.startup import policy, servers_of
+from raft.worker.startup import servers_of
 from runtime.rules import FIRST
 from settings import (
     ClusterSettings,
@@ -277,14 +278,18 @@ class Bench:
             self.storage, self.network, self.founding, lambda *news: self.published.append(news), tester
         )
         self.node.core.state.options = replace(self.node.core.state.options, leave_out_ms=leave_out_ms)
-        self.node.snapshots.fork = fork
+        self.node.parts.snapshots.fork = fork
         self.node.machine.newest_rules = newest_rules
         self.core, self.machine, self.router = self.node.core, self.node.machine, self.node.router
         if backups is not None:
             self.router.backups = Backups(backups)
             self.router.takers[Backups] = self.router.backups.take
-        self.applier, self.snapshots = self.node.applier, self.node.snapshots
-        self.pings, self.feed, self.digests = self.node.pings, self.node.feed, self.node.digests
+        self.applier, self.snapshots = self.node.parts.applier, self.node.parts.snapshots
+        self.pings, self.feed, self.digests = (
+            self.node.parts.pings,
+            self.node.fleet.feed,
+            self.node.parts.digests,
+        )
         self.policy = policy(settings)
         self.waiters: list[Waiter] = []
         benches.append(self)
@@ -314,7 +319,7 @@ class Bench:
         """Let time pass, then one turn."""
         self.clock.now += after_ms
         self.node.housekeeping_ms = 0.0
-        self.node.turn(received)
+        self.node.iterate(received)
 
     def next_deadline(self) -> float:
         """When a request is given up or sent again."""
@@ -353,7 +358,7 @@ class Bench:
         """Node 1 wins an election and its ~TERM is applied."""
         self.win()
         self.settle()
-        assert self.node.intervals.established
+        assert self.node.fleet.intervals.established
 
     def win(self, *with_last_vote: tuple[int, PeerMessage]) -> None:
         """Node 1 wins an election; these messages come in the same turn as the deciding vote."""

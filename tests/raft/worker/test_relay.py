@@ -52,7 +52,7 @@ def test_a_silent_member_holds_the_others_up_once_and_is_served_when_it_is_back(
     messages = post(bench, FIT + 3)
     assert got(bench, 2, confirms=True) == got(bench, 3) == messages[:FIT]
     assert got(bench, 2) == []
-    assert 0 < bench.node.relay.next_deadline() - bench.clock.now < PATIENCE_MS
+    assert 0 < bench.node.parts.relay.next_deadline() - bench.clock.now < PATIENCE_MS
     bench.turn(after_ms=PATIENCE_MS)
     assert got(bench, 2, confirms=True) == messages[FIT:]
     assert post(bench, 1) == got(bench, 2)

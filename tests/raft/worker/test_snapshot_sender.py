@@ -28,7 +28,9 @@ class Sending:
         self.state = bench.state
         self.disk = memory_disk()
         self.store = SnapshotStore.open(DIRECTORY, CLUSTER, disk=self.disk)
-        self.sender = bench.node.snapshot_sender = SnapshotSender(bench.state, self.store, bench.network)
+        self.sender = bench.node.parts.snapshot_sender = SnapshotSender(
+            bench.state, self.store, bench.network
+        )
         self.sender.chunk_bytes = CHUNK
         self.info = self.snapshot(20)
         self.state.log.floor = self.state.log.last_index + 1

@@ -220,7 +220,7 @@ def test_the_answer_comes_after_the_status(tmp_path: Path) -> None:
     script.outcome = DONE
     waiter = bench.submit(ASK)
     seen: list[tuple[int, bytes | None]] = []
-    bench.node.publish_status = lambda: seen.append((bench.snapshots.index, waiter.answer))  # type: ignore[method-assign]
+    bench.node.parts.board.publish = lambda: seen.append((bench.snapshots.index, waiter.answer))  # type: ignore[method-assign]
     until(bench, lambda: waiter.answer is not None, after_ms=25)
     assert seen[-1] == (bench.machine.applied_index, None)
 
@@ -390,14 +390,14 @@ def test_compaction_stops_at_what_is_being_streamed(tmp_path: Path) -> None:
     bench = leading(tmp_path)
     write(bench, 30, size=500)
     pinned = take(bench)
-    bench.node.snapshot_sender.pinned_index = lambda: pinned
+    bench.node.parts.snapshot_sender.pinned_index = lambda: pinned
     for _ in range(3):
         write(bench, 30, size=500)
         take(bench)
     for _ in range(50):
         bench.turn(after_ms=25)
     assert pinned - 8 <= bench.storage.log.first_index <= pinned + 1
-    bench.node.snapshot_sender.pinned_index = lambda: None
+    bench.node.parts.snapshot_sender.pinned_index = lambda: None
     until(bench, lambda: bench.snapshots.next_deadline() == float("inf"), after_ms=25)
     assert bench.storage.log.first_index > pinned + 30
 

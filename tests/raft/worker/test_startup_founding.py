@@ -67,7 +67,7 @@ def test_a_new_directory_takes_the_members_of_the_settings_and_says_nothing(
             node = start(settings)
         state = node.core.state
         assert state.configuration == Configuration((1, 2, 3), servers=servers(1, 2, 3))
-        assert state.identity == node.storage.identity.identity != ""
+        assert state.identity == node.parts.storage.identity.identity != ""
         node.stop()
     assert caplog.records == []
 
@@ -92,8 +92,8 @@ def test_while_the_log_is_empty_the_addresses_of_the_settings_count(tmp_path: Pa
     start(settings_for(tmp_path, 1, 2, 3, host="127.0.0.9")).stop()
     node = start(settings_for(tmp_path, 1, 2, 3))
     assert node.core.state.configuration.servers == servers(1, 2, 3)
-    node.storage.save_hard_state(HardState(1, None))
-    node.storage.log.append([Entry(1, 1, 0, b"")])
+    node.parts.storage.save_hard_state(HardState(1, None))
+    node.parts.storage.log.append([Entry(1, 1, 0, b"")])
     node.stop()
     node = start(settings_for(tmp_path, 1, 2, 3, host="127.0.0.8"))
     assert node.core.state.configuration.servers == servers(1, 2, 3)
@@ -130,8 +130,8 @@ def test_what_was_appended_counts_again_after_a_restart(
 
 def test_the_size_of_a_segment_reaches_the_log(tmp_path: Path) -> None:
     node = start(settings_for(tmp_path, 1, segment_bytes=65536))
-    node.storage.save_hard_state(HardState(1, None))
-    node.storage.log.append([Entry(1, 1, 0, b"")])
+    node.parts.storage.save_hard_state(HardState(1, None))
+    node.parts.storage.log.append([Entry(1, 1, 0, b"")])
     node.stop()
     assert (tmp_path / "node-1" / "log-0000000000000001.seg").stat().st_size == 65536
 

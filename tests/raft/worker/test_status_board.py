@@ -9,17 +9,17 @@ from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench
 def test_progress_is_published_every_few_milliseconds_and_roles_at_once() -> None:
     bench = Bench(voters=1)
     bench.clock.now += TIMEOUT_MAX + 1
-    bench.node.turn([])
+    bench.node.iterate([])
     assert bench.node.status().role == "leader"
     bench.turn()
     before = bench.node.status()
     bench.submit([b"SET", b"k", b"v"])
     bench.clock.now += HOUSEKEEPING_MS / 4
-    bench.node.turn([])
+    bench.node.iterate([])
     assert bench.node.status().applied_index == before.applied_index, "so soon after the last one"
     assert 0 < bench.node.wait_s() * 1000 <= HOUSEKEEPING_MS, "the worker comes back for it"
     bench.clock.now += bench.node.wait_s() * 1000
-    bench.node.turn([])
+    bench.node.iterate([])
     assert bench.node.status().applied_index == bench.machine.applied_index > before.applied_index
     assert bench.node.wait_s() * 1000 > HOUSEKEEPING_MS
 
@@ -28,7 +28,7 @@ def test_what_was_answered_is_counted_before_the_next_snapshot() -> None:
     bench = Bench(voters=1)
     bench.lead()
     waiter = bench.submit([b"SET", b"a", b"1"], [b"SET", b"b", b"1", b"EX", b"100"])
-    bench.node.turn([])
+    bench.node.iterate([])
     assert waiter.answers == [b"+OK\r\n"] * 2
     status = bench.node.status()
     assert (status.keys, status.keys_with_expiry) == (2, 1)

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from clients.request import Request
+from fleet.summary import MIN_SCANNED, SHOWN, LedgerSummary
 from machine.machine import Machine
-from raft.worker.summary import LEAST_LOOKED_AT, SHOWN, LedgerSummary
 from tests.ledger.findings_support import allow_maintenance, check
 from tests.ledger.ledger_driver import Driver
 from tests.support.policy import START_MS, members_json, policy_json
@@ -54,7 +54,7 @@ def test_it_looks_at_some_followers_in_each_turn(machine: Machine) -> None:
         turns += 1
         second = asked(summary)
         assert not first
-    assert turns == -(-1201 // LEAST_LOOKED_AT) and first == second
+    assert turns == -(-1201 // MIN_SCANNED) and first == second
     fleet = first[0]["fleet"]
     assert (fleet["active"], len(fleet["top"])) == (1201, SHOWN)
     assert fleet["close_to_ban"] == [{"id": "w-7", "misses_in_row": 2, "ban_threshold": 3}]

@@ -8,15 +8,15 @@ from collections import deque
 import pytest
 
 from checks.rounds import Round
+from fleet.health_checks import MAX_FINDINGS, PING_TIMEOUT
 from ledger.findings import Saw, pack
 from machine.sessions import encode_batch
 from raft.core.configuration import Configuration
 from raft.core.messages import Entry, EntryKind
 from raft.peers.messages import Found, Ping, Pong
-from raft.worker.testing import MOST_FINDINGS, PATIENCE
 from runtime.rules import Rules
+from tests.fleet.test_intervals import open_interval, run_interval, system
 from tests.raft.worker.runtime_support import INTERVAL_MS, Bench, following
-from tests.raft.worker.test_intervals import open_interval, run_interval, system
 from tests.support.policy import members_json, policy_json
 
 UP, DOWN = pack(Saw.STATUS, 200, 10, 84), pack(Saw.WRONG_STATUS, 500, 10, 84)
@@ -100,7 +100,7 @@ def test_a_silent_member_is_told_of_after_a_while_and_again_when_it_answers() ->
     (ping,) = bench.network.take(Ping, 3)
     bench.follow()
     assert told(bench, 2) == {}
-    bench.turn((2, bench.heartbeat()), after_ms=INTERVAL_MS * PATIENCE)
+    bench.turn((2, bench.heartbeat()), after_ms=INTERVAL_MS * PING_TIMEOUT)
     assert told(bench, 2) == {"node-3": Saw.NO_PONG}
     bench.turn((3, Pong(ping.nonce, ping.sent_ms)))
     assert told(bench, 2) == {"node-3": Saw.PONG}
@@ -150,7 +150,7 @@ def test_a_member_that_the_leader_does_not_reach_is_judged_by_the_others_too(saw
     assert [outcome(bench, f"node-{n}") for n in (1, 2, 3)] == ["hit", "hit", wanted]
 
 
-@pytest.mark.parametrize("odd", [{"web": UP + b"x"}, dict.fromkeys(map(str, range(MOST_FINDINGS + 1)), UP)])
+@pytest.mark.parametrize("odd", [{"web": UP + b"x"}, dict.fromkeys(map(str, range(MAX_FINDINGS + 1)), UP)])
 def test_findings_that_no_node_makes_are_dropped(
     odd: dict[str, bytes], caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -172,5 +172,5 @@ def test_under_older_rules_no_node_sends_findings() -> None:
     policy = bench.policy.encode()
     bench.replicate([b"~RULES", b"7"], [b"~TERM", b"2", policy, members_json("node-1", "node-2", "node-3")])
     bench.replicate([b"~OPEN", b"1", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", policy])
-    bench.turn((2, bench.heartbeat()), after_ms=INTERVAL_MS * PATIENCE)
+    bench.turn((2, bench.heartbeat()), after_ms=INTERVAL_MS * PING_TIMEOUT)
     assert (open_interval(bench), bench.network.take(Found)) == (1, [])

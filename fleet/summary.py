@@ -1,4 +1,4 @@
-"""~LEDGER: what the dashboard shows of this node's own ledger, with or without a leader."""
+"""~LEDGER summarises this node's copy of the ledger for the dashboard. It works without a leader."""
 
 from __future__ import annotations
 
@@ -17,35 +17,35 @@ from ledger.pages import closed_intervals
 from ledger.state import Ledger
 from machine.machine import Machine
 
-LEAST_LOOKED_AT = 1000  # followers in one turn
-TURNS = 100  # all of them are looked at in so many turns, however many there are
+MIN_SCANNED = 1000  # followers per iteration
+MAX_ITERATIONS = 100  # for a scan of all followers
 SHOWN = 20  # followers in each list
 INTERVALS = 60
 
 
 class LedgerSummary:
-    """Owned by the worker. While someone asks, it looks at some followers in each turn, so that no command
-    waits for 10,000 of them."""
+    """Scans the followers in batches, one per iteration, so that no command waits for a whole scan. Owned by
+    the worker."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
         self._asked: list[Request] = []
-        self._next = 0  # the first follower, in join order, that was not looked at
+        self._next = 0  # the first follower, in join order, that has not been scanned
         self._richest: list[Follower] = []
         self._missing: list[Follower] = []  # turns
         self._unreported: Counter[str] = Counter()  # see _without_report
 
     def take(self, request: Request, _now: float) -> None:
-        """Someone asks. All who do before the last follower was looked at get one answer."""
+        """Queue a request. All requests that arrive during a scan get the same reply."""
         self._asked.append(request)
 
     def advance(self) -> bool:
-        """Look at the next followers, if someone asks. Returns whether there are more."""
+        """Scan the next batch if a request is waiting. Returns whether more followers are left."""
         if not self._asked:
             return False
         ledger = self._machine.ledger
         followers = ledger.followers.in_order
-        piece = followers[self._next : self._next + max(LEAST_LOOKED_AT, len(followers) // TURNS)]
+        piece = followers[self._next : self._next + max(MIN_SCANNED, len(followers) // MAX_ITERATIONS)]
         self._next += len(piece)
         self._richest = _most("balance", chain(self._richest, piece))
         missing = [each for each in piece if each.misses_in_row and each.state == ACTIVE]
@@ -66,7 +66,7 @@ def _most(field: str, followers: Iterable[Follower]) -> list[Follower]:
 
 
 def _without_report(ledger: Ledger, followers: Iterable[Follower]) -> Iterator[str]:
-    """What decides their turns in the open interval that have no report and need none: tested, or away."""
+    """Yield "tested" or "away" for each turn of the open interval that has no report and needs none."""
     interval, terms = ledger.intervals.open, ledger.terms
     if interval is None:
         return
@@ -88,7 +88,7 @@ command("~LEDGER", NODE, on=LedgerSummary, words=1, group="internal", help=_help
 def summary(
     ledger: Ledger, richest: list[Follower], missing: list[Follower], unreported: Counter[str]
 ) -> bytes:
-    """The parts of /api/v1/overview that tell of the ledger."""
+    """Return the ledger's part of /api/v1/overview as JSON."""
     interval, policy, counts = ledger.intervals.open, ledger.policy, ledger.followers.counts
     threshold = policy.ban_threshold if policy is not None else 0
     current = None

@@ -1,4 +1,4 @@
-"""What the projector thread sees of the ledger: the worker fills it, the projector waits on it."""
+"""Passes the ledger's changes from the worker to the projector thread, which writes them to MongoDB."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from collections.abc import Callable
 from ledger.outbox import ProjectionBatch
 from ledger.state import Ledger
 
-ROWS_PER_BATCH = 1200  # what the worker copies in one turn: a piece of an interval with its followers fits
+ROWS_PER_BATCH = 1200  # what the worker copies per iteration; one batch of an interval fits
 
 
 class ProjectorFeed:
     """Hands batches of the leader's ledger to the projector thread.
 
     The projector calls pull(), written(), applied_index() and projected_index(); the worker calls serve() and
-    reset(). wake(): makes the worker turn.
+    reset(). wake(): wakes the worker.
     """
 
     def __init__(self, wake: Callable[[], None]) -> None:
@@ -88,7 +88,7 @@ class ProjectorFeed:
             return report
 
     def reset(self) -> None:
-        """Another leadership: what was reported to the former one is void."""
+        """Discard what the projector reported during the leadership that has ended."""
         with self._changed:
             self._to_acknowledge = None
             self._acknowledged = 0
@@ -96,7 +96,7 @@ class ProjectorFeed:
             self._applied = None
 
     def close(self) -> None:
-        """Let the projector go. Any thread."""
+        """Release a waiting projector. Any thread."""
         with self._changed:
             self._closed = True
             self._changed.notify_all()

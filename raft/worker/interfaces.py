@@ -1,4 +1,4 @@
-"""What the worker needs of its disk and of the other nodes. The simulation has its own kinds of both."""
+"""The worker's interfaces to its disk and to the other nodes. The simulation implements them too."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ class Members(Protocol):
 
 
 class Poller(Protocol):
-    """Where the worker waits: sockets.py says what each method promises."""
+    """Where the worker waits: runtime/sockets.py says what each method promises."""
 
     def wait(self, timeout_s: float) -> list[tuple[int, int]]: ...
 

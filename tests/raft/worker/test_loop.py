@@ -18,7 +18,7 @@ from raft.core.messages import (
     RequestVoteResponse,
 )
 from raft.core.state import Role
-from raft.node import CLOCKS_TOLD_MS, HOUSEKEEPING_MS, MAX_POSTED, raft_node_worker
+from raft.node import HOUSEKEEPING_MS, MAX_POSTED, raft_node_worker
 from raft.peers.messages import (
     Delivered,
     DigestReport,
@@ -30,6 +30,7 @@ from raft.peers.messages import (
     Published,
 )
 from raft.storage.errors import DiskFullError, StorageError
+from raft.worker.clock_check import CONFIRM_MS
 from raft.worker.disk_writer import RETRY_S as DISK_FULL_RETRY_S
 from raft.worker.forwarding import RETRY_MS
 from raft.worker.writes import GATHER_MS
@@ -405,7 +406,7 @@ def hear_clocks(bench: Bench, *ahead_ms: int, rounds: int = 2) -> None:
     """All peers are pinged; the answers of the first ones tell that their clocks are so much ahead."""
     for number in range(rounds):
         for _ in range(10 * bool(number)):
-            bench.clock.now += CLOCKS_TOLD_MS / 10
+            bench.clock.now += CONFIRM_MS / 10
             bench.ack(pongs=False)
         peers = bench.state.configuration.peers(1)
         nonces = {peer: bench.pings.sent(peer, bench.clock.now) for peer in peers}
@@ -429,7 +430,7 @@ def test_a_clock_that_was_wrong_is_not_called_so_once_all_are_set_right(
     """What most peers have told is from before that."""
     bench = Bench(voters=5)
     hear_clocks(bench, 3000, 3000, 3000, 3000, rounds=1)
-    bench.clock.now += CLOCKS_TOLD_MS
+    bench.clock.now += CONFIRM_MS
     bench.clock.wall_offset_ms += 8000
     hear_clocks(bench, 0, rounds=1)
     hear_clocks(bench, 0, 0, 0, 0, rounds=1)
@@ -477,7 +478,7 @@ def test_a_request_of_a_turn_that_fails_hears_that_it_was_not_executed() -> None
     waiter = bench.client(SET)
     bench.node.post(lambda _now: print(1 / 0))
     with pytest.raises(ZeroDivisionError):
-        bench.node.turn([], [waiter.request])
+        bench.node.iterate([], [waiter.request])
     bench.node.answer_all()
     assert is_error(waiter.answer, "CLUSTERDOWN")
 
@@ -507,7 +508,7 @@ def test_the_worker_does_not_spin_while_a_received_snapshot_is_loaded() -> None:
     bench = Bench()
     bench.turn()
     bench.snapshots._compact_to, bench.snapshots._compact_at = 1, bench.clock.now
-    bench.node.snapshot_receiver = cast(Any, SimpleNamespace(loading=True))
+    bench.node.parts.snapshot_receiver = cast(Any, SimpleNamespace(loading=True))
     assert bench.node.wait_s() * 1000 == HOUSEKEEPING_MS
 
 
@@ -518,7 +519,7 @@ def acknowledge(bench: Bench, peer: int) -> None:
     """A turn as the worker takes it: it keeps house only if that is due."""
     state = bench.state
     bench.clock.now += 0.5
-    bench.node.turn([(peer, AppendEntriesResponse(state.term, True, state.log.last_index, state.round))])
+    bench.node.iterate([(peer, AppendEntriesResponse(state.term, True, state.log.last_index, state.round))])
 
 
 def test_what_can_wait_comes_every_few_milliseconds(monkeypatch: pytest.MonkeyPatch) -> None:

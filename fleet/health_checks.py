@@ -1,8 +1,8 @@
-"""A node's part in judging: it has the interval's checks tested, pings the members, and tells the leader.
+"""Runs this node's health checks and pings in each interval, and sends the findings to the leader.
 
-Findings go straight to the leader, past the log; it puts those of all voting nodes into ~CLOSE. A node keeps
-its own until the next interval opens, and tells them again to a new leader or over a new connection. What
-does not arrive in time counts as not tested.
+Findings bypass the log: the leader puts those of all voting nodes into ~CLOSE. A node keeps its findings
+until the next interval opens, and sends them again to a new leader or over a new connection. A finding that
+does not arrive in time counts as not probed.
 """
 
 from __future__ import annotations
@@ -17,17 +17,14 @@ from ledger.findings import FINDING, Findings, Saw, pack
 from ledger.intervals import OpenInterval
 from ledger.services import to_test
 from ledger.terms import MAX_CHECKS
-from machine.machine import Machine
 from raft.core.invariants import ProtocolViolation
-from raft.core.state import CoreState
 from raft.peers.messages import Found
 from raft.worker.clock import TOLERANCE_MS
-from raft.worker.outside import Network
-from raft.worker.pings import PingBoard
+from raft.worker.parts import Parts
 from runtime.rules import Rules
 
-MOST_FINDINGS = 3 * MAX_CHECKS  # of one node in one interval, which may tell them twice
-PATIENCE = 0.25  # of an interval: then a member is told of as silent, until it answers
+MAX_FINDINGS = 3 * MAX_CHECKS  # per node and interval; a node may send its findings twice
+PING_TIMEOUT = 0.25  # share of an interval after which a member is reported as silent, until it replies
 
 
 @dataclass(slots=True)
@@ -37,61 +34,54 @@ class _Interval:
     number: int = 0
     opened_ms: float = 0.0
     pinged_ms: float = 0.0
-    patient_until_ms: float = NEVER
+    ping_deadline_ms: float = NEVER
     silent: list[int] = field(default_factory=list)
     found: dict[str, bytes] = field(default_factory=dict)
-    untold: dict[str, bytes] = field(default_factory=dict)
+    unsent: dict[str, bytes] = field(default_factory=dict)
 
 
-class Testing:
-    """Owned by the worker. tester: None tests no checks. ping(member): sends a ping now."""
+class HealthChecks:
+    """Owned by the worker. tester: runs the probes; None runs none. ping(member): sends a ping at once."""
 
-    def __init__(
-        self,
-        state: CoreState,
-        machine: Machine,
-        network: Network,
-        pings: PingBoard,
-        tester: Tester | None,
-        ping: Callable[[int], None],
-    ) -> None:
-        self._state = state
-        self._machine = machine
-        self._network = network
-        self._pings = pings
+    def __init__(self, parts: Parts, tester: Tester | None, ping: Callable[[int], None]) -> None:
+        self._state = parts.core.state
+        self._machine = parts.machine
+        self._network = parts.network
+        self._pings = parts.pings
         self._tester = tester
         self._ping = ping
         self._own = _Interval()
-        self._told: tuple[int | None, int] = (None, 0)  # the leader and its term
-        self._heard: dict[int, tuple[int, dict[str, bytes]]] = {}  # by node: an interval, and its findings
+        self._sent_to: tuple[int | None, int] = (None, 0)  # the leader and its term
+        self._received: dict[int, tuple[int, dict[str, bytes]]] = {}  # by node: an interval, and its findings
 
     def advance(self, now: float, at_ms: int) -> None:
-        """Begin an interval that has opened, take what was found meanwhile, and tell the leader. at_ms: the
-        log's time by this node's clock."""
+        """Start work on a newly opened interval, collect new findings, and send them to the leader.
+
+        at_ms: log time according to this node's clock."""
         if self._machine.rules < Rules.HEALTH_CHECKS:
             return
-        state, interval = self._state, self._begins()
+        state, interval = self._state, self._new_interval()
         if interval is not None:
             self._begin(interval, now, at_ms)
         self._take_found()
         self._take_pongs(now)
         own, leader = self._own, state.leader_id
-        if self._told != (leader, state.term):
-            self._told, own.untold = (leader, state.term), dict(own.found)
-        if not own.untold or leader is None:
+        if self._sent_to != (leader, state.term):
+            self._sent_to, own.unsent = (leader, state.term), dict(own.found)
+        if not own.unsent or leader is None:
             return
-        if leader == state.node_id or self._network.send(leader, Found(own.number, own.untold)):
-            own.untold = {}
+        if leader == state.node_id or self._network.send(leader, Found(own.number, own.unsent)):
+            own.unsent = {}
 
     def next_deadline(self) -> float:
-        """Monotonic ms: when advance() has something to do if nothing arrives."""
+        """Return the monotonic time at which advance() has work, if nothing arrives before."""
         if self._tester is not None and self._tester.found:
             return 0.0
-        return self._own.patient_until_ms
+        return self._own.ping_deadline_ms
 
-    def _begins(self) -> OpenInterval | None:
-        """The open interval, if it is new and all its turns are dealt. A node that applies old entries
-        does not test for intervals that are long over."""
+    def _new_interval(self) -> OpenInterval | None:
+        """Return the open interval if it is new and all its turns are assigned. A node that is still applying
+        old entries does not probe for past intervals."""
         machine, intervals = self._machine, self._machine.ledger.intervals
         if intervals.last == self._own.number or intervals.unfinished:
             return None
@@ -99,7 +89,7 @@ class Testing:
 
     def _begin(self, interval: OpenInterval, now: float, at_ms: int) -> None:
         state, length_ms = self._state, interval.policy.interval_ms
-        # After a restart the last entry may be old. Else its time is better: clocks may differ a little.
+        # Prefer the last entry's time, because clocks differ slightly. After a restart it may be too old.
         if at_ms - self._machine.at_ms <= TOLERANCE_MS:
             at_ms = self._machine.at_ms
         passed_ms = min(max(at_ms - interval.opened_at, 0), length_ms)
@@ -112,7 +102,7 @@ class Testing:
         if state.leader_id != state.node_id:  # the leader has pinged all as it opened the interval
             peers = state.configuration.peers(state.node_id)
             own.silent = [peer for peer in peers if member_name(peer) in interval.turns]
-            own.patient_until_ms = now + length_ms * PATIENCE
+            own.ping_deadline_ms = now + length_ms * PING_TIMEOUT
             for peer in own.silent:
                 if peer != state.leader_id:
                     self._ping(peer)
@@ -129,13 +119,13 @@ class Testing:
             finding = self._pong(peer, own.pinged_ms)
             if finding[0] == Saw.PONG:
                 own.silent.remove(peer)
-            if finding[0] == Saw.PONG or (now >= own.patient_until_ms and peer != self._state.leader_id):
+            if finding[0] == Saw.PONG or (now >= own.ping_deadline_ms and peer != self._state.leader_id):
                 self._note({member_name(peer): finding})
-        if now >= own.patient_until_ms or not own.silent:
-            own.patient_until_ms = NEVER
+        if now >= own.ping_deadline_ms or not own.silent:
+            own.ping_deadline_ms = NEVER
 
     def _pong(self, peer: int, since_ms: float) -> bytes:
-        """The finding of the pings that were sent to a member since then."""
+        """Return the finding for the pings that were sent to a member since `since_ms`."""
         sent_ms, round_trip_ms = self._pings.last_answered(peer)
         if sent_ms < since_ms:
             return pack(Saw.NO_PONG, 0, since_ms - self._own.opened_ms, 0)
@@ -143,36 +133,36 @@ class Testing:
 
     def _note(self, found: dict[str, bytes]) -> None:
         self._own.found |= found
-        self._own.untold |= found
+        self._own.unsent |= found
 
     def disconnected(self, peer: int) -> None:
-        """What was on its way to that peer may be lost."""
-        if peer == self._told[0]:
-            self._told = None, 0
+        """Send the findings again if they were in flight to this peer."""
+        if peer == self._sent_to[0]:
+            self._sent_to = None, 0
 
     # --- on the leader ---
 
     def on_found(self, sender: int, message: Found) -> None:
-        """Another node's findings. Raises ProtocolViolation: none of them is taken."""
-        number, found = self._heard.get(sender, (0, {}))
+        """Store another node's findings. Raises ProtocolViolation, and then stores none of them."""
+        number, found = self._received.get(sender, (0, {}))
         if number != message.interval:
             found = {}
-        if len(found) + len(message.findings) > MOST_FINDINGS or not (
+        if len(found) + len(message.findings) > MAX_FINDINGS or not (
             set(map(len, message.findings.values())) <= {FINDING.size}
         ):
             raise ProtocolViolation("its findings are too many, or are none")
         found |= message.findings
-        self._heard[sender] = message.interval, found
+        self._received[sender] = message.interval, found
 
     def findings(self, interval: OpenInterval, pinged_ms: float) -> Findings:
-        """What ~CLOSE is to have. pinged_ms: since when this leader's pings count."""
+        """Return all nodes' findings for ~CLOSE. This leader's pings count from `pinged_ms` on."""
         state, ledger = self._state, self._machine.ledger
         self._take_found()
         # A member that was removed meanwhile has had its turn all the same.
         nodes = sorted({*self._pings.peers, *state.configuration.peers(state.node_id), state.node_id})
         members = {member_name(node): node for node in nodes if member_name(node) in interval.turns}
         pongs = {name: self._pong(node, pinged_ms) for name, node in members.items() if node != state.node_id}
-        found = {node: its for node, (number, its) in self._heard.items() if number == interval.number}
+        found = {node: its for node, (number, its) in self._received.items() if number == interval.number}
         found[state.node_id] = self._own.found | pongs if self._own.number == interval.number else pongs
         names = [*members, *to_test(ledger, interval)]
         return Findings.of(names, {node: found.get(node, {}) for node in state.configuration.voters})

@@ -1,10 +1,12 @@
-"""The leader's duties beside replication: opening and closing intervals, expiring keys, raising the rules.
+"""Proposes the leader's own commands: open and close intervals, expire keys, raise the rules version.
 
-A leadership begins with ~TERM, which brings policy and members into the log; what a former leader left open
-goes on until it is due. Only once that is applied does this leader know the ledger; then one system command
-is in the log at a time, so clients' commands come between the pieces of a large interval. ~MEMBERS tells the
-ledger of a change of the cluster's members. What is proposed is decided by ledger/rewards.py from the applied
-state; when, by the monotonic clock: an interval lasts as long as it should whatever the log's time does.
+A leadership begins with ~TERM, which records the reward policy and the members. The leader knows the whole
+ledger only once that entry is applied. From then on one such entry is in flight at a time, so clients'
+commands run between the batches of a large interval. An interval that a former leader opened stays open until
+it is due.
+
+ledger/rewards.py decides from the applied state what to propose. The monotonic clock decides when, so an
+interval keeps its length even if log time jumps.
 """
 
 from __future__ import annotations
@@ -15,53 +17,47 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
+from fleet.health_checks import HealthChecks
 from ledger.arguments import member_name
 from ledger.intervals import MOST_TURNS, OpenInterval
 from ledger.policy import Policy
 from ledger.rewards import FOUND, next_system_command
 from ledger.terms import AwayRules
-from machine.machine import Machine
 from raft.core.configuration import Server
-from raft.core.core import RaftCore
-from raft.worker.outside import Network
-from raft.worker.pings import PingBoard
-from raft.worker.testing import Testing
-from raft.worker.writes import Proposals
+from raft.worker.parts import Parts
 from runtime.rules import Rules
+from settings import Settings
 
 log = logging.getLogger(__name__)
 
 
+def policy(settings: Settings) -> Policy:
+    """Return the reward policy as the log records it: the `rewards` section and database.outcomes."""
+    keys = msgspec.structs.asdict(settings.rewards)
+    return msgspec.convert(keys | {"outcomes": settings.database.outcomes}, Policy)
+
+
 class IntervalKeeper:
-    """Owned by the worker. ping_all(): sends a ping to every peer now."""
+    """Owned by the worker. ping(member): sends a ping at once."""
 
     def __init__(
-        self,
-        core: RaftCore,
-        machine: Machine,
-        proposals: Proposals,
-        network: Network,
-        pings: PingBoard,
-        testing: Testing,
-        policy: Policy,
-        away_rules: AwayRules,
-        ping_all: Callable[[], None],
+        self, settings: Settings, parts: Parts, health_checks: HealthChecks, ping: Callable[[int], None]
     ) -> None:
-        self._state = core.state
-        self._machine = machine
-        self._proposals = proposals
-        self._network = network
-        self._pings = pings
-        self._testing = testing
-        self._policy = policy
-        self._away_rules = away_rules
-        self._ping_all = ping_all
+        self._state = parts.core.state
+        self._machine = parts.machine
+        self._proposals = parts.router.proposals
+        self._network = parts.network
+        self._pings = parts.pings
+        self._health_checks = health_checks
+        self._ping = ping
+        self._policy = policy(settings)
+        self._away_rules = msgspec.convert(settings.rewards, AwayRules, from_attributes=True)
         self._pending_index: int | None = None  # of the system command that is not applied yet
         self._opened_ms = 0.0
         self._due_ms: float | None = None  # when to open or close the next interval; None: not known yet
         self._excused = False
         self._members = b""  # of the committed configuration
-        self._told_members = b""  # what this leadership has put into the log
+        self._proposed_members = b""  # what this leadership has put into the log
 
     def begin_leadership(self, now: float, at_ms: int) -> None:
         """Propose ~TERM: the first commands of this leadership, before any client's."""
@@ -69,27 +65,24 @@ class IntervalKeeper:
         self._proposals.add_system([b"~TERM", leader, self._policy.encode(), members])
         self._flush(now, at_ms)
         self._opened_ms, self._due_ms = now, None
-        self._members = self._told_members = members
+        self._members = self._proposed_members = members
 
     def members_changed(self, members: Iterable[Server]) -> None:
-        """A configuration with these members (learners too) was committed while this node leads: ~MEMBERS is
-        proposed as soon as nothing else of this kind is in flight. Only the latest counts."""
+        """Note the members, learners included, of a committed configuration. The next advance() proposes the
+        latest list as ~MEMBERS."""
         self._members = _members_json(members)
 
     def excuse(self) -> None:
-        """The quorum, or this process, was away for a while: nobody is to blame for silence meanwhile."""
+        """Excuse the misses of the open interval, because the cluster was unavailable for a part of it."""
         self._excused = True
 
     @property
     def established(self) -> bool:
-        """Whether this leader's ~TERM is applied: it knows everything that came before it."""
+        """Whether ~TERM and this leader's latest entry are applied, so that the ledger is up to date."""
         return self._pending_index is None or self._machine.applied_index >= self._pending_index
 
     def advance(self, now: float, at_ms: int) -> None:
-        """Propose what is due. Call while leading, before the turn's proposals are flushed.
-
-        now: monotonic ms; at_ms: the stamp that this turn's entries get.
-        """
+        """Propose what is due. Call while leading, before the iteration's proposals are flushed."""
         if not self.established:
             return
         self._pending_index = None
@@ -105,9 +98,9 @@ class IntervalKeeper:
         if proposed:
             self._proposals.add_system([b"~EXPIRE"])
         proposed |= self._propose_budget(self._machine.rules)
-        if self._members != self._told_members:
+        if self._members != self._proposed_members:
             self._proposals.add_system([b"~MEMBERS", self._members])
-            self._told_members = self._members
+            self._proposed_members = self._members
             proposed = True
         if self._due_ms is None:
             self._due_ms = now + self._left_ms(at_ms)
@@ -118,7 +111,7 @@ class IntervalKeeper:
             self._flush(now, at_ms)
 
     def _propose_budget(self, rules: int) -> bool:
-        """Propose this leader's rules of maintenance, if the ledger has others."""
+        """Propose this leader's maintenance limits if they differ from the ledger's."""
         if rules < Rules.HEALTH_CHECKS or self._machine.ledger.terms.away_rules == self._away_rules:
             return False
         self._proposals.add_system([b"~BUDGET", msgspec.json.encode(self._away_rules)])
@@ -129,7 +122,7 @@ class IntervalKeeper:
         self._pending_index = self._state.log.last_index
 
     def _common_rules(self) -> int:
-        """The newest rules that every member knows: runtime/rules.py. 0: one of them is not connected."""
+        """Return the newest rules version that all members support, or 0 if a member is not connected."""
         newest = self._machine.newest_rules
         if self._machine.rules == newest:  # nearly always
             return newest
@@ -137,7 +130,7 @@ class IntervalKeeper:
         return min([newest, *map(self._network.newest_rules, peers)])
 
     def _left_ms(self, at_ms: int) -> int:
-        """How long to leave open what a former leader has opened: only the log's time tells."""
+        """Return the time left in an interval that a former leader opened, according to log time."""
         interval, length_ms = self._machine.ledger.intervals.open, self._policy.interval_ms
         return 0 if interval is None else min(max(interval.ends_at(length_ms) - at_ms, 0), length_ms)
 
@@ -153,17 +146,21 @@ class IntervalKeeper:
             self._machine.ledger, at_ms, self._state.node_id, answered, self._excused, self._policy
         )
         if command[0] != b"~PIECE":
-            self._tell(interval)
+            self._log_warnings(interval)
         if command[0] == b"~CLOSE" and by_majority and interval is not None:
-            command += [FOUND, msgspec.msgpack.encode(self._testing.findings(interval, self._opened_ms))]
+            command += [
+                FOUND,
+                msgspec.msgpack.encode(self._health_checks.findings(interval, self._opened_ms)),
+            ]
         self._proposals.add_system(command)
         if command[0] == b"~OPEN":
             self._opened_ms, self._due_ms = now, now + self._policy.interval_ms
             self._excused = False
-            self._ping_all()
+            for peer in self._state.configuration.peers(self._state.node_id):
+                self._ping(peer)
 
-    def _tell(self, interval: OpenInterval | None) -> None:
-        """Log what an operator should know of the interval that is to be closed, or of the last one."""
+    def _log_warnings(self, interval: OpenInterval | None) -> None:
+        """Warn if the open interval is too large, or if the last interval was excused."""
         intervals = self._machine.ledger.intervals
         if interval is None:
             closed = intervals.closed.get(intervals.last)
@@ -177,10 +174,10 @@ class IntervalKeeper:
             )
 
     def next_due_ms(self, now: float, at_ms: int) -> float:
-        """When advance() may have something to do, monotonic ms. now, at_ms: of the last turn."""
+        """Return the monotonic time at which advance() may have work. now, at_ms: of the last iteration."""
         if (
             self._due_ms is None
-            or self._members != self._told_members
+            or self._members != self._proposed_members
             or self._machine.ledger.intervals.unfinished
         ):
             return now

@@ -18,9 +18,12 @@ BEGINNING = 1 << 20  # bytes of the log: the first leader's first entry stands i
 
 
 def refuse_prerelease(directory: Path, disk: Disk) -> None:
-    """Raises PrereleaseError if 74e8c6b wrote the directory. Changes nothing, and leaves files that cannot be
-    read to those who open them."""
-    names = disk.listdir(directory)
+    """Raises PrereleaseError if 74e8c6b wrote the directory. Changes nothing. A missing or unreadable
+    directory or file is left to NodeStorage.open, which creates or reports it."""
+    try:
+        names = disk.listdir(directory)
+    except OSError:
+        return
     if LOST_ENTRIES in names:
         raise PrereleaseError(directory, lacks_entries=True)
     snapshots = [name for name in names if snapshot_format.index_of(name) is not None]

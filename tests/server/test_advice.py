@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from raft.core.configuration import Configuration, Server
-from raft.worker.advice import why_no_election, why_unreachable
+from server.advice import why_no_election, why_unreachable
 from settings import ClusterSettings, Member
 
 NAMES = {"debian": "127.0.1.1", "localhost": "127.0.0.1", "a": "10.0.0.1", "b": "10.0.0.2"}

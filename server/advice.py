@@ -1,4 +1,4 @@
-"""What a node says when it sees why the others cannot reach it, or why no leader can be elected."""
+"""Explains to the operator why a node is unreachable, or why no leader can be elected."""
 
 from __future__ import annotations
 

@@ -1,0 +1,94 @@
+"""The one object through which a node runs the application."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from checks.rounds import Tester
+from fleet.health_checks import HealthChecks
+from fleet.intervals import IntervalKeeper
+from fleet.projector_feed import ProjectorFeed
+from fleet.summary import LedgerSummary
+from raft.core.configuration import Server
+from raft.core.state import Role
+from raft.peers.messages import Found
+from raft.worker.parts import Parts
+from settings import Settings
+
+
+class Fleet:
+    """Scores the fleet on this node. Owned by the worker.
+
+    `now` is monotonic time and `at_ms` is the timestamp for entries of this iteration, both in milliseconds.
+
+    tester: runs the probes; None runs none. ping(member): sends a ping to a member at once.
+    """
+
+    def __init__(
+        self, settings: Settings, parts: Parts, tester: Tester | None, ping: Callable[[int], None]
+    ) -> None:
+        self._parts = parts
+        self._state = parts.core.state
+        self.health_checks = HealthChecks(parts, tester, ping)
+        self.intervals = IntervalKeeper(settings, parts, self.health_checks, ping)
+        self.feed = ProjectorFeed(parts.network.poller.wake)
+        self._summary = LedgerSummary(parts.machine)
+        parts.router.takers[LedgerSummary] = self._summary.take
+
+    def became_leader(self, now: float, at_ms: int) -> None:
+        """Propose the first entry of this leadership, before any client's command."""
+        self.intervals.begin_leadership(now, at_ms)
+
+    def stepped_down(self) -> None:
+        """Discard what belonged to the leadership that has ended."""
+        self.feed.reset()
+
+    def members_changed(self, members: Iterable[Server]) -> None:
+        """Record a configuration that was committed while this node leads."""
+        self.intervals.members_changed(members)
+
+    def message(self, sender: int, message: Found) -> None:
+        """Handle a peer's message. Raises ProtocolViolation."""
+        self.health_checks.on_found(sender, message)
+
+    def disconnected(self, peer: int) -> None:
+        """Note that messages in flight to the peer may be lost."""
+        self.health_checks.disconnected(peer)
+
+    def stalled(self) -> None:
+        """Note that this process was paused, so followers may have been unable to report."""
+        self.intervals.excuse()
+
+    def propose(self, now: float, at_ms: int) -> None:
+        """Propose the leader's commands that are due. Called in housekeeping, before the core's effects."""
+        parts, has_quorum = self._parts, self._state.quorum_is_near()
+        if parts.full_disk.blocked or not has_quorum:
+            self.intervals.excuse()
+        if not self.may_propose:
+            return
+        self.intervals.advance(now, at_ms)  # may propose every time, so the feed must not wait for a gap
+        projected = self.feed.serve(
+            parts.machine.ledger,
+            parts.machine.applied_index if has_quorum else None,
+            self._state.committed_configuration.cluster_id,
+        )
+        if projected is not None:
+            parts.router.proposals.add_system([b"~PROJECTED", b"%d" % projected])
+
+    @property
+    def may_propose(self) -> bool:
+        """Whether this leader has disk space and its previous command has been applied."""
+        return self.intervals.established and not self._parts.full_disk.blocked
+
+    def tick(self, now: float, at_ms: int) -> bool:
+        """Do every node's periodic work and return whether more is waiting. Called in housekeeping, after
+        committed entries have been applied."""
+        self.health_checks.advance(now, at_ms)
+        return self._summary.advance()
+
+    def next_deadline(self, now: float, at_ms: int) -> float:
+        """Return the monotonic time at which propose() or tick() has work, if nothing arrives before."""
+        due = self.health_checks.next_deadline()
+        if self._state.role is Role.LEADER and self.may_propose:
+            return min(due, self.intervals.next_due_ms(now, at_ms))
+        return due

@@ -1,0 +1,60 @@
+"""Detects that this node's wall clock disagrees with the other members' clocks.
+
+Days and bans are measured by the leader's clock. A node with a wrong clock therefore raises an alert, and as
+leader it transfers leadership to a member whose clock is right.
+"""
+
+from __future__ import annotations
+
+import logging
+
+from clients.request import NEVER
+from raft.core.state import CoreState, Role
+from raft.worker.clock import LogClock
+from raft.worker.pings import PingBoard
+from status.meter import CLOCK, Meter
+
+log = logging.getLogger(__name__)
+
+CONFIRM_MS = 500  # two rounds of pings this far apart must agree: all clocks may have been set at once
+TRANSFER_AGAIN_MS = 60_000  # otherwise leadership could circle for ever if the target cannot keep it
+
+
+class ClockCheck:
+    """Compares the clocks after each pong. Owned by the worker."""
+
+    def __init__(self, state: CoreState, pings: PingBoard, log_clock: LogClock, meter: Meter) -> None:
+        self._state = state
+        self._pings = pings
+        self._log_clock = log_clock
+        self._meter = meter
+        self._is_wrong = False
+        self._wrong_since_ms = NEVER
+        self._next_transfer_ms = 0.0
+
+    def check(self, now: float) -> int | None:
+        """Return the member to which this node should transfer leadership now, if any."""
+        peers = self._state.configuration.peers(self._state.node_id)
+        right = self._log_clock.compare(self._pings.clocks(peers))
+        if right is None:
+            if self._is_wrong:
+                log.info("this node's clock agrees with the others' again")
+            self._is_wrong, self._wrong_since_ms = False, NEVER
+            return None
+        if not self._pings.all_answered(peers):
+            return None
+        self._wrong_since_ms = min(self._wrong_since_ms, now)
+        if now - self._wrong_since_ms < CONFIRM_MS:
+            return None
+        if not self._is_wrong:
+            self._is_wrong = True
+            self._alert(self._log_clock.error_ms)
+        if self._state.role is not Role.LEADER or now < self._next_transfer_ms:
+            return None
+        self._next_transfer_ms = now + TRANSFER_AGAIN_MS
+        return right
+
+    def _alert(self, error_ms: float) -> None:
+        where = "ahead of" if error_ms > 0 else "behind"
+        text = f"this node's clock is {abs(error_ms) / 1000:.1f} s {where} the others': it does not lead"
+        self._meter.tell(CLOCK, f"{text}; set it right, with NTP for instance", logging.ERROR, log)

@@ -1,0 +1,57 @@
+"""Tracks this node's own place in the cluster's configuration: its peers, its address, and its removal."""
+
+from __future__ import annotations
+
+import logging
+
+from msgspec.structs import replace
+
+from raft.core.configuration import Server
+from raft.core.state import CoreState
+from raft.peers.members import peer_addresses
+from raft.worker.interfaces import Members
+from raft.worker.startup import servers_of
+from settings import Member
+
+log = logging.getLogger(__name__)
+
+
+class OwnMembership:
+    """Owned by the worker. configured: this node as its config.yaml describes it."""
+
+    def __init__(self, state: CoreState, peers: Members, configured: Member) -> None:
+        self._state = state
+        self._peers = peers
+        self._server = replace(servers_of([configured])[0], identity=state.identity)
+        self._was_member = self._is_member()
+
+    def connect_members(self) -> None:
+        """Give the network the current members."""
+        self._peers.set_members(peer_addresses(self._state), self._state.committed_configuration.cluster_id)
+
+    def configuration_changed(self) -> None:
+        """Connect to the current members, and log a warning if this node has been removed."""
+        state = self._state
+        self.connect_members()
+        if self._was_member and not state.committed_configuration.has(state.node_id):
+            log.warning(
+                "node %d does not belong to the cluster any more (entry %d): stop it, or bring it back with "
+                "RAFT ADD",
+                state.node_id,
+                state.configurations[0][0],
+            )
+        self._was_member = self._is_member()
+
+    def moved_to(self) -> Server | None:
+        """Return this node's configured address if the log records a different one.
+
+        A member must have reached this node first, because only this machine may know the address."""
+        node_id, configuration = self._state.node_id, self._state.configuration
+        if configuration.server(node_id) == self._server:
+            return None
+        return self._server if self._peers.reached or not configuration.peers(node_id) else None
+
+    def _is_member(self) -> bool:
+        """Whether this data directory is a member's. A new node replays configurations that lack it."""
+        server = self._state.committed_configuration.server(self._state.node_id)
+        return server is not None and server.identity == self._state.identity

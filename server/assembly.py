@@ -1,0 +1,226 @@
+"""Opens a node's data directory and ports, and connects them to the node."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from contextlib import ExitStack
+from typing import Protocol
+
+from checks.process import ChildTester
+from checks.rounds import Tester
+from clients.connection import Backend
+from clients.request import Request
+from clients.server import ClientServer
+from database.client import new_client
+from database.projector import Projector
+from database.report import Records
+from fleet.fleet import Fleet
+from ledger.state import BanEvent
+from raft.core.configuration import Configuration
+from raft.peers.confirmations import Confirmations
+from raft.peers.members import peer_addresses
+from raft.peers.network import PeerNetwork
+from raft.storage.confirmed import ConfirmedFile
+from raft.storage.disk import Disk
+from raft.storage.node_storage import NodeStorage
+from raft.worker.interfaces import Network, Storage
+from raft.worker.parts import Owner, Parts
+from raft.worker.prerelease import refuse_prerelease
+from raft.worker.startup import founding_configuration, servers_of
+from runtime.sockets import Stream
+from security.tls import certificates_of
+from server.advice import why_unreachable
+from server.monitor import Monitor, alert_ban
+from server.reload import Reloader
+from settings import Member
+from web.metrics import Metrics
+from web.server import HttpServer
+
+log = logging.getLogger(__name__)
+
+PROJECTOR_STOP_S = 0.5  # the projector may be blocked on an unreachable MongoDB, and has nothing to lose
+
+
+class Node(Owner, Backend, Protocol):
+    """What the assembly needs from its RaftNode."""
+
+    member: Member
+    parts: Parts
+    fleet: Fleet
+
+    def build(
+        self,
+        storage: Storage,
+        network: Network,
+        founding: Configuration,
+        publish: Callable[[str, str], None],
+        tester: Tester | None = None,
+    ) -> None: ...
+
+    def handle_client(self, client_socket: Stream, addr: object) -> None: ...
+
+    def submit(self, request: Request) -> bool: ...
+
+    def on_fatal(self, thread: str, error: BaseException) -> None: ...
+
+
+class Assembly:
+    """A node's files, ports and helper processes. No thread runs before listen().
+
+    The constructor calls node.build(). If it raises, nothing stays open.
+    """
+
+    def __init__(self, node: Node) -> None:
+        settings = node.settings
+        self._node = node
+        self._host = settings.cluster.listen or node.member.host
+        self._directory = settings.storage.node_dir(node.node_id)
+        self._certificates = certificates_of(settings.security.tls, node.node_id, settings.cluster.name)
+        self._client_certificates = self._certificates if settings.security.client_tls else None
+        self.reloader = Reloader(node, self._certificates)
+        self.disk = Disk()
+        with ExitStack() as opened:  # closes in reverse order
+            storage = self._open_storage()
+            opened.callback(storage.close)
+            confirmed = ConfirmedFile(self._directory)
+            node.confirmations = Confirmations(
+                storage.identity.identity, confirmed.marks, syncs=settings.storage.fsync
+            )
+            self.network = self._new_network(storage)
+            opened.callback(self.network.close)
+            self.clients = self._new_client_server()
+            self.tester = ChildTester(settings.checks, self.network.poller.wake, node.node_id)
+            opened.callback(self.tester.close)
+            founding = founding_configuration(storage.identity)
+            node.build(storage, self.network, founding, self._publish, self.tester)
+            opened.callback(node.parts.snapshots.close)
+            state = node.parts.core.state
+            if confirmed.cluster_id == state.configuration.cluster_id:  # so that id is committed
+                self.network.peers.set_members(peer_addresses(state), confirmed.cluster_id)
+            self.projector = self._new_projector()
+            opened.callback(self.projector.stop, PROJECTOR_STOP_S)
+            opened.callback(node.fleet.feed.close)
+            records = Records(
+                settings.database, settings.cluster.name, lambda: state.committed_configuration.cluster_id
+            )
+            opened.callback(records.close)
+            self.web = self._new_http_server(records)
+            opened.callback(self.clients.close)
+            opened.callback(self.web.stop)
+            self.monitor = Monitor(node, node.parts, self.clients, confirmed, self._certificates)
+            self._opened = opened.pop_all()
+
+    def listen(self) -> None:
+        """Start to serve the three ports. Raises OSError, after closing everything."""
+        try:
+            self.network.start()
+            self.clients.start()
+            self.web.start()
+        except BaseException:
+            self.close()
+            raise
+        me, state = self._node.member, self._node.parts.core.state
+        log.info(
+            "node %d of %r is up: clients on %s:%d, peers on port %d, HTTP on port %d, term %d, "
+            "log up to %d, data in %s, listening on %s",
+            *(me.id, self._node.settings.cluster.name, me.host, me.client_port, me.raft_port, me.http_port),
+            *(state.term, state.log.last_index, self._directory, self.network.address[0]),
+        )
+
+    def check_address(self) -> None:
+        """Log a warning if other nodes cannot reach the address that this node listens on. Queries DNS."""
+        reason = why_unreachable(self._node.settings.cluster, self._node.member, self.network.address[0])
+        if reason is not None:
+            log.warning("%s", reason)
+
+    def close(self) -> None:
+        """Close everything. Idempotent."""
+        self._opened.close()
+
+    def _publish(self, channel: str, payload: str) -> None:
+        if isinstance(payload, BanEvent):
+            alert_ban(self._node.meter, payload)
+        self.clients.handler.publish(channel, payload)
+
+    def _open_storage(self) -> NodeStorage:
+        settings = self._node.settings
+        refuse_prerelease(self._directory, self.disk)
+        return NodeStorage.open(
+            self._directory,
+            settings.cluster.name,
+            self._node.node_id,
+            founding=servers_of(settings.cluster.nodes),
+            fsync=settings.storage.fsync,
+            segment_bytes=settings.storage.segment_bytes,
+            disk=self.disk,
+        )
+
+    def _new_network(self, storage: NodeStorage) -> PeerNetwork:
+        node, cluster = self._node, self._node.settings.cluster
+        return PeerNetwork(
+            node.node_id,
+            cluster.name,
+            {},
+            node.member.host,
+            node.member.raft_port,
+            node.on_fatal,
+            run_id=node.run_id,
+            identity=storage.identity.identity,
+            restored=bool(storage.identity.cluster_id),
+            listen_on=self._host,
+            certificates=self._certificates,
+            listed={each.id: (each.host, each.raft_port) for each in cluster.nodes},
+            confirmations=node.confirmations,
+        )
+
+    def _new_client_server(self) -> ClientServer:
+        node = self._node
+        return ClientServer(
+            node,
+            node.settings,
+            self.network.poller,
+            self._host,
+            node.member.client_port,
+            on_fatal=node.on_fatal,
+            on_client=node.handle_client,
+            users=node.users,
+            certificates=self._client_certificates,
+            meter=node.meter,
+        )
+
+    def _new_projector(self) -> Projector:
+        node, database = self._node, self._node.settings.database
+        return Projector(
+            node.fleet.feed,
+            lambda: new_client(database.uri),
+            database.name,
+            node.settings.cluster.name,
+            node.node_id,
+            uri=database.uri,
+            intervals_ttl_days=database.intervals_ttl_days,
+            on_fatal=node.on_fatal,
+            meter=node.meter,
+        )
+
+    def _new_http_server(self, records: Records) -> HttpServer:
+        node = self._node
+        metrics = Metrics(
+            node.status, node.meter, node.users, lambda: node.parts.machine.ledger, self._traffic
+        )
+        return HttpServer(
+            node.status,
+            self._host,
+            node.member.http_port,
+            node.on_fatal,
+            submit=node.submit,
+            meter=node.meter,
+            metrics=metrics.page,
+            users=node.users,
+            certificates=self._client_certificates,
+            records=records,
+        )
+
+    def _traffic(self) -> dict[int, tuple[int, int]]:
+        statistics = self.network.peers.statistics()
+        return {peer: (each.bytes_in, each.bytes_out) for peer, each in statistics.items()}

@@ -1,0 +1,84 @@
+"""Samples a node's metrics, and raises alerts for a lost quorum and for bans."""
+
+from __future__ import annotations
+
+import logging
+import os
+import threading
+import time
+
+from clients.server import ClientServer
+from ledger.state import BanEvent
+from raft.storage.confirmed import ConfirmedFile
+from raft.worker.parts import Owner, Parts
+from security.tls import Certificates
+from server.advice import why_no_election
+from status import Figures, NodeStatus, why_no_quorum
+from status.meter import BAN, LOOK_S, NO_QUORUM, Meter
+
+log = logging.getLogger(__name__)
+
+
+class Monitor:
+    """The body of the meter thread. It also saves confirmed.json, which keeps that write off the worker."""
+
+    def __init__(
+        self,
+        node: Owner,
+        parts: Parts,
+        clients: ClientServer,
+        confirmed: ConfirmedFile,
+        certificates: Certificates | None,
+    ) -> None:
+        self._node = node
+        self._parts = parts
+        self._clients = clients
+        self._confirmed = confirmed
+        self._certificates = certificates
+        # A quorum counts as lost once it has been missing for longer than an election takes.
+        self._samples_until_lost = 2 + int(2 * node.settings.raft.election_timeout_ms[1] / 1000 / LOOK_S)
+        self._samples_without_quorum = 0
+        self._advice: str | None = None
+
+    def run(self, stopping: threading.Event) -> None:
+        """Take a sample every LOOK_S until the node stops."""
+        board = self._parts.board
+        while True:
+            status = board.current
+            self._check_quorum(status)
+            self._node.meter.look(time.monotonic(), self._sample(status))
+            stops = stopping.wait(LOOK_S)
+            self._confirmed.save(self._node.confirmations.marks, board.current.cluster_id)
+            if stops:
+                return
+
+    def _check_quorum(self, status: NodeStatus) -> None:
+        meter, state, limit = self._node.meter, self._parts.core.state, self._samples_until_lost
+        reason = None if status.role == "removed" else why_no_quorum(status)
+        if reason is None and self._samples_without_quorum >= limit:
+            log.info("a quorum answers again: node %s leads term %d", status.leader_id, status.term)
+        self._samples_without_quorum = 0 if reason is None else self._samples_without_quorum + 1
+        if self._samples_without_quorum == limit:
+            meter.tell(NO_QUORUM, f"no quorum: {reason}; writes are refused")
+        advice = None
+        if self._samples_without_quorum >= limit and not status.refusal:
+            advice = why_no_election(state.configuration, state.node_id, status.silent, founded=state.founded)
+        if advice is not None and advice != self._advice:
+            meter.tell(NO_QUORUM, advice)
+        self._advice = advice
+
+    def _sample(self, status: NodeStatus) -> Figures:
+        disk = os.statvfs(self._node.settings.storage.node_dir(self._node.node_id))
+        return Figures(
+            clients=self._clients.connected,
+            disk_free_bytes=disk.f_bavail * disk.f_frsize,
+            applied_index=status.applied_index,
+            certificate_expires=int(self._certificates.expires_s) if self._certificates else 0,
+            users_digest=self._node.users.digest,
+        )
+
+
+def alert_ban(meter: Meter, ban: BanEvent) -> None:
+    """Report a ban in the log, the metrics and the dashboard."""
+    until = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(ban.until_ms // 1000))
+    meter.tell_seldom(BAN, f"{ban.follower_id} is banned until {until} for {ban.cause}")

@@ -1,0 +1,51 @@
+"""Reloads the files that an operator may change while a node runs: its certificates and its users file."""
+
+from __future__ import annotations
+
+import logging
+import time
+
+from raft.worker.parts import Owner
+from runtime.program import PROGRAM
+from security.tls import Certificates
+from status import ENDS_SOON_DAYS
+from status.meter import CERTIFICATE
+
+log = logging.getLogger(__name__)
+
+DAY_S = 86_400
+MAX_LOGGED_USERS = 20
+
+
+class Reloader:
+    """Used by the main thread. certificates: None without TLS."""
+
+    def __init__(self, node: Owner, certificates: Certificates | None) -> None:
+        self._node = node
+        self._certificates = certificates
+        self._next_alert_ms = 0.0
+
+    def refresh_certificates(self) -> None:
+        """Load a renewed certificate. Raise an alert once a day while the certificate is about to expire."""
+        if self._certificates is None:
+            return
+        self._certificates.refresh()
+        node, left_days = self._node, int((self._certificates.expires_s - time.time()) / DAY_S)
+        now = node.clock.monotonic_ms()
+        if left_days < ENDS_SOON_DAYS and now >= self._next_alert_ms:
+            self._next_alert_ms = now + DAY_S * 1000
+            fix = f"`{PROGRAM} certs node {node.node_id}` makes a new one"
+            node.meter.tell(CERTIFICATE, f"this node's certificate ends in {left_days} days: {fix}")
+
+    def reload_users(self) -> None:
+        """Read the users file again, if there is one, and log the result. An invalid file changes nothing."""
+        if self._node.settings.security.users_file is None:
+            return
+        try:
+            changed = self._node.users.load()
+        except ValueError as error:
+            log.error("the changed users file is not used, the one before stays in force: %s", error)
+            return
+        more = len(changed) - MAX_LOGGED_USERS
+        names = ", ".join(changed[:MAX_LOGGED_USERS]) + (f" and {more} more" if more > 0 else "")
+        log.info("the users file is in force; new, changed or gone: %s", names or "nobody")

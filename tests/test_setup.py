@@ -26,7 +26,7 @@ def test_what_is_compiled_is_there_and_defines_no_struct() -> None:
 
 def test_every_module_is_installed() -> None:
     folders = {path.parent.name for path in ROOT.glob("*/__init__.py")}
-    assert folders == {*FOLDERS, "tests", "bench"}
+    assert folders == {*FOLDERS, "tests", "bench", "docs"}
     assert {path.name for path in ROOT.glob("*.py")} - set(program_files()) == {"setup.py"}
 
 

@@ -8,6 +8,7 @@ import threading
 import pytest
 import redis
 
+from commands import COMMANDS
 from tests.clients.clients_support import DEADLINE_S, Harness
 from tests.support.waiting import eventually
 
@@ -98,7 +99,7 @@ def test_redis_cli_as_cluster_client_and_mass_insertion(harness: Harness) -> Non
 def test_redis_cli_explains_commands(harness: Harness) -> None:
     """The interactive prompt reads COMMAND DOCS at its start; --no-auth-warning keeps it from a terminal."""
     out = cli(harness, "--no-raw", "COMMAND", "DOCS", "raft")
-    assert "Describes this node's part in consensus" in out
+    assert COMMANDS[b"RAFT INFO"].help in out
 
 
 @needs_benchmark

@@ -70,7 +70,7 @@ function drawMembers({ members, node }) {
     "Commands": (member) => number(member.commands_s, " /s"),
     "Disk free": (member) => bytes(member.disk_free_bytes),
     "Version": (member) => member.version ?? number(null),
-    "Certificate expiry": ({ certificate_days: days, version }) =>
+    "Certificate": ({ certificate_days: days, version }) =>
       days !== null ? count(days, "day") : version ? "none" : number(null),
   };
   const names = Object.keys(columns);

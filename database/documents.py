@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from functools import cache
-from typing import Any, get_type_hints, overload
+from typing import Any, overload
 
 import msgspec
 from bson import Binary, Int64
@@ -18,6 +18,7 @@ from pymongo import ASCENDING, DESCENDING
 from pymongo.database import Database
 from pymongo.errors import OperationFailure
 
+from ledger import versioned
 from ledger.claims import Adjustment, AdjustmentRow, Claim, ClaimRow, PayoutClaim, PayoutRecord, PayoutRow
 from ledger.followers import FollowerRow
 from ledger.intervals import ClosedInterval
@@ -77,9 +78,7 @@ _TO_BSON: dict[Any, Callable[[Any], Any]] = {
 @cache
 def _fields(row: type[msgspec.Struct]) -> tuple[tuple[str, str, Callable[[Any], Any] | None], ...]:
     """(field, name in MongoDB, conversion) of a kind of row."""
-    types = get_type_hints(row, include_extras=True)
-    names = zip(row.__struct_fields__, row.__struct_encode_fields__, strict=True)
-    return tuple((field, name, _TO_BSON.get(types[field])) for field, name in names)
+    return tuple((each.name, each.stored_name, _TO_BSON.get(each.kind)) for each in versioned.fields(row))
 
 
 def _document(key: object, kind: type[msgspec.Struct], row: msgspec.Struct) -> Document:

@@ -17,6 +17,7 @@ from pymongo.read_preferences import Primary
 from database.client import DatabaseConfigError, Document, new_client
 from database.documents import FORMAT, plain, summary_document, to_date
 from database.faults import fault_of
+from ledger import versioned
 from ledger.claims import Adjustment, Claim, PayoutClaim, PayoutRecord
 from ledger.followers import KEPT_OUTCOMES, FollowerRow, PastOutcome
 from ledger.intervals import KEPT_CLOSED, ClosedInterval
@@ -25,6 +26,7 @@ from ledger.policy import Policy
 from ledger.state import Ledger
 from ledger.takeover import Later
 from ledger.terms import Away, Check, Terms
+from runtime.rules import FIRST
 from settings import DatabaseSettings, redact_uri
 
 LONGEST_WAIT_S = 180.0
@@ -227,8 +229,11 @@ def _terms(document: Document) -> Terms:
 
 
 def _row(kind: type[_Row], document: Document, **more: Any) -> _Row:
-    """The inverse of documents.py. more: what a document does not have, or has elsewhere."""
-    names = dict(zip(kind.__struct_fields__, kind.__struct_encode_fields__, strict=True))
-    return kind(
-        **{field: plain(document[name]) for field, name in names.items() if field not in more}, **more
-    )
+    """The inverse of documents.py. more: what a document does not have, or has elsewhere. A document of an
+    older release lacks the fields that newer rules introduced."""
+    stored = [
+        each
+        for each in versioned.fields(kind)
+        if each.name not in more and (each.since == FIRST or each.stored_name in document)
+    ]
+    return kind(**{each.name: plain(document[each.stored_name]) for each in stored}, **more)

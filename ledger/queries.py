@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from commands import COMMANDS, READ, Reach, RefusedError, Reply, Words, command, wrong_use
-from ledger import away
+from ledger import away, versioned
 from ledger.arguments import follower_id, integer
 from ledger.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
 from ledger.intervals import ClosedInterval, OpenInterval
@@ -38,7 +38,7 @@ def follower_info(ledger: Ledger, context: Context, words: Words) -> Reply:
     misses in a row bring a ban, the turn that waits for its answer and the next one, its last outcomes (as in
     REWARD HISTORY), the rules in force; its terms, and why its last turn and its last miss were so."""
     follower, policy = ledger.known(follower_id(words[2])), ledger.policy_in_force()
-    names = FollowerRow.__struct_fields__
+    names = versioned.type_at(FollowerRow, context.rules).__struct_fields__
     fields: dict[str, Reply] = {name: getattr(follower, name) for name in names if name != "id"}
     return {
         "node": follower.id,
@@ -56,7 +56,7 @@ def _terms_and_why(ledger: Ledger, context: Context, follower: Follower) -> dict
     terms, trail = ledger.terms.of(follower.id), ledger.trails.get(follower.id) or Trail()
     last, miss = trail.whys().get(follower.judged_interval), trail.miss()
     return {
-        "check": terms.check and msgspec.structs.asdict(terms.check),
+        "check": terms.check and msgspec.structs.asdict(versioned.downgrade(terms.check, context.rules)),
         "weight": terms.weight,
         "away": [each.shown() for each in terms.away if each.until > context.at_ms],
         "away_left_s": away.seconds_left(ledger, terms.away, context.at_ms),

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from copy import copy
 from itertools import takewhile
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
 
@@ -23,7 +23,7 @@ from ledger.why import Trail
 from runtime.rules import Rules
 
 # Everything that is replicated, by its path from a Ledger, with its type: a snapshot keeps it and the digest
-# covers it. A new field of the ledger needs a line here.
+# covers it. A new attribute of the ledger needs a line here; unless it is a table, with its rules version.
 REPLICATED: dict[str, Any] = {
     "policy": Policy | None,
     "followers.members": list[str],
@@ -32,7 +32,7 @@ REPLICATED: dict[str, Any] = {
     "followers.idle": dict[int, None],
     "intervals.last": int,
     "intervals.open": OpenInterval | None,
-    "intervals.verdict": Verdict | None,
+    "intervals.verdict": Annotated[Verdict | None, Rules.PIECES],
     "intervals.closed": dict[int, ClosedInterval],
     "claims": dict[str, Claim | PayoutClaim],
     "refused_claims": dict[str, Claim],
@@ -41,10 +41,10 @@ REPLICATED: dict[str, Any] = {
     "payout_records": dict[str, PayoutRecord],
     "notices.kept": list[Notice],
     "notices.ban_ends": list[tuple[int, str]],
-    "notices.excused": int,
-    "notices.outbox_at": int,
+    "notices.excused": Annotated[int, Rules.NOTICES],
+    "notices.outbox_at": Annotated[int, Rules.NOTICES],
     "notices.addresses": dict[str, tuple[str, bool]],
-    "notices.lease": Lease | None,
+    "notices.lease": Annotated[Lease | None, Rules.NOTICES],
     "notices.marks": dict[str, str],
     "outbox.max_bytes": int,
     "outbox.projected_index": int,
@@ -55,10 +55,10 @@ REPLICATED: dict[str, Any] = {
     "outbox.records": list[IntervalRecord],
     "outbox.rows": list[Row],
     "outbox.terms": dict[str, Terms],
-    "intervals.decided": Decided | None,
+    "intervals.decided": Annotated[Decided | None, Rules.HEALTH_CHECKS],
     "terms.latest": dict[str, Terms],
     "terms.at_open": dict[str, Terms],
-    "terms.away_rules": AwayRules | None,
+    "terms.away_rules": Annotated[AwayRules | None, Rules.HEALTH_CHECKS],
     "trails": dict[str, Trail],
 }
 

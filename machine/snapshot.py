@@ -22,12 +22,14 @@ from __future__ import annotations
 import hashlib
 import struct
 from collections.abc import Callable, Iterable, Iterator, MutableMapping
+from functools import cache
 from operator import attrgetter
 from typing import Any, Protocol, TypeVar, get_origin
 
 import msgspec
 
 from ledger import state as ledger_state
+from ledger import versioned
 from ledger.state import InvariantError, Ledger
 from machine.sessions import Session, SessionTable
 from machine.strings import KeyValue
@@ -49,8 +51,9 @@ class State(Protocol):
     users: UserTable
 
 
-# Everything that is replicated, by its path from the machine, with its type; what belongs to the ledger
-# stands in ledger/state.py. What comes with new rules may be written only once they are in force.
+# Everything that is replicated, by its path from the machine, with its type; the ledger's part is in
+# ledger/state.py. A value that is annotated with a rules version is left out under older versions. A table
+# needs no annotation, because an empty table is always left out. For structs see ledger/versioned.py.
 REPLICATED: dict[str, Any] = {
     "applied_index": int,
     "applied_term": int,
@@ -72,16 +75,6 @@ REPLICATED: dict[str, Any] = {
     **{f"ledger.{path}": kind for path, kind in ledger_state.REPLICATED.items()},
     "users.lines": dict[str, str],
 }
-# Left out under older rules; an empty table always is.
-SINCE = {
-    "ledger.intervals.verdict": 5,
-    "users.lines": 6,
-    "ledger.intervals.decided": 8,
-    "ledger.terms.away_rules": 8,
-    "ledger.notices.excused": 8,
-    "ledger.notices.outbox_at": 8,
-    "ledger.notices.lease": 8,
-}
 
 MAGIC = "super-node-machine"
 _BEFORE_FIRST = 2  # the format is so much more than the version of the rules
@@ -97,7 +90,6 @@ _encode, _encode_into = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Encode
 _any_head = msgspec.msgpack.Decoder(list[Any])
 _head = msgspec.msgpack.Decoder(tuple[str, int, str, int])
 _frame = msgspec.msgpack.Decoder(tuple[str, msgspec.Raw])
-_decoders = {path: msgspec.msgpack.Decoder(kind) for path, kind in REPLICATED.items()}
 _getters = {path: attrgetter(path) for path in REPLICATED}
 _tables = [path for path, kind in REPLICATED.items() if get_origin(kind) in (dict, list)]
 _sha256 = hashlib.sha256()  # to be copied: OpenSSL takes locks to find it, which a forked child must not
@@ -166,17 +158,28 @@ def _contents(machine: State) -> Iterator[tuple[int, bytes]]:
     yield 0, _encode((MAGIC, machine.rules + _BEFORE_FIRST, machine.cluster_name, row_count(machine)))
     for path, get in _getters.items():
         if path in _tables:
-            yield from _pieces(path, get(machine))
-        elif machine.rules >= SINCE.get(path, FIRST):
-            yield 0, _encode((path, get(machine)))
+            yield from _pieces(path, get(machine), machine.rules)
+        elif machine.rules >= versioned.split(REPLICATED[path])[1]:
+            value = get(machine)
+            older = _is_older(path, machine.rules)
+            yield 0, _encode((path, versioned.downgrade(value, machine.rules) if older else value))
 
 
-def _pieces(path: str, table: Any) -> Iterator[tuple[int, bytes]]:
+@cache
+def _is_older(path: str, rules: int) -> bool:
+    """Whether the structs at this path have fields that this rules version lacks."""
+    return bool(versioned.type_at(REPLICATED[path], rules) != REPLICATED[path])
+
+
+def _pieces(path: str, table: Any, rules: int) -> Iterator[tuple[int, bytes]]:
     """The same for a dict, list or deque: as many rows in a frame as have _PIECE bytes, but at least one."""
     keyed = isinstance(table, MutableMapping)
     head = b"\x92" + _encode(path) + (b"\xdf" if keyed else b"\xdd")  # msgpack: two items; a map, or an array
     rows, count = bytearray(), 0
-    for row in table.items() if keyed else table:
+    source = table.items() if keyed else table
+    if _is_older(path, rules):
+        source = (versioned.downgrade(row, rules) for row in source)
+    for row in source:
         if keyed:
             _encode_into(row[0], rows, -1)
             _encode_into(row[1], rows, -1)
@@ -249,9 +252,11 @@ def _rows_in_all(machine: State, head: bytes) -> int:
 
 def _put(machine: State, path: str, value: msgspec.Raw) -> int:
     """Take over one value or a piece of a table. Returns its rows."""
-    if path not in _decoders:
+    if path not in REPLICATED:
         raise SnapshotFormatError(f"the snapshot has the unknown part {path!r}")
-    decoded: Any = _decoders[path].decode(value)
+    decoded: Any = _decoder(path, machine.rules).decode(value)
+    if _is_older(path, machine.rules):
+        decoded = versioned.upgrade(decoded)
     if path not in _tables:
         owner, _, name = path.rpartition(".")
         setattr(attrgetter(owner)(machine) if owner else machine, name, decoded)
@@ -262,6 +267,11 @@ def _put(machine: State, path: str, value: msgspec.Raw) -> int:
     else:
         table.extend(decoded)
     return len(decoded)
+
+
+@cache
+def _decoder(path: str, rules: int) -> msgspec.msgpack.Decoder[Any]:
+    return msgspec.msgpack.Decoder(versioned.type_at(REPLICATED[path], rules))
 
 
 def _frames(chunks: Iterable[bytes]) -> Iterator[bytes]:

@@ -18,12 +18,11 @@ from ledger.claims import Claim, Payout, PayoutClaim
 from ledger.payouts import add_from_list
 from ledger.state import Context, InvariantError, Ledger
 from ledger.takeover import Later, take_over
+from ledger.versioned import rules_needed
 from raft.core.configuration import ConfigurationFormatError, decode_configuration
 from runtime.formatting import counted
+from runtime.rules import Rules
 from settings import Settings
-
-RULES = 3  # the first ones whose state has all that is taken over, but for terms
-RULES_OF_TERMS = 8
 
 
 class RollForwardError(Exception):
@@ -72,7 +71,8 @@ def roll_forward(
     index = max(machine.applied_index, later.last_index if later else 0) + 1
     now_ms = max(machine.at_ms, time.time_ns() // 1_000_000)
     terms = later.terms if later else ()
-    rules = max(machine.rules, RULES_OF_TERMS if terms else RULES)
+    # The oldest version whose state can hold everything that is taken over.
+    rules = max(machine.rules, Rules.HEALTH_CHECKS if terms else Rules.PAYOUT_RECORDS, rules_needed(later))
     context = Context(index, machine.applied_term, now_ms, rules)
     claims = list(later.claims) if later else []
     try:

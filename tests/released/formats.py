@@ -29,6 +29,7 @@ from ledger.intervals import ClosedInterval
 from ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, PackedOutcome
 from ledger.policy import Long, Policy, Time
 from ledger.terms import Away, Check, Terms
+from ledger.versioned import split, type_at
 from ledger.why import Why
 from machine import snapshot
 from machine.sessions import CommandBatch, Transaction
@@ -75,14 +76,18 @@ def stored() -> dict[str, Fields]:
         },
         **{
             f"state in a snapshot {rules + snapshot._BEFORE_FIRST}": state(
-                *[name for name, since in SINCE.items() if since > rules]
+                tuple(type_at(kind, rules) for kind in (*snapshot.REPLICATED.values(), Why)),
+                *[path for path, kind in snapshot.REPLICATED.items() if split(kind)[1] > rules],
+                *[name for name, since in SINCE.items() if since > rules],
             )
             for rules in range(FIRST, NEWEST + 1)
         },
         f"term and vote {hard_state.VERSION}": {"file": hard_state._LAYOUT.format},
         f"identity {identity.VERSION}": structs([identity.Identity]),
         f"frame between nodes {frames.WIRE_VERSION}": {"header": frames._HEADER.format},
-        f"documents in MongoDB {documents.FORMAT}": {name: in_mongodb(row) for name, row in rows.items()},
+        f"documents in MongoDB {documents.FORMAT}": {
+            name: in_mongodb(type_at(row, FIRST)) for name, row in rows.items()
+        },
     }
 
 
@@ -92,13 +97,12 @@ def in_mongodb(row: type[msgspec.Struct]) -> Fields:
 
 
 @cache  # versions that are equal are one section of the file
-def state(*newer: str) -> Fields:
-    """What is replicated under rules that do not know these structs and paths."""
+def state(kinds: tuple[Any, ...], *newer: str) -> Fields:
+    """What is replicated, with these types, under rules that do not know the newer structs and paths."""
     known = {path: text(kind) for path, kind in snapshot.REPLICATED.items() if path not in newer}
     for name in newer:
         known = {path: its.replace(f" | {name}", "") for path, its in known.items()}
     known = {path: its for path, its in known.items() if not any(name in its for name in newer)}
-    kinds = [*snapshot.REPLICATED.values(), Why]
     parts = {name: its for name, its in structs(kinds).items() if name not in newer}
     outcome = PackedOutcome if "Why" in newer else PackedOutcome | ExplainedOutcome
     return known | parts | {"IntervalRecord.outcomes": text(list[outcome])}

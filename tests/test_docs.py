@@ -60,7 +60,7 @@ def test_a_link_leads_to_each_page_and_picture() -> None:
 
 
 def test_the_table_of_folders_has_the_layers_in_their_order() -> None:
-    table = prose(ROOT / "docs/internals/architecture.md").split("## Folders")[1].split("\n#")[0]
+    table = prose(ROOT / "docs/internals/architecture.md").split("## Packages")[1].split("\n#")[0]
     places = re.findall(r"`(.*?)`", " ".join(re.findall(r"(?m)^\| (`.*?) \|", table)))
     modules = [re.sub(r"/$|(/__init__)?\.py$", "", each).replace("/", ".") for each in places]
     modules.remove("super_node")  # above all layers

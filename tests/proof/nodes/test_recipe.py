@@ -42,7 +42,8 @@ def test_the_commands_work_on_a_nodes_machine_and_write_no_errors(tmp_path: Path
     cluster.config.write_text(yaml.safe_dump(settings))
     assert type_in(tmp_path, make) == (0, "")
     cluster.config.write_text(yaml.safe_dump(settings) + security)
-    copied = re.findall(r"[\w/-]+\.[\w*]+", re.findall(r"Copy (.*?) to\seach\smachine", recipe, re.DOTALL)[0])
+    (listed,) = re.findall(r"Copy (.*?) to each machine", " ".join(recipe.split()))
+    copied = re.findall(r"[\w/-]+\.[\w*]+", listed)
     for node in cluster.ids:
         files = " ".join(copied).replace("-N.", f"-{node}.")
         assert type_in(tmp_path, f"mkdir machine-{node}; cp --parents {files} machine-{node}") == (0, "")

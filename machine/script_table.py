@@ -1,6 +1,6 @@
 """The scripts that a node knows, by their SHA-1, and how EVAL and EVALSHA find them.
 
-To add one: `make libraries` names it and shows its text. Give it a row under a new version of the rules
+To add one: `make libraries NEWEST=1` names it and shows its text. Give it a row under a new rules version
 (runtime/rules.py), so that all nodes know it from the same entry on. No row that was released may change.
 """
 

@@ -1,1 +1,1 @@
-"""The newest release of each library that speaks to Redis, at work on real nodes: `make libraries`."""
+"""Tests the Redis libraries on real nodes: `make libraries`."""

@@ -1,11 +1,14 @@
-"""The newest release of each library, in .libraries/, and programs that run with them.
+"""Installs the Redis libraries in .libraries/, and runs programs with them.
 
-`python -m tests.proof.libraries.installed` installs them afresh. Some need a newer Python or Node than Debian
-has: micromamba brings both; without it those on PATH are taken.
+    python -m tests.proof.libraries.installed             the versions in pins/
+    python -m tests.proof.libraries.installed --newest    the newest releases, pinned in .libraries/pins
+
+Some need a newer Python or Node than Debian has. micromamba installs both; without it those on PATH are used.
 """
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 import json
 import os
@@ -21,6 +24,7 @@ from tests.support.cluster import ROOT
 
 HOME = ROOT / ".libraries"
 VERSIONS = HOME / "versions.json"  # written last: the installation is whole
+PINS = Path(__file__).with_name("pins")
 # By environment. One that cannot live beside the others gets its own: both redlocks are the module `redlock`.
 PACKAGES = {
     "pip": """redis valkey django django-redis redlock-py python-redis-lock pottery cashews aiocache limits
@@ -32,6 +36,8 @@ PACKAGES = {
         @sesamecare-oss/redlock redis-semaphore socket.io socket.io-client @socket.io/redis-adapter""",
 }
 NPM_BETA = "redlock-beta@npm:redlock@5.0.0-beta.2"  # not the latest, but many run it
+NPM_OPTIONS = ("--legacy-peer-deps", "--engine-strict", "--ignore-scripts", "--no-audit")
+PYTHON, NODE = "python=3.14", "nodejs=26"
 VARIABLES = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
 VARIABLES["PATH"] = f"{HOME / 'languages' / 'bin'}{os.pathsep}{os.environ['PATH']}"
 
@@ -45,38 +51,65 @@ def says(*command: str | Path, timeout_s: float = 600, cwd: Path = HOME) -> str:
     return done.stdout
 
 
-def _pip(environment: str) -> dict[str, str]:
-    """First asks for the newest release of each alone, then for exactly these: pip cannot hold one back."""
+def _pin_newest_pip(environment: str, pins: Path) -> None:
+    """Ask for the newest release of each package alone, then for exactly those, so pip holds none back."""
+
+    def resolved(*arguments: str) -> list[str]:
+        report = json.loads(_pip(environment, "--dry-run", "--report", "-", *arguments))
+        found = [each["metadata"] for each in report["install"]]
+        return sorted(f"{each['name'].lower()}=={each['version']}" for each in found)
+
+    newest = resolved("--no-deps", "--ignore-requires-python", *PACKAGES[environment].split())
+    (pins / f"{environment}.txt").write_text("".join(f"{each}\n" for each in resolved(*newest)))
+
+
+def _pin_newest_npm(pins: Path) -> None:
+    """Without @latest, npm picks an older release that fits this Node or another package's peers."""
+    names = [NPM_BETA, *(f"{name}@latest" for name in PACKAGES["npm"].split())]
+    lock_only = ("--package-lock-only", "--save-exact", "--omit-lockfile-registry-resolved")
+    says("npm", "install", "--prefix", pins, *NPM_OPTIONS, *lock_only, *names)
+
+
+def _pip(environment: str, *arguments: str | Path) -> str:
+    pip = HOME / environment / "bin" / "pip"
+    return says(pip, "install", "--quiet", "--disable-pip-version-check", *arguments)
+
+
+def _install_pip(environment: str, pins: Path, newest: bool) -> dict[str, str]:
     says("python3", "-m", "venv", environment)
-    install = (HOME / environment / "bin" / "pip", "install", "--quiet", "--disable-pip-version-check")
-    alone = ("--dry-run", "--no-deps", "--ignore-requires-python", "--report", "-")
-    report = json.loads(says(*install, *alone, *PACKAGES[environment].split()))
-    newest = {each["metadata"]["name"].lower(): each["metadata"]["version"] for each in report["install"]}
-    says(*install, "--no-compile", *(f"{name}=={version}" for name, version in newest.items()))
-    return newest
+    if newest:
+        _pin_newest_pip(environment, pins)
+    file = pins / f"{environment}.txt"
+    _pip(environment, "--no-compile", "--no-deps", "--requirement", file)
+    pinned = dict(line.split("==") for line in file.read_text().split())
+    return {name: pinned[name] for name in PACKAGES[environment].split()}
 
 
-def _npm(environment: str) -> dict[str, str]:
-    """Without @latest npm takes an older release that fits this Node or another package's peers."""
-    names, home = PACKAGES[environment].split(), HOME / environment
-    home.mkdir()
-    options = ("--no-package-lock", "--legacy-peer-deps", "--engine-strict", "--ignore-scripts", "--no-audit")
-    says("npm", "install", "--prefix", home, *options, NPM_BETA, *(f"{name}@latest" for name in names))
+def _install_npm(environment: str, pins: Path, newest: bool) -> dict[str, str]:
+    if newest:
+        _pin_newest_npm(pins)
+    home = shutil.copytree(pins, HOME / environment, ignore=shutil.ignore_patterns("*.txt"))
+    says("npm", "ci", *NPM_OPTIONS, cwd=home)
     return {
         name: json.loads((home / "node_modules" / name / "package.json").read_text())["version"]
-        for name in [*names, NPM_BETA.partition("@")[0]]
+        for name in [*PACKAGES[environment].split(), NPM_BETA.partition("@")[0]]
     }
 
 
-def install() -> None:
+def install(newest: bool = False) -> None:
+    """Replace .libraries/ with the pinned versions, or with the newest releases."""
     shutil.rmtree(HOME, ignore_errors=True)
     HOME.mkdir()
+    pins = HOME / "pins" if newest else PINS
+    pins.mkdir(exist_ok=True)
     if shutil.which("micromamba"):
         place = ("--prefix", HOME / "languages", "--channel", "conda-forge")
-        says("micromamba", "create", "--yes", "--quiet", *place, "python=3.14", "nodejs")
+        says("micromamba", "create", "--yes", "--quiet", *place, PYTHON, "nodejs" if newest else NODE)
     print(says("python3", "--version").strip(), "and Node", says("node", "--version").strip(), flush=True)
     with ThreadPoolExecutor() as pool:
-        found = pool.map(lambda each: (_npm if each == "npm" else _pip)(each), PACKAGES)
+        found = pool.map(
+            lambda each: (_install_npm if each == "npm" else _install_pip)(each, pins, newest), PACKAGES
+        )
         VERSIONS.write_text(json.dumps(dict(zip(PACKAGES, found, strict=True))))
 
 
@@ -112,11 +145,17 @@ def started(environment: str, program: str, *arguments: object) -> Iterator[subp
 
 
 if __name__ == "__main__":
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument(
+        "--newest", action="store_true", help="install the newest releases instead of the pins"
+    )
     try:
-        install()
+        install(parser.parse_args().newest)
     except (AssertionError, FileNotFoundError) as error:
         sys.exit(
-            f"{error}\nThe newest libraries cannot be installed. If Python or Node is missing or too old, "
+            f"{error}\nThe libraries cannot be installed. If Python or Node is missing or too old, "
             "put micromamba or newer ones on PATH. If two packages conflict, give one its own environment in "
             "PACKAGES."
         )

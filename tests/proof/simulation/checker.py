@@ -6,6 +6,7 @@ Each violation raises SafetyViolation with one line that says which property bro
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import NoReturn
 
 from raft.core.configuration import Configuration, decode_configuration
@@ -60,6 +61,9 @@ class Committed:
     in_term: int
 
 
+_decoded = lru_cache(256)(decode_configuration)  # asked for after every iteration
+
+
 class Checker:
     """Watches all nodes of a cluster (tests.proof.simulation.node.Observer)."""
 
@@ -79,7 +83,7 @@ class Checker:
 
     def configuration(self) -> Configuration | None:
         """The newest committed one; None: the founding one."""
-        return decode_configuration(self.configurations[-1].data) if self.configurations else None
+        return _decoded(self.configurations[-1].data) if self.configurations else None
 
     def forget(self, node: Node) -> None:
         """The node has lost its disk."""
@@ -140,7 +144,7 @@ class Checker:
             index, data = 0, disk.snapshot.configuration
         if index and state.configuration_index != index:
             violated(f"{node.node_id} follows the configuration of {state.configuration_index}, not {index}")
-        if state.configuration != (decode_configuration(data) if data else node.founding):
+        if state.configuration != (_decoded(data) if data else node.founding):
             violated(f"{node.node_id} follows {state.configuration} at {index}")
 
     def sending(self, node: Node, peer: int, message: Message) -> None:

@@ -13,7 +13,7 @@ import random
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol, cast
 
 from greenlet import GreenletExit, getcurrent, greenlet
 from msgspec.structs import asdict
@@ -61,23 +61,42 @@ EVENTS = (  # after each of them the checker looks at the core
 Happenings = list[tuple[str, str]]
 
 
+def _run_calls(call: Callable[[], None]) -> None:
+    """Run one call after another, and switch to the parent with None after each."""
+    while True:
+        call()
+        call = getcurrent().parent.switch(None)
+
+
 class Turn:
-    """A call in a greenlet of its own. Iteration resumes it, and gives the names of the steps at which it
-    pauses; it raises what the call raises."""
+    """A call in a greenlet. Iteration resumes it, and gives the names of the steps at which it pauses; it
+    raises what the call raises."""
+
+    _unused: ClassVar[list[greenlet]] = []  # a new greenlet for each call would cost a tenth of a schedule
 
     def __init__(self, call: Callable[[], None]) -> None:
-        self._greenlet = greenlet(call)
+        self._call: Callable[[], None] | None = call  # until it has begun
+        self._greenlet: greenlet | None = None  # while the call is under way
         self._ended = False
 
     def __iter__(self) -> Iterator[str]:
         return self
 
     def __next__(self) -> str:
-        self._greenlet.parent = getcurrent()
-        step = self._greenlet.switch()
-        if self._greenlet.dead:
+        call, self._call = self._call, None
+        if call is not None:
+            self._greenlet = self._unused.pop() if self._unused else greenlet(_run_calls)
+        running = self._greenlet
+        if running is None:
             raise StopIteration
-        return cast(str, step)
+        running.parent = getcurrent()
+        step = running.switch(call)
+        if isinstance(step, str):
+            return step
+        self._greenlet = None
+        if not running.dead:
+            self._unused.append(running)
+        raise StopIteration
 
     def pause(self, step: str) -> None:
         """Called inside: wait until somebody resumes."""

@@ -14,7 +14,8 @@ from types import FrameType
 from cli.output import progress_bar
 from tests.proof.simulation.schedule import Failure, Outcome, Schedule, execute
 
-LONGEST_S = 120  # a schedule that takes longer hangs
+# A schedule that takes longer hangs. The wall clock allows for a run at low priority on a busy machine.
+MAX_CPU_S, MAX_WALL_S = 120, 900
 MANY = 1000  # schedules, of which the next may be asked
 LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if clients are idle meanwhile
     "terms": 200, "restarts": 200, "commits": 3000, "reads answered": 3000, "writes acknowledged": 1500,
@@ -102,16 +103,19 @@ def run_seeds(seeds: Sequence[int], steps: int, jobs: int, most_failures: int = 
 def _prepare() -> None:
     """In each process: Ctrl-C is for the parent, and a schedule that hangs is a failure."""
 
-    def hangs(_signal: int, _frame: FrameType | None) -> None:
-        raise TimeoutError(f"no end within {LONGEST_S} s")
+    def hangs(number: int, _frame: FrameType | None) -> None:
+        raise TimeoutError(f"no end within {MAX_CPU_S if number == signal.SIGPROF else MAX_WALL_S} s")
 
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGALRM, hangs)
+    signal.signal(signal.SIGPROF, hangs)
 
 
 def _run(seed: int, steps: int) -> Outcome:
-    signal.alarm(LONGEST_S)
+    signal.alarm(MAX_WALL_S)
+    signal.setitimer(signal.ITIMER_PROF, MAX_CPU_S)
     try:
         return execute(Schedule(seed, steps))
     finally:
         signal.alarm(0)
+        signal.setitimer(signal.ITIMER_PROF, 0)

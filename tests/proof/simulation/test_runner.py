@@ -73,13 +73,17 @@ def test_a_schedule_that_hangs_is_a_failure(monkeypatch: pytest.MonkeyPatch) -> 
     def strange(schedule: Schedule) -> Outcome:
         if schedule.seed == 9:
             time.sleep(1000)
+        while schedule.seed == 4:
+            pass
         return Outcome(7, None, (), Counter(runs=1))
 
     monkeypatch.setattr(runner, "execute", strange)
-    monkeypatch.setattr(runner, "LONGEST_S", 3)
+    monkeypatch.setattr(runner, "MAX_WALL_S", 3)
+    monkeypatch.setattr(runner, "MAX_CPU_S", 0.1)
     report = run_seeds(range(20), STEPS, 2)
-    assert {seed: failure.reason for seed, failure in report.failures.items()} == {9: "no end within 3 s"}
-    assert report.done == 20 and report.figures["runs"] == 19 and report.steps == 19 * 7
+    reasons = {seed: failure.reason for seed, failure in report.failures.items()}
+    assert reasons == {4: "no end within 0.1 s", 9: "no end within 3 s"}
+    assert report.done == 20 and report.figures["runs"] == 18 and report.steps == 18 * 7
 
 
 def test_a_process_that_dies_does_not_go_unnoticed(monkeypatch: pytest.MonkeyPatch) -> None:

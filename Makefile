@@ -6,10 +6,10 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
 
 .DEFAULT_GOAL := help
-.PHONY: help setup installed release lock run test test-python released proof libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
+.PHONY: help setup installed release lock run test test-python released proof proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
 
 help:  ## this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-11s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
 
 setup: $(STAMP)  ## virtual environment in .venv with everything that pip can bring
 
@@ -41,7 +41,7 @@ test-python:  ## setup, the demo and what differs most between Pythons, with ano
 	PIP_QUIET=1 PIP_COMPILE=0 $(MAKE) setup VENV="$$directory" && \
 	"$$directory/bin/python" -m pytest -n 2 --dist loadfile tests/demo/test_demo.py::test_a_secure_demo_in_a_terminal \
 	  tests/security/test_pem.py tests/raft/storage/test_faults.py tests/raft/worker/test_child.py \
-	  tests/checks/test_probe.py
+	  tests/checks/test_probe.py tests/ledger/test_versioned.py
 
 released: setup  ## keep what this release stores and offers: every later one has to open and to offer it
 	$(BIN)/python -m tests.released.commands
@@ -49,13 +49,17 @@ released: setup  ## keep what this release stores and offers: every later one ha
 	$(BIN)/python -m tests.released.surface
 	$(BIN)/python -m tests.released.write
 
-proof: setup installed  ## the long evidence: broken clusters, simulation, model
+proof: proof-clusters proof-search  ## the long evidence: both of the following
+
+proof-clusters: setup installed  ## real clusters under faults, upgrades, installed nodes
 	$(BIN)/python -m pytest -n 2 --dist loadfile tests/proof --ignore tests/proof/release --ignore tests/proof/libraries
+
+proof-search: setup  ## 2,000 simulated schedules and the exhaustive search
 	$(BIN)/python -m tests.proof.simulation --seeds 2000
 	$(BIN)/python -m tests.proof.model --jobs 2 --seconds 60
 
-libraries: setup  ## the newest release of each library for Redis from pip and npm, at work while the leader is killed
-	$(BIN)/python -m tests.proof.libraries.installed
+libraries: setup  ## test the pinned Redis libraries while the leader is killed; NEWEST=1: their newest releases
+	$(BIN)/python -m tests.proof.libraries.installed $(if $(NEWEST),--newest)
 	$(BIN)/python -m pytest tests/proof/libraries
 
 check: setup  ## lint, format, types

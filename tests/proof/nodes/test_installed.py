@@ -18,7 +18,7 @@ pytestmark = pytest.mark.process
 INSTALLED = ROOT / ".venv-installed/bin/super-node"
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def modules(require_tool: Callable[[str], str]) -> Path:
     """Where the installed modules are. They are compiled where gcc is."""
     require_tool("gcc")
@@ -26,9 +26,10 @@ def modules(require_tool: Callable[[str], str]) -> Path:
     return next(INSTALLED.parents[1].glob("lib/python*/site-packages"))
 
 
-@pytest.fixture
-def python(modules: Path, tmp_path: Path) -> Callable[..., str]:
+@pytest.fixture(scope="module")
+def python(modules: Path, tmp_path_factory: pytest.TempPathFactory) -> Callable[..., str]:
     """Runs Python on a copy of tests/ that imports the installed modules, and returns what it prints."""
+    tmp_path = tmp_path_factory.mktemp("tests")
     for path in (ROOT / "tests").rglob("*.py"):
         copy = tmp_path / path.relative_to(ROOT)
         copy.parent.mkdir(parents=True, exist_ok=True)

@@ -79,7 +79,7 @@ def __getattr__(name: str) -> object:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Does what the arguments (default: the process's) ask for, and returns the exit code."""
+    """Run the command line with these arguments (default: sys.argv), and return the exit code."""
     try:
         exit_code = _run(sys.argv[1:] if arguments is None else arguments)
         sys.stdout.flush()

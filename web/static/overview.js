@@ -8,6 +8,7 @@ import { ago, bytes, count, duration, number, time } from "./words.js";
 const FAR_BEHIND = 1000; // entries
 const LISTED = 6; // followers in each list
 const TROUBLES = 8;
+const TITLES = { ok: "Healthy", warning: "Warning", critical: "Not ready" };
 
 let latest = null; // the last overview that came
 let latestAt = 0; // when, by this machine's clock
@@ -20,7 +21,7 @@ function draw(overview) {
   latestAt = Date.now();
   history = grown(history, overview.history);
   const { health, cluster, node, term, at } = overview;
-  document.title = `${health.text.split(":")[0]} – ${cluster}`;
+  document.title = `${TITLES[health.level]} – ${cluster}`;
   document.getElementById("top").className = health.level;
   show("place", cluster);
   show("health", health.text);

@@ -53,8 +53,10 @@ function finding(seen) {
   if (!seen) return number(null);
   const { at, code, saw, ms } = seen;
   const level = UNTESTED.includes(code) ? "none" : !PASSED.includes(code) && "bad";
+  const took = number(ms, " ms");
+  const timed = code === "timeout" ? `after ${took}: ${saw}` : `${saw} in ${took}`; // a timeout's text may end in a remark
   return [
-    element("span", { class: level }, ms === null ? saw : saw.replace(/(?= \(not counted)|$/, ` in ${number(ms, " ms")}`)),
+    element("span", { class: level }, ms === null ? saw : timed),
     at !== null && element("small", {}, time(at)),
   ];
 }

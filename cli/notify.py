@@ -14,7 +14,7 @@ from notify.addresses import OPERATOR, Addresses
 from notify.daemon import RETRY_S, AddressFile, serve
 from notify.delivery import AddressError, Message, send
 from notify.marks import converted, pages
-from notify.messages import FollowerRow
+from notify.messages import FollowerState
 from remote.cluster import ClusterError, connect
 from remote.link import client_settings
 from settings import Settings
@@ -104,5 +104,5 @@ def _address_in_cluster(settings: Settings, follower: str) -> str | None:
             return converted(cluster.ask("NOTICE", *words), kind)
 
         return next(
-            (each.address for each in pages(read, FollowerRow, "FOLLOWERS") if each.name == follower), None
+            (each.address for each in pages(read, FollowerState, "FOLLOWERS") if each.name == follower), None
         )

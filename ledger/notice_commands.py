@@ -12,7 +12,7 @@ from itertools import islice
 import msgspec
 
 from commands import ANY, COMMANDS, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command, wrong_use
-from ledger import arguments
+from ledger import arguments, versioned
 from ledger.arguments import integer
 from ledger.followers import MEMBER
 from ledger.notices import OF_FOLLOWER, Lease, Notice
@@ -65,12 +65,12 @@ def notify(ledger: Ledger, _context: Context, words: Words) -> Reply:
     slow=True,
     help="Returns up to 200 notices after the given serial number",
 )
-def list_notices(ledger: Ledger, _context: Context, words: Words) -> Reply:
+def list_notices(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Of each: the fields of a Notice; then, as they are now, its follower's address, state, whether it has a
     check, and what the nodes saw at its last miss."""
     after, notices = integer(words[2], "after", low=0), ledger.notices
     skipped = max(0, len(notices.kept) - max(0, notices.newest - after))
-    page = islice(notices.kept, skipped, skipped + NOTICES_A_PAGE)
+    page = versioned.downgrade([*islice(notices.kept, skipped, skipped + NOTICES_A_PAGE)], context.rules)
     return [notices.newest, [[*msgspec.structs.astuple(each), *_as_now(ledger, each)] for each in page]]
 
 

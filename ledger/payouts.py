@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from commands import OK, READ, WRITE, RefusedError, Reply, Words, command
-from ledger import arguments, notices
+from ledger import arguments, notices, versioned
 from ledger.arguments import integer
 from ledger.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, make_claim
 from ledger.claims import Claim, Payout, PayoutRecord, PayoutRow, key
@@ -45,7 +45,7 @@ def start(ledger: Ledger, context: Context, words: Words) -> Reply:
     run = arguments.claim_id(words[5], "run")
     if name not in ledger.payouts:
         _begin(ledger, context, name, least, members=members, run=run)
-    return _describe(ledger, name)
+    return _describe(ledger, context, name)
 
 
 @_payout(
@@ -158,22 +158,23 @@ def paid(ledger: Ledger, context: Context, words: Words) -> Reply:
     rules=Rules.PAYOUT_RECORDS,
     help="Returns the last 1000 payouts, newest first, or the named payout",
 )
-def payouts(ledger: Ledger, _context: Context, words: Words) -> Reply:
+def payouts(ledger: Ledger, context: Context, words: Words) -> Reply:
     if len(words) == 3:
         name = _name(words[2])
-        return [_describe(ledger, name)] if name in ledger.payouts else []
-    return [_describe(ledger, name) for name in islice(reversed(ledger.payouts), MOST_LISTED)]
+        return [_describe(ledger, context, name)] if name in ledger.payouts else []
+    return [_describe(ledger, context, name) for name in islice(reversed(ledger.payouts), MOST_LISTED)]
 
 
-def _describe(ledger: Ledger, name: str) -> Reply:
+def _describe(ledger: Ledger, context: Context, name: str) -> Reply:
     """What is known of a payout. Of those begun under older rules that is little."""
     payout, record = ledger.payouts[name], ledger.payout_records.get(name)
-    known: dict[str, Any] = dict.fromkeys(PayoutRow.__struct_encode_fields__)
+    fields = versioned.fields(versioned.type_at(PayoutRow, context.rules))
+    known: dict[str, Any] = dict.fromkeys(each.stored_name for each in fields)
     if record is None:
         some = (claim_of(ledger, each, name) for each in ledger.followers.in_order[:_DATED])
         known |= {"begun_at": next((claim.at for claim in some if claim), None), "members": True}
     else:
-        known |= {field: getattr(record, of) for field, of in _FIELDS.items()}
+        known |= {each.stored_name: getattr(record, each.name) for each in fields}
     return {
         "name": name,
         **known,
@@ -184,9 +185,6 @@ def _describe(ledger: Ledger, name: str) -> Reply:
         "run": record.run if record else "",
         "undone": record.undone if record else None,
     }
-
-
-_FIELDS = dict(zip(PayoutRow.__struct_encode_fields__, PayoutRow.__struct_fields__, strict=True))
 
 
 # --- what they share

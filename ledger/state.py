@@ -97,9 +97,7 @@ class Ledger:
         self.refused_claims: dict[str, Claim] = {}  # each follower's last
         self.adjustments: dict[str, Adjustment] = {}  # by claims.key, for ever
         self.payouts: dict[str, Payout] = {}  # by name, for ever
-        self.payout_records: dict[
-            str, PayoutRecord
-        ] = {}  # likewise, of those begun since Rules.PAYOUT_RECORDS
+        self.payout_records: dict[str, PayoutRecord] = {}  # likewise, since Rules.PAYOUT_RECORDS
         self.terms = AllTerms()
         self.trails: dict[str, Trail] = {}  # by follower
         self.notices = Notices()

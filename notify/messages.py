@@ -38,7 +38,7 @@ class Event(NamedTuple):
     why: str = ""
 
 
-class FollowerRow(NamedTuple):
+class FollowerState(NamedTuple):
     """A row of NOTICE FOLLOWERS."""
 
     name: str
@@ -157,7 +157,7 @@ def of_alerts(cluster: str, begun: Sequence[Alert], over: Sequence[str], left: S
 def of_day(
     cluster: str,
     pages: str,
-    followers: Sequence[FollowerRow],
+    followers: Sequence[FollowerState],
     before: Mapping[str, Sums],
     since_ms: int | None,
 ) -> Message:

@@ -24,7 +24,7 @@ from notify.addresses import Addresses, Row
 from notify.alerts import Alert, AlertTracker
 from notify.delivery import AddressError, Message
 from notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
-from notify.messages import Event, FollowerRow, Sums
+from notify.messages import Event, FollowerState, Sums
 from remote.cluster import ClusterError
 from runtime.formatting import counted
 from runtime.program import PROGRAM
@@ -53,7 +53,7 @@ class _Queue:
     whose: str
     ready_at: float
     events: list[Event] = field(default_factory=list)
-    day: list[FollowerRow] = field(default_factory=list)
+    day: list[FollowerState] = field(default_factory=list)
 
 
 class _Failure(NamedTuple):
@@ -245,7 +245,7 @@ class Notifier:
         if notice.kind in OF_FOLLOWER:
             yield from ((address, notice) for address in self.addresses.of(notice.about, notice.address))
         elif notice.kind in OF_PAYOUT:
-            for each in self._marks.pages(FollowerRow, "FOLLOWERS", notice.about):
+            for each in self._marks.pages(FollowerState, "FOLLOWERS", notice.about):
                 for address in self.addresses.of(each.name, each.address) if each.claimed else ():
                     yield address, notice._replace(about=each.name, number=each.claimed, text=notice.about)
         else:
@@ -253,9 +253,9 @@ class Notifier:
 
     def _read_day(self, today: int) -> None:
         """Queue a summary for each address that wants one, and has got none today."""
-        wanted: dict[str, list[FollowerRow]] = {}
+        wanted: dict[str, list[FollowerState]] = {}
         unused = set(self.addresses.rows)
-        for each in self._marks.pages(FollowerRow, "FOLLOWERS"):
+        for each in self._marks.pages(FollowerState, "FOLLOWERS"):
             unused.difference_update(self.addresses.rows_of(each.name))
             for address, daily in self.addresses.of(each.name, each.address, bool(each.daily)).items():
                 if daily:

@@ -81,6 +81,7 @@ from runtime.sockets import Stream
 from security.quiet_log import QuietLog
 from security.users import Users
 from server.assembly import Assembly
+from server.reload import reload_users
 from settings import Member, Settings, load_settings
 from status import NodeStatus
 from status.meter import Meter
@@ -195,12 +196,13 @@ class RaftNode:
         """Load a renewed certificate and check this node's address. The main thread calls it each minute."""
         if self._running and self.parts.board.current.silent:
             self._opened().check_address()
-        self._opened().reloader.refresh_certificates()
+        if self._assembly is not None:
+            self._assembly.certificate_watch.refresh()
 
     def reload(self) -> None:
         """Read the certificates and the users file again. The main thread calls it on SIGHUP."""
         self.refresh()
-        self._opened().reloader.reload_users()
+        reload_users(self.settings, self.users)
 
     def stop(self) -> None:
         """Transfer leadership, stop all threads and close all files and sockets.

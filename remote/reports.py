@@ -9,6 +9,7 @@ import msgspec
 
 from remote.link import OPEN, Address, Failure, Link, LinkLost, client_address, error_text, whole_number
 from runtime.program import PROGRAM
+from runtime.rules import FIRST
 from settings import Member, SecuritySettings, Settings
 from status import ENDS_SOON_DAYS
 
@@ -35,7 +36,7 @@ class NodeReport(msgspec.Struct, frozen=True):
     @property
     def newest_rules(self) -> int:
         """The newest rules version that the node knows. Release 0.1.0 does not report it."""
-        return self.number("newest_rules") or 1
+        return self.number("newest_rules") or FIRST
 
 
 class ClusterReport(msgspec.Struct, frozen=True):
@@ -69,7 +70,7 @@ class ClusterReport(msgspec.Struct, frozen=True):
                 f"security.users_file differs between nodes {groups}: copy it, then type ACL LOAD there"
             )
         members = [report for report in self.nodes if self._is_member(report)]
-        newest = max((report.newest_rules for report in members), default=1)
+        newest = max((report.newest_rules for report in members), default=FIRST)
         older = [str(report.member.id) for report in members if report.newest_rules < newest]
         if older and newest > self._rules:
             found.append(f"the rules of the newer release wait for node {', '.join(older)}: update it")
@@ -93,7 +94,7 @@ class ClusterReport(msgspec.Struct, frozen=True):
     @property
     def _rules(self) -> int:
         """The version in force."""
-        return max((report.number("rules") or 1 for report in self.nodes), default=1)
+        return max((report.number("rules") or FIRST for report in self.nodes), default=FIRST)
 
     @property
     def refusals(self) -> dict[int, str]:

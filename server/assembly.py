@@ -32,7 +32,7 @@ from runtime.sockets import Stream
 from security.tls import certificates_of
 from server.advice import why_unreachable
 from server.monitor import Monitor, alert_ban
-from server.reload import Reloader
+from server.reload import CertificateWatch
 from settings import Member
 from web.metrics import Metrics
 from web.server import HttpServer
@@ -78,7 +78,7 @@ class Assembly:
         self._directory = settings.storage.node_dir(node.node_id)
         self._certificates = certificates_of(settings.security.tls, node.node_id, settings.cluster.name)
         self._client_certificates = self._certificates if settings.security.client_tls else None
-        self.reloader = Reloader(node, self._certificates)
+        self.certificate_watch = CertificateWatch(node, self._certificates)
         self.disk = Disk()
         with ExitStack() as opened:  # closes in reverse order
             storage = self._open_storage()

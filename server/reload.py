@@ -8,6 +8,8 @@ import time
 from raft.worker.parts import Owner
 from runtime.program import PROGRAM
 from security.tls import Certificates
+from security.users import Users
+from settings import Settings
 from status import ENDS_SOON_DAYS
 from status.meter import CERTIFICATE
 
@@ -17,15 +19,15 @@ DAY_S = 86_400
 MAX_LOGGED_USERS = 20
 
 
-class Reloader:
-    """Used by the main thread. certificates: None without TLS."""
+class CertificateWatch:
+    """Keeps the certificates current. Used by the main thread. certificates: None without TLS."""
 
     def __init__(self, node: Owner, certificates: Certificates | None) -> None:
         self._node = node
         self._certificates = certificates
         self._next_alert_ms = 0.0
 
-    def refresh_certificates(self) -> None:
+    def refresh(self) -> None:
         """Load a renewed certificate. Raise an alert once a day while the certificate is about to expire."""
         if self._certificates is None:
             return
@@ -37,15 +39,16 @@ class Reloader:
             fix = f"`{PROGRAM} certs node {node.node_id}` makes a new one"
             node.meter.tell(CERTIFICATE, f"this node's certificate ends in {left_days} days: {fix}")
 
-    def reload_users(self) -> None:
-        """Read the users file again, if there is one, and log the result. An invalid file changes nothing."""
-        if self._node.settings.security.users_file is None:
-            return
-        try:
-            changed = self._node.users.load()
-        except ValueError as error:
-            log.error("the changed users file is not used, the one before stays in force: %s", error)
-            return
-        more = len(changed) - MAX_LOGGED_USERS
-        names = ", ".join(changed[:MAX_LOGGED_USERS]) + (f" and {more} more" if more > 0 else "")
-        log.info("the users file is in force; new, changed or gone: %s", names or "nobody")
+
+def reload_users(settings: Settings, users: Users) -> None:
+    """Read the users file again, if there is one, and log the result. An invalid file changes nothing."""
+    if settings.security.users_file is None:
+        return
+    try:
+        changed = users.load()
+    except ValueError as error:
+        log.error("the changed users file is not used, the one before stays in force: %s", error)
+        return
+    more = len(changed) - MAX_LOGGED_USERS
+    names = ", ".join(changed[:MAX_LOGGED_USERS]) + (f" and {more} more" if more > 0 else "")
+    log.info("the users file is in force; new, changed or gone: %s", names or "nobody")

@@ -12,6 +12,7 @@ from math import nan
 import msgspec
 
 from runtime.program import VERSION
+from runtime.rules import FIRST
 from settings import Member
 
 ENDS_SOON_DAYS = 30  # before a certificate ends, operators are told
@@ -105,8 +106,8 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     snapshotting: bool = False  # a snapshot is being written
     refusal: str = ""  # why the others refuse this node for good, and what to type; empty if they do not
     last_digest_index: int = 0  # the last entry after which a majority had this node's digest
-    rules: int = 1  # the version that judges log entries: runtime/rules.py
-    newest_rules: int = 1  # that this release knows
+    rules: int = FIRST  # the version that judges log entries: runtime/rules.py
+    newest_rules: int = FIRST  # that this release knows
 
     members: tuple[Member, ...]  # everybody's addresses, this node included
     voters: tuple[int, ...]  # ids, ascending

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 import shutil
 import subprocess
@@ -12,8 +13,14 @@ from typing import Annotated, Any
 import msgspec
 import pytest
 
+from ledger.claims import PayoutRow
+from ledger.followers import FollowerRow
+from ledger.notices import Notice
+from ledger.outbox import DayRow
 from ledger.state import InvariantError
+from ledger.terms import Check
 from ledger.versioned import downgrade, fields, rules_needed, type_at, upgrade
+from ledger.why import Why
 from runtime.rules import FIRST, NEWEST, Rules
 from tests.support.cluster import ROOT
 
@@ -78,6 +85,7 @@ from database.documents import reward_document
 from database.later import _row
 from ledger.followers import FollowerRow
 from machine.machine import Machine
+from runtime.rules import Rules
 from tests.machine.machine_support import Driver
 from tests.released.formats import problems
 from tests.support.policy import members_json, policy_json
@@ -87,6 +95,10 @@ run("~TERM", 1, policy_json(), members_json("node-1"))
 run("FOLLOWER", "JOIN", "alice", "1.0")
 for rules in range(1, released + 1):
     run("~RULES", rules)
+    if rules >= Rules.PAYOUT_RECORDS:
+        print(run("REWARD", "START", f"p{rules}", 1, "all", "run"), run("REWARD", "PAYOUT", f"p{rules}", 0))
+    if rules >= Rules.HEALTH_CHECKS:
+        print(run("FOLLOWER", "CHECK", "alice", "tcp://host:1"), run("NOTICE", "LIST", 0))
     run.machine.become(Machine.load("test", run.machine.dump()))
     print(b"".join(run.machine.dump()).hex(), run("FOLLOWER", "INFO", "alice"))
 print(problems())
@@ -104,21 +116,32 @@ if run.machine.newest_rules > released:
 """
 
 
-def test_a_follower_field_takes_one_line_and_leaves_older_versions_alone(tmp_path: Path) -> None:
-    """Follows "Add a follower field" of the architecture page in a copy of two packages."""
-    field = "    region: Annotated[Long, Rules.EXAMPLE] = 0\n"
-    imports = "from typing import Annotated\nfrom runtime.rules import Rules\n"
+def output(directory: Path) -> str:
+    """Run SCRIPT with the packages in this directory in place of the project's."""
+    command, environment = [sys.executable, "-c", SCRIPT, str(NEWEST)], {"PYTHONPATH": str(ROOT)}
+    return subprocess.check_output(command, cwd=directory, env=os.environ | environment, text=True)
+
+
+def add_fields(directory: Path, *structs: type) -> None:
+    """Follow "Add a follower field" of the architecture page for each struct, in a copy of two packages."""
     for package in ("ledger", "runtime"):
-        shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__"))
-    for file, before, added in (
-        ("runtime/rules.py", "    FIRST = 1", f"    EXAMPLE = {NEWEST + 1}\n"),
-        ("ledger/followers.py", "    earned: Long", field),
-        ("ledger/followers.py", "import msgspec\n", imports),
-    ):
-        (tmp_path / file).write_text((tmp_path / file).read_text().replace(before, added + before, 1))
+        shutil.copytree(ROOT / package, directory / package, ignore=shutil.ignore_patterns("__pycache__"))
+    rules = directory / "runtime/rules.py"
+    rules.write_text(rules.read_text().replace("    FIRST = 1", f"    NEW = {NEWEST + 1}\n    FIRST = 1"))
+    imports = (
+        "from typing import Annotated\nfrom ledger.policy import Long\nfrom runtime.rules import Rules\n"
+    )
+    for struct in structs:
+        file, source = directory / f"{struct.__module__.replace('.', '/')}.py", inspect.getsource(struct)
+        changed = f"{imports}{source}    region: Annotated[Long, Rules.NEW] = 0\n"
+        file.write_text(file.read_text().replace(source, changed))
 
-    def output(directory: Path) -> str:
-        command, environment = [sys.executable, "-c", SCRIPT, str(NEWEST)], {"PYTHONPATH": str(ROOT)}
-        return subprocess.check_output(command, cwd=directory, env=os.environ | environment, text=True)
 
+def test_a_new_field_takes_one_line_and_leaves_older_versions_alone(tmp_path: Path) -> None:
+    add_fields(tmp_path, FollowerRow, Check, PayoutRow, Notice, DayRow)
     assert output(tmp_path) == output(ROOT) + "added\n"
+
+
+def test_a_field_that_would_change_packed_bytes_is_reported(tmp_path: Path) -> None:
+    add_fields(tmp_path, FollowerRow, Why)
+    assert "['Why " in output(tmp_path)

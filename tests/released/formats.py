@@ -28,7 +28,7 @@ from ledger.followers import FollowerRow
 from ledger.intervals import ClosedInterval
 from ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, PackedOutcome
 from ledger.policy import Long, Policy, Time
-from ledger.terms import Away, Check, Terms
+from ledger.terms import Away, AwayRules, Check, Terms
 from ledger.versioned import split, type_at
 from ledger.why import Why
 from machine import snapshot
@@ -85,15 +85,15 @@ def stored() -> dict[str, Fields]:
         f"term and vote {hard_state.VERSION}": {"file": hard_state._LAYOUT.format},
         f"identity {identity.VERSION}": structs([identity.Identity]),
         f"frame between nodes {frames.WIRE_VERSION}": {"header": frames._HEADER.format},
-        f"documents in MongoDB {documents.FORMAT}": {
-            name: in_mongodb(type_at(row, FIRST)) for name, row in rows.items()
-        },
+        f"documents in MongoDB {documents.FORMAT}": {name: in_mongodb(row) for name, row in rows.items()},
     }
 
 
 def in_mongodb(row: type[msgspec.Struct]) -> Fields:
-    """The fields of a document."""
-    return {each.encode_name: text(each.type, IN_MONGODB) for each in msgspec.structs.fields(row)}
+    """The fields of a document. Versioned fields are recorded with the state of their version."""
+    return {
+        each.encode_name: text(each.type, IN_MONGODB) for each in msgspec.structs.fields(type_at(row, FIRST))
+    }
 
 
 @cache  # versions that are equal are one section of the file
@@ -201,6 +201,11 @@ def problems() -> list[str]:
     ]
     found += [
         each for name, now in grows().items() if name in before for each in broken(before[name], now, name)
+    ]
+    found += [
+        f"{kind.__name__} is also encoded outside snapshots, so it cannot have a versioned field"
+        for kind in (Policy, AwayRules, Why)
+        if type_at(kind, FIRST) is not kind
     ]
     return found
 

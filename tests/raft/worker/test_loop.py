@@ -1,4 +1,4 @@
-"""RaftNode.turn: effects in their order, changes of role, a full disk, and messages that must not kill it."""
+"""The worker's loop: the order of effects, changes of role, a full disk, and invalid messages."""
 
 from __future__ import annotations
 

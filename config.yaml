@@ -118,7 +118,7 @@ security:
   # `true` allows addresses other than loopback without TLS and authentication. Use it only on a network that you
   # trust completely.
   insecure: false
-  # Mutual TLS between the nodes. All files are PEM, and `{id}` in a file name is replaced with the node's id.
+  # Mutual TLS between the nodes. Files are PEM or DER, and `{id}` in a file name is replaced with the node's id.
   tls:
     # The node's certificate, such as `certs/node-{id}.pem`. A node reloads a changed file within a minute.
     cert: null

@@ -1,4 +1,4 @@
-"""~LEDGER summarises this node's copy of the ledger for the dashboard. It works without a leader."""
+"""~LEDGER summarizes this node's copy of the ledger for the dashboard. It works without a leader."""
 
 from __future__ import annotations
 

@@ -146,7 +146,7 @@ groups:
     most 64 MiB.
   transactions: A transaction is one log entry, so it is applied completely or not at all, even if nodes fail.
   scripting: >-
-    Nodes do not run Lua. They recognise the scripts of common lock and rate-limit libraries by their SHA-1, and run
+    Nodes do not run Lua. They recognize the scripts of common lock and rate-limit libraries by their SHA-1, and run
     native equivalents. See [Redis libraries](../redis.md).
   pubsub: >-
     A message published on any node reaches the subscribers on all nodes, at most once. Messages do not go through the
@@ -688,7 +688,7 @@ errors:
     retry: Yes, after a pause.
   ERR:
     meaning: Any other error, such as an unknown command or an invalid argument.
-    retry: Yes, unless the message says that the command "was carried out". Most of these errors recur.
+    retry: Yes, except for some session errors below and if the message says that the command "was carried out". Most of these errors recur.
 
 session errors:
   ERR session expired:

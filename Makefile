@@ -34,7 +34,7 @@ run: setup  ## the demo: database, three nodes and a fleet of followers on this 
 	$(BIN)/python super_node.py demo
 
 test: setup  ## everything that a change can break
-	$(BIN)/python -m pytest -n 3 --dist loadfile --ignore tests/proof
+	$(BIN)/python -m pytest -n 5 --dist loadfile --ignore tests/proof
 
 test-python:  ## setup, the demo and what differs most between Pythons, with another one: PYTHON=python3.14
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
@@ -70,11 +70,13 @@ check: setup  ## lint, format, types
 reference: setup  ## regenerate docs/reference/ from the code
 	$(BIN)/python -m docs.generate
 
-# The source package, and the wheel that is built from it: compiled, where a C compiler is there.
+# The source package, and the wheel that pip builds from it, as it does for a user: compiled if there is a C compiler.
 dist: $(STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' -o -name '*.pth' \) ! -path 'tests/*' ! -path 'bench/*') \
       pyproject.toml requirements.txt config.yaml web/openapi.json $(wildcard web/static/* deploy/*)
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
-	$(BIN)/python -m build --quiet --outdir "$$directory/dist" && rm -rf dist *.egg-info && mv "$$directory/dist" dist
+	$(BIN)/python -m build --quiet --sdist --outdir "$$directory/dist" && \
+	$(BIN)/pip wheel --quiet --disable-pip-version-check --no-cache-dir --no-deps --wheel-dir "$$directory/dist" "$$directory"/dist/*.tar.gz && \
+	rm -rf dist *.egg-info && mv "$$directory/dist" dist
 
 release: dist  ## source package and wheel in dist/; each is installed in an empty environment, and pays a follower
 	$(BIN)/python -m pytest tests/proof/release

@@ -61,7 +61,7 @@ def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
         ("sizes", "| SET, 50 clients, 5 nodes |"),
         ("keys", "| SET, 50 clients, 1,000 keys |"),
         ("steady", "| per second |"),
-        ("checks", "| CPU of an https test, µs |"),
+        ("checks", "| CPU of an HTTPS probe, µs |"),
         ("failover", "| 1 |"),
     ],
 )

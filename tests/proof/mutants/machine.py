@@ -106,7 +106,7 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/state.py",
-        '    "intervals.verdict": Verdict | None,\n',
+        '    "intervals.verdict": Annotated[Verdict | None, Rules.PIECES],\n',
         "",
         "a snapshot between two pieces forgets that the interval is over",
     ),

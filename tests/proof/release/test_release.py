@@ -32,9 +32,16 @@ def started(environment: Environment, folder: str, *words: str) -> Iterator[None
 
 @pytest.mark.parametrize("file", ["*.whl", "*.tar.gz"])
 def test_three_nodes_pay_a_follower(tmp_path: Path, file: str) -> None:
+    """The wheel is what pip compiles from the source package, so the source package is installed without a
+    compiler here."""
     new = Environment(tmp_path)
+    new.variables["CC"] = "false"
     new.install("--no-cache-dir", built(file))
-    assert new.says("super-node", "--version") == f"super-node {VERSION}, compiled\n"
+    version = new.says("super-node", "--version")
+    if file == "*.whl":
+        assert version == f"super-node {VERSION}, compiled\n"
+    else:
+        assert version.startswith(f"super-node {VERSION}, ") and "no C compiler" in version
 
     port = free_client_port()
     hosts = ",".join(f"127.0.0.{n}:{port}" for n in (1, 2, 3))

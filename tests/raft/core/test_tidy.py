@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -37,6 +38,7 @@ def name_of(path: Path) -> str:
     return ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
 
 
+@cache
 def parse(path: Path) -> ast.Module:
     return ast.parse(path.read_text(encoding="utf-8"), str(path))
 
@@ -83,6 +85,7 @@ def test_the_core_has_no_randomness_but_what_it_is_given(path: Path) -> None:
             assert called not in {"open", "print", "input", "id", "hash"}, f"{name_of(path)} calls {called}()"
 
 
+@cache
 def import_graph() -> dict[str, set[str]]:
     """Which of our modules imports which, when it is loaded."""
     modules = {name_of(path): path for path in SOURCES}

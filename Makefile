@@ -34,7 +34,7 @@ run: setup  ## the demo: database, three nodes and a fleet of followers on this 
 	$(BIN)/python super_node.py demo
 
 test: setup  ## everything that a change can break
-	$(BIN)/python -m pytest -n 5 --dist loadfile --ignore tests/proof
+	$(BIN)/python -m pytest -n 4 --dist loadfile --ignore tests/proof
 
 test-python:  ## setup, the demo and what differs most between Pythons, with another one: PYTHON=python3.14
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \

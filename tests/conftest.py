@@ -73,9 +73,15 @@ def pytest_around_fixtures() -> Iterator[None]:
         yield
 
 
+def pytest_collection() -> None:
+    """Importing and rewriting all tests creates millions of objects and little garbage."""
+    gc.disable()
+
+
 def pytest_collection_finish() -> None:
     """The garbage collector would walk all modules and tests again and again, for a second each time."""
     gc.freeze()
+    gc.enable()
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

@@ -15,7 +15,7 @@ def eventually(check: Callable[[], T], what: str = "the condition", timeout_s: f
     """Ask again and again until check() is true; returns what it gave.
 
     OSError, RedisError and AssertionError in it mean: not yet. After timeout_s: AssertionError."""
-    deadline = time.monotonic() + timeout_s
+    deadline, pause_s = time.monotonic() + timeout_s, 0.005
     while True:
         last: object
         try:
@@ -26,4 +26,5 @@ def eventually(check: Callable[[], T], what: str = "the condition", timeout_s: f
             last = error
         if time.monotonic() > deadline:
             raise AssertionError(f"not within {timeout_s:g} s: {what}; last seen: {last!r}")
-        time.sleep(0.005)
+        time.sleep(pause_s)
+        pause_s = min(pause_s * 1.1, 0.02)  # a long wait must not take the processor from the nodes

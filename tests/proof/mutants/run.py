@@ -39,7 +39,11 @@ STAGES = {
     "machine": ("tests/machine", "tests/raft/worker"),
     "clients": ("tests/clients", "tests/raft/worker"),
     "raft/peers": ("tests/raft/peers",),
-    "raft/node.py": ("tests/raft/worker/test_loop.py", "tests/raft/test_node.py", "tests/raft/test_disk.py"),
+    "raft/node.py": (
+        "tests/raft/worker/test_loop.py",
+        "tests/raft/test_node.py",
+        "tests/proof/nodes/test_hung_disk.py",
+    ),
     "ledger": ("tests/ledger", "tests/machine"),
     "database": ("tests/database",),
 }

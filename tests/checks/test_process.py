@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import math
 import os
 import signal
 import subprocess
@@ -71,6 +72,7 @@ def test_the_child_comes_with_the_first_round_and_has_nothing_of_the_node(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("SUPER_NODE_DATABASE__URI", "mongodb://secret")
+    monkeypatch.setattr(process, "MANY_A_SECOND", math.inf)  # a busy machine has no spare time for MAX_CHECKS
     with running() as tester, service() as it, (tmp_path / "log").open("w") as file:
         os.set_inheritable(file.fileno(), True)
         assert not checkers_of(os.getpid())

@@ -33,7 +33,7 @@ class Environment:
         self.says(sys.executable, "-m", "pip", "--python", str(self.prefix), "--quiet", *words)
 
     def install(self, *words: str) -> None:
-        self.pip("install", "--no-compile", "--constraint", str(ROOT / "requirements.lock"), *words)
+        self.pip("install", "--constraint", str(ROOT / "requirements.lock"), *words)
 
     def run(self, *command: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.asking import LIMIT_S, REFUSED, ask_all, word
+from tests.support.asking import REFUSED, ask_all, word
 from tests.support.cluster import running
 from tests.support.faults import injected
 from tests.support.load import Load
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.process
 
 ENDS = ["fatal in thread", "stopped by a fatal fault", "Traceback", "Error", "is the disk ill"]
 
-ELECTION_S = 0.6  # the longest election timeout
+ELECTION_S = 1.5  # the longest election timeout; a busy machine must ask its questions before the node ends
 
 SLACK_S = 0.8  # for a busy machine
 
@@ -31,7 +31,7 @@ def test_a_node_whose_disk_hangs_answers_its_clients_and_ends(
 ) -> None:
     """Gone within two election timeouts; what was in the log is INDETERMINATE, nothing is served."""
     strace = require_tool("strace")
-    with running(tmp_path, allowed=ENDS) as cluster:
+    with running(tmp_path, allowed=ENDS, raft={"election_timeout_ms": [750, 1500]}) as cluster:
         victim = cluster.leader() if whom == "leader" else cluster.followers()[0]
         others = [n for n in cluster.ids if n != victim]
         cluster.execute(victim, "SET", "k", "before")
@@ -39,11 +39,11 @@ def test_a_node_whose_disk_hangs_answers_its_clients_and_ends(
         log = next(cluster.data(victim).glob("log-*.seg"))
         with Load(cluster, threads=2) as load:
             load.progress(10)
-            hang = "fdatasync:delay_enter=3s"
+            hang = "fdatasync:delay_enter=5s"
             began = time.monotonic()
             with injected(strace, cluster.processes[victim].pid, hang, tmp_path / "strace", log):
                 questions = [("SET", "k", "hung"), ("GET", "k"), ("INCR", "n"), ("SET", "a", "b")]
-                answers = ask_all([(port, words) for words in questions], LIMIT_S + SLACK_S)
+                answers = ask_all([(port, words) for words in questions], 2 * ELECTION_S + SLACK_S)
                 eventually(lambda: refuses(port), "a closed client port", 10)
                 took = time.monotonic() - began
                 assert cluster.exit_code(victim, 15) == 1  # strace lets no thread go before its delay is over
@@ -52,7 +52,7 @@ def test_a_node_whose_disk_hangs_answers_its_clients_and_ends(
             load.progress(20)
             load.stop()
         told = cluster.log_of(victim)
-        assert f"{log}: fdatasync has not returned for 1." in told, told[-2000:]
+        assert f"{log}: fdatasync has not returned for 2." in told, told[-2000:]
         assert cluster.execute(others[0], "GET", "k") in ("before", "hung")
         cluster.start(victim)
         cluster.ready(victim)

@@ -12,7 +12,9 @@ from tests.support.waiting import eventually
 def test_a_silent_leader_is_suspected_through_its_pings(tmp_path: Path) -> None:
     """ping_nodes brings the election forward: a leader's worker hangs while its connections stay open, and
     the others have a new leader before the shortest election timeout (9 s) could have passed."""
-    made = Nodes(tmp_path, raft={"election_timeout_ms": [9000, 10000], "ping_interval_ms": 200})
+    # Suspicious nodes campaign at random times within one heartbeat interval. A split vote would cost 9 s.
+    raft = {"election_timeout_ms": [9000, 10000], "heartbeat_interval_ms": 2000, "ping_interval_ms": 200}
+    made = Nodes(tmp_path, raft=raft)
     made.start()
     release = threading.Event()
     try:

@@ -55,8 +55,8 @@ proof-clusters: setup installed  ## real clusters under faults, upgrades, instal
 	$(BIN)/python -m pytest -n 2 --dist loadfile tests/proof --ignore tests/proof/release --ignore tests/proof/libraries
 
 proof-search: setup  ## 2,000 simulated schedules and the exhaustive search
-	$(BIN)/python -m tests.proof.simulation --seeds 2000
 	$(BIN)/python -m tests.proof.model --jobs 2 --seconds 60
+	$(BIN)/python -m tests.proof.simulation --seeds 2000
 
 libraries: setup  ## test the pinned Redis libraries while the leader is killed; NEWEST=1: their newest releases
 	$(BIN)/python -m tests.proof.libraries.installed $(if $(NEWEST),--newest)

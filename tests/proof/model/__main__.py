@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import argparse
+import multiprocessing
 import sys
 from concurrent.futures import ProcessPoolExecutor, as_completed
 
@@ -34,7 +35,8 @@ def main() -> int:
     chosen = [SCOPES[name] for name in arguments.scopes] or [s for s in SCOPES.values() if s.exhaustible]
     print(COLUMNS, flush=True)
     limits = arguments.states, arguments.seconds
-    with ProcessPoolExecutor(arguments.jobs) as pool:
+    # Python 3.14 no longer forks by default, and its workers would not find search() in this module.
+    with ProcessPoolExecutor(arguments.jobs, multiprocessing.get_context("fork")) as pool:
         searches = [pool.submit(search, scope, *limits) for scope in chosen]
         bad = [show(*each.result()) for each in as_completed(searches)]
     return 1 if any(bad) else 0

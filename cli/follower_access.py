@@ -147,7 +147,7 @@ def _for_all(cluster: ClusterClient, settings: Settings) -> Access:
 def _give(
     cluster: ClusterClient, shared: Access, names: list[str], options: argparse.Namespace
 ) -> Iterator[Access]:
-    """Makes the users, and tells of each follower that gets none. Raises AccessError, UnavailableError."""
+    """Create the users, and report each follower that gets none. Raises AccessError, UnavailableError."""
     wanted: list[tuple[Access, list[str]]] = []
     known = _ask_all(cluster, [["ACL", "GETUSER", user_of(name)] for name in names])
     for name, described in zip(names, known, strict=True):

@@ -285,7 +285,7 @@ def client_address(member: Member) -> Address:
 
 
 def addresses(text: str) -> list[tuple[str, int]]:
-    """An argparse type: HOST:PORT[,HOST:PORT…]; an IPv6 host stands in brackets."""
+    """Parse HOST:PORT[,HOST:PORT…] for argparse. An IPv6 host must be in brackets."""
     found = []
     for part in text.split(","):
         host, _, port = part.strip().rpartition(":")

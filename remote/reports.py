@@ -53,7 +53,7 @@ class ClusterReport(msgspec.Struct, frozen=True):
         return self.leader is not None
 
     def notes(self, now_s: float) -> list[str]:
-        """What is not wrong yet, and how to mend it. now_s: time.time()."""
+        """Return early warnings, each with its fix. now_s: time.time()."""
         found = []
         for report in self.nodes:
             expires, number = report.number("certificate_expires"), report.member.id

@@ -115,7 +115,7 @@ def note_paid(cluster: ClusterClient, name: str, progress: Progress) -> PayoutRe
 
 
 def _standing(payout: Payout) -> tuple[str, int | None, str]:
-    """How a run finds a payout that was begun: for programs, since when, for people."""
+    """Return an existing payout's state, the time at which it entered that state, and a readable note."""
     if payout.state == "paid":
         return "paid", payout.paid_at, f"paid since {utc_minute(payout.paid_at)}, nothing taken now"
     if payout.state == "broken off":

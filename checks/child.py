@@ -25,8 +25,8 @@ import msgspec
 from checks.guard import Guard
 from checks.probe import LOOKUPS, MOST_ADDRESSES, Prober, Result
 from checks.rounds import LENGTH, Order, Report, Setup, back_by_s, framed
+from ledger.check_types import Check
 from ledger.findings import Saw, pack
-from ledger.terms import Check
 from runtime.sockets import end_with_parent, give_way
 
 T = TypeVar("T")

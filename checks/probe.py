@@ -25,8 +25,9 @@ from aiohttp.client_proto import ResponseHandler
 from yarl import URL
 
 from checks.guard import Address, Guard, address_of
+from ledger.check_types import Check, Target
 from ledger.findings import Saw
-from ledger.terms import MAX_CHECKS, Check, Target
+from ledger.terms import MAX_CHECKS
 from runtime.program import VERSION
 
 MOST_BYTES = 64 * 1024  # of an answer, with its head

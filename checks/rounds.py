@@ -8,7 +8,7 @@ from typing import Protocol
 
 import msgspec
 
-from ledger.terms import Check
+from ledger.check_types import Check
 from settings import CheckSettings
 
 
@@ -19,12 +19,17 @@ def back_by_s(length_s: float) -> float:
 
 
 class Round(msgspec.Struct, frozen=True, array_like=True):
-    """The tests of one interval, by follower. passed_ms: how much of its length is over already."""
+    """The tests of one interval, by follower. passed_ms: how much of its length is over already.
+
+    seed: a secret of all nodes, from which each derives the same moment for a probe. It is empty before
+    Rules.CURL_PROBES. upcoming: the checks that the next interval is expected to have."""
 
     interval: int
     length_ms: int
     passed_ms: int
     checks: dict[str, Check]
+    seed: bytes = b""
+    upcoming: dict[str, Check] = {}
 
 
 class Tester(Protocol):

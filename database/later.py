@@ -18,6 +18,7 @@ from database.client import DatabaseConfigError, Document, new_client
 from database.documents import FORMAT, plain, summary_document, to_date
 from database.faults import fault_of
 from ledger import versioned
+from ledger.check_types import Check
 from ledger.claims import Adjustment, Claim, PayoutClaim, PayoutRecord
 from ledger.followers import KEPT_OUTCOMES, FollowerRow, PastOutcome
 from ledger.intervals import KEPT_CLOSED, ClosedInterval
@@ -25,7 +26,7 @@ from ledger.outbox import DAY_MS, BanRow, DayRow
 from ledger.policy import Policy
 from ledger.state import Ledger
 from ledger.takeover import Later
-from ledger.terms import Away, Check, Terms
+from ledger.terms import Away, Terms
 from runtime.rules import FIRST
 from settings import DatabaseSettings, redact_uri
 

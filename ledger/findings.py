@@ -26,6 +26,8 @@ class Saw(IntEnum):
     NOTHING = 0  # the leader has no word from it
     FORBIDDEN = 1  # its checks.networks do not have the address
     BUSY = 2  # it had no time or no socket left, or stood still itself
+    UNDIALABLE = 3  # it cannot dial the address: it has no IPv6, for example
+    OFFLINE = 4  # its own network or resolver does not work
     # The follower passed.
     STATUS = 10  # number: the status
     CONNECTED = 11
@@ -38,12 +40,15 @@ class Saw(IntEnum):
     BAD_CERTIFICATE = 24  # number: OpenSSL's X509_V_ERR
     GARBLED = 25  # it took the connection, and then closed it or spoke no TLS or no HTTP
     STALLED = 26  # it took the connection, and the time ran out
-    # Nothing answered.
+    # Nothing answered. number: REFERENCE_ANSWERED or 0.
     REFUSED = 30
     TIMEOUT = 31
     NO_ROUTE = 32
     NO_ADDRESS = 33  # the name was not resolved
     NO_PONG = 34
+
+
+REFERENCE_ANSWERED = 1  # the node reached one of its checks.reference at that time, so its network works
 
 
 def pack(saw: Saw, number: int, after_ms: float, took_ms: float) -> bytes:

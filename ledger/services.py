@@ -4,28 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from functools import partial
-from typing import Any
 
 from commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
 from ledger import admission, arguments
+from ledger.check_types import Check, parse_check
 from ledger.findings import Findings
 from ledger.followers import EXCUSED, HIT, MISSED
 from ledger.intervals import ClosedInterval, Decided, OpenInterval
 from ledger.state import Context, Ledger
-from ledger.terms import MAX_CHECKS, MOST_POINTS, URL, Check
+from ledger.terms import MAX_CHECKS, MOST_POINTS
 from ledger.why import Trail, Why
 from runtime.rules import Rules
 
-MAX_URL_BYTES, MAX_TEXT_BYTES = 1024, 256
 MAX_WEIGHT = 1_000_000
 NO_MAJORITY = "too few nodes could test it, or they were split"
-# The options of a check that are numbers: their field, lowest and highest value.
-_NUMBERS = {
-    b"STATUS": ("status", 200, 599),
-    b"WITHIN": ("within_ms", 1, 30_000),
-    b"CERT": ("certificate_days", 1, 3650),
-}
-_OPTIONS = {"tcp": (b"WITHIN",), "http": (b"STATUS", b"TEXT", b"WITHIN"), "https": (b"TEXT", *_NUMBERS)}
 
 _admin = partial(
     command,
@@ -49,41 +41,12 @@ def set_check(ledger: Ledger, context: Context, words: Words) -> Reply:
     if len(words) == 4 and words[3].upper() == b"OFF":
         ledger.set_terms(ledger.known(name), context, check=None)
         return OK
-    check = _check(words[3], words[4:])
+    check = parse_check(words[3], words[4:])
     ledger.policy_in_force()
     if name not in checked and len(checked) >= MAX_CHECKS:
         raise RefusedError(f"ERR {MAX_CHECKS} followers have a check: end one with FOLLOWER CHECK name OFF")
     ledger.set_terms(admission.admit_checked(ledger, context, name), context, check=check)
     return OK
-
-
-def _check(raw_url: bytes, options: Words) -> Check:
-    """Raises RefusedError. The URL is not repeated: it may hold a secret."""
-    url = raw_url.decode("latin-1")
-    if len(url) > MAX_URL_BYTES:
-        raise RefusedError(f"ERR the URL is longer than {MAX_URL_BYTES} bytes")
-    parts = URL.fullmatch(url)
-    if parts is None:
-        wanted = "http://host/path, https://host/path or tcp://host:port"
-        raise RefusedError(f"ERR invalid URL: {wanted} wanted, in ASCII, without user, spaces or #")
-    scheme, _, port, path = Check(url).target
-    if not 1 <= port <= 65535 or (scheme == "tcp" and path != "/"):
-        raise RefusedError("ERR invalid URL: a port is 1 to 65535; tcp:// wants one, and no path")
-    fields: dict[str, Any] = {}
-    for at in range(0, len(options), 2):
-        option = options[at].upper()
-        if option not in _OPTIONS[scheme] or at + 1 == len(options):
-            known = ", ".join(sorted(each.decode() for each in _OPTIONS[scheme]))
-            shown = arguments.shown(options[at])
-            raise RefusedError(f"ERR invalid option '{shown}': {scheme} takes {known}, each with a value")
-        if option == b"TEXT":
-            fields["text"] = arguments.line(options[at + 1], "TEXT", MAX_TEXT_BYTES) or None
-        else:
-            field, low, high = _NUMBERS[option]
-            fields[field] = arguments.integer(
-                options[at + 1], f"{option.decode()} ({low} to {high})", low, high
-            )
-    return Check(url, **fields)
 
 
 @_admin(

@@ -5,52 +5,18 @@ A change counts from the next interval on, so all nodes test and judge a turn by
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
-from typing import Annotated, Literal, NamedTuple
+from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta
 
+from ledger.check_types import Check
 from ledger.intervals import OpenInterval
 from ledger.policy import Amount, Long, Time
 
 MAX_CHECKS = 20_000  # what all nodes find in one interval has to fit into one log entry
 MOST_POINTS = 10**9  # of one turn, as without a weight: with it no sum outgrows 64 bits
-
-URL = re.compile(
-    r"(?P<scheme>https?|tcp)://(?:\[(?P<ipv6>[0-9a-f:.]{2,45})\]|(?P<host>[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})*\.?))"
-    r"(?::(?P<port>[0-9]{1,5}))?(?P<path>[/?][!\"$-~]*)?",
-    re.ASCII | re.IGNORECASE,
-)
-
-
-class Target(NamedTuple):
-    """The parts of a check's URL. port: 0 if tcp names none. path: with the query, as it is to be sent."""
-
-    scheme: str
-    host: str
-    port: int
-    path: str
-
-
-class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What the nodes test. None: not asked for; any status from 200 to 299 will do."""
-
-    url: str  # matches URL
-    status: int | None = None
-    text: str | None = None  # that the first 64 KiB of the answer hold
-    within_ms: int | None = None
-    certificate_days: int | None = None  # that are left at least
-
-    @property
-    def target(self) -> Target:
-        """Where to go."""
-        parts = URL.fullmatch(self.url)
-        assert parts is not None
-        scheme, path = parts["scheme"].lower(), parts["path"] or ""
-        port = int(parts["port"] or {"http": 80, "https": 443}.get(scheme, 0))
-        return Target(scheme, (parts["host"] or parts["ipv6"]).lower(), port, "/" + path.removeprefix("/"))
 
 
 class Away(msgspec.Struct, frozen=True, array_like=True, gc=False):

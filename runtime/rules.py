@@ -37,6 +37,10 @@ class Rules(IntEnum):
     HEALTH_CHECKS = 8  # checks, weights and maintenance; a majority of the nodes scores checks and members
     NOTICES = 8  # the ledger keeps notices for `notify`
 
+    UPTIME = 9  # time is counted as up, down, maintenance or unmeasured; banned services are probed; RETIRE
+    CHECK_OPTIONS = 9  # METHOD, BODY, HEADER, JSON, FRESH, REDIRECTS and SEND; URLs as a browser shows them
+    CURL_PROBES = 9  # the nodes probe at the same moment, and report findings that version 8 does not know
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

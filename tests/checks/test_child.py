@@ -18,8 +18,8 @@ from checks.child import Run, wait_s
 from checks.guard import Guard
 from checks.probe import Prober, Result
 from checks.rounds import Order, Report, Round
+from ledger.check_types import Check
 from ledger.findings import FINDING, Saw
-from ledger.terms import Check
 from tests.support.services import service
 
 

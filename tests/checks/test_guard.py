@@ -11,8 +11,8 @@ import pytest
 
 from checks.guard import Address, Guard, address_of
 from checks.probe import MOST_ADDRESSES, Line, Prober, Result
+from ledger.check_types import Check
 from ledger.findings import Saw
-from ledger.terms import Check
 
 EVERYTHING = ("public", "0.0.0.0/0", "::/0", "fc00::/7", "100.64.0.0/10", "64:ff9b::/96", "::ffff:0:0/96")
 SPECIAL = (

@@ -14,8 +14,8 @@ import pytest
 
 from checks.guard import Guard
 from checks.probe import MOST_BYTES, TLS_BYTES, Line, Prober
+from ledger.check_types import Check
 from ledger.findings import Saw
-from ledger.terms import Check
 from security.authority import DAYS
 from security.tls import Files, node_name
 from tests.support.certificates import Authority

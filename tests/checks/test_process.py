@@ -18,8 +18,9 @@ import pytest
 from checks import process
 from checks.process import ChildTester
 from checks.rounds import Round
+from ledger.check_types import Check
 from ledger.findings import Saw
-from ledger.terms import MAX_CHECKS, Check
+from ledger.terms import MAX_CHECKS
 from runtime.program import ROOT
 from security.pem import UnfitFileError
 from settings import CheckSettings

@@ -21,11 +21,12 @@ from database.documents import (
     to_data,
     to_date,
 )
+from ledger.check_types import Check
 from ledger.claims import Adjustment, Claim
 from ledger.followers import FollowerRow
 from ledger.intervals import ClosedInterval
 from ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow
-from ledger.terms import Away, Check, Terms
+from ledger.terms import Away, Terms
 from ledger.why import Why
 from tests.ledger.findings_support import findings
 

@@ -10,9 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ledger import admission, services
+from ledger.check_types import Check
 from ledger.findings import Findings
 from ledger.intervals import PIECE
-from ledger.terms import MOST_POINTS, Check
+from ledger.terms import MOST_POINTS
 from tests.ledger.findings_support import check, close, judge, last
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_away import budget

@@ -13,12 +13,12 @@ from typing import Annotated, Any
 import msgspec
 import pytest
 
+from ledger.check_types import Check
 from ledger.claims import PayoutRow
 from ledger.followers import FollowerRow
 from ledger.notices import Notice
 from ledger.outbox import DayRow
 from ledger.state import InvariantError
-from ledger.terms import Check
 from ledger.versioned import downgrade, fields, rules_needed, type_at, upgrade
 from ledger.why import Why
 from runtime.rules import FIRST, NEWEST, Rules

@@ -23,12 +23,13 @@ import yaml
 
 from database import documents
 from ledger.admission import Member
+from ledger.check_types import Check
 from ledger.claims import AdjustmentRow, ClaimRow, PayoutRow
 from ledger.followers import FollowerRow
 from ledger.intervals import ClosedInterval
 from ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, PackedOutcome
 from ledger.policy import Long, Policy, Time
-from ledger.terms import Away, AwayRules, Check, Terms
+from ledger.terms import Away, AwayRules, Terms
 from ledger.versioned import split, type_at
 from ledger.why import Why
 from machine import snapshot

@@ -19,12 +19,14 @@ from pymongo.database import Database
 from pymongo.errors import OperationFailure
 
 from ledger import versioned
+from ledger.check_types import Check
 from ledger.claims import Adjustment, AdjustmentRow, Claim, ClaimRow, PayoutClaim, PayoutRecord, PayoutRow
 from ledger.followers import FollowerRow
 from ledger.intervals import ClosedInterval
 from ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, Row
 from ledger.policy import Long, Time
 from ledger.terms import Terms
+from runtime.rules import Rules
 
 Document = dict[str, Any]
 
@@ -122,7 +124,7 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
     if isinstance(row, Adjustment):
         return "adjustments", _document({"node": row.node, "adjust": row.id}, AdjustmentRow, row)
     if isinstance(row, Terms):
-        check = row.check and msgspec.structs.asdict(row.check)
+        check = row.check and _check_document(row.check)
         away = [
             each.shown() | {"from": to_date(each.begins_at), "until": to_date(each.until)}
             for each in row.away
@@ -131,6 +133,21 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
     if isinstance(row, BanRow):
         return "bans", _document({"node": row.node, "from": to_date(row.begun_at)}, BanRow, row)
     return "days", _document({"node": row.node, "day": to_date(row.day)}, DayRow, row)
+
+
+def _check_document(check: Check) -> Document:
+    """Return a check without its secrets. A check that uses no newer option keeps the fields of version 8."""
+    rules = versioned.rules_needed(check)
+    document = check.shown(rules)
+    if rules >= Rules.CHECK_OPTIONS:
+        del document["secrets_lost"]  # a fact about the cluster's state, which a restore derives again
+        document |= {
+            "credentials": check.credentials is not None,
+            "secrets_index": Int64(check.secrets_index),
+        }
+        if check.fresh is not None:
+            document["fresh"]["lag"] = Int64(check.fresh[1])
+    return document
 
 
 def checkpoint_document(

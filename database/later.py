@@ -225,8 +225,22 @@ def _claim(document: Document) -> Claim:
 
 
 def _terms(document: Document) -> Terms:
-    check = document["check"] and _row(Check, document["check"])
+    check = document["check"] and _check(document["check"])
     return _row(Terms, document, check=check, away=tuple(_row(Away, each) for each in document["away"]))
+
+
+def _check(document: Document) -> Check:
+    """Return a check with empty secrets. The takeover fills them in from the backup if it can."""
+    json, fresh = document.get("json"), plain(document.get("fresh"))
+    return _row(
+        Check,
+        document,
+        headers=tuple((name, "") for name in document.get("headers", ())),
+        credentials="" if document.get("credentials") else None,
+        json=json and (json["path"], json["op"], json["value"]),
+        fresh=fresh and (fresh["path"], fresh["lag"]),
+        secrets_lost=bool(document.get("secrets_index")),
+    )
 
 
 def _row(kind: type[_Row], document: Document, **more: Any) -> _Row:

@@ -1,8 +1,18 @@
-"""The types of health check, their options, and the parser of FOLLOWER CHECK's arguments."""
+"""The types of health check, their options, and the parser of FOLLOWER CHECK's arguments.
+
+TYPES and OPTIONS are the only description of both: the parser, its errors and the command's syntax follow
+from them. A URL is stored as it was typed, without its credentials and fragment. The prober applies IDNA and
+percent-encoding, because the ledger must not depend on Unicode tables.
+
+Header values and credentials are secrets. Whatever shows a check uses `Check.shown`, and no error repeats an
+argument: with a missing quote, any argument can be a part of a secret.
+"""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
+from functools import partial
 from typing import Annotated, Any, NamedTuple
 
 import msgspec
@@ -11,24 +21,45 @@ from commands import RefusedError, Words
 from ledger import arguments
 from runtime.rules import Rules
 
-MAX_URL_BYTES, MAX_TEXT_BYTES = 1024, 256
-# The options of a check that are numbers: their field, lowest and highest value.
-_NUMBERS = {
-    b"STATUS": ("status", 200, 599),
-    b"WITHIN": ("within_ms", 1, 30_000),
-    b"CERT": ("certificate_days", 1, 3650),
-}
-_OPTIONS = {"tcp": (b"WITHIN",), "http": (b"STATUS", b"TEXT", b"WITHIN"), "https": (b"TEXT", *_NUMBERS)}
+MAX_URL_BYTES, MAX_TEXT_BYTES, MAX_HEADERS, MAX_REDIRECTS = 1024, 256, 8, 10
+MAX_SENT_BYTES = 4096  # BODY, SEND and the headers together: 80 MiB for the most checks that a cluster takes
+MAX_LAG = 10**15
+METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")
+OPERATORS = ("==", "!=", "<", "<=", ">", ">=")
 
-URL = re.compile(
-    r"(?P<scheme>https?|tcp)://(?:\[(?P<ipv6>[0-9a-f:.]{2,45})\]|(?P<host>[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})*\.?))"
-    r"(?::(?P<port>[0-9]{1,5}))?(?P<path>[/?][!\"$-~]*)?",
+
+class CheckType(NamedTuple):
+    """What a URL scheme stands for. port: the default, or 0 if the URL must name one. web: whether the URL
+    may have a path and credentials."""
+
+    port: int
+    web: bool
+    options: tuple[str, ...]
+
+
+_HTTP = ("STATUS", "TEXT", "WITHIN", "METHOD", "BODY", "HEADER", "JSON", "FRESH", "REDIRECTS")
+TYPES = {
+    "http": CheckType(80, web=True, options=_HTTP),
+    "https": CheckType(443, web=True, options=(*_HTTP, "CERT")),
+    "tcp": CheckType(0, web=False, options=("WITHIN", "SEND", "TEXT")),
+}
+
+_LABEL = r"[^\x00-,./:-@\[-^`{-\xa0]{1,63}"  # letters, digits, "-", "_" and characters beyond ASCII
+_URL = re.compile(
+    rf"(?P<scheme>[a-z]+)://(?:\[(?P<ipv6>[0-9a-f:.]{{2,45}})\]|(?P<host>{_LABEL}(?:\.{_LABEL})*\.?))"
+    r"(?::(?P<port>[0-9]{1,5}))?(?P<path>[/?][^\x00-\x1f#\x7f-\x9f]*)?",
     re.ASCII | re.IGNORECASE,
 )
+_CREDENTIALS = re.compile(r"([^/]*//)([^/?\\]*)@(.*)")
+_TO_ESCAPE = re.compile(rb"%(?![0-9A-Fa-f]{2})|[^A-Za-z0-9._~%-]")
+_ESCAPED_CONTROL = re.compile(r"%(?:[01][0-9A-Fa-f]|7[Ff])")
+_TOKEN = re.compile(rb"[!#$%&'*+.^_`|~0-9A-Za-z-]{1,64}")  # RFC 9110, 5.6.2
+_REDIRECTING = (301, 302, 303, 307, 308)
 
 
 class Target(NamedTuple):
-    """The parts of a check's URL. port: 0 if tcp names none. path: with the query, as it is to be sent."""
+    """The parts of a check's URL. host and path are as typed, so they may need IDNA and percent-encoding.
+    port: 0 if tcp names none. path: with the query."""
 
     scheme: str
     host: str
@@ -37,11 +68,11 @@ class Target(NamedTuple):
 
 
 class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What the nodes test. None: not asked for; any status from 200 to 299 will do."""
+    """A health check. An option that was not given is None; without `status`, 200 to 299 pass."""
 
-    url: str  # matches URL
+    url: str  # matches _URL
     status: int | None = None
-    text: str | None = None  # that the first 64 KiB of the answer hold
+    text: str | None = None  # must be in the first 64 KiB of the response
     within_ms: int | None = None
     certificate_days: int | None = None  # that are left at least
     method: Annotated[str | None, Rules.CHECK_OPTIONS] = None  # None: POST with a body, else GET
@@ -52,24 +83,229 @@ class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
     fresh: Annotated[tuple[str, int] | None, Rules.CHECK_OPTIONS] = None  # JSONPath, allowed lag
     redirects: Annotated[int, Rules.CHECK_OPTIONS] = 0
     send: Annotated[str | None, Rules.CHECK_OPTIONS] = None
+    secrets_index: Annotated[int, Rules.CHECK_OPTIONS] = 0  # the entry that set the secrets; 0 without any
+    secrets_lost: Annotated[bool, Rules.CHECK_OPTIONS] = False  # by a restore: they are empty, do not probe
+
+    def __repr__(self) -> str:
+        """Keep the secrets and the query out of logs and tracebacks."""
+        return f"Check({self.url.partition('?')[0]!r}, ...)"
 
     @property
     def target(self) -> Target:
-        """Where to go."""
-        parts = URL.fullmatch(self.url)
+        """The parts of the URL."""
+        parts = _URL.fullmatch(self.url)
         assert parts is not None
         scheme, path = parts["scheme"].lower(), parts["path"] or ""
-        port = int(parts["port"] or {"http": 80, "https": 443}.get(scheme, 0))
-        return Target(scheme, (parts["host"] or parts["ipv6"]).lower(), port, "/" + path.removeprefix("/"))
+        host = (parts["host"] or parts["ipv6"]).encode().lower().decode()  # of ASCII letters only
+        return Target(scheme, host, int(parts["port"] or TYPES[scheme].port), "/" + path.removeprefix("/"))
+
+    def shown(self, rules: int) -> dict[str, Any]:
+        """Return the check without its secrets, as FOLLOWER INFO has it under a rules version."""
+        fields = {name: getattr(self, name) for name in _FIELDS_8}
+        if rules < Rules.CHECK_OPTIONS:
+            return fields
+        return fields | {
+            "method": self.method,
+            "body": self.body,
+            "headers": [name for name, _ in self.headers],
+            "credentials": int(self.credentials is not None),
+            "json": self.json and dict(zip(("path", "op", "value"), self.json, strict=True)),
+            "fresh": self.fresh and dict(zip(("path", "lag"), self.fresh, strict=True)),
+            "redirects": self.redirects,
+            "send": self.send,
+            "secrets_lost": int(self.secrets_lost),
+        }
+
+    def replacing(self, before: Check | None, index: int) -> Check:
+        """Return this check with its secrets_index, when log entry `index` sets it in place of `before`."""
+        if not self.headers and self.credentials is None:
+            return self
+        if before is not None and (before.headers, before.credentials) == (self.headers, self.credentials):
+            index = before.secrets_index
+        return msgspec.structs.replace(self, secrets_index=index)
+
+    def with_secrets_of(self, older: Check | None) -> Check:
+        """Return this check, which was read from MongoDB, with a backup's secrets if they are still valid."""
+        if not self.secrets_lost or older is None or older.secrets_index != self.secrets_index:
+            return self
+        return msgspec.structs.replace(
+            self, headers=older.headers, credentials=older.credentials, secrets_lost=older.secrets_lost
+        )
+
+
+# --- The options. A parser takes the option's name and its values, and raises RefusedError ---
+
+
+def _number(name: str, raw: bytes, *, low: int, high: int) -> int:
+    return arguments.integer(raw, f"{name} ({low} to {high})", low, high)
+
+
+def _line(name: str, raw: bytes, max_bytes: int = MAX_TEXT_BYTES) -> str:
+    if not raw:
+        raise RefusedError(f"ERR {name} is empty: give a value, or leave the option out")
+    return arguments.line(raw, name, max_bytes)
+
+
+def _lines(name: str, raw: bytes) -> str:
+    _line(name, raw.translate(bytes.maketrans(b"\t\r\n", b"   ")), MAX_SENT_BYTES)
+    return raw.decode()
+
+
+def _one_of(name: str, raw: bytes, *, choices: tuple[str, ...]) -> str:
+    choice = raw.upper().decode("latin-1")
+    if choice not in choices:
+        raise RefusedError(f"ERR {name} must be one of {' '.join(choices)}")
+    return choice
+
+
+def _header(name: str, header: bytes, value: bytes) -> tuple[str, str]:
+    if _TOKEN.fullmatch(header) is None:
+        raise RefusedError(
+            f"ERR invalid {name} name: give the name (at most 64 characters, no colon or space) "
+            "and the value as two arguments"
+        )
+    if header.lower() in (b"content-length", b"transfer-encoding"):
+        raise RefusedError(f"ERR {name} cannot set {header.decode()}: it follows from BODY")
+    return header.decode(), _line(f"the value of {name}", value.strip(b" "), MAX_SENT_BYTES)
+
+
+def _json(name: str, path: bytes, operator: bytes, value: bytes) -> tuple[str, str, str]:
+    return (
+        _line(f"the path of {name}", path),
+        _one_of(f"the operator of {name}", operator, choices=OPERATORS),
+        _line(f"the value of {name}", value),
+    )
+
+
+def _fresh(name: str, path: bytes, lag: bytes) -> tuple[str, int]:
+    return _line(f"the path of {name}", path), _number(f"the lag of {name}", lag, low=0, high=MAX_LAG)
+
+
+class Option(NamedTuple):
+    """An option of FOLLOWER CHECK. values: the names of its arguments. field: of Check. most: how often it
+    may be given; if more than once, the field is a tuple."""
+
+    values: tuple[str, ...]
+    field: str
+    parse: Callable[..., Any]
+    most: int = 1
+
+
+OPTIONS = {
+    "STATUS": Option(("n",), "status", partial(_number, low=200, high=599)),
+    "TEXT": Option(("text",), "text", _line),
+    "WITHIN": Option(("ms",), "within_ms", partial(_number, low=1, high=30_000)),
+    "CERT": Option(("days",), "certificate_days", partial(_number, low=1, high=3650)),
+    "METHOD": Option(("method",), "method", partial(_one_of, choices=METHODS)),
+    "BODY": Option(("text",), "body", _lines),
+    "HEADER": Option(("name", "value"), "headers", _header, most=MAX_HEADERS),
+    "JSON": Option(("path", "op", "value"), "json", _json),
+    "FRESH": Option(("path", "n"), "fresh", _fresh),
+    "REDIRECTS": Option(("n",), "redirects", partial(_number, low=0, high=MAX_REDIRECTS)),
+    "SEND": Option(("text",), "send", _lines),
+}
+SYNTAX = " ".join(
+    f"[{name} {' '.join(each.values)}{' ...' * (each.most > 1)}]" for name, each in OPTIONS.items()
+)
+
+
+# --- The parser ---
 
 
 def parse_check(raw_url: bytes, options: Words) -> Check:
-    """Raises RefusedError. The URL is not repeated: it may hold a secret."""
+    """Return the check that FOLLOWER CHECK's arguments describe. Raises RefusedError."""
+    url, credentials = _parse_url(raw_url)
+    check = Check(url, credentials=credentials, **_parse_options(Check(url).target.scheme, options))
+    _refuse_contradictions(check)
+    sent = [check.body or "", check.send or "", *(name + value for name, value in check.headers)]
+    if len("".join(sent).encode()) > MAX_SENT_BYTES:
+        raise RefusedError(f"ERR BODY and the headers together are longer than {MAX_SENT_BYTES} bytes")
+    return check
+
+
+def _parse_url(raw: bytes) -> tuple[str, str | None]:
+    """Return the URL without its credentials and fragment, and the credentials."""
+    url, credentials = arguments.line(raw, "the URL", MAX_URL_BYTES).strip(" ").partition("#")[0], None
+    if found := _CREDENTIALS.fullmatch(url):
+        url, credentials = found[1] + found[3], _parse_credentials(found[2])
+    parts = _URL.fullmatch(url)
+    if parts is None or parts["scheme"].lower() not in TYPES:
+        forms = (f"{scheme}://host{'/path' if each.web else ':port'}" for scheme, each in TYPES.items())
+        raise RefusedError(f"ERR invalid URL: use {' or '.join(forms)}")
+    scheme, _, port, path = Check(url).target
+    if not 1 <= port <= 65535:
+        raise RefusedError("ERR invalid URL: give a port from 1 to 65535")
+    if not TYPES[scheme].web and (path != "/" or credentials is not None):
+        raise RefusedError(f"ERR invalid URL: {scheme}:// takes no path, user or password")
+    return url, credentials
+
+
+def _parse_credentials(typed: str) -> str | None:
+    """Return user:password with both parts percent-encoded. Escapes that were typed stay as they are."""
+    if _ESCAPED_CONTROL.search(typed):
+        raise RefusedError("ERR invalid URL: the user or password has control characters")
+    user, _, password = typed.encode().partition(b":")
+    escaped = (_TO_ESCAPE.sub(lambda found: b"%%%02X" % found[0][0], each) for each in (user, password))
+    return b":".join(escaped).decode() if user or password else None
+
+
+def _parse_options(scheme: str, words: Words) -> dict[str, Any]:
+    """Return the values of the options by their fields."""
+    fields: dict[str, Any] = {}
+    at, last = 0, "the URL"
+    while at < len(words):
+        name = words[at].upper().decode("latin-1")
+        if name not in TYPES[scheme].options:
+            which = f"'{name}'" if name in OPTIONS else f"after {last} (quote a value that has spaces)"
+            known = ", ".join(sorted(TYPES[scheme].options))
+            raise RefusedError(f"ERR invalid option {which}: {scheme} takes {known}")
+        option = OPTIONS[name]
+        values = words[at + 1 : at + 1 + len(option.values)]
+        if len(values) < len(option.values):
+            raise RefusedError(f"ERR invalid option '{name}': use {name} {' '.join(option.values)}")
+        value = option.parse(name, *values)
+        if option.most > 1:
+            value = (*fields.get(option.field, ()), value)
+            if len(value) > option.most:
+                raise RefusedError(f"ERR {name} can be given at most {option.most} times")
+        elif option.field in fields:
+            raise RefusedError(f"ERR {name} is given twice: a check takes it once")
+        fields[option.field] = value
+        at, last = at + 1 + len(values), name
+    return fields
+
+
+def _refuse_contradictions(check: Check) -> None:
+    names = [name.lower() for name, _ in check.headers]
+    if len(set(names)) < len(names):
+        raise RefusedError("ERR HEADER is given twice with the same name: join the values with a comma")
+    if check.credentials is not None and "authorization" in names:
+        raise RefusedError("ERR give either a user and password in the URL or HEADER Authorization")
+    if check.method == "HEAD" and (check.body or check.text or check.json or check.fresh):
+        raise RefusedError("ERR METHOD HEAD has no body: leave out BODY, TEXT, JSON and FRESH, or use GET")
+    if check.redirects and check.status in _REDIRECTING:
+        raise RefusedError(f"ERR STATUS {check.status} is a redirect, which REDIRECTS follows: leave one out")
+
+
+# --- Rules version 8. What it accepts and its error texts are replicated state, so they never change ---
+
+_FIELDS_8 = ("url", "status", "text", "within_ms", "certificate_days")
+_OPTIONS_8 = {
+    "tcp": ("WITHIN",),
+    "http": ("STATUS", "TEXT", "WITHIN"),
+    "https": ("CERT", "STATUS", "TEXT", "WITHIN"),
+}
+MOST_WORDS_8 = 12
+USE_8 = "ERR use FOLLOWER CHECK name url [STATUS n] [TEXT text] [WITHIN ms] [CERT days]"
+
+
+def parse_check_8(raw_url: bytes, options: Words) -> Check:
+    """Return the check as rules version 8 reads it. Raises RefusedError."""
     url = raw_url.decode("latin-1")
     if len(url) > MAX_URL_BYTES:
         raise RefusedError(f"ERR the URL is longer than {MAX_URL_BYTES} bytes")
-    parts = URL.fullmatch(url)
-    if parts is None:
+    parts = _URL.fullmatch(url) if url.isascii() and " " not in url else None
+    if parts is None or parts["scheme"].lower() not in _OPTIONS_8:
         wanted = "http://host/path, https://host/path or tcp://host:port"
         raise RefusedError(f"ERR invalid URL: {wanted} wanted, in ASCII, without user, spaces or #")
     scheme, _, port, path = Check(url).target
@@ -77,16 +313,10 @@ def parse_check(raw_url: bytes, options: Words) -> Check:
         raise RefusedError("ERR invalid URL: a port is 1 to 65535; tcp:// wants one, and no path")
     fields: dict[str, Any] = {}
     for at in range(0, len(options), 2):
-        option = options[at].upper()
-        if option not in _OPTIONS[scheme] or at + 1 == len(options):
-            known = ", ".join(sorted(each.decode() for each in _OPTIONS[scheme]))
-            shown = arguments.shown(options[at])
+        name = options[at].upper().decode("latin-1")
+        if name not in _OPTIONS_8[scheme] or at + 1 == len(options):
+            shown, known = arguments.shown(options[at]), ", ".join(_OPTIONS_8[scheme])
             raise RefusedError(f"ERR invalid option '{shown}': {scheme} takes {known}, each with a value")
-        if option == b"TEXT":
-            fields["text"] = arguments.line(options[at + 1], "TEXT", MAX_TEXT_BYTES) or None
-        else:
-            field, low, high = _NUMBERS[option]
-            fields[field] = arguments.integer(
-                options[at + 1], f"{option.decode()} ({low} to {high})", low, high
-            )
+        option, value = OPTIONS[name], options[at + 1]
+        fields[option.field] = None if name == "TEXT" and not value else option.parse(name, value)
     return Check(url, **fields)

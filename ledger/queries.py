@@ -56,7 +56,7 @@ def _terms_and_why(ledger: Ledger, context: Context, follower: Follower) -> dict
     terms, trail = ledger.terms.of(follower.id), ledger.trails.get(follower.id) or Trail()
     last, miss = trail.whys().get(follower.judged_interval), trail.miss()
     return {
-        "check": terms.check and msgspec.structs.asdict(versioned.downgrade(terms.check, context.rules)),
+        "check": terms.check and terms.check.shown(context.rules),
         "weight": terms.weight,
         "away": [each.shown() for each in terms.away if each.until > context.at_ms],
         "away_left_s": away.seconds_left(ledger, terms.away, context.at_ms),

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection
 from functools import partial
 
-from commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
+from commands import ANY, OK, WRITE, Reach, RefusedError, Reply, Words, command
 from ledger import admission, arguments
-from ledger.check_types import Check, parse_check
+from ledger.check_types import MOST_WORDS_8, SYNTAX, USE_8, Check, parse_check, parse_check_8
 from ledger.findings import Findings
 from ledger.followers import EXCUSED, HIT, MISSED
 from ledger.intervals import ClosedInterval, Decided, OpenInterval
@@ -31,17 +31,23 @@ _admin = partial(
 
 
 @_admin(
-    "FOLLOWER CHECK name url [STATUS n] [TEXT text] [WITHIN ms] [CERT days]",
-    words=(4, 12),
+    f"FOLLOWER CHECK name url {SYNTAX}",
+    words=(4, ANY),
     help="Admits a follower and sets its HTTP, HTTPS or TCP health check; OFF removes the check",
 )
 def set_check(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """It replaces the check before. With OFF the follower has to report."""
+    """Replace the follower's check. After OFF the follower has to report."""
+    is_version_8 = context.rules < Rules.CHECK_OPTIONS
+    if is_version_8 and len(words) > MOST_WORDS_8:
+        raise RefusedError(USE_8)
+    if not is_version_8 and b"/" in words[2]:  # the error for an invalid id would repeat a URL
+        raise RefusedError("ERR invalid follower id: give the follower's name first, and then the URL")
     name, checked = arguments.outside_id(words[2]), ledger.terms.checked
     if len(words) == 4 and words[3].upper() == b"OFF":
         ledger.set_terms(ledger.known(name), context, check=None)
         return OK
-    check = parse_check(words[3], words[4:])
+    check = (parse_check_8 if is_version_8 else parse_check)(words[3], words[4:])
+    check = check.replacing(ledger.terms.of(name).check, context.index)
     ledger.policy_in_force()
     if name not in checked and len(checked) >= MAX_CHECKS:
         raise RefusedError(f"ERR {MAX_CHECKS} followers have a check: end one with FOLLOWER CHECK name OFF")
@@ -73,7 +79,7 @@ def to_test(ledger: Ledger, interval: OpenInterval) -> dict[str, Check]:
     return {
         terms.node: terms.check
         for terms in ledger.terms.in_force_for(interval.turns)
-        if terms.check is not None and not terms.away_in(interval)
+        if terms.check is not None and not terms.check.secrets_lost and not terms.away_in(interval)
     }
 
 

@@ -128,6 +128,8 @@ def _take_terms(ledger: Ledger, later: Later, context: Context) -> None:
     with_row = {each.id for each in later.followers}
     for terms in sorted(later.terms, key=lambda each: (each.applied_index, each.node)):
         follower, before = ledger.followers.by_id.get(terms.node), ledger.terms.of(terms.node)
+        if terms.check is not None:
+            terms = msgspec.structs.replace(terms, check=terms.check.with_secrets_of(before.check))
         if follower is None:
             follower = ledger.followers.add_later(terms.node, context.at_ms)
             follower.applied_index = context.index

@@ -34,6 +34,11 @@ def test_a_check_admits_a_follower_that_is_paid_without_a_word_of_its_own(book: 
         "text": "fine",
         "within_ms": 500,
         "certificate_days": 7,
+        **dict.fromkeys(("method", "body", "json", "fresh", "send")),
+        "headers": [],
+        "credentials": 0,
+        "redirects": 0,
+        "secrets_lost": 0,
     }
 
 
@@ -60,9 +65,7 @@ def test_urls_that_are_taken(book: Driver, url: str, target: tuple[Any, ...]) ->
             "ftp://a",
             "file:///x",
             "http://",
-            "http://me:secret@a/",
-            "http://a/#x",
-            "http://ä.example",
+            "tcp://me:secret@a:1",
         ),
         *(
             "http://a:0",
@@ -77,7 +80,7 @@ def test_urls_that_are_taken(book: Driver, url: str, target: tuple[Any, ...]) ->
             "http://a/" + "x" * 1024,
             "OFF STATUS 200",
             "http://a CERT 7",
-            "tcp://a:1 TEXT x",
+            "tcp://a:1 STATUS 200",
             "http://a STATUS",
         ),
         *("http://a STATUS 99", "http://a WITHIN 0", "http://a WITHIN 30001", "http://a TEXT " + "x" * 257),

@@ -18,6 +18,7 @@ import sys
 from collections.abc import Callable
 from enum import Enum, auto
 from functools import lru_cache
+from itertools import pairwise
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from runtime.rules import Rules
@@ -274,7 +275,8 @@ def lookup(words: Words) -> Command | Error:
     if subcommands is not None and len(words) > 1:
         found = subcommands.get(words[1].upper())
         if found is None:
-            return Error(f"ERR unknown subcommand '{shown(words[1])}'. Try {name.decode('ascii')} HELP.")
+            unknown = shown(up_to_url(words[1]))
+            return Error(f"ERR unknown subcommand '{unknown}'. Try {name.decode('ascii')} HELP.")
     else:
         found = COMMANDS.get(name)  # COMMAND is a container, and a command by itself
         if found is None and subcommands is not None:
@@ -308,13 +310,18 @@ def shown(word: bytes) -> str:
     return "".join([character if character.isprintable() else " " for character in text])
 
 
+def up_to_url(word: bytes) -> bytes:
+    """Cut a word after a URL's scheme. In a mistyped FOLLOWER CHECK, everything after that may be secret."""
+    return b"".join(word.partition(b"://")[:2])
+
+
 def _unknown_command(words: Words) -> Error:
     rest = ""
-    for word in words[1:]:
-        if len(rest) >= _SHOWN_LENGTH:
+    for before, word in pairwise(words):
+        if len(rest) >= _SHOWN_LENGTH or b"://" in before:
             break
-        rest += f"'{shown(word)[: _SHOWN_LENGTH - len(rest)]}' "
-    return Error(f"ERR unknown command '{shown(words[0])}', with args beginning with: {rest}")
+        rest += f"'{shown(up_to_url(word))[: _SHOWN_LENGTH - len(rest)]}' "
+    return Error(f"ERR unknown command '{shown(up_to_url(words[0]))}', with args beginning with: {rest}")
 
 
 # --- Arguments ---

@@ -351,8 +351,8 @@ class ServerState:
             name = name_of(words[3:])  # what it carries out
         elif name == b"ACL SETUSER":
             words = words[:3]  # hashes are for those who may say ACL LIST
-        if name == b"FOLLOWER NOTIFY":
-            words = name.split()  # an address can hold a secret
+        if name in (b"FOLLOWER NOTIFY", b"FOLLOWER CHECK"):
+            words = name.split()  # an address, a URL or a header can hold a secret
         if not name:  # EXEC asks for ~EXEC, with words that are for nodes only
             name = connection.last_command
             words = [name]

@@ -16,7 +16,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Final
 
-from clients import catching_up, logins, pubsub, tracking
+from clients import catching_up, health_checks, logins, pubsub, tracking
 from clients.acl_commands import make_fit_for_log
 from clients.catching_up import Need
 from clients.connection import (
@@ -325,6 +325,8 @@ class _Plan:
             connection.caught_up = None
         if not isinstance(found, Error) and found.reach is Reach.MESSAGE:
             found = pubsub.why_not_published(connection, words) or found
+        elif not isinstance(found, Error) and found.name in (b"FOLLOWER CHECK", b"ONCE"):
+            found = health_checks.why_not_logged(connection, words) or found
         answer: Reply
         if isinstance(found, Error):
             answer = refused(connection, found, words)
@@ -351,7 +353,8 @@ class _Plan:
             self._keys_read += tracking.keys_read(self._connection, found, words)
         if found.kind is not CONNECTION:
             self._past_the_log = found.kind is LEADER or found.kind is NODE
-            self._ask(words, found.kind is not READ, None)
+            writes, hides = found.kind is not READ, health_checks.must_hide(self._connection, words)
+            self._ask(words, writes, AskWorker(words, writes, health_checks.hide) if hides else None)
         elif not found.quick:
             self._local[len(self._answers) + len(self._local)] = (found, words)
             return found.reach is Reach.MESSAGE

@@ -11,9 +11,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from functools import partial
 
+from clients import health_checks
 from clients.connection import Connection, LocalCommands, Queue
 from clients.connection_commands import describe
-from clients.resp import NULL_ARRAY, NULL_BYTES, OK_BYTES, encoded_length
+from clients.resp import NULL_ARRAY, NULL_BYTES, OK_BYTES, array_items, encoded_length
 from commands import (
     ALL,
     ANY,
@@ -80,12 +81,20 @@ def _exec(connection: Connection, _words: Words) -> Reply | AskWorker:
     if not queue.length and not watched:
         return []
     words = [b"~EXEC", encode_transaction(watched.items(), queue.commands)]
-    return AskWorker(words, writes=True, finish=_null_as_array, local=queue.local)
+    hidden = [at for at, each in enumerate(queue.commands) if health_checks.must_hide(connection, each)]
+    return AskWorker(words, writes=True, finish=partial(_executed, hidden), local=queue.local)
 
 
-def _null_as_array(answer: bytes) -> bytes:
-    """In RESP2 EXEC's null is one of an array; RESP3 has only one null."""
-    return NULL_ARRAY if answer == NULL_BYTES[2] else answer
+def _executed(hidden: list[int], answer: bytes) -> bytes:
+    """Return EXEC's reply. hidden: the places of the replies that have parts which the client may not see."""
+    if answer == NULL_BYTES[2]:
+        return NULL_ARRAY  # RESP3 has only one null
+    if not hidden or not answer.startswith(b"*"):
+        return answer
+    items = array_items(answer)
+    for at in hidden:
+        items[at] = health_checks.hide(items[at])
+    return b"*%d\r\n" % len(items) + b"".join(items)
 
 
 @_transactions("DISCARD", words=1, at_once=True, help="Discards the transaction")

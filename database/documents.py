@@ -141,10 +141,7 @@ def _check_document(check: Check) -> Document:
     document = check.shown(rules)
     if rules >= Rules.CHECK_OPTIONS:
         del document["secrets_lost"]  # a fact about the cluster's state, which a restore derives again
-        document |= {
-            "credentials": check.credentials is not None,
-            "secrets_index": Int64(check.secrets_index),
-        }
+        document["secrets_index"] = Int64(check.secrets_index)
         if check.fresh is not None:
             document["fresh"]["lag"] = Int64(check.fresh[1])
     return document

@@ -133,6 +133,14 @@ class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
         )
 
 
+# What a client that has not logged in sees of the fields of Check.shown that may hold a key.
+PRIVATE_FIELDS: dict[str, Callable[[str], str]] = {
+    "url": partial(re.compile(r"\?.+").sub, "?…"),
+    "body": lambda _text: "…",
+    "send": lambda _text: "…",
+}
+
+
 # --- The options. A parser takes the option's name and its values, and raises RefusedError ---
 
 

@@ -49,6 +49,7 @@ from commands import (
     Words,
     glob_matcher,
     lookup,
+    up_to_url,
 )
 from security.redis_rights import ONLY_IN_REDIS
 from security.rights import HASH, NAME, Rights, UnknownRuleError, mark_of, rights_of
@@ -217,7 +218,7 @@ class User:
         if reach is _KEYS:
             return self._refuse_keys(found.keys_in(words)) if found.keys[0] else None
         if reach is Reach.FOLLOWER:
-            return self._refuse_keys([b"follower:" + words[2]])
+            return self._refuse_keys([b"follower:" + up_to_url(words[2])])
         if reach is Reach.COMMAND:
             return self._refuse_inner(words[3:])
         if found.calls is not None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import partial
@@ -17,6 +16,7 @@ from commands import Error, RefusedError
 from database.report import DAY, AwayError, Line, Records, ReportError, midnight, notes, to_csv, total
 from database.xlsx import to_xlsx
 from ledger.arguments import follower_id
+from ledger.check_types import PRIVATE_FIELDS
 from runtime.program import PROGRAM
 from web.overview import Overview
 from web.pages import JSON, Later, Page, json_page
@@ -68,25 +68,26 @@ class Api:
         self._overview = overview
         self._records = records
 
-    def answer(self, path: str, query: str, *, addresses: bool) -> Page | Later:
-        """The answer to GET PATH + path. addresses: whether to show those of followers."""
+    def answer(self, path: str, query: str, *, addresses: bool, logged_in: bool = False) -> Page | Later:
+        """The answer to GET PATH + path. addresses: whether to show those of followers. logged_in: whether to
+        show the private parts of checks."""
         try:
             given = dict(parse_qsl(query, keep_blank_values=True, max_num_fields=16))
         except ValueError:
             return refusal("ERR too many parameters")
         try:
-            return self._find(path, given, addresses)
+            return self._find(path, given, addresses, logged_in)
         except RefusedError as refused:
             return refusal(refused.error)
 
-    def _find(self, path: str, given: dict[str, str], addresses: bool) -> Page | Later:
+    def _find(self, path: str, given: dict[str, str], addresses: bool, logged_in: bool) -> Page | Later:
         if path == "overview":
             return self._overview.answer(_number(given, "since", 0))
         if path == "members":
             return self._members()
         if path.startswith("followers/"):
             words = [b"~FOLLOWER", unquote_to_bytes(path.removeprefix("followers/"))]
-            return _ready_made(*words) if addresses else _ask(_without_address, words)
+            return _ready_made(*words) if logged_in else _ask(partial(_for_anybody, addresses), words)
         if path.startswith("records/"):
             name = follower_id(unquote_to_bytes(path.removeprefix("records/")))
             return self._read(lambda records: _record(records, name))
@@ -144,12 +145,13 @@ def _told(problem: ReportError) -> str:
     return problem.public if isinstance(problem, AwayError) else str(problem)
 
 
-def _without_address(text: str) -> Page:
-    """Also without the query of a check's URL, which may hold a secret."""
+def _for_anybody(address: bool, text: str) -> Page:
+    """Return a follower as a client sees it that has not logged in. address: whether to show that field."""
     shown = msgspec.json.decode(text)
-    del shown["address"]
+    if not address:
+        del shown["address"]
     if check := shown.get("check"):
-        check["url"] = re.sub(r"\?.+", "?…", check["url"])
+        check |= {field: hide(check[field]) for field, hide in PRIVATE_FIELDS.items() if check.get(field)}
     return json_page(shown)
 
 

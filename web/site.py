@@ -22,7 +22,7 @@ from clients import cluster_commands  # noqa: F401  # has commands that needed()
 from commands import Error, Words
 from database.report import Records
 from ledger import queries  # noqa: F401  # likewise
-from security.users import WRONG_PASS, Users, permitted
+from security.users import WRONG_PASS, User, Users, permitted
 from settings import is_loopback
 from status import NodeStatus
 from status.meter import Meter
@@ -91,17 +91,20 @@ class Site:
     ) -> Page | Later:
         status, has_users = self._status(), bool(self._users.digest)
         path, _, query = target.partition("?")
-        words = needed(path)
+        words, logged_in = needed(path), False
         if words is not None:
             if not has_users and not is_ours(header(b"host"), status):
                 return _NOT_OURS
-            refused = self._refuse(words, header(b"authorization"), address, certificate_user)
-            if refused is not None:
-                return refused
+            user = self._admit(words, header(b"authorization"), address, certificate_user)
+            if isinstance(user, Page):
+                return user
+            logged_in = user is not self._users.default  # an open `default` accepts any password
         if method not in ("GET", "HEAD"):
             return ONLY_READING
         if path.startswith(api.PATH) and path not in self._files:
-            return self._api.answer(path.removeprefix(api.PATH), query, addresses=has_users)
+            return self._api.answer(
+                path.removeprefix(api.PATH), query, addresses=has_users, logged_in=logged_in
+            )
         if path == "/metrics" and self._metrics is not None:
             return self._metrics()
         file = self._files.get(_shown_at(path))
@@ -111,8 +114,8 @@ class Site:
         kept = {tag.strip().removeprefix("W/") for tag in header(b"if-none-match").split(",")}
         return file._replace(code=304, body=b"") if kept & {"*", file.headers[0][1]} else file
 
-    def _refuse(self, words: Words, authorization: str, address: str, certificate_user: str) -> Page | None:
-        """Why a client with these credentials (or none) may not say this command, and so not see its page."""
+    def _admit(self, words: Words, authorization: str, address: str, certificate_user: str) -> User | Page:
+        """Return the client's user if that user may run this command, and otherwise the refusal."""
         if not authorization:
             user = self._users.at_first(certificate_user)
             found = permitted(user, words)
@@ -123,8 +126,8 @@ class Site:
             known = self._users.login(name, secret, client=f"addr={address} http")
             if known is None:
                 return api.refusal(WRONG_PASS, 401, _LOG_IN)
-            found = permitted(known, words)
-        return api.refusal(found) if isinstance(found, Error) else None
+            user, found = known, permitted(known, words)
+        return api.refusal(found) if isinstance(found, Error) else user
 
 
 def needed(path: str) -> Words | None:

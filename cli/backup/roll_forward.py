@@ -59,6 +59,7 @@ class RecoveredChanges(msgspec.Struct, frozen=True):
     earned: int = 0  # less penalties
     joined: int = 0
     terms: int = 0  # followers whose check, weight or maintenance has changed
+    secrets_lost: tuple[str, ...] = ()  # followers that are not probed until FOLLOWER CHECK is repeated
 
 
 def roll_forward(
@@ -110,7 +111,13 @@ def roll_forward(
         earned=after[0] - before[0],
         joined=after[1] - before[1],
         terms=len(terms),
+        secrets_lost=_without_secrets(ledger),
     )
+
+
+def _without_secrets(ledger: Ledger) -> tuple[str, ...]:
+    latest = ledger.terms.latest
+    return tuple(sorted(name for name, terms in latest.items() if terms.check and terms.check.secrets_lost))
 
 
 def _totals(ledger: Ledger) -> tuple[int, int]:
@@ -195,6 +202,12 @@ def describe_changes(later: RecoveredChanges | None) -> list[str]:
     if later.terms:
         lines.append(
             f"Check, weight or maintenance of {counted(later.terms, 'follower')}: as MongoDB has them"
+        )
+    if later.secrets_lost:
+        lines.append(
+            "Warning: MongoDB does not store header values or passwords, and the backup does not have the "
+            "current ones. These followers are not probed until you repeat their FOLLOWER CHECK: "
+            + ", ".join(later.secrets_lost)
         )
     for each in later.payouts:
         state = "" if each.complete else f": it broke off, `payout {each.payout}` goes on"

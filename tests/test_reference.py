@@ -92,6 +92,7 @@ FOLLOWER JOIN spammer 1.0 / FOLLOWER REPORT spammer 999999 a / FOLLOWER PARDON s
 FOLLOWER JOIN banned 1.0 / FOLLOWER REPORT banned 999999 a / FOLLOWER JOIN gone 1.0 / FOLLOWER LEAVE gone
 FOLLOWER CHECK web {url} STATUS 418 TEXT a WITHIN 100 / FOLLOWER WEIGHT web 2 / FOLLOWER PARDON web reason
 FOLLOWER CHECK tls https://127.0.0.1:{port} CERT 1 / FOLLOWER CHECK no OFF / FOLLOWER PARDON quiet reason
+FOLLOWER CHECK rpc {url} BODY a HEADER a b JSON a == 1 FRESH a 1 REDIRECTS 1 / FOLLOWER INFO rpc
 FOLLOWER AWAY w +3600 60 a / FOLLOWER AWAY gone now 1 a
 FOLLOWER AWAY banned now 60 a / FOLLOWER BACK banned / FOLLOWER NOTIFY w a@example.org DAILY
 FOLLOWER INFO w / FOLLOWER INFO web / FOLLOWER INFO tls / FOLLOWER INFO banned / FOLLOWER LIST
@@ -104,7 +105,7 @@ FOLLOWER REPORT no 1 a / FOLLOWER LEAVE no / FOLLOWER INFO no / FOLLOWER WEIGHT 
 FOLLOWER BACK no / FOLLOWER PARDON no a / FOLLOWER NOTIFY no OFF / REWARD BALANCE no / REWARD HISTORY no
 FOLLOWER AWAY no now 1 a / REWARD CLAIM no 1 a / REWARD ADJUST no 1 a a
 """
-FOLLOWERS = ("w", "web", "tls", "gone", "banned", "spammer")
+FOLLOWERS = ("w", "web", "tls", "rpc", "gone", "banned", "spammer")
 # These need a membership change, a fault or a users file, which the scenario does not have.
 NOT_PROVOKED = {
     *(f"RAFT {word}: OK" for word in ("ADD", "PROMOTE", "REMOVE", "TRANSFER")),

@@ -166,18 +166,33 @@ commands:
       From the next interval on, every voting node probes the service once per turn, and the majority decides the
       outcome. The command replaces any previous check. After `FOLLOWER CHECK name OFF`, the follower must send reports.
       The command does not validate the address against `checks.networks`; each node does that when it probes.
+      The options from `METHOD` on require release 0.9.0 on every node. See
+      [Check a service](../guides/health-checks.md) for examples.
     arguments:
       url: >-
-        `http://…`, `https://…` or `tcp://host:port`, in up to 1,024 ASCII characters and without a user, a password or
-        a fragment.
+        `http://…`, `https://…` or `tcp://host:port`, as a browser shows it, in up to 1,024 bytes of UTF-8. A fragment is
+        dropped. `user:password@` is a secret, and is sent as Basic authentication.
       STATUS n: The required HTTP status, from 200 to 599. Without this option, 200 to 299 pass. Not for `tcp`.
-      TEXT text: Case-sensitive text of up to 256 bytes that the first 64 KiB of the response must contain. Not for `tcp`.
+      TEXT text: Case-sensitive text of 1 to 256 bytes that the first 64 KiB of the response must contain.
       WITHIN ms: The longest time that a probe may take, from 1 to 30,000.
       CERT days: The number of days for which the certificate must remain valid, from 1 to 3,650. Only for `https`.
+      METHOD method: >-
+        `GET`, `HEAD`, `POST`, `PUT`, `PATCH`, `DELETE` or `OPTIONS`. The default is `POST` with `BODY`, and `GET`
+        without. Not for `tcp`.
+      BODY text: The request body, in UTF-8. The body and the headers together may have 4,096 bytes. Not for `tcp`.
+      HEADER name value: A request header. Up to 8 headers with different names. The value is a secret. Not for `tcp`.
+      JSON path op value: >-
+        The value at this JSONPath must satisfy the comparison. `op` is `==`, `!=`, `<`, `<=`, `>` or `>=`. The path and
+        the value may have 256 bytes each. Not for `tcp`.
+      FRESH path n: >-
+        The number at this JSONPath may be at most `n` below the median of the services with the same method, body and
+        path. Not for `tcp`.
+      REDIRECTS n: The number of redirects to follow, from 0 to 10. The default is 0. Not for `tcp`.
+      SEND text: Up to 4,096 bytes of UTF-8 to send after connecting. Only for `tcp`.
     reply: OK
     errors:
       NOFOLLOWER: "`OFF` was given for an unknown follower."
-      ERR: The URL or an option is invalid, or 20,000 followers already have a check.
+      ERR: The URL or an option is invalid, an option is repeated or contradicts another, or 20,000 followers already have a check.
   FOLLOWER JOIN:
     notes: >-
       The command is idempotent, so an active follower can repeat it to learn its next turn. It also readmits a follower
@@ -828,10 +843,26 @@ collections:
     fields:
       _id: *follower
       node: *follower
-      check:
+      check: (object or null) The health check as last set, without its secrets, or null
+      check.url: (string) The URL to probe, without user, password and fragment
       check.status: (int32 or null)
+      check.text:
       check.within_ms: (int32 or null)
       check.certificate_days: (int32 or null)
+      check.method: >-
+        (string or null) The HTTP method; null means POST with a body and GET without. This field and the following fields
+        of `check` are absent if the check uses none of them
+      check.body: (string or null) The request body, or null
+      check.headers:
+      check.credentials: (int32)
+      check.json:
+      check.fresh:
+      check.fresh.lag: (int64)
+      check.redirects: (int32)
+      check.send: (string or null) The text that a tcp probe sends, or null
+      check.secrets_index: >-
+        (int64) The index of the log entry that last changed the header values or the password; 0 if there are none.
+        `restore` uses it to decide whether a backup's secrets are current
       weight: (int32)
       away: (array) The maintenance windows, in order, including past windows that still count against the budget
       away[].from: (date)

@@ -383,6 +383,25 @@ def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
     assert page.evaluate("document.documentElement.scrollWidth") <= 360
 
 
+def test_the_options_of_a_check_are_shown_as_text(page: Page) -> None:
+    book = checked()
+    options = ("BODY", EVIL, "HEADER", "Key", "secret", "JSON", "$.a", "==", EVIL, "FRESH", "$.b", 0)
+    book.ok("FOLLOWER CHECK", "web", "https://me:secret@web.example/", *options, "REDIRECTS", 1)
+    book.ok("FOLLOWER CHECK", "cache", "tcp://a:1", "SEND", "PING\r\n", "TEXT", "PONG")
+    visit(page, book, "web")
+    expect(page.locator("#check")).to_have_text(
+        "https://web.example/ must respond with a status from 200 to 299. "
+        f"The response must satisfy $.a == {EVIL}. "
+        "The number at $.b may be at most 0 behind the median of comparable services. "
+        f"The request is POST with the body {EVIL} and the header Key and a user and password. "
+        "A probe follows up to 1 redirect."
+    )
+    visit(page, book, "cache")
+    expect(page.locator("#check")).to_have_text(
+        'tcp://a:1 must accept a connection and send the text “PONG”. A probe first sends "PING\\r\\n".'
+    )
+
+
 def test_mongodb_explains_the_turns_that_the_ledger_does_not(page: Page) -> None:
     book = checked()
     judge(book, web="555")

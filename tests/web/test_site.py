@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from base64 import b64encode
 from pathlib import Path
 
@@ -64,6 +65,21 @@ def code(answer: Page | Later) -> int:
 def test_each_user_sees_what_its_rights_allow(users: Users, name: str) -> None:
     codes = {path: code(ask(users, path, authorization=basic(name))) for path in PATHS}
     assert {path for path in PATHS if codes[path] == 403} == PATHS - MAY_SEE[name]
+
+
+@pytest.mark.parametrize("login", ["", "default", "admin", "certificate", "no users"])
+def test_private_parts_of_a_check_are_shown_only_after_a_login(tmp_path: Path, login: str) -> None:
+    (tmp_path / "users").write_text(FILE.replace("default off", "default on nopass ~* +@all"))
+    site = Site(status, Meter(), Users(None if login == "no users" else str(tmp_path / "users")))
+    headers = {b"authorization": basic(login)} if login in ("default", "admin") else {}
+    certificate = "owner" if login == "certificate" else ""
+    later = site.answer("GET", "/api/v1/followers/w-1", lambda name: headers.get(name, ""), "", certificate)
+    assert isinstance(later, Later)
+    check = {"url": "http://a/b?key", "body": "key", "send": None, "text": "ok"}
+    page = later.page([json.dumps({"address": "a:1", "check": check})])
+    assert isinstance(page, Page)
+    hidden = {} if login in ("admin", "certificate") else {"url": "http://a/b?…", "body": "…"}
+    assert json.loads(page.body)["check"] == check | hidden
 
 
 def test_a_stranger_is_asked_to_log_in(users: Users) -> None:

@@ -23,15 +23,38 @@ export function drawTests(follower) {
   show("times", points.length > 0 && responseChart(points, turnMs, away, check?.within_ms));
 }
 
-function checked({ url, status, text, within_ms, certificate_days }) {
-  const wanted = [
-    /^tcp/i.test(url) ? "accept a connection" : `respond with ${status ? `status ${status}` : "a status from 200 to 299"}`,
-    text && ` and the text “${text}”`,
-    within_ms && ` within ${number(within_ms, " ms")}`,
-    ".",
+const literal = (text) => element("code", {}, text);
+
+function checked(check) {
+  const { url, status, text, within_ms, certificate_days, json, fresh, secrets_lost } = check;
+  const wanted = /^tcp/i.test(url)
+    ? ["accept a connection", text && ` and send the text “${text}”`]
+    : [`respond with ${status ? `status ${status}` : "a status from 200 to 299"}`, text && ` and the text “${text}”`];
+  return [
+    literal(url), " must ", wanted, within_ms && ` within ${number(within_ms, " ms")}`, ".",
     certificate_days && ` Its certificate must be valid for at least ${count(certificate_days, "more day")}.`,
+    json && [" The response must satisfy ", literal(`${json.path} ${json.op} ${json.value}`), "."],
+    fresh && [" The number at ", literal(fresh.path), ` may be at most ${number(fresh.lag)} behind the median of comparable services.`],
+    request(check),
+    secrets_lost > 0 && element("strong", { class: "bad" },
+      " The service is not being probed: a restore lost the check's header values or password. An admin must repeat FOLLOWER CHECK."),
   ];
-  return [element("code", {}, url), " must ", wanted];
+}
+
+/** What a probe sends, unless it is a plain GET or a bare connection. */
+function request({ method, body, headers = [], credentials, redirects, send }) {
+  const extras = [
+    body && ["the body ", literal(body)],
+    headers.length > 0 && `the header${headers.length > 1 ? "s" : ""} ${headers.join(", ")}`,
+    credentials > 0 && "a user and password",
+  ].filter(Boolean);
+  return [
+    (Boolean(method) || extras.length > 0) && [
+      ` The request is ${method ?? (body ? "POST" : "GET")}`, extras.map((each, at) => [at ? " and " : " with ", each]), ".",
+    ],
+    redirects > 0 && ` A probe follows up to ${count(redirects, "redirect")}.`,
+    send && [" A probe first sends ", literal(JSON.stringify(send)), "."],
+  ];
 }
 
 /** A row for each of these turns that the nodes have tested, and a column for each node. */

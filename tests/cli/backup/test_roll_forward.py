@@ -111,6 +111,40 @@ def test_a_backup_under_older_rules_gets_the_terms_that_came_with_newer_ones(los
     assert machine.applied_index > lost.data.machine.applied_index, "or MongoDB would refuse the next change"
 
 
+def test_secrets_come_from_the_backup_unless_they_have_changed(lost: Lost, tmp_path: Path) -> None:
+    def check(name: str, password: str, key: str, *options: object) -> None:
+        url = f"https://me:{password}@bär.example/"
+        assert lost.data("FOLLOWER", "CHECK", name, url, "HEADER", "Key", key, *options) == "OK"
+
+    lost.data("~RULES", 9)
+    for name in ("same", "options", "password", "header"):
+        check(name, "hunter2", "hunter2")
+    lost.file = write_snapshot(SnapshotStore.open(tmp_path / "node", "old"), lost.data.machine)
+    lost.data("FOLLOWER", "WEIGHT", "same", 2)
+    options = ("METHOD", "PUT", "BODY", "a\n", "JSON", "$.a", "<", 5, "FRESH", "$.b", 2**40, "REDIRECTS", 2)
+    check("options", "hunter2", "hunter2", *options)
+    check("password", "hunter3", "hunter2")
+    check("header", "hunter2", "hunter3")
+    check("new", "hunter2", "hunter2")
+    lost.data("FOLLOWER", "CHECK", "tcp", "tcp://a:1", "SEND", "a\r\n", "TEXT", "b")
+    lost.project()
+    with new_client(lost.settings.database.uri) as client:
+        documents = list(client[lost.settings.database.name]["terms"].find())
+    assert len(documents) == 6 and "hunter" not in str(documents)
+    later = lost.restore().later
+    assert later is not None and later.secrets_lost == ("header", "new", "password")
+    assert any(line.endswith("FOLLOWER CHECK: header, new, password") for line in describe_changes(later))
+    storage, machine = opened(lost.settings, 2)
+    storage.close()
+    for name, terms in lost.data.machine.ledger.terms.latest.items():
+        expected = terms.check
+        if name in later.secrets_lost:
+            expected = msgspec.structs.replace(
+                expected, headers=(("Key", ""),), credentials="", secrets_lost=True
+            )
+        assert machine.ledger.terms.of(name).check == expected
+
+
 def test_without_terms_the_rules_stay_those_of_the_backup(lost: Lost) -> None:
     lost.project()
     lost.restore()

@@ -1,0 +1,117 @@
+"""FOLLOWER CHECK and FOLLOWER INFO on the client port: early errors, and who sees what."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import hiredis
+import pytest
+
+from runtime.rules import NEWEST, Rules
+from security.users import Users
+from tests.clients.clients_support import Harness, Wire, resp
+from tests.support.policy import members_json, policy_json
+
+PASSWORD = "a-secret-of-some-length"
+CHECKS = (
+    "FOLLOWER CHECK web https://me:hunter2@a/ü?key=private BODY private\r\n HEADER Key hunter2 JSON a == 1",
+    "FOLLOWER CHECK tcp tcp://a:1 SEND private",
+)
+
+
+def ask(wire: Wire, *lines: str) -> list[Any]:
+    wire.send(b"".join(resp(*line.encode().split(b" ")) for line in lines))
+    reader, replies = hiredis.Reader(encoding="utf-8"), []
+    while len(replies) < len(lines):
+        if (reply := reader.gets()) is False:
+            data = wire.sock.recv(65536)
+            assert data
+            reader.feed(data)
+        else:
+            replies.append(reply)
+    return replies
+
+
+def with_ledger(harness: Harness) -> Harness:
+    term = [b"~TERM", b"1", policy_json(), members_json()]
+    harness.backend.apply([[b"~RULES", b"%d" % NEWEST], term])
+    assert ask(harness.connect(), *CHECKS) == ["OK", "OK"]
+    return harness
+
+
+@pytest.fixture
+def with_users(make_harness: Callable[..., Harness], tmp_path: Path) -> Harness:
+    lines = f"user default on nopass ~* +@all\nuser admin on >{PASSWORD} ~* +@all\n"
+    (tmp_path / "users").write_text(f"{lines}user one on >{PASSWORD} ~follower:one +@all\n")
+    return with_ledger(make_harness(users=Users(str(tmp_path / "users"))))
+
+
+@pytest.mark.parametrize("protocol", [2, 3])
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ["follower info web", "FOLLOWER INFO tcp", "FOLLOWER INFO nobody"],
+        ["SET a private?", "FOLLOWER INFO web"],
+        ["once s 1 Follower Info web"] * 2,
+        [
+            "MULTI",
+            "PING",
+            "FOLLOWER INFO nobody",
+            "SET a b",
+            "FOLLOWER INFO web",
+            "FOLLOWER INFO tcp",
+            "EXEC",
+        ],
+    ],
+    ids=["read", "logged", "once", "multi"],
+)
+def test_private_parts_are_shown_only_after_a_login(
+    with_users: Harness, protocol: int, lines: list[str]
+) -> None:
+    anybody, default, admin = (
+        str(ask(with_users.connect(), f"HELLO {protocol}{login}", *lines)[1:])
+        for login in ("", " AUTH default anything", f" AUTH admin {PASSWORD}")
+    )
+    assert "?key=private" in admin and "hunter2" not in admin
+    assert (
+        anybody
+        == default
+        == admin.replace("key=private", "…").replace("private\\r\\n", "…").replace("private", "…")
+    )
+
+
+def test_without_users_the_client_port_shows_the_query(harness: Harness) -> None:
+    reply = str(ask(with_ledger(harness).connect(), "FOLLOWER INFO web"))
+    assert "?key=private" in reply and "hunter2" not in reply
+
+
+@pytest.mark.parametrize("option", ["JSON $[ == 1", "FRESH $..[ 1"])
+def test_an_invalid_path_does_not_reach_the_log(harness: Harness, option: str) -> None:
+    wire, line = with_ledger(harness).connect(), f"FOLLOWER CHECK web http://a {option}"
+    logged = len(harness.backend.logged)
+    plain, once, _, queued, executed = map(str, ask(wire, line, f"ONCE s 1 {line}", "MULTI", line, "EXEC"))
+    assert plain == once == queued and plain.startswith(f"ERR {option.split()[0]} has an invalid JSONPath")
+    assert executed.startswith("EXECABORT") and len(harness.backend.logged) == logged
+
+
+def test_a_new_option_asks_for_the_upgrade_while_an_older_node_runs(harness: Harness) -> None:
+    wire = with_ledger(harness).connect()
+    harness.backend.newest_known = Rules.HEALTH_CHECKS
+    new, old = ask(wire, CHECKS[0], "FOLLOWER CHECK web http://a TEXT b")
+    assert "upgrade" in str(new) and old == "OK"
+
+
+def test_no_error_or_log_repeats_a_secret(
+    with_users: Harness, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr("clients.connection.SLOW_S", 0.0)
+    wire, line = with_users.connect(), CHECKS[0]
+    mistyped = [line.replace("FOLLOWER", "FOLOWER"), line.replace(" web", ""), line.replace("CHECK web ", "")]
+    replies = [ask(wire, each) for each in (line, f"ONCE s 1 {line}", *mistyped, f"ONCE s 2 {mistyped[0]}")]
+    replies += ask(wire, "MULTI", line, "EXEC", f"AUTH one {PASSWORD}", mistyped[1])
+    wire.send(resp(line.encode()))
+    slow, refused = ask(with_users.connect(), "SLOWLOG GET -1", "ACL LOG")
+    assert ["FOLLOWER", "CHECK"] in [each[3] for each in slow] and refused
+    assert "hunter2" not in f"{replies} {wire.line()!r} {slow} {refused} {caplog.text}"

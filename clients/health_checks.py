@@ -33,8 +33,9 @@ def why_not_logged(connection: Connection, words: Words) -> Error | None:
         return None
     try:
         check = parse_check(words[3], words[4:])
-    except RefusedError:
-        return None  # the ledger replies, by the rules in force
+    except RefusedError as refused:
+        # The ledger replies, by the rules in force. But a leader of 0.8.0 does not take a longer command.
+        return refused.error if len(words) > MOST_WORDS_8 else None
     for option, values in (("JSON", check.json), ("FRESH", check.fresh)):
         try:
             if values is not None:

@@ -101,6 +101,9 @@ def test_a_new_option_asks_for_the_upgrade_while_an_older_node_runs(harness: Har
     harness.backend.newest_known = Rules.HEALTH_CHECKS
     new, old = ask(wire, CHECKS[0], "FOLLOWER CHECK web http://a TEXT b")
     assert "upgrade" in str(new) and old == "OK"
+    logged = len(harness.backend.logged)
+    assert "twice" in str(ask(wire, "FOLLOWER CHECK web http://a" + " TEXT b" * 5))
+    assert len(harness.backend.logged) == logged
 
 
 def test_no_error_or_log_repeats_a_secret(

@@ -155,6 +155,8 @@ def answer(words: Words, reply: Any) -> Any:
         reply = [answer([], each) for each in reply]
     if words[:2] == ["FOLLOWER", "INFO"]:
         fields = dict(zip(reply[::2], reply[1::2], strict=True))
+        if fields.get("check"):
+            fields["check"] = fields["check"][:10]  # the five fields of 0.8.0; later ones follow them
         if fields.get("last_miss"):
             fields["last_miss"] = fields["last_miss"][:4]  # its interval and time, without the words
         return {name: fields[name] for name in (*INFO, *TERMS) if name in fields}

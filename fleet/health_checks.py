@@ -13,9 +13,10 @@ from dataclasses import dataclass, field
 from checks.rounds import Round, Tester
 from clients.request import NEVER
 from ledger.arguments import member_name
+from ledger.check_types import Check
 from ledger.findings import FINDING, Findings, Saw, pack
 from ledger.intervals import OpenInterval
-from ledger.services import to_test
+from ledger.services import to_test, upcoming
 from ledger.terms import MAX_CHECKS
 from raft.core.invariants import ProtocolViolation
 from raft.peers.messages import Found
@@ -36,6 +37,7 @@ class _Interval:
     pinged_ms: float = 0.0
     ping_deadline_ms: float = NEVER
     silent: list[int] = field(default_factory=list)
+    checks: dict[str, Check] = field(default_factory=dict)
     found: dict[str, bytes] = field(default_factory=dict)
     unsent: dict[str, bytes] = field(default_factory=dict)
 
@@ -96,9 +98,10 @@ class HealthChecks:
         self._own = own = _Interval(interval.number, now - passed_ms, now)
         if state.node_id not in state.configuration.voters:
             return
-        checks = to_test(self._machine.ledger, interval)
-        if checks and self._tester is not None:
-            self._tester.begin(Round(interval.number, length_ms, passed_ms, checks))
+        checks = own.checks = to_test(self._machine.ledger, interval)
+        following = upcoming(self._machine.ledger, interval) if interval.seed else {}
+        if (checks or following) and self._tester is not None:
+            self._tester.begin(Round(interval.number, length_ms, passed_ms, checks, interval.seed, following))
         if state.leader_id != state.node_id:  # the leader has pinged all as it opened the interval
             peers = state.configuration.peers(state.node_id)
             own.silent = [peer for peer in peers if member_name(peer) in interval.turns]
@@ -154,6 +157,19 @@ class HealthChecks:
         found |= message.findings
         self._received[sender] = message.interval, found
 
+    def has_majority(self, interval: OpenInterval) -> bool:
+        """Whether a majority of the voting nodes has sent a finding for every check of the interval."""
+        state, own = self._state, self._own
+        self._take_found()
+        checks = own.checks if own.number == interval.number else to_test(self._machine.ledger, interval)
+        found, voters = self._found_in(interval), state.configuration.voters
+        return 2 * sum(checks.keys() <= found.get(node, {}).keys() for node in voters) > len(voters)
+
+    def _found_in(self, interval: OpenInterval) -> dict[int, dict[str, bytes]]:
+        """Return the findings for an interval by node, including this node's own."""
+        latest = self._received | {self._state.node_id: (self._own.number, self._own.found)}
+        return {node: found for node, (number, found) in latest.items() if number == interval.number}
+
     def findings(self, interval: OpenInterval, pinged_ms: float) -> Findings:
         """Return all nodes' findings for ~CLOSE. This leader's pings count from `pinged_ms` on."""
         state, ledger = self._state, self._machine.ledger
@@ -162,7 +178,7 @@ class HealthChecks:
         nodes = sorted({*self._pings.peers, *state.configuration.peers(state.node_id), state.node_id})
         members = {member_name(node): node for node in nodes if member_name(node) in interval.turns}
         pongs = {name: self._pong(node, pinged_ms) for name, node in members.items() if node != state.node_id}
-        found = {node: its for node, (number, its) in self._received.items() if number == interval.number}
-        found[state.node_id] = self._own.found | pongs if self._own.number == interval.number else pongs
+        found = self._found_in(interval)
+        found[state.node_id] = found.get(state.node_id, {}) | pongs
         names = [*members, *to_test(ledger, interval)]
         return Findings.of(names, {node: found.get(node, {}) for node in state.configuration.voters})

@@ -3,7 +3,7 @@
 A leadership begins with ~TERM, which records the reward policy and the members. The leader knows the whole
 ledger only once that entry is applied. From then on one such entry is in flight at a time, so clients'
 commands run between the batches of a large interval. An interval that a former leader opened stays open until
-it is due.
+it is due, and then for a bounded time until a majority's findings have arrived.
 
 ledger/rewards.py decides from the applied state what to propose. The monotonic clock decides when, so an
 interval keeps its length even if log time jumps.
@@ -30,6 +30,8 @@ from settings import Settings
 
 log = logging.getLogger(__name__)
 
+MAX_HOLD_MS = 3000  # several round trips between continents, with a lost packet
+
 
 def policy(settings: Settings) -> Policy:
     """Return the reward policy as the log records it: the `rewards` section and database.outcomes."""
@@ -50,11 +52,13 @@ class IntervalKeeper:
         self._pings = parts.pings
         self._health_checks = health_checks
         self._ping = ping
+        self._rng = parts.rng
         self._policy = policy(settings)
         self._away_rules = msgspec.convert(settings.rewards, AwayRules, from_attributes=True)
         self._pending_index: int | None = None  # of the system command that is not applied yet
         self._opened_ms = 0.0
         self._due_ms: float | None = None  # when to open or close the next interval; None: not known yet
+        self._hold_until_ms = 0.0  # how long a new leader may wait for findings; 0: it does not wait
         self._excused = False
         self._members = b""  # of the committed configuration
         self._proposed_members = b""  # what this leadership has put into the log
@@ -104,11 +108,19 @@ class IntervalKeeper:
             proposed = True
         if self._due_ms is None:
             self._due_ms = now + self._left_ms(at_ms)
-        if now >= self._due_ms or self._machine.ledger.intervals.unfinished:
+            self._hold_until_ms = self._due_ms + min(MAX_HOLD_MS, self._policy.interval_ms)
+        if self._machine.ledger.intervals.unfinished or (now >= self._due_ms and not self._holds_close(now)):
             self._propose_interval(now, at_ms)
             proposed = True
         if proposed:
             self._flush(now, at_ms)
+
+    def _holds_close(self, now: float) -> bool:
+        """Whether a former leader's interval waits for findings, which the nodes send again to a new leader."""
+        interval = self._machine.ledger.intervals.open
+        if interval is None or interval.term == self._state.term or now >= self._hold_until_ms:
+            self._hold_until_ms = 0.0
+        return bool(interval and self._hold_until_ms and not self._health_checks.has_majority(interval))
 
     def _propose_budget(self, rules: int) -> bool:
         """Propose this leader's maintenance limits if they differ from the ledger's."""
@@ -152,6 +164,8 @@ class IntervalKeeper:
                 FOUND,
                 msgspec.msgpack.encode(self._health_checks.findings(interval, self._opened_ms)),
             ]
+        if command[0] == b"~OPEN" and self._machine.rules >= Rules.CURL_PROBES:
+            command.append(b"%032x" % self._rng.getrandbits(128))
         self._proposals.add_system(command)
         if command[0] == b"~OPEN":
             self._opened_ms, self._due_ms = now, now + self._policy.interval_ms
@@ -182,7 +196,8 @@ class IntervalKeeper:
         ):
             return now
         expiry = self._machine.next_expiry_ms()
-        return self._due_ms if expiry is None else min(self._due_ms, now + expiry - at_ms)
+        due_ms = self._hold_until_ms if self._due_ms <= now and self._holds_close(now) else self._due_ms
+        return due_ms if expiry is None else min(due_ms, now + expiry - at_ms)
 
 
 def _members_json(members: Iterable[Server]) -> bytes:

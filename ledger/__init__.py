@@ -4,10 +4,13 @@ Everything in here is a function of the sequence of (context, command) alone, so
 applied the same log entries holds the same ledger, byte for byte.
 
     state.py       Ledger: all of the state
-    admission.py   JOIN, LEAVE, bans, PARDON
+    admission.py   JOIN, LEAVE, RETIRE, bans, PARDON
     rewards.py     an interval opens, followers REPORT, it closes and pays them
     services.py    CHECK and WEIGHT; the turns that no report decides
     findings.py    what the nodes saw, and what their majority makes of it
+    check_types.py the types and options of health checks
+    measurement.py whether a turn shows a follower up or down
+    uptime.py      each follower's time, health and outages
     away.py        announced maintenance and its budget
     why.py         why a turn ended as it did, in words; response times
     balances.py    one balance changes: CLAIM and ADJUST

@@ -1,4 +1,4 @@
-"""Who may take part: JOIN, LEAVE, bans and PARDON, and the cluster's own members."""
+"""Who may take part: JOIN, LEAVE, RETIRE, bans and PARDON, and the cluster's own members."""
 
 from __future__ import annotations
 
@@ -12,8 +12,10 @@ from commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
 from ledger import arguments
 from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, OUTSIDE, Follower
 from ledger.intervals import PIECE
+from ledger.notices import BY_PROBE, BY_RETIREMENT
 from ledger.outbox import BanRow
 from ledger.state import BanEvent, Context, Ledger
+from runtime.rules import Rules
 
 _follower = partial(command, kind=WRITE, on=Ledger, group="followers")
 
@@ -66,6 +68,13 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
     follower = ledger.followers.by_id.get(follower_id)
     if follower is not None and follower.state == BANNED:
         refuse_banned(follower, context, only_if_time_left=True)
+        if context.rules >= Rules.UPTIME and ledger.is_probed(follower) and not follower.departed:
+            seconds = -(-policy.interval_ms // 1000)
+            raise RefusedError(f"BANNED {seconds} seconds or more: {follower_id} returns when a probe passes")
+    if follower is not None and follower.state == LEFT and ledger.account_of(follower).retired:
+        raise RefusedError(
+            f"RETIRED {follower_id} was retired; an admin can reverse that with FOLLOWER PARDON"
+        )
     if version not in [each.encode() for each in policy.versions]:
         wanted = " or ".join(f"'{each}'" for each in policy.versions)
         raise RefusedError(
@@ -90,13 +99,13 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
     "FOLLOWER LEAVE name",
     words=3,
     reach=Reach.FOLLOWER,
-    help="Stops scoring a follower; it keeps its balance",
+    help="Stops scoring a follower; it keeps its balance, and its later time is downtime",
 )
 def leave(ledger: Ledger, context: Context, words: Words) -> Reply:
     """No more turns. A ban stands until its end, and then leaves the follower left."""
     follower = ledger.known(arguments.outside_id(words[2]))
     if follower.state == BANNED and follower.seconds_left(context.at_ms):
-        follower.departed = True
+        _set_departed(ledger, context, follower, True)
     elif follower.state != LEFT:
         if follower.state == BANNED:
             end_ban(ledger, context, follower)
@@ -105,20 +114,42 @@ def leave(ledger: Ledger, context: Context, words: Words) -> Reply:
 
 
 @_follower(
+    "FOLLOWER RETIRE name",
+    words=3,
+    reach=Reach.FOLLOWER,
+    admin=True,
+    rules=Rules.UPTIME,
+    help="Ends a follower's enrollment; it keeps its balance, and its later time counts for nothing",
+)
+def retire(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """A retry is OK again. FOLLOWER PARDON and FOLLOWER CHECK enroll the follower again."""
+    follower = ledger.known(arguments.outside_id(words[2]))
+    if not ledger.account_of(follower).retired:
+        if follower.state == BANNED:
+            end_ban(ledger, context, follower, BY_RETIREMENT)
+        _depart(ledger, context, follower, retire=True)
+    return OK
+
+
+@_follower(
     "FOLLOWER PARDON name reason",
     words=4,
     reach=Reach.FOLLOWER,
     admin=True,
-    help="Lifts a ban early and records the reason",
+    help="Lifts a ban early, or enrolls a retired follower again, and records the reason",
 )
 def pardon(ledger: Ledger, context: Context, words: Words) -> Reply:
     """The follower begins again without misses."""
     reason = arguments.line(words[3], "reason", arguments.MAX_REASON_BYTES)
     follower = ledger.known(arguments.follower_id(words[2]))
-    if follower.state != BANNED:
+    if follower.state == BANNED:
+        ledger.set_state(follower, LEFT if follower.departed else ACTIVE, context)
+        end_ban(ledger, context, follower, f"pardon: {reason}")
+    elif follower.kind == OUTSIDE and ledger.account_of(follower).retired:
+        follower.misses_in_row = 0
+        _admit_again(ledger, context, follower)
+    else:
         raise RefusedError(f"ERR follower {follower.id} is not banned")
-    ledger.set_state(follower, LEFT if follower.departed else ACTIVE)
-    end_ban(ledger, context, follower, f"pardon: {reason}")
     follower.pardon_reason = reason
     ledger.changed(follower, context)
     ledger.events.cluster(f"pardoned {follower.id} {reason}")
@@ -131,7 +162,7 @@ def ban(ledger: Ledger, context: Context, follower: Follower, cause: str, cooldo
     follower.banned_at = context.at_ms
     follower.banned_until = context.at_ms + cooldown_s * 1000
     follower.ban_reason = cause
-    ledger.set_state(follower, BANNED)
+    ledger.set_state(follower, BANNED, context)
     ledger.events.bans[cause] += 1
     ledger.notices.banned(context, follower)
     _record_ban(ledger, context, follower, None)
@@ -145,16 +176,24 @@ def end_ban(ledger: Ledger, context: Context, follower: Follower, by: str = "tim
 
     excused_in_row stays until the follower answers: a crowd that is silent for good would otherwise be
     excused again after each ban."""
+    ledger.count_time(follower, context)
     _record_ban(ledger, context, follower, by)
-    ledger.notices.ban_ends_now(context, follower, by)
+    ledger.notices.ban_ends_now(context, follower, by, deferred=ends_by_itself(ledger, context, follower))
     follower.misses_in_row = follower.spam = 0
     follower.banned_until = follower.ban_reason = None
     follower.departed = False
 
 
+def ends_by_itself(ledger: Ledger, context: Context, follower: Follower) -> bool:
+    """Whether the ledger will end this follower's ban without a JOIN, at some time after the cooldown."""
+    return context.rules >= Rules.UPTIME and (follower.departed or ledger.is_probed(follower))
+
+
 def _record_ban(ledger: Ledger, context: Context, follower: Follower, ended_by: str | None) -> None:
     until, reason = follower.banned_until or 0, follower.ban_reason or ""
-    if ended_by is not None:
+    if ended_by == BY_PROBE:
+        until = context.at_ms
+    elif ended_by is not None:
         until = min(until, context.at_ms)  # a pardon ends it early
     ledger.for_mongodb(BanRow(follower.id, follower.banned_at, until, reason, ended_by, context.index))
 
@@ -206,7 +245,7 @@ def set_members(ledger: Ledger, context: Context, members: list[Member]) -> None
 def _member_returns(ledger: Ledger, context: Context, follower: Follower) -> None:
     """A removed member is back; what is left of its ban goes on."""
     if follower.seconds_left(context.at_ms):
-        ledger.set_state(follower, BANNED)
+        ledger.set_state(follower, BANNED, context)
         ledger.changed(follower, context)
         return
     if follower.banned_until is not None:
@@ -215,8 +254,8 @@ def _member_returns(ledger: Ledger, context: Context, follower: Follower) -> Non
 
 
 def readmit(ledger: Ledger, context: Context) -> None:
-    """Members and followers that have a check do not JOIN: a ban that is over ends at the next ~OPEN. Of a
-    crowd only a piece comes back at a time."""
+    """Before Rules.UPTIME: members and followers that have a check do not JOIN, so a ban that is over ends at
+    the next ~OPEN. Of a crowd only a piece comes back at a time."""
     followers = ledger.followers
     if not followers.counts[BANNED]:
         return
@@ -232,6 +271,43 @@ def readmit(ledger: Ledger, context: Context) -> None:
         _admit_again(ledger, context, follower)
 
 
+def banned_to_probe(ledger: Ledger, number: int, turn_every: int) -> list[Follower]:
+    """Return the banned members and services that the nodes probe in an interval, in join order."""
+    followers = ledger.followers
+    if not followers.counts[BANNED]:
+        return []
+    probed = map(followers.by_id.__getitem__, (*followers.members, *ledger.terms.checked))
+    banned = [each for each in probed if each.state == BANNED and not each.departed]
+    return sorted(
+        (each for each in banned if (number + each.ordinal) % turn_every == 0), key=attrgetter("ordinal")
+    )
+
+
+def probe_passed(ledger: Ledger, context: Context, follower: Follower) -> None:
+    """Admit a banned follower again if its cooldown is over."""
+    if follower.state == BANNED and not follower.departed and not follower.seconds_left(context.at_ms):
+        end_ban(ledger, context, follower, BY_PROBE)
+        _admit_again(ledger, context, follower)
+
+
+def count_absent(ledger: Ledger, context: Context, follower: Follower) -> None:
+    """Count the downtime of a follower without turns. If it sent LEAVE during a ban that is over, it leaves."""
+    ledger.count_time(follower, context)
+    if follower.state == BANNED and follower.departed and not follower.seconds_left(context.at_ms):
+        end_ban(ledger, context, follower)
+        _depart(ledger, context, follower)
+    ledger.changed(follower, context)
+
+
+def _set_departed(ledger: Ledger, context: Context, follower: Follower, departed: bool) -> None:
+    if context.rules >= Rules.UPTIME and follower.departed != departed:
+        ledger.count_time(follower, context)
+        follower.departed = departed
+        ledger.note_presence(follower, context)
+        ledger.changed(follower, context)
+    follower.departed = departed
+
+
 def admit_checked(ledger: Ledger, context: Context, follower_id: str) -> Follower:
     """An admin's word stands for the JOIN of a follower that has no program. A ban goes on to its end.
     Raises RefusedError."""
@@ -240,7 +316,7 @@ def admit_checked(ledger: Ledger, context: Context, follower_id: str) -> Followe
         return _admit_outside(ledger, context, follower_id, "")
     if follower.state == LEFT:
         _admit_again(ledger, context, follower)
-    follower.departed = False
+    _set_departed(ledger, context, follower, False)
     return follower
 
 
@@ -255,20 +331,20 @@ def _admit_new(
     ledger: Ledger, context: Context, place: int, follower_id: str, kind: str, address: str
 ) -> Follower:
     follower = ledger.followers.add(place, follower_id, kind, address, context.at_ms)
-    ledger.set_state(follower, ACTIVE)
+    ledger.set_state(follower, ACTIVE, context)
     ledger.changed(follower, context)
     ledger.events.cluster(f"joined {follower_id}")
     return follower
 
 
 def _admit_again(ledger: Ledger, context: Context, follower: Follower) -> None:
-    ledger.set_state(follower, ACTIVE)
+    ledger.set_state(follower, ACTIVE, context)
     follower.joined_at = context.at_ms
     ledger.changed(follower, context)
     ledger.events.cluster(f"joined {follower.id}")
 
 
-def _depart(ledger: Ledger, context: Context, follower: Follower) -> None:
-    ledger.set_state(follower, LEFT)
+def _depart(ledger: Ledger, context: Context, follower: Follower, *, retire: bool = False) -> None:
+    ledger.set_state(follower, LEFT, context, retire=retire)
     ledger.changed(follower, context)
     ledger.events.cluster(f"left {follower.id}")

@@ -59,7 +59,9 @@ def pack(saw: Saw, number: int, after_ms: float, took_ms: float) -> bytes:
 
 PASSED = frozenset(each for each in Saw if Saw.STATUS <= each < Saw.WRONG_STATUS)
 FAILED = frozenset(each for each in Saw if each >= Saw.WRONG_STATUS)
-_ANSWERED = frozenset(each for each in Saw if Saw.STATUS <= each < Saw.REFUSED)
+NOT_DIALED = frozenset((Saw.FORBIDDEN, Saw.UNDIALABLE))
+_SILENT = frozenset((Saw.REFUSED, Saw.TIMEOUT, Saw.NO_ROUTE, Saw.NO_ADDRESS, Saw.NO_PONG))
+_ANSWERED = (PASSED | FAILED) - _SILENT
 _OF_SERVICES = (PASSED | FAILED) - {Saw.PONG, Saw.NO_PONG}
 _NO_SERVICE_TESTED = bytes(set(range(256)) - _OF_SERVICES)
 _NOTHING = pack(Saw.NOTHING, 0, 0, 0)
@@ -91,7 +93,7 @@ class Findings(msgspec.Struct, frozen=True, array_like=True):
         return {node: each[begin : begin + FINDING.size] for node, each in self.by_node.items()}
 
     def cut_off(self) -> list[int]:
-        """The nodes that have tested services and reached none: the fault is theirs.
+        """The nodes that have tested services and reached none, nor a reference: the fault is theirs.
 
         But where no node has reached any, a refusal shows that the network works, and a lone service that is
         silent is rather down than every node cut off."""
@@ -100,9 +102,14 @@ class Findings(msgspec.Struct, frozen=True, array_like=True):
             for node, each in self.by_node.items()
         }
         in_vain = [node for node, codes in tests.items() if codes and _ANSWERED.isdisjoint(codes)]
+        in_vain = [node for node in in_vain if not self._reached_reference(node)]
         if any(codes and node not in in_vain for node, codes in tests.items()):
             return in_vain
         return [node for node in in_vain if len(tests[node]) > 1 and Saw.REFUSED not in tests[node]]
+
+    def _reached_reference(self, node: int) -> bool:
+        findings = FINDING.iter_unpack(self.by_node[node])
+        return any(number == REFERENCE_ANSWERED and code in _SILENT for code, number, _, _ in findings)
 
     def outcomes(self, cut_off: Sequence[int]) -> dict[str, int]:
         """What the nodes make of each turn."""

@@ -6,13 +6,14 @@ from array import array
 from collections import OrderedDict
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Annotated, NamedTuple
 
 import msgspec
 
 from ledger.arguments import MEMBER_PREFIX
 from ledger.large_dict import LargeDict
 from ledger.policy import Long, Time
+from runtime.rules import Rules
 
 MEMBER, OUTSIDE = "member", "outside"
 ACTIVE, BANNED, LEFT = "active", "banned", "left"
@@ -63,6 +64,7 @@ class Follower(FollowerRow, array_like=True, gc=False, kw_only=True):
     judged_at: int = 0
     judged_balance: int = 0
     history: bytes = b""  # the latest outcomes, newest first: see _step()
+    account: Annotated[bytes, Rules.UPTIME] = b""  # a packed uptime.Account; see Ledger.account_of()
 
     @property
     def never_earned(self) -> bool:

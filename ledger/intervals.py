@@ -10,12 +10,14 @@ from array import array
 from bisect import bisect_left, insort
 from collections import defaultdict
 from collections.abc import Sequence
+from typing import Annotated
 
 import msgspec
 
 from ledger.findings import Findings
 from ledger.followers import ACTIVE, Follower, Followers
 from ledger.policy import Long, Policy, Time
+from runtime.rules import Rules
 
 KEPT_CLOSED = 1000
 MOST_TURNS = 10_000  # in an interval, unless turn_every is too low for that
@@ -36,6 +38,8 @@ class OpenInterval(msgspec.Struct, array_like=True):
     turns: dict[str, bytes | None]
     answered: int = 0
     excuse: str | None = None  # why nobody is to blame for silence in it
+    seed: Annotated[bytes, Rules.CURL_PROBES] = b""  # a secret from which the nodes derive when to probe
+    banned: Annotated[tuple[str, ...], Rules.UPTIME] = ()  # their turns are measured, but bring no points
 
     def is_gone(self, follower: Follower) -> bool:
         """Whether the follower was excused `ban_threshold` times in a row because others were silent too.
@@ -76,11 +80,13 @@ class Verdict(msgspec.Struct, frozen=True, array_like=True):
 class Decided(msgspec.Struct, frozen=True, array_like=True):
     """What ~CLOSE has decided of the turns that the nodes have tested, or whose followers have terms.
 
-    outcomes: a miss may yet be excused by the Verdict, like any other."""
+    outcomes: a miss may yet be excused by the Verdict, like any other. banned: what the nodes found in the
+    turns of OpenInterval.banned, whose outcome is always EXCUSED."""
 
     outcomes: dict[str, int]
     findings: Findings
     cut_off: list[int]
+    banned: Annotated[dict[str, int], Rules.UPTIME] = {}
 
 
 class Intervals:
@@ -165,6 +171,14 @@ class Intervals:
             self.coming[self.last] = waiting[most:]
         self._deal(followers, waiting[:most])
         return min(len(waiting), most)
+
+    def deal_to_banned(self, banned: Sequence[Follower]) -> None:
+        """Give banned followers a turn in the interval that has just opened, so that the nodes probe them."""
+        interval = self.open
+        assert interval is not None
+        interval.banned = tuple(each.id for each in banned)
+        interval.turns.update(dict.fromkeys(interval.banned))
+        self.silent_and_gone += sum(map(interval.is_gone, banned))
 
     def deal_to(self, followers: Followers, follower: Follower) -> None:
         """Deal an active follower's turn in the open interval now, if it has one that is not dealt."""

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections import deque
+from collections.abc import Callable
 from typing import Protocol
 
 import msgspec
@@ -32,6 +33,7 @@ EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator he
 WARNING, BAN, BAN_OVER, PARDON = "warning", "ban", "ban over", "pardon"
 PAYOUT, PAID, UNDONE = "payout", "paid", "undone"
 EXCUSED, COUNTED, OUTBOX = "excused", "counted", "outbox"
+BY_PROBE, BY_RETIREMENT = "probe", "retirement"  # what has ended a ban
 OF_FOLLOWER, OF_PAYOUT = (WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
 
 
@@ -103,19 +105,21 @@ class Notices:
             self.add(when, BAN, follower.id, until, text=follower.ban_reason or "")
             insort(self.ban_ends, (until, follower.id))
 
-    def ban_ends_now(self, when: When, follower: Follower, by: str) -> None:
-        """The ledger is about to forget a ban. by: "time", or "pardon: " and the reason."""
+    def ban_ends_now(self, when: When, follower: Follower, by: str, *, deferred: bool) -> None:
+        """The ledger is about to forget a ban. by: see BanRow. deferred: see bans_run_out."""
         waited_for = self._stop_waiting(follower)
-        if by != "time":
+        if by.startswith(PARDON):
             self.add(when, PARDON, follower.id, text=by.partition(": ")[2])
-        elif waited_for:
+        elif (waited_for or deferred) and by != BY_RETIREMENT:
             self.add(when, BAN_OVER, follower.id)
 
-    def bans_run_out(self, when: When, most: int) -> None:
-        """Note bans whose time is up. The ledger itself ends them only at a JOIN, which may never come."""
+    def bans_run_out(self, when: When, most: int, is_deferred: Callable[[str], bool]) -> None:
+        """Note bans whose time is up, because the JOIN that ends them may never come. is_deferred(name): the
+        ban ends without a JOIN, and is noted then."""
         over = min(bisect_left(self.ban_ends, (when.at_ms + 1, "")), most)
         for _, name in self.ban_ends[:over]:
-            self.add(when, BAN_OVER, name)
+            if not is_deferred(name):
+                self.add(when, BAN_OVER, name)
         del self.ban_ends[:over]
 
     def _stop_waiting(self, follower: Follower) -> bool:

@@ -1,11 +1,11 @@
 """The outbox: what MongoDB may not have yet, trimmed by ~PROJECTED.
 
-Outcomes wait as one packed record per piece of an interval; claims, adjustments, bans and the ends of days
-are rows of their own. A follower's applied_index tells whether it has changed; only the order is kept here.
-Of its terms only the latest wait.
+Outcomes wait as one packed record per piece of an interval; claims, adjustments, bans, outages and the ends
+of days are rows of their own. A follower's applied_index tells whether it has changed; only the order is kept
+here. Of its terms only the latest wait.
 
-When full, the outbox drops the oldest outcomes, and does not take new days, bans and refused claims. All
-of these are counted. Totals stay right: what was earned on a day without a row counts for the next one.
+When full, the outbox drops the oldest outcomes, and does not take new days, bans, outages and refused
+claims. All of these are counted. Totals stay right: a day without a row counts for the next one.
 Accepted claims, adjustments and payouts are always kept: the ledger, too, keeps them for ever.
 """
 
@@ -15,6 +15,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import chain, takewhile
+from typing import Annotated
 
 import msgspec
 
@@ -23,7 +24,9 @@ from ledger.followers import OUTCOME_NAMES, Follower
 from ledger.intervals import ClosedInterval
 from ledger.policy import Long, Time
 from ledger.terms import Terms
+from ledger.uptime import Account, Outage, Totals
 from ledger.why import Why
+from runtime.rules import Rules
 
 DEFAULT_BYTES = 256 * 2**20
 MOST_ROWS = 2_000_000  # waiting ones; a payout alone can make a million
@@ -35,6 +38,11 @@ DAY_MS = 86_400_000
 
 PackedOutcome = tuple[str, int, int, int, bytes | None]  # follower id, outcome, delta, balance after, data
 ExplainedOutcome = tuple[str, int, int, int, bytes | None, bytes]  # the same, and a packed Why
+
+
+def day_of(at_ms: int) -> int:
+    """Return the first millisecond of the day (UTC) that contains at_ms."""
+    return at_ms - at_ms % DAY_MS
 
 
 class IntervalRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -67,8 +75,24 @@ class BanRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="ban"):
     begun_at: Time = msgspec.field(name="from")
     until: Time
     reason: str  # misses | spam
-    ended_by: str | None  # time | pardon: and its reason
+    ended_by: str | None  # time | probe | retirement | pardon: and its reason
     applied_index: Long
+
+
+class OutageRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="outage"):
+    """An outage that has ended: a document of `outages`. reason: see ledger/uptime.py."""
+
+    node: str
+    begins_at: Time = msgspec.field(name="from")
+    until: Time
+    reason: int = msgspec.field(name="reason_id")
+    applied_index: Long
+
+    @classmethod
+    def of(cls, node: str, outage: Outage, index: int) -> OutageRow:
+        """Return the row of an outage that has ended."""
+        assert outage.until is not None
+        return cls(node, outage.begins_at, outage.until, outage.reason, index)
 
 
 class DayRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="day"):
@@ -85,19 +109,21 @@ class DayRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="day"):
     missed: Long
     excused: Long
     applied_index: Long
+    time: Annotated[Totals | None, Rules.UPTIME] = None
 
     @classmethod
-    def of(cls, each: Follower, index: int) -> DayRow:
-        """The row of the day on which the follower last changed, as known at index."""
+    def of(cls, each: Follower, index: int, day: int | None = None) -> DayRow:
+        """The row of a day as known at index; by default of the day on which the follower last changed."""
         return cls(
             each.id,
-            each.updated_at - each.updated_at % DAY_MS,
+            day_of(each.updated_at) if day is None else day,
             *(each.balance, each.earned, each.penalties, each.claimed, each.adjusted),
             *(each.answered, each.missed, each.excused, index),
+            Account.decode(each.account).totals if each.account else None,
         )
 
 
-Row = Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow
+Row = Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow | OutageRow
 
 
 class IntervalRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -12,11 +12,13 @@ import msgspec
 
 from commands import READ, Reply, Words, command
 from ledger.arguments import integer
+from ledger.followers import Follower
 from ledger.intervals import ClosedInterval
 from ledger.outbox import DAY_MS
 from ledger.queries import follower_info, list_followers
 from ledger.state import Context, Ledger
 from ledger.terms import Terms
+from ledger.uptime import HEALTH_NAMES
 from ledger.why import Trail
 from runtime.rules import Rules
 
@@ -36,9 +38,22 @@ def followers_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     by_id = ledger.followers.by_id
     page = [
         {"id": each.id, "state": each.state, "balance": each.balance, "misses_in_row": each.misses_in_row}
+        | _time(ledger, context, each)
         for each in map(by_id.__getitem__, names)
     ]
     return _json(cursor=None if cursor == b"0" else cursor.decode(), followers=page)
+
+
+def _time(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any]:
+    if context.rules < Rules.UPTIME:
+        return {}
+    account = ledger.account_of(follower)
+    health = {
+        "health": HEALTH_NAMES[account.health],
+        "health_since": account.since,
+        "retired": account.retired,
+    }
+    return health | account.totals.shown()
 
 
 @_page("~FOLLOWER name", words=2, help="FOLLOWER INFO and REWARD HISTORY, and when and why")
@@ -59,6 +74,8 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     if context.rules >= Rules.HEALTH_CHECKS:
         info["departed"], info["away_rules"] = follower.departed, ledger.terms.away_rules
         info["was_away"] = [each.shown() for each in terms.away if 0 <= context.at_ms - each.until < DAY_MS]
+    if context.rules >= Rules.UPTIME:
+        info |= _time(ledger, context, follower) | {"outages": ledger.account_of(follower).shown_outages()}
     return _json(id=follower.id, **info, history=history, response_times=trail.last_day(context.at_ms))
 
 

@@ -13,6 +13,7 @@ from ledger.arguments import follower_id, integer
 from ledger.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
 from ledger.intervals import ClosedInterval, OpenInterval
 from ledger.state import Context, Ledger
+from ledger.uptime import HEALTH_NAMES, percent
 from ledger.why import Trail
 from runtime.rules import Rules
 
@@ -49,6 +50,22 @@ def follower_info(ledger: Ledger, context: Context, words: Words) -> Reply:
         "outcomes": [list(outcome) for outcome in follower.latest_outcomes(_INFO_OUTCOMES)],
         "policy": msgspec.json.decode(policy.encode()),
         **(_terms_and_why(ledger, context, follower) if context.rules >= Rules.HEALTH_CHECKS else {}),
+        **(_time(ledger, follower) if context.rules >= Rules.UPTIME else {}),
+    }
+
+
+def _time(ledger: Ledger, follower: Follower) -> dict[str, Any]:
+    """RESP2 has no floats, so times are whole seconds and the uptime is text."""
+    account = ledger.account_of(follower)
+    uptime = percent(account.up_ms, account.down_ms)
+    return {
+        "health": HEALTH_NAMES[account.health],
+        "health_since": account.since,
+        "retired": int(account.retired),
+        **{name: round(seconds) for name, seconds in account.totals.seconds().items()},
+        "uptime_percent": None if uptime is None else f"{uptime:.2f}",
+        "counted_until": account.until,
+        "outages": account.shown_outages()[:_INFO_OUTCOMES],
     }
 
 

@@ -10,7 +10,7 @@ from functools import partial
 from itertools import islice
 
 from commands import ANY, OK, WRITE, Error, Reach, RefusedError, Reply, Words, command
-from ledger import admission, arguments, services
+from ledger import admission, arguments, measurement, services
 from ledger.arguments import integer
 from ledger.findings import Findings
 from ledger.followers import (
@@ -26,7 +26,7 @@ from ledger.followers import (
     Follower,
 )
 from ledger.intervals import PIECE, ClosedInterval, OpenInterval, Verdict
-from ledger.outbox import DAY_MS, ExplainedOutcome, PackedOutcome
+from ledger.outbox import ExplainedOutcome, PackedOutcome, day_of
 from ledger.policy import Policy
 from ledger.state import OUTBOX_FULL, Context, Ledger
 from runtime.rules import Rules
@@ -97,7 +97,7 @@ def begin_term(ledger: Ledger, context: Context, words: Words) -> Reply:
     return OK
 
 
-@_internal("~OPEN n due_at_ms leader_id policy_json", words=5, help="An interval begins")
+@_internal("~OPEN n due_at_ms leader_id policy_json [seed]", words=(5, 6), help="An interval begins")
 def open_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Gives a turn to each active follower whose next turn is this interval."""
     number, due_at = integer(words[1], "interval", low=1), integer(words[2], "due_at", low=0)
@@ -108,7 +108,9 @@ def open_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     if number != intervals.last + 1:
         raise RefusedError(f"ERR interval {number} cannot follow interval {intervals.last}")
     ledger.policy = policy
-    admission.readmit(ledger, context)
+    ledger.note_gap(context)
+    if context.rules < Rules.UPTIME:
+        admission.readmit(ledger, context)
     ledger.terms.at_open = {}
     intervals.last = number
     intervals.open = OpenInterval(
@@ -119,7 +121,13 @@ def open_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
         term=context.term,
         policy=policy,
         turns={},
+        seed=words[5] if len(words) > 5 and context.rules >= Rules.CURL_PROBES else b"",
     )
+    if context.rules >= Rules.UPTIME:
+        banned = admission.banned_to_probe(ledger, number, policy.turn_every)
+        intervals.deal_to_banned(banned)
+        for follower in banned:
+            ledger.followers.idle.pop(follower.ordinal, None)  # a service that is probed keeps its place
     _deal(ledger, context)
     ledger.events.turns(number, due_at)
     return OK
@@ -201,6 +209,7 @@ def close_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     intervals, interval = ledger.intervals, ledger.intervals.open
     if interval is None or interval.number != number or intervals.verdict is not None:
         raise RefusedError(f"ERR interval {number} is not open")
+    ledger.note_gap(context)
     intervals.deal(ledger.followers, intervals.undealt)  # none, if a leader has waited for its pieces
     if context.rules >= Rules.HEALTH_CHECKS:
         intervals.decided = services.decide(ledger, interval, findings, answered)
@@ -229,7 +238,10 @@ def _piece(ledger: Ledger, context: Context) -> int:
 
 
 def _deal(ledger: Ledger, context: Context) -> None:
-    ledger.notices.bans_run_out(context, PIECE)
+    by_id = ledger.followers.by_id
+    ledger.notices.bans_run_out(
+        context, PIECE, lambda name: admission.ends_by_itself(ledger, context, by_id[name])
+    )
     ledger.events.worked_on += ledger.intervals.deal(ledger.followers, _piece(ledger, context))
 
 
@@ -309,7 +321,7 @@ def _is_excused(interval: OpenInterval, follower: Follower, excuse: str | None, 
 
 
 def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Verdict) -> None:
-    """Give the next turns their rewards and penalties; with the last of them the interval is closed.
+    """Measure the next turns and give them their points; with the last of them the interval is closed.
 
     A follower that left or was banned meanwhile is judged like the others: it had its turn.
     """
@@ -317,45 +329,45 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
     deltas = (-policy.penalty, policy.reward, 0)  # by outcome
     news = [f"{interval.number} {OUTCOME_NAMES[each]} {deltas[each]} " for each in range(3)]
     decided = ledger.intervals.decided.outcomes if ledger.intervals.decided else {}
+    banned = ledger.intervals.decided.banned if ledger.intervals.decided else {}
     explainer = services.Explainer(ledger, interval, closed)
     outcomes: list[PackedOutcome | ExplainedOutcome] = []
-    keeps_all = policy.outcomes == "all"
-    at_ms = context.at_ms
-    midnight = at_ms - at_ms % DAY_MS
-    balances, tell = ledger.followers.balances, ledger.events.follower
+    today, counts_time, keeps_all = (
+        day_of(context.at_ms),
+        context.rules >= Rules.UPTIME,
+        policy.outcomes == "all",
+    )
     first = len(interval.turns) == closed.expected > 0
     judged = [by_id[name] for name in islice(interval.turns, _piece(ledger, context))]
     for follower in judged:
         name = follower.id
         data = interval.turns.pop(name)
-        if follower.updated_at < midnight:
-            ledger.begin_day(follower, context)
         outcome = found = decided.get(name, HIT if data is not None or name in verdict.pinged else MISSED)
         if found == MISSED and _is_excused(interval, follower, closed.excuse, mass=verdict.mass):
             outcome = EXCUSED
-        delta, told, why = deltas[outcome], news[outcome], None
+        delta, told, why, findings = deltas[outcome], news[outcome], None, None
+        follower.excused_in_row += outcome == EXCUSED and verdict.mass and found == MISSED
         if name in decided:
-            delta = ledger.terms.in_force(name).points(delta)
+            delta, found = ledger.terms.in_force(name).points(delta), banned.get(name, found)
             told = f"{interval.number} {OUTCOME_NAMES[outcome]} {delta} "
-            why = explainer.explain(name, found, outcome)
-        balance = balances[follower.ordinal] = follower.balance = follower.balance + delta
+            findings = explainer.findings_of(name)
+            why = None if findings is None else explainer.explain(name, found, outcome, findings)
+        measured = None
+        if counts_time and findings is None:
+            measured = measurement.of_report(interval, verdict, found, outcome)
+        elif counts_time and findings is not None:
+            measured = measurement.of_probes(ledger, follower, found, findings.values())
+        if follower.updated_at < today:
+            ledger.begin_day(follower, context, measured)
+        if measured is not None:
+            ledger.count_until(follower, context, closed.closed_at, measured)
+        balance = ledger.followers.balances[follower.ordinal] = follower.balance = follower.balance + delta
         follower.remember(interval.number, closed.closed_at, outcome, delta)
-        follower.updated_at = at_ms
-        tell(name, f"{told}{balance}")
-        if outcome == HIT:
-            if not follower.answered:
-                ledger.followers.idle.pop(follower.ordinal, None)
-            follower.answered += 1
-            follower.earned += delta
-            follower.misses_in_row = follower.excused_in_row = 0
-        elif outcome == MISSED:
-            follower.missed += 1
-            follower.penalties -= delta
-            follower.misses_in_row += 1
-            _warn_or_ban(ledger, context, follower, policy)
-        else:
-            follower.excused += 1
-            follower.excused_in_row += verdict.mass and found == MISSED
+        follower.updated_at = context.at_ms
+        ledger.events.follower(name, f"{told}{balance}")
+        _count_turn(ledger, context, follower, policy, outcome, delta)
+        if found == HIT and name in banned:
+            admission.probe_passed(ledger, context, follower)
         if outcome != HIT or keeps_all:
             packed = name, outcome, delta, balance, data
             outcomes.append(packed if why is None else (*packed, why))
@@ -364,6 +376,32 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
     # MongoDB gets the summary before any balance of this interval: by it a restore knows not to pay again.
     if (first or outcomes) and ledger.outbox.add_outcomes(context.index, closed, outcomes):
         ledger.events.cluster(OUTBOX_FULL)
+    _end_piece(ledger, context, interval, closed)
+
+
+def _count_turn(
+    ledger: Ledger, context: Context, follower: Follower, policy: Policy, outcome: int, delta: int
+) -> None:
+    if outcome == HIT:
+        if not follower.answered:
+            ledger.followers.idle.pop(follower.ordinal, None)
+        follower.answered += 1
+        follower.earned += delta
+        follower.misses_in_row = follower.excused_in_row = 0
+    elif outcome == MISSED:
+        follower.missed += 1
+        follower.penalties -= delta
+        follower.misses_in_row += 1
+        _warn_or_ban(ledger, context, follower, policy)
+    else:
+        follower.excused += 1
+
+
+def _end_piece(ledger: Ledger, context: Context, interval: OpenInterval, closed: ClosedInterval) -> None:
+    if context.rules >= Rules.UPTIME:
+        for follower in measurement.next_absent(ledger):
+            admission.count_absent(ledger, context, follower)
+            ledger.events.worked_on += 1
     if ledger.outbox.overflowing:
         ledger.notices.outbox_full(context)
     if not interval.turns:
@@ -380,6 +418,8 @@ def _warn_or_ban(ledger: Ledger, context: Context, follower: Follower, policy: P
     """
     misses, threshold = follower.misses_in_row, policy.ban_threshold
     if follower.state == ACTIVE or (follower.state == LEFT and follower.kind == OUTSIDE):
+        if ledger.account_of(follower).retired:
+            return
         if misses >= threshold:
             admission.ban(ledger, context, follower, "misses", policy.ban_cooldown_s)
         elif misses in ((threshold + 1) // 2, threshold - 1):

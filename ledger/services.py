@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from functools import partial
 
 from commands import ANY, OK, WRITE, Reach, RefusedError, Reply, Words, command
@@ -12,11 +12,12 @@ from ledger.findings import Findings
 from ledger.followers import EXCUSED, HIT, MISSED
 from ledger.intervals import ClosedInterval, Decided, OpenInterval
 from ledger.state import Context, Ledger
-from ledger.terms import MAX_CHECKS, MOST_POINTS
+from ledger.terms import MAX_CHECKS, MOST_POINTS, Terms
 from ledger.why import Trail, Why
 from runtime.rules import Rules
 
 MAX_WEIGHT = 1_000_000
+IN_BAN = "banned, so the turn brings no points"
 NO_MAJORITY = "too few nodes could test it, or they were split"
 
 _admin = partial(
@@ -76,9 +77,25 @@ def to_test(ledger: Ledger, interval: OpenInterval) -> dict[str, Check]:
     """The checks of the open interval's turns, but for those in a maintenance."""
     if not ledger.terms.checked and not ledger.terms.at_open:
         return {}
+    return _checks(ledger.terms.in_force_for(interval.turns), interval)
+
+
+def upcoming(ledger: Ledger, interval: OpenInterval) -> dict[str, Check]:
+    """Return the checks that the next interval is expected to have. The nodes run some of them at the end of
+    the open interval, so a follower with a maintenance in that interval is left out."""
+    followers, terms, number = ledger.followers, ledger.terms, interval.number + 1
+    if not terms.checked:
+        return {}
+    active = map(followers.in_order.__getitem__, ledger.intervals.coming.get(number, ()))
+    banned = admission.banned_to_probe(ledger, number, interval.policy.turn_every)
+    latest = [terms.latest[each.id] for each in (*active, *banned) if each.id in terms.checked]
+    return _checks(latest, interval)
+
+
+def _checks(all_terms: Iterable[Terms], interval: OpenInterval) -> dict[str, Check]:
     return {
         terms.node: terms.check
-        for terms in ledger.terms.in_force_for(interval.turns)
+        for terms in all_terms
         if terms.check is not None and not terms.check.secrets_lost and not terms.away_in(interval)
     }
 
@@ -102,7 +119,8 @@ def decide(ledger: Ledger, interval: OpenInterval, findings: Findings, answered:
         elif name not in outcomes:
             is_member = name in answered and name.startswith(arguments.MEMBER_PREFIX)
             outcomes[name] = HIT if is_member or turns[name] is not None else MISSED
-    return Decided(outcomes, findings, cut_off)
+    banned = {name: outcomes.get(name, HIT if name in answered else EXCUSED) for name in interval.banned}
+    return Decided(outcomes | dict.fromkeys(banned, EXCUSED), findings, cut_off, banned)
 
 
 class Explainer:
@@ -113,17 +131,23 @@ class Explainer:
         self._decided = ledger.intervals.decided or Decided({}, Findings([], {}), [])
         self._places = {name: place for place, name in enumerate(self._decided.findings.names)}
 
-    def explain(self, name: str, found: int, outcome: int) -> bytes | None:
-        """found: the outcome before the interval's excuse. Returns the packed Why; None: a report decided."""
-        terms, interval, place = self._ledger.terms.in_force(name), self._interval, self._places.get(name)
-        away = terms.away_in(interval)
-        if away is None and place is None and terms.check is None:
-            return None
+    def findings_of(self, name: str) -> dict[int, bytes] | None:
+        """Return each node's finding for a follower; None if a report decides its turn."""
+        place, terms = self._places.get(name), self._ledger.terms.in_force(name)
+        if terms.away_in(self._interval) or (place is None and terms.check is not None):
+            return {}
+        return None if place is None else self._decided.findings.at(place)
+
+    def explain(self, name: str, found: int, outcome: int, seen: dict[int, bytes]) -> bytes:
+        """found: the outcome before any excuse. seen: from findings_of(). Returns the packed Why."""
+        interval = self._interval
         excuse = self._excuse if outcome == EXCUSED else None
         if found == EXCUSED:
+            away = self._ledger.terms.in_force(name).away_in(interval)
             excuse = away.excuse if away else NO_MAJORITY
             self._ledger.events.undecided += away is None
-        seen = {} if away or place is None else self._decided.findings.at(place)
+        elif name in self._decided.banned:
+            excuse = IN_BAN
         cut_off = self._decided.cut_off
         if name.startswith(arguments.MEMBER_PREFIX):  # it does not ping itself
             seen = {node: each for node, each in seen.items() if arguments.member_name(node) != name}

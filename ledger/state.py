@@ -13,12 +13,33 @@ import msgspec
 from commands import OK, WRITE, Error, RefusedError, Reply, Simple, Words, command
 from ledger.arguments import integer
 from ledger.claims import Adjustment, Claim, Claims, Payout, PayoutClaim, PayoutRecord
-from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, Follower, Followers
+from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, Follower, Followers
 from ledger.intervals import PIECE, PIECE_MS, ClosedInterval, Decided, Intervals, OpenInterval, Verdict
 from ledger.notices import Lease, Notice, Notices
-from ledger.outbox import DAY_MS, DEFAULT_BYTES, DayRow, IntervalRecord, Outbox, ProjectionBatch, Row
+from ledger.outbox import (
+    DAY_MS,
+    DEFAULT_BYTES,
+    DayRow,
+    IntervalRecord,
+    OutageRow,
+    Outbox,
+    ProjectionBatch,
+    Row,
+    day_of,
+)
 from ledger.policy import Policy
 from ledger.terms import AllTerms, AwayRules, Terms
+from ledger.uptime import (
+    DOWN,
+    HAS_LEFT,
+    IS_BANNED,
+    MAINTENANCE,
+    UNKNOWN,
+    Account,
+    Measured,
+    Timeline,
+    Untimed,
+)
 from ledger.why import Trail
 from runtime.rules import Rules
 
@@ -60,7 +81,11 @@ REPLICATED: dict[str, Any] = {
     "terms.at_open": dict[str, Terms],
     "terms.away_rules": Annotated[AwayRules | None, Rules.HEALTH_CHECKS],
     "trails": dict[str, Trail],
+    "timeline": Annotated[Timeline, Rules.UPTIME],
 }
+
+MAX_DAYS_AT_ONCE = 31  # rows of one follower after a long gap; earlier time counts for the first of them
+MIN_GAP_MS = 1000  # a shorter delay between intervals is no gap; nor is a tenth of an interval
 
 OUTBOX_FULL = "outbox full: MongoDB was away too long, and will lack some outcomes, days or bans"
 
@@ -100,6 +125,7 @@ class Ledger:
         self.payout_records: dict[str, PayoutRecord] = {}  # likewise, since Rules.PAYOUT_RECORDS
         self.terms = AllTerms()
         self.trails: dict[str, Trail] = {}  # by follower
+        self.timeline = Timeline()
         self.notices = Notices()
         self.outbox = Outbox(outbox_bytes)
         self.events = Events()
@@ -119,8 +145,9 @@ class Ledger:
             raise RefusedError(Error(f"NOFOLLOWER {follower_id} has never joined"))
         return follower
 
-    def set_state(self, follower: Follower, state: str) -> None:
-        """Move follower to state. Only active ones have turns."""
+    def set_state(self, follower: Follower, state: str, context: Context, *, retire: bool = False) -> None:
+        """Move follower to state. Only active ones have turns. retire: with LEFT, end its enrollment."""
+        self.count_time(follower, context)
         was, follower.state = follower.state, state
         if was == ACTIVE:
             self.intervals.deal_to(self.followers, follower)  # it has had its turn since ~OPEN
@@ -134,6 +161,7 @@ class Ledger:
             self.intervals.give_turns(follower, self.policy.turn_every if self.policy else 1)
         elif was == ACTIVE and state != ACTIVE:
             self.intervals.take_turns(follower)
+        self.note_presence(follower, context, retire=retire)
 
     def free_place(self) -> int | None:
         """The ordinal for one more follower. In a full register it is that of the one which went first of
@@ -180,13 +208,106 @@ class Ledger:
         self.outbox.touch(context.index, (follower,))
         self.followers.balances[follower.ordinal] = follower.balance
 
-    def begin_day(self, follower: Follower, context: Context) -> None:
-        """Before a follower's first change on a new day: keep what it had at the end of the one before, if
-        MongoDB may not have that."""
-        if follower.updated_at < context.at_ms - context.at_ms % DAY_MS:
-            if self.outbox.lacks(follower):
-                self.for_mongodb(DayRow.of(follower, context.index))
-            follower.updated_at = context.at_ms
+    def begin_day(self, follower: Follower, context: Context, measured: Measured | None = None) -> None:
+        """Before a follower's first change on a new day: keep what it had at the end of the days before, if
+        MongoDB may not have that. measured: see count_time."""
+        today = day_of(context.at_ms)
+        if follower.updated_at >= today:
+            return
+        if context.rules >= Rules.UPTIME:
+            self.note_gap(context)
+            account, last = self.account_of(follower), day_of(follower.updated_at)
+            first = max(last + DAY_MS, day_of(account.until), today - MAX_DAYS_AT_ONCE * DAY_MS)
+            for day in (last, *(() if account.retired else range(first, today, DAY_MS))):
+                self.count_until(follower, context, day + DAY_MS, measured)
+                self.for_mongodb(DayRow.of(follower, context.index, day))
+        elif self.outbox.lacks(follower):
+            self.for_mongodb(DayRow.of(follower, context.index))
+        follower.updated_at = context.at_ms
+
+    # --- Time: see ledger/uptime.py. The caller notes the change of the follower's row. ---
+
+    def account_of(self, follower: Follower) -> Account:
+        """Return a copy of the follower's account. Its first one begins at the upgrade, or when it joined."""
+        if follower.account:
+            return Account.decode(follower.account)
+        timeline, has_turns = self.timeline, follower.answered or follower.missed
+        return Account(
+            max(timeline.began, follower.joined_at),
+            passed=follower.answered > 0 and follower.id in self.terms.checked,
+            retired=follower.kind == MEMBER and follower.state == LEFT,
+            untimed=Untimed(follower.answered, follower.missed, timeline.turn_ms) if has_turns else None,
+        )
+
+    def is_probed(self, follower: Follower) -> bool:
+        """Whether the nodes probe or ping the follower, so that it need not report."""
+        return follower.kind == MEMBER or follower.id in self.terms.checked
+
+    def absence(self, follower: Follower) -> Measured | None:
+        """Return the downtime of a follower that has no turns; None if it has turns."""
+        if follower.state == LEFT or (follower.state == BANNED and follower.departed):
+            return Measured(DOWN, HAS_LEFT)
+        return (
+            Measured(DOWN, IS_BANNED) if follower.state == BANNED and not self.is_probed(follower) else None
+        )
+
+    def note_gap(self, context: Context) -> None:
+        """Before time is counted: note if the next interval is overdue, because the cluster was not running."""
+        timeline, intervals, policy = self.timeline, self.intervals, self.policy
+        if context.rules < Rules.UPTIME or policy is None:
+            return
+        if not timeline.began:
+            timeline.began, timeline.turn_ms = context.at_ms, policy.interval_ms * policy.turn_every
+        closed = intervals.verdict.closed if intervals.verdict else intervals.closed.get(intervals.last)
+        due_at = closed.closed_at if closed else intervals.open.due_at if intervals.open else context.at_ms
+        if context.at_ms - due_at > max(MIN_GAP_MS, policy.interval_ms // 10):
+            timeline.add_gap(due_at, context.at_ms)
+
+    def count_time(self, follower: Follower, context: Context) -> None:
+        """Count the follower's time up to now without a new measurement, as before a change of its state."""
+        if context.rules >= Rules.UPTIME:
+            self.note_gap(context)
+            self.begin_day(follower, context)
+            self.count_until(follower, context, context.at_ms)
+
+    def count_until(
+        self, follower: Follower, context: Context, until: int, measured: Measured | None = None
+    ) -> None:
+        """Count the follower's time up to `until`. measured: its turn's result; without one, its health
+        continues."""
+        account, terms = self.account_of(follower), self.terms
+        away = (terms.in_force(follower.id) if measured else terms.of(follower.id)).away
+        absence = None if follower.state == ACTIVE else self.absence(follower)
+        health, reason, probed = absence or measured or Measured(account.health, account.reason)
+        account.passed |= probed
+        if not account.retired:
+            health = UNKNOWN if health == MAINTENANCE else health  # only a window is maintenance
+            for end, its_health in self.timeline.spans(account.until, until, health, away):
+                self._extend(follower, context, account, end, its_health, reason if its_health == DOWN else 0)
+        follower.account = account.encode()
+
+    def note_presence(self, follower: Follower, context: Context, *, retire: bool = False) -> None:
+        """After count_time and a change of state: begin the follower's absence, or begin or end its
+        enrollment. A member is enrolled while it is in the cluster."""
+        if context.rules < Rules.UPTIME:
+            return
+        account, absence = self.account_of(follower), self.absence(follower)
+        retired = follower.state == LEFT and (retire or account.retired or follower.kind == MEMBER)
+        if retired != account.retired:
+            self._extend(follower, context, account, account.until, UNKNOWN, 0)
+            account.retired, account.until, account.lasted_ms = retired, context.at_ms, 0
+        elif absence and not retired and account.health != MAINTENANCE:
+            self._extend(follower, context, account, account.until, DOWN, absence.reason)
+        follower.account = account.encode()
+
+    def _extend(
+        self, follower: Follower, context: Context, account: Account, until: int, health: int, reason: int
+    ) -> None:
+        if ended := account.extend(until, health, reason):
+            account.keep(ended, len(self.followers.in_order))
+            self.for_mongodb(OutageRow.of(follower.id, ended, context.index))
+
+    # --- Terms and MongoDB ---
 
     def set_terms(self, follower: Follower, context: Context, **changes: Any) -> None:
         """Change these fields of the follower's terms, from the next interval on."""
@@ -197,7 +318,7 @@ class Ledger:
             self.outbox.add_terms(terms)
 
     def for_mongodb(self, row: Row) -> None:
-        """Have MongoDB get a claim, an adjustment, a payout, a ban or a day."""
+        """Have MongoDB get a claim, an adjustment, a payout, a ban, an outage or a day."""
         if self.outbox.add_row(row):
             self.events.cluster(OUTBOX_FULL)
 

@@ -111,6 +111,11 @@ def _described(code: int, number: int, cut_off: bool) -> tuple[str, str]:
     return saw.name.lower(), words
 
 
+def describe(code: int, number: int) -> tuple[str, str]:
+    """Return a finding's name for programs, and its description."""
+    return _described(code, number, False)
+
+
 def _said_by(rows: Sequence[dict[str, Any]]) -> str:
     """What several nodes saw alike."""
     words = rows[0]["saw"].removesuffix(_NOT_COUNTED)

@@ -72,7 +72,7 @@ class Parts:
         node.confirmations.own = state.term, state.log.last_index
         warn_of_differences(settings.cluster.nodes, state.configuration, node.node_id)
         self.core, self.machine, self.storage, self.network = core, machine, storage, network
-        self.publish = publish
+        self.publish, self.rng = publish, node.rng
         self.own_membership = OwnMembership(state, network.peers, settings.member(node.node_id))
         self.own_membership.connect_members()
         network.keep_house(None, False, machine.rules)

@@ -1,0 +1,68 @@
+"""Turns what the nodes observed into each follower's health: up, down or unknown. ledger/uptime.py counts it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator
+
+from ledger.findings import FAILED, FINDING, NOT_DIALED, PASSED
+from ledger.followers import ACTIVE, BANNED, HIT, LEFT, MAX_FOLLOWERS, MISSED, Follower
+from ledger.intervals import PIECE, OpenInterval, Verdict
+from ledger.state import Ledger
+from ledger.uptime import DOWN, NO_REPORT, UNKNOWN, UP, Measured, reason_of
+
+MAX_SWEPT = 10_000  # followers that one log entry looks at
+_REPORTED, _PASSED = Measured(UP), Measured(UP, probed=True)
+_SILENT, _UNKNOWN = Measured(DOWN, NO_REPORT), Measured(UNKNOWN)
+
+
+def of_report(interval: OpenInterval, verdict: Verdict, found: int, outcome: int) -> Measured:
+    """Measure a turn that a report decides. found: its outcome before the interval's excuse.
+
+    Silence is unmeasured if the cluster may not have received the report: it had no quorum, its leader
+    changed, or a mass miss was excused and no follower at all got through."""
+    if found == HIT:
+        return _REPORTED
+    return (
+        _SILENT if outcome == MISSED or (found == MISSED and verdict.mass and interval.answered) else _UNKNOWN
+    )
+
+
+def of_probes(ledger: Ledger, follower: Follower, found: int, findings: Collection[bytes]) -> Measured:
+    """Measure a turn that the nodes' findings decide. found: what their majority made of it.
+
+    An address that the nodes do not dial is downtime once the service has passed a probe. Otherwise an owner
+    could hide an outage by changing a DNS record."""
+    if found == HIT:
+        return _PASSED
+    seen = [FINDING.unpack(each)[:2] for each in findings]
+    against = [each for each in seen if each[0] in FAILED]
+    if found != MISSED:
+        not_dialed = [each for each in seen if each[0] in NOT_DIALED]
+        against += not_dialed
+        is_hidden = (
+            not_dialed and 2 * len(against) > len(seen) and PASSED.isdisjoint(each[0] for each in seen)
+        )
+        if not is_hidden or not ledger.account_of(follower).passed:
+            return _UNKNOWN
+    return Measured(DOWN, reason_of(*Counter(against).most_common(1)[0][0]))
+
+
+def next_absent(ledger: Ledger) -> Iterator[Follower]:
+    """Yield the next followers whose downtime no turn counts, in a round over all followers.
+
+    A full register gives the places of idle followers away, which it cannot do while their rows wait for
+    MongoDB. So they are left alone."""
+    followers, timeline = ledger.followers, ledger.timeline
+    if not followers.counts[BANNED] and not followers.counts[LEFT]:
+        return
+    is_full, found = len(followers.in_order) >= MAX_FOLLOWERS, 0
+    for follower in followers.in_order[timeline.swept : timeline.swept + MAX_SWEPT]:
+        timeline.swept = (follower.ordinal + 1) % len(followers.in_order)
+        if follower.state == ACTIVE or (is_full and follower.ordinal in followers.idle):
+            continue
+        if ledger.absence(follower) and not ledger.account_of(follower).retired:
+            yield follower
+            found += 1
+            if found == PIECE:
+                return

@@ -1,0 +1,215 @@
+"""Accounts for each follower's enrolled time as up, down, in maintenance or unmeasured.
+
+A turn's measurement covers the time since the follower's previous turn. Two kinds of time are cut out of that
+span exactly: announced maintenance, and gaps in which the cluster ran no interval. Points, excuses and bans
+never change an account.
+"""
+
+from __future__ import annotations
+
+import struct
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence
+from operator import itemgetter
+from typing import NamedTuple
+
+import msgspec
+
+from ledger.terms import Away
+from ledger.why import describe
+
+UNKNOWN, UP, DOWN, MAINTENANCE = range(4)
+HEALTH_NAMES = ("unknown", "up", "down", "maintenance")
+
+# Why a follower is down: a finding's code and number (see reason_of), or one of these.
+NO_REPORT, HAS_LEFT, IS_BANNED = 1, 2, 3
+_REASONS = {
+    NO_REPORT: ("no_report", "it did not report"),
+    HAS_LEFT: ("left", "it sent FOLLOWER LEAVE"),
+    IS_BANNED: ("banned", "it cannot report while it is banned"),
+}
+
+MAX_OUTAGES, MIN_OUTAGES = 100, 2  # kept for each follower
+ALL_OUTAGES = 2_000_000  # shared by all followers, within those two bounds
+MAX_GAPS = 1000
+_OUTAGE = struct.Struct("<qqI")
+_gap_end = itemgetter(1)
+
+
+def reason_of(code: int, number: int) -> int:
+    """Return the reason of an outage that a finding has shown."""
+    return code << 16 | number
+
+
+def percent(up: float, down: float) -> float | None:
+    """Return up ÷ (up + down) with two decimals, or None if nothing was measured. Only a follower without
+    downtime gets 100."""
+    if not down:
+        return 100.0 if up else None
+    return min(round(100 * up / (up + down), 2), 99.99)
+
+
+class Measured(NamedTuple):
+    """A follower's health for a span of time. probed: a health check has passed."""
+
+    health: int
+    reason: int = 0
+    probed: bool = False
+
+
+class Outage(NamedTuple):
+    """A span of downtime. until: None while it lasts."""
+
+    begins_at: int
+    until: int | None
+    reason: int
+
+    def shown(self) -> dict[str, int | str | None]:
+        """Return the fields that replies have."""
+        code, words = _REASONS.get(self.reason) or describe(*divmod(self.reason, 1 << 16))
+        return {"from": self.begins_at, "until": self.until, "code": code, "reason": words}
+
+
+class Untimed(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A follower's turns from before Rules.UPTIME. turn_ms: the time between two turns at the upgrade."""
+
+    answered: int
+    missed: int
+    turn_ms: int
+
+
+class Totals(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A follower's counted time."""
+
+    up_ms: int = 0
+    down_ms: int = 0
+    maintenance_ms: int = 0
+    unmeasured_ms: int = 0
+    untimed: Untimed | None = None
+
+    def seconds(self) -> dict[str, float]:
+        """Return the four times under their public names."""
+        return {
+            "up_s": self.up_ms / 1000,
+            "down_s": self.down_ms / 1000,
+            "maintenance_s": self.maintenance_ms / 1000,
+            "unmeasured_s": self.unmeasured_ms / 1000,
+        }
+
+    def shown(self) -> dict[str, float | None]:
+        """Return the four times and the uptime under their public names."""
+        return {**self.seconds(), "uptime_percent": percent(self.up_ms, self.down_ms)}
+
+
+class Account(msgspec.Struct, array_like=True, omit_defaults=True, gc=False):
+    """One follower's time and health. Follower.account keeps it packed, which saves memory; the fields that
+    are seldom set come last and are then left out."""
+
+    until: int  # all enrolled time before this moment is counted
+    health: int = UNKNOWN
+    lasted_ms: int = 0  # how long the follower has had this health at `until`
+    up_ms: int = 0
+    unmeasured_ms: int = 0
+    down_ms: int = 0
+    maintenance_ms: int = 0
+    reason: int = 0  # of the current outage
+    outages: bytes = b""  # the latest that have ended, oldest first
+    passed: bool = False  # a health check has passed at least once
+    retired: bool = False
+    untimed: Untimed | None = None
+
+    @staticmethod
+    def decode(data: bytes) -> Account:
+        """Return the account that encode() has packed."""
+        return _decode(data)
+
+    def encode(self) -> bytes:
+        """Return the account packed. The copy has no spare room, unlike the encoder's result."""
+        return bytes(memoryview(_encode(self)))
+
+    @property
+    def since(self) -> int:
+        """When the current health began."""
+        return self.until - self.lasted_ms
+
+    @property
+    def totals(self) -> Totals:
+        """The time that is counted so far."""
+        return Totals(self.up_ms, self.down_ms, self.maintenance_ms, self.unmeasured_ms, self.untimed)
+
+    @property
+    def outage(self) -> Outage | None:
+        """The current outage."""
+        return Outage(self.since, None, self.reason) if self.health == DOWN else None
+
+    def past_outages(self) -> list[Outage]:
+        """Return the kept outages that have ended, oldest first."""
+        return list(map(Outage._make, _OUTAGE.iter_unpack(self.outages)))
+
+    def shown_outages(self) -> list[dict[str, int | str | None]]:
+        """Return the current outage and the kept ones as replies have them, newest first."""
+        return [each.shown() for each in (self.outage, *reversed(self.past_outages())) if each]
+
+    def keep(self, outage: Outage, followers: int) -> None:
+        """Keep an outage that has ended. followers: how many the ledger holds."""
+        most = min(max(ALL_OUTAGES // followers, MIN_OUTAGES), MAX_OUTAGES)
+        self.outages = (self.outages + _OUTAGE.pack(*outage))[-most * _OUTAGE.size :]
+
+    def extend(self, until: int, health: int, reason: int = 0) -> Outage | None:
+        """Count the time up to `until` as this health. Return the outage that ends thereby."""
+        ended = None
+        if health != self.health:
+            if self.health == DOWN and self.lasted_ms:
+                ended = Outage(self.since, self.until, self.reason)
+            self.health, self.reason, self.lasted_ms = health, reason, 0
+        span_ms, self.until = until - self.until, until
+        self.lasted_ms += span_ms
+        if health == UP:
+            self.up_ms += span_ms
+        elif health == DOWN:
+            self.down_ms += span_ms
+        elif health == MAINTENANCE:
+            self.maintenance_ms += span_ms
+        else:
+            self.unmeasured_ms += span_ms
+        return ended
+
+
+_encode = msgspec.msgpack.Encoder().encode
+_decode = msgspec.msgpack.Decoder(Account).decode
+
+
+class Timeline(msgspec.Struct, array_like=True):
+    """What all accounts share."""
+
+    began: int = 0  # when the ledger began to count time; 0: not yet
+    turn_ms: int = 0  # the time between two turns at that moment
+    gaps: list[tuple[int, int]] = []  # the latest spans in which no interval ran, in order
+    swept: int = 0  # the ordinal at which the sweep over absent followers continues
+
+    def add_gap(self, begin: int, end: int) -> None:
+        """Note that no interval ran from begin to end."""
+        if self.gaps and begin <= self.gaps[-1][1]:
+            begin = min(begin, self.gaps.pop()[0])
+        self.gaps.append((begin, end))
+        del self.gaps[:-MAX_GAPS]
+
+    def spans(self, begin: int, end: int, health: int, away: Sequence[Away]) -> Iterator[tuple[int, int]]:
+        """Split the time from begin to end, which was measured as `health`, at maintenance windows and gaps.
+        Yield the end and the health of each part."""
+        for window in away:
+            first, last = max(window.begins_at, begin), min(window.until, end)
+            if first < last:
+                yield from self.spans(begin, first, health, ())
+                yield last, MAINTENANCE
+                begin = last
+        if self.gaps and begin < self.gaps[-1][1]:
+            for gap_begin, gap_end in self.gaps[bisect_right(self.gaps, begin, key=_gap_end) :]:
+                if max(gap_begin, begin) >= end:
+                    break
+                if begin < gap_begin:
+                    yield gap_begin, health
+                begin = min(gap_end, end)
+                yield begin, UNKNOWN
+        if begin < end:
+            yield end, health

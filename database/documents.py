@@ -21,11 +21,12 @@ from pymongo.errors import OperationFailure
 from ledger import versioned
 from ledger.check_types import Check
 from ledger.claims import Adjustment, AdjustmentRow, Claim, ClaimRow, PayoutClaim, PayoutRecord, PayoutRow
-from ledger.followers import FollowerRow
+from ledger.followers import Follower, FollowerRow
 from ledger.intervals import ClosedInterval
-from ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, Row
+from ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, OutageRow, Row
 from ledger.policy import Long, Time
 from ledger.terms import Terms
+from ledger.uptime import HEALTH_NAMES, Account, Outage, Totals, Untimed
 from runtime.rules import Rules
 
 Document = dict[str, Any]
@@ -94,7 +95,39 @@ def _document(key: object, kind: type[msgspec.Struct], row: msgspec.Struct) -> D
 
 def reward_document(row: FollowerRow) -> Document:
     """A document of `rewards`: one follower as it stands."""
-    return _document(row.id, FollowerRow, row)
+    document = _document(row.id, FollowerRow, row)
+    if not isinstance(row, Follower) or not row.account:
+        return document
+    account = Account.decode(row.account)
+    return document | {
+        **_time_fields(account.totals),
+        "counted_until": to_date(account.until),
+        "health": HEALTH_NAMES[account.health],
+        "health_since": to_date(account.since),
+        "outage": account.outage and _reason_fields(account.outage),
+        "passed": account.passed,
+        "retired": account.retired,
+        "departed": row.departed,
+    }
+
+
+def _time_fields(time: Totals) -> Document:
+    return {**time.shown(), "untimed": time.untimed and msgspec.structs.asdict(time.untimed)}
+
+
+def totals_of(document: Document) -> Totals | None:
+    """Return the counted time in a document of `rewards` or `days`, if it has any."""
+    if "up_s" not in document:
+        return None
+    up, down, maintenance, unmeasured = (round(1000 * document[name]) for name in Totals().seconds())
+    return Totals(
+        up, down, maintenance, unmeasured, document["untimed"] and Untimed(**plain(document["untimed"]))
+    )
+
+
+def _reason_fields(outage: Outage) -> Document:
+    shown = outage.shown()
+    return {"code": shown["code"], "reason": shown["reason"], "reason_id": outage.reason}
 
 
 def interval_document(row: IntervalRow) -> Document:
@@ -115,7 +148,7 @@ def summary_document(closed: ClosedInterval) -> Document:
 
 
 def row_document(row: Row | Terms) -> tuple[str, Document]:
-    """(collection, document) of a claim, a payout, an adjustment, a ban, a day or terms."""
+    """(collection, document) of a claim, a payout, an adjustment, a ban, an outage, a day or terms."""
     if isinstance(row, Claim):
         claim = _document({"node": row.node, "claim": row.id}, ClaimRow, row)
         return "claims", claim | {"payout": row.payout if isinstance(row, PayoutClaim) else ""}
@@ -132,7 +165,12 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
         return "terms", _document(row.node, Terms, row) | {"check": check, "away": away}
     if isinstance(row, BanRow):
         return "bans", _document({"node": row.node, "from": to_date(row.begun_at)}, BanRow, row)
-    return "days", _document({"node": row.node, "day": to_date(row.day)}, DayRow, row)
+    if isinstance(row, OutageRow):
+        outage = _document({"node": row.node, "from": to_date(row.begins_at)}, OutageRow, row)
+        return "outages", outage | _reason_fields(Outage(row.begins_at, row.until, row.reason))
+    day = _document({"node": row.node, "day": to_date(row.day)}, DayRow, row)
+    del day["time"]
+    return "days", day if row.time is None else day | _time_fields(row.time)
 
 
 def _check_document(check: Check) -> Document:
@@ -175,6 +213,7 @@ KEYS = {
     "intervals": [("node", ASCENDING), ("interval", DESCENDING)],
     "days": [("node", ASCENDING), ("day", DESCENDING)],
     "bans": [("node", ASCENDING), ("from", DESCENDING)],
+    "outages": [("node", ASCENDING), ("from", DESCENDING)],
     "claims": [("node", ASCENDING), ("at", DESCENDING)],
     "adjustments": [("node", ASCENDING), ("at", DESCENDING)],
 }

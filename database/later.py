@@ -15,18 +15,19 @@ from pymongo.errors import PyMongoError
 from pymongo.read_preferences import Primary
 
 from database.client import DatabaseConfigError, Document, new_client
-from database.documents import FORMAT, plain, summary_document, to_date
+from database.documents import FORMAT, plain, summary_document, to_date, totals_of
 from database.faults import fault_of
 from ledger import versioned
 from ledger.check_types import Check
 from ledger.claims import Adjustment, Claim, PayoutClaim, PayoutRecord
-from ledger.followers import KEPT_OUTCOMES, FollowerRow, PastOutcome
+from ledger.followers import KEPT_OUTCOMES, Follower, FollowerRow, PastOutcome
 from ledger.intervals import KEPT_CLOSED, ClosedInterval
-from ledger.outbox import DAY_MS, BanRow, DayRow
+from ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
 from ledger.policy import Policy
 from ledger.state import Ledger
 from ledger.takeover import Later
 from ledger.terms import Away, Terms
+from ledger.uptime import HEALTH_NAMES, Account, Totals
 from runtime.rules import FIRST
 from settings import DatabaseSettings, redact_uri
 
@@ -157,6 +158,7 @@ def _read(
     adjustments = [_row(Adjustment, each, id=each["_id"]["adjust"]) for each in found["adjustments"]]
     payouts = [_row(PayoutRecord, each, name=each["_id"], run="", undone=None) for each in found["payouts"]]
     bans = sorted((_row(BanRow, each) for each in found["bans"]), key=lambda each: each.begun_at)
+    outages = [_row(OutageRow, each) for each in database["outages"].find(newer)]
     claims = [_claim(each) for each in database["claims"].find(newer)]
     terms = [_terms(each) for each in database["terms"].find(newer)]
     summary = database["summary"].find().sort("_id", DESCENDING).limit(KEPT_CLOSED)
@@ -168,7 +170,7 @@ def _read(
         {each.id for each in (*backup.ledger.followers.in_order, *followers)} | {each.node for each in terms}
     )
     days, outcomes = _read_turns(database, backup, names, last_interval, on_followers)
-    rows: Iterable[Any] = chain(followers, adjustments, payouts, claims, bans, terms, days.values())
+    rows: Iterable[Any] = chain(followers, adjustments, payouts, claims, bans, outages, terms, days.values())
     known = [backup.last_index, projected_index, int(newest.get("applied_index", 0))]
     return Later(
         since=backup.last_index,
@@ -185,6 +187,11 @@ def _read(
         closed=closed,
         cluster_id=checkpoint.get("cluster_id") or backup.cluster_id,
         terms=terms,
+        accounts={
+            each["_id"]: _account(each, time) for each in found["rewards"] if (time := totals_of(each))
+        },
+        departed=frozenset(each["_id"] for each in found["rewards"] if each.get("departed")),
+        outages=outages,
     )
 
 
@@ -195,12 +202,18 @@ def _read_turns(
     last_interval: int,
     on_followers: Callable[[int], None],
 ) -> tuple[dict[str, DayRow], dict[str, list[tuple[int, PastOutcome]]]]:
-    """The newest day of each follower, and its last outcomes, as many as REWARD HISTORY shows."""
+    """The newest day of each follower, and its last outcomes, as many as REWARD HISTORY shows.
+
+    One query finds the outcomes of the last intervals. A follower that has had fewer turns in them, because
+    it left or was banned, gets a query of its own."""
     ledger, newer = backup.ledger, {"applied_index": {"$gt": backup.last_index}}
     first_day = {"$gte": to_date(backup.at_ms - backup.at_ms % DAY_MS)}
     depth = max(1, min(KEPT_OUTCOMES, MOST_OUTCOMES // max(1, len(names))))
     turn_every = ledger.policy.turn_every if ledger.policy else 1
-    first_interval = {"$gte": max(ledger.intervals.last, last_interval - depth * turn_every + 1)}
+    first_interval = max(ledger.intervals.last, last_interval - depth * turn_every + 1)
+    keeps_hits = ledger.policy is None or ledger.policy.outcomes == "all"
+    has_earlier = keeps_hits and first_interval > ledger.intervals.last
+    intervals, fields = database["intervals"], ["node", *_OF_OUTCOMES]
     days: dict[str, DayRow] = {}
     outcomes: dict[str, list[tuple[int, PastOutcome]]] = {}
     for begin in range(0, len(names), _CHUNK):
@@ -208,12 +221,45 @@ def _read_turns(
         query = {"node": {"$in": some}, **newer}
         for each in database["days"].find({**query, "day": first_day}).sort("day", ASCENDING):
             days[each["node"]] = _row(DayRow, each)
-        query["interval"] = first_interval
-        for each in database["intervals"].find(query, ["node", *_OF_OUTCOMES]):
-            index, *fields = (plain(each[name]) for name in _OF_OUTCOMES)
-            outcomes.setdefault(each["node"], []).append((index, PastOutcome._make(fields)))
+        _add_outcomes(outcomes, intervals.find(query | {"interval": {"$gte": first_interval}}, fields))
+        for name in some if has_earlier else ():
+            lacking = min(depth, _turns(days.get(name)) - _turns(ledger.followers.by_id.get(name)))
+            lacking -= len(outcomes.get(name, ()))
+            if lacking > 0:
+                earlier = {
+                    "node": name,
+                    "interval": {"$gte": ledger.intervals.last, "$lt": first_interval},
+                    **newer,
+                }
+                _add_outcomes(
+                    outcomes, intervals.find(earlier, fields).sort("interval", DESCENDING).limit(lacking)
+                )
         on_followers(len(some))
     return days, outcomes
+
+
+def _turns(row: DayRow | Follower | None) -> int:
+    return 0 if row is None else row.answered + row.missed + row.excused
+
+
+def _add_outcomes(outcomes: dict[str, list[tuple[int, PastOutcome]]], documents: Iterable[Document]) -> None:
+    for each in documents:
+        index, *fields = (plain(each[name]) for name in _OF_OUTCOMES)
+        outcomes.setdefault(each["node"], []).append((index, PastOutcome._make(fields)))
+
+
+def _account(document: Document, time: Totals) -> Account:
+    """Return the account in a document of `rewards`, without past outages."""
+    until = plain(document["counted_until"])
+    return Account(
+        until,
+        HEALTH_NAMES.index(document["health"]),
+        until - plain(document["health_since"]),
+        **msgspec.structs.asdict(time),
+        reason=document["outage"]["reason_id"] if document["outage"] else 0,
+        passed=document["passed"],
+        retired=document["retired"],
+    )
 
 
 def _claim(document: Document) -> Claim:

@@ -20,8 +20,9 @@ from pymongo.collection import Collection
 from pymongo.errors import PyMongoError
 
 from database.client import Connection, DatabaseConfigError, Document, new_client
-from database.documents import plain
+from database.documents import plain, totals_of
 from database.faults import brief, fault_of
+from ledger.uptime import Totals, percent
 from runtime.program import PROGRAM
 from settings import DatabaseSettings, redact_uri
 
@@ -32,6 +33,12 @@ _FIRST_DAY = datetime(2000, 1, 1, tzinfo=UTC)  # no cluster is older
 _CHUNK = 1000  # followers asked for at once
 _SUMS = ("earned", "penalties", "adjusted", "claimed")
 _TURNS = ("answered", "missed", "excused")
+_NOT_SUMMED = ("follower", "uptime_percent", "unmeasured_percent", "uptime_basis")
+# What an uptime is computed from: counted time, the turns of days before the upgrade to 0.9.0, or both.
+BY_TIME, BY_TURNS, MIXED = "time", "turns", "mixed"
+UNTIMED_NOTE = (
+    "for the days before the upgrade to 0.9.0, the uptime is computed from answered and missed turns"
+)
 _NOTHING: Document = dict.fromkeys(("amount", *_SUMS, *_TURNS), 0)
 
 
@@ -60,13 +67,19 @@ class Line(NamedTuple):
     missed: int
     excused: int
     banned_s: int
-    uptime_percent: float | None  # None: it should have had no turn
+    uptime_percent: float | None  # None: nothing was measured
     opening: int
     earned: int
     penalties: int
     adjusted: int
     claimed: int
     closing: int
+    up_s: float = 0.0
+    down_s: float = 0.0
+    maintenance_s: float = 0.0
+    unmeasured_s: float = 0.0
+    unmeasured_percent: float | None = None  # of the four times together
+    uptime_basis: str = BY_TIME
 
     @property
     def points(self) -> int:
@@ -83,15 +96,25 @@ class Line(NamedTuple):
 
 def total(lines: Iterable[Line]) -> Line:
     """All lines as one. Raises ReportError if its sums do not add up."""
-    columns = list(zip(*(line[1:] for line in lines), strict=True)) or [(0,)] * 12
-    sums = [None if number == 5 else sum(column) for number, column in enumerate(columns)]
-    return Line._make(["all", *sums]).checked()
+    sums: Document = {name: 0 for name in Line._fields if name not in _NOT_SUMMED}
+    bases = set()
+    for line in lines:
+        bases.add(line.uptime_basis)
+        for name in sums:
+            sums[name] += getattr(line, name)
+    sums |= {name: round(float(sums[name]), 3) for name in Totals().seconds()}
+    basis = MIXED if len(bases) > 1 else next(iter(bases), BY_TIME)
+    return Line(follower="all", uptime_percent=None, uptime_basis=basis, **sums).checked()
 
 
 def notes(period: str, together: Line) -> list[tuple[str, str | int]]:
     """What a spreadsheet says of its lines: from when they are, and their sums."""
     sums = [(name, value) for name, value in together._asdict().items() if isinstance(value, int)]
-    return [("period", period), *sums]
+    return [
+        ("period", period),
+        *sums,
+        *([("uptime", UNTIMED_NOTE)] if together.uptime_basis != BY_TIME else []),
+    ]
 
 
 def midnight(at: datetime) -> datetime:
@@ -137,32 +160,19 @@ class Records:
         return False
 
     def lines(self, begin: datetime, end: datetime, *, members: bool = True) -> Iterator[Line]:
-        """Each follower that had turns or points from begin to end, both midnights, by name. members: with
-        the cluster's own nodes."""
+        """Each follower that had time, turns or points from begin to end, both midnights, by name.
+        members: with the cluster's own nodes."""
         begin, now = max(begin, _FIRST_DAY), min(end, datetime.now(UTC))
         with self._asking():
             kinds = {} if members else {"kind": "outside"}
-            everybody = self._in("rewards").find(kinds, {"joined_at": 1}).sort("_id", ASCENDING)
-            turns_s = self._turns_a_second(begin, end, now)
+            everybody = self._in("rewards").find(kinds, {"_id": 1}).sort("_id", ASCENDING)
             for some in _chunks(everybody):
-                joined = {each["_id"]: each["joined_at"] for each in some}
-                banned = self._banned_s(list(joined), begin, now)
-                for name, (old, new) in self._changes(list(joined), begin, end).items():
-                    since = max(begin, joined[name]) if old is _NOTHING else begin
-                    wanted = turns_s * (now - since).total_seconds()
-                    line = _line(name, old, new, banned.get(name, 0), wanted, turns_s)
-                    if line.turns or any(line[7:]):
+                names = [each["_id"] for each in some]
+                banned = self._banned_s(names, begin, now)
+                for name, (old, new) in self._changes(names, begin, end).items():
+                    line = _line(name, old, new, banned.get(name, 0))
+                    if line.turns or line.unmeasured_percent is not None or any(line[7:13]):
                         yield line
-
-    def _turns_a_second(self, begin: datetime, end: datetime, now: datetime) -> float:
-        """How many turns a follower has that never leaves: those of the cluster's own node that had most."""
-        found = self._in("rewards").find({"kind": "member"}, {"joined_at": 1})
-        joined = {each["_id"]: each["joined_at"] for each in found}
-        changes = self._changes(list(joined), begin, end).values()
-        if all(old is _NOTHING for old, _ in changes):  # the cluster is younger than that
-            begin = max(begin, min(joined.values(), default=begin))
-        most = max((sum(new[each] - old[each] for each in _TURNS) for old, new in changes), default=0)
-        return float(most / max(1.0, (now - begin).total_seconds()))
 
     def latest(self, name: str, lengths: Sequence[int]) -> list[Line]:
         """One follower in the last so many days, today included; [] if MongoDB does not know it."""
@@ -287,20 +297,31 @@ def _between(names: Sequence[str]) -> Document:
     return {"$gte": min(names, default=""), "$lte": max(names, default="")}
 
 
-def _line(
-    name: str, old: Document, new: Document, banned_s: int = 0, wanted: float = 0.0, turns_s: float = 0.0
-) -> Line:
-    """The line between two documents of `days`. wanted: the turns that it should have had."""
+def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> Line:
+    """The line between two documents of `days`."""
     answered, missed, excused = (new[each] - old[each] for each in _TURNS)
-    turns = answered + missed + excused
-    # Of who joined after a ban, only the ban itself is known. One turn may lie just outside of the period.
-    absent = max(0, int(max(wanted - turns, banned_s * turns_s)) - 1)
-    judged = answered + missed + absent
-    uptime = round(100 * answered / judged, 2) if judged else None
-    sums = [new[each] - old[each] for each in _SUMS]
-    start, end = int(old["amount"]), int(new["amount"])
-    fields = [name, turns, answered, missed, excused, banned_s, uptime, start, *sums, end]
-    return Line._make(fields).checked()
+    before, after = totals_of(old) or Totals(), totals_of(new) or Totals()
+    time = Totals(
+        after.up_ms - before.up_ms,
+        after.down_ms - before.down_ms,
+        after.maintenance_ms - before.maintenance_ms,
+        after.unmeasured_ms - before.unmeasured_ms,
+    )
+    fields: Document = time.shown()
+    hits, misses = (late - early for early, late in zip(_untimed(old), _untimed(new), strict=True))
+    if hits or misses:
+        turn_ms = after.untimed.turn_ms if after.untimed else 1
+        fields["uptime_percent"] = percent(time.up_ms + hits * turn_ms, time.down_ms + misses * turn_ms)
+        fields["uptime_basis"] = MIXED if time.up_ms or time.down_ms else BY_TURNS
+    fields |= {each: new[each] - old[each] for each in _SUMS}
+    fields |= {"opening": int(old["amount"]), "closing": int(new["amount"])}
+    return Line(name, answered + missed + excused, answered, missed, excused, banned_s, **fields).checked()
+
+
+def _untimed(day: Document) -> tuple[int, int]:
+    """Return how many turns a follower had answered and missed, up to that day, before time was counted."""
+    turns = day.get("untimed", day) or _NOTHING
+    return turns["answered"], turns["missed"]
 
 
 def _chunks(found: Iterable[Document]) -> Iterator[list[Document]]:

@@ -116,7 +116,7 @@ class IntervalKeeper:
             self._flush(now, at_ms)
 
     def _holds_close(self, now: float) -> bool:
-        """Whether a former leader's interval waits for findings, which the nodes send again to a new leader."""
+        """Whether a former leader's interval waits for findings, which the nodes are sending again."""
         interval = self._machine.ledger.intervals.open
         if interval is None or interval.term == self._state.term or now >= self._hold_until_ms:
             self._hold_until_ms = 0.0

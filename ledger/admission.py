@@ -291,7 +291,7 @@ def probe_passed(ledger: Ledger, context: Context, follower: Follower) -> None:
 
 
 def count_absent(ledger: Ledger, context: Context, follower: Follower) -> None:
-    """Count the downtime of a follower without turns. If it sent LEAVE during a ban that is over, it leaves."""
+    """Count the downtime of a follower without turns. After LEAVE in a ban that is over, it leaves."""
     ledger.count_time(follower, context)
     if follower.state == BANNED and follower.departed and not follower.seconds_left(context.at_ms):
         end_ban(ledger, context, follower)

@@ -1,4 +1,4 @@
-"""Turns what the nodes observed into each follower's health: up, down or unknown. ledger/uptime.py counts it."""
+"""Derives a follower's health from what the nodes observed. ledger/uptime.py counts it as time."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def of_probes(ledger: Ledger, follower: Follower, found: int, findings: Collecti
         )
         if not is_hidden or not ledger.account_of(follower).passed:
             return _UNKNOWN
-    return Measured(DOWN, reason_of(*Counter(against).most_common(1)[0][0]))
+    return Measured(DOWN, reason_of(*Counter(against).most_common(1)[0][0])) if against else _SILENT
 
 
 def next_absent(ledger: Ledger) -> Iterator[Follower]:

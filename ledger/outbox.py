@@ -94,6 +94,12 @@ class OutageRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="out
         assert outage.until is not None
         return cls(node, outage.begins_at, outage.until, outage.reason, index)
 
+    @classmethod
+    def kept(cls, follower: Follower) -> list[OutageRow]:
+        """Return the rows of the ended outages that the ledger keeps for a follower."""
+        outages = Account.decode(follower.account).past_outages() if follower.account else []
+        return [cls.of(follower.id, each, follower.applied_index) for each in outages]
+
 
 class DayRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="day"):
     """A follower's sums and turns, ever, as they were at a day's last change: a document of `days`."""

@@ -13,7 +13,7 @@ from ledger.arguments import follower_id, integer
 from ledger.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
 from ledger.intervals import ClosedInterval, OpenInterval
 from ledger.state import Context, Ledger
-from ledger.uptime import HEALTH_NAMES, percent
+from ledger.uptime import HEALTH_NAMES
 from ledger.why import Trail
 from runtime.rules import Rules
 
@@ -55,15 +55,15 @@ def follower_info(ledger: Ledger, context: Context, words: Words) -> Reply:
 
 
 def _time(ledger: Ledger, follower: Follower) -> dict[str, Any]:
-    """RESP2 has no floats, so times are whole seconds and the uptime is text."""
+    """RESP2 has no floats, so times are whole seconds and percentages are text."""
     account = ledger.account_of(follower)
-    uptime = percent(account.up_ms, account.down_ms)
+    percentages = account.totals.percentages()
     return {
         "health": HEALTH_NAMES[account.health],
         "health_since": account.since,
         "retired": int(account.retired),
         **{name: round(seconds) for name, seconds in account.totals.seconds().items()},
-        "uptime_percent": None if uptime is None else f"{uptime:.2f}",
+        **{name: None if value is None else f"{value:.2f}" for name, value in percentages.items()},
         "counted_until": account.until,
         "outages": account.shown_outages()[:_INFO_OUTCOMES],
     }

@@ -252,14 +252,18 @@ class Ledger:
         )
 
     def note_gap(self, context: Context) -> None:
-        """Before time is counted: note if the next interval is overdue, because the cluster was not running."""
+        """Before time is counted: note a gap if the next ~OPEN or ~CLOSE is overdue."""
         timeline, intervals, policy = self.timeline, self.intervals, self.policy
         if context.rules < Rules.UPTIME or policy is None:
             return
         if not timeline.began:
             timeline.began, timeline.turn_ms = context.at_ms, policy.interval_ms * policy.turn_every
-        closed = intervals.verdict.closed if intervals.verdict else intervals.closed.get(intervals.last)
-        due_at = closed.closed_at if closed else intervals.open.due_at if intervals.open else context.at_ms
+        if intervals.open is not None:
+            due_at = intervals.verdict.closed.closed_at if intervals.verdict else intervals.open.due_at
+        elif intervals.closed:
+            due_at = next(reversed(intervals.closed.values())).closed_at
+        else:
+            return
         if context.at_ms - due_at > max(MIN_GAP_MS, policy.interval_ms // 10):
             timeline.add_gap(due_at, context.at_ms)
 

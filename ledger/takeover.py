@@ -17,9 +17,10 @@ import msgspec
 from ledger.claims import Adjustment, Claim, Payout, PayoutClaim, PayoutRecord, key
 from ledger.followers import ACTIVE, BANNED, LEFT, MEMBER, Follower, FollowerRow, PastOutcome
 from ledger.intervals import KEPT_CLOSED, ClosedInterval
-from ledger.outbox import DAY_MS, BanRow, DayRow
+from ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
 from ledger.state import Context, Ledger
 from ledger.terms import Terms
+from ledger.uptime import UNKNOWN, Account, Measured, Outage
 from runtime.rules import Rules
 
 
@@ -40,6 +41,9 @@ class Later(NamedTuple):
     closed: Sequence[ClosedInterval]  # the last ones, in order
     cluster_id: str = ""  # of the cluster that wrote it; "": not known
     terms: Sequence[Terms] = ()
+    accounts: Mapping[str, Account] = {}  # of the followers above, since Rules.UPTIME; without past outages
+    departed: frozenset[str] = frozenset()  # those of them that sent LEAVE during their ban
+    outages: Sequence[OutageRow] = ()
 
 
 class _Change(NamedTuple):
@@ -59,6 +63,7 @@ def take_over(ledger: Ledger, later: Later, context: Context) -> None:
     _take_intervals(ledger, later)
     _take_followers(ledger, later, context)
     _take_terms(ledger, later, context)
+    _take_accounts(ledger, later, context)
     claims = sorted(later.claims, key=lambda each: each.applied_index)
     ledger.claims.update({key(each.node, each.id): each for each in claims if each.accepted})
     adjustments = sorted(later.adjustments, key=lambda each: each.applied_index)
@@ -108,8 +113,10 @@ def _take_followers(ledger: Ledger, later: Later, context: Context) -> None:
         past = follower.latest_outcomes()  # as many as it had turns, so before these change
         missed = follower.missed
         if row is not None:
-            # The database does not know of a LEAVE during a ban. That of the backup counts for its ban alone.
-            follower.departed &= row.banned_until == follower.banned_until
+            if name in later.accounts:
+                follower.departed = name in later.departed
+            else:  # the document does not say; the backup's LEAVE counts for its ban alone
+                follower.departed &= row.banned_until == follower.banned_until
             for field in FollowerRow.__struct_fields__:
                 setattr(follower, field, getattr(row, field))
         if name in later.bans:
@@ -138,6 +145,27 @@ def _take_terms(ledger: Ledger, later: Later, context: Context) -> None:
             if follower.state == LEFT and follower.id not in with_row:
                 follower.state, follower.applied_index = ACTIVE, context.index
         ledger.terms.put(terms)
+
+
+def _take_accounts(ledger: Ledger, later: Later, context: Context) -> None:
+    """A follower's row may be older than its last outcomes and outages. The time after the row is then
+    unmeasured, and these outages are not kept."""
+    outages: dict[str, list[OutageRow]] = {}
+    for row in sorted(later.outages, key=lambda each: each.begins_at):
+        outages.setdefault(row.node, []).append(row)
+    for follower in ledger.followers.in_order:
+        if not follower.account and follower.id not in later.accounts:
+            continue
+        before = ledger.account_of(follower)
+        account = msgspec.structs.replace(later.accounts.get(follower.id, before), outages=before.outages)
+        for row in outages.get(follower.id, ()):
+            if before.since <= row.begins_at and row.until <= account.since:
+                account.keep(Outage(row.begins_at, row.until, row.reason), len(ledger.followers.in_order))
+        if account.retired and follower.state != LEFT:  # FOLLOWER CHECK has enrolled it again
+            account.retired, account.until, account.lasted_ms = False, context.at_ms, 0
+        follower.account = account.encode()
+        if follower.judged_at > account.until:
+            ledger.count_until(follower, context, follower.judged_at, Measured(UNKNOWN))
 
 
 def _take_turns(follower: Follower, later: Later, past: Sequence[PastOutcome]) -> None:

@@ -97,8 +97,16 @@ class Totals(msgspec.Struct, frozen=True, array_like=True, gc=False):
         }
 
     def shown(self) -> dict[str, float | None]:
-        """Return the four times and the uptime under their public names."""
-        return {**self.seconds(), "uptime_percent": percent(self.up_ms, self.down_ms)}
+        """Return the four times and the two percentages under their public names."""
+        return {**self.seconds(), **self.percentages()}
+
+    def percentages(self) -> dict[str, float | None]:
+        """Return the uptime, and the unmeasured share of the enrolled time, under their public names."""
+        others = percent(self.up_ms + self.down_ms + self.maintenance_ms, self.unmeasured_ms)
+        return {
+            "uptime_percent": percent(self.up_ms, self.down_ms),
+            "unmeasured_percent": None if others is None else round(100 - others, 2),
+        }
 
 
 class Account(msgspec.Struct, array_like=True, omit_defaults=True, gc=False):

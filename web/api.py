@@ -40,7 +40,7 @@ _CODES = {
 LATE = "CLUSTERDOWN this node's worker does not answer"
 _MAX = 2**62
 _KINDS = ("adjustments", "bans", "claims")
-_NOT_HERE = ("follower", "banned_s", "uptime_percent")
+_NOT_HERE = ("follower", "banned_s")
 
 
 def refusal(error: str, code: int = 0, *headers: tuple[str, str]) -> Page:

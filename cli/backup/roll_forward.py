@@ -74,6 +74,8 @@ def roll_forward(
     terms = later.terms if later else ()
     # The oldest version whose state can hold everything that is taken over.
     rules = max(machine.rules, Rules.HEALTH_CHECKS if terms else Rules.PAYOUT_RECORDS, rules_needed(later))
+    if later is not None and (later.accounts or later.outages):
+        rules = max(rules, Rules.UPTIME)
     context = Context(index, machine.applied_term, now_ms, rules)
     claims = list(later.claims) if later else []
     try:

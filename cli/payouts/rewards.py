@@ -11,7 +11,18 @@ from datetime import UTC, datetime, timedelta
 from cli.options import add_config, add_csv, add_json, add_no_members, add_xlsx
 from cli.output import ended_by_sigterm, failed, print_json, print_table, progress_bar
 from cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
-from database.report import DAY, Line, Records, ReportError, midnight, notes, to_csv, total
+from database.report import (
+    BY_TIME,
+    DAY,
+    UNTIMED_NOTE,
+    Line,
+    Records,
+    ReportError,
+    midnight,
+    notes,
+    to_csv,
+    total,
+)
 from remote.link import client_settings
 from remote.reports import ask_cluster
 from settings import DEMO_CLUSTER, ConfigError, Settings
@@ -90,6 +101,8 @@ def run(options: argparse.Namespace) -> int:
         sys.stdout.writelines(to_csv(Line._fields, lines))
     else:
         print_table("rewards", _COLUMNS, map(_shown, lines), _shown(together), period)
+        if together.uptime_basis != BY_TIME:
+            print(f"* {UNTIMED_NOTE}")
     return 0
 
 
@@ -103,13 +116,16 @@ def _which_cluster(settings: Settings) -> tuple[str, str]:
 
 
 _COLUMNS = (
-    *("follower", "turns", "answered", "missed", "excused", "banned", "uptime"),
+    *("follower", "turns", "answered", "missed", "excused", "banned", "uptime", "unmeasured"),
     *("before", "points", "claimed", "balance"),
 )
 
 
 def _shown(line: Line) -> tuple[str | int, ...]:
     uptime = "–" if line.uptime_percent is None else f"{line.uptime_percent:.2f}%"
+    if line.uptime_percent is not None and line.uptime_basis != BY_TIME:
+        uptime = f"*{uptime}"
+    unmeasured = f"{line.unmeasured_percent:.2f}%" if line.unmeasured_percent else ""
     turns = (line.turns, line.answered, line.missed, line.excused)
     sums = (line.opening, line.points, line.claimed, line.closing)
-    return line.follower, *turns, str(timedelta(seconds=line.banned_s)), uptime, *sums
+    return line.follower, *turns, str(timedelta(seconds=line.banned_s)), uptime, unmeasured, *sums

@@ -75,7 +75,7 @@ class Projected:
 
     def restore(self, backup: Backup) -> Ledger:
         later = read_later(self.settings, backup)
-        take_over(backup.ledger, later, Context(later.last_index + 1, 1, self.run.book.at_ms, 3))
+        take_over(backup.ledger, later, Context(later.last_index + 1, 1, self.run.book.at_ms, NEWEST))
         return copy_of(backup.ledger)
 
 
@@ -280,6 +280,7 @@ def test_a_leave_and_a_miss_of_the_backup_do_not_outlive_later_ones(
     book.ledger, book.index = lost.restore(backup), book.index + 10
     book.at_ms += 600_000
     book.open()
+    close(book, {"a": "+++"}, "node-1", "node-2")
     assert (book.info("a")["state"], book.info("a")["last_miss"]) == ("active", None)
 
 

@@ -5,14 +5,15 @@ from __future__ import annotations
 import pytest
 
 from ledger import outbox
+from runtime.rules import NEWEST
 from tests.ledger.ledger_driver import Driver
 
 outbox.ENTRIES_A_DICT = 4  # so that few entries need several
 
 
 @pytest.fixture
-def book() -> Driver:
-    """A ledger whose first leader has set the policy; no members, nobody joined."""
-    driver = Driver()
+def book(request: pytest.FixtureRequest) -> Driver:
+    """A ledger whose first leader has set the policy; no members, nobody joined. See under_rules."""
+    driver = Driver(rules=getattr(request, "param", NEWEST))
     driver.take_office()
     return driver

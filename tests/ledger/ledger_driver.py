@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from commands import INTERNAL, Error, RefusedError, Reply, lookup
 from ledger.outbox import DEFAULT_BYTES
 from ledger.state import Context, Ledger
@@ -26,15 +28,20 @@ def execute(ledger: Ledger, words: list[bytes], context: Context) -> Reply:
     return reply
 
 
+def under_rules(version: int) -> pytest.MarkDecorator:
+    """Make the `book` fixture begin with an older rules version."""
+    return pytest.mark.parametrize("book", [version], indirect=True)
+
+
 class Driver:
     """index, term, at_ms, rules: of the next entry. Each do() is one entry."""
 
-    def __init__(self, outbox_bytes: int = DEFAULT_BYTES) -> None:
+    def __init__(self, outbox_bytes: int = DEFAULT_BYTES, rules: int = NEWEST) -> None:
         self.ledger = Ledger(outbox_bytes)
         self.index = 0
         self.term = 1
         self.at_ms = START_MS
-        self.rules = NEWEST
+        self.rules = rules
         self.policy = policy_json()
         self.interval = 0
 

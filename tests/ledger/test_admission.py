@@ -53,6 +53,14 @@ def test_join_admits_an_active_follower(book: Driver) -> None:
         "why": None,
         "seen": [],
         "last_miss": None,
+        "health": "unknown",
+        "health_since": book.at_ms,
+        "retired": 0,
+        **dict.fromkeys(("up_s", "down_s", "maintenance_s", "unmeasured_s"), 0),
+        "uptime_percent": None,
+        "unmeasured_percent": None,
+        "counted_until": book.at_ms,
+        "outages": [],
     }
     assert book.events("cluster") == ["joined alice"]
 
@@ -360,8 +368,8 @@ def test_a_new_term_with_the_same_members_changes_none_of_them() -> None:
     assert book.digest() == before
 
 
-def test_a_banned_member_is_readmitted_at_the_first_open_after_its_ban() -> None:
-    book = Driver()
+def test_under_rules_8_a_banned_member_is_readmitted_at_the_first_open_after_its_ban() -> None:
+    book = Driver(rules=8)
     book.take_office("node-1", "node-2")
     for _ in range(3):
         book.round("node-1")

@@ -6,7 +6,7 @@ import pytest
 
 from commands import Error
 from ledger.state import InvariantError
-from tests.ledger.ledger_driver import Driver
+from tests.ledger.ledger_driver import Driver, under_rules
 
 
 @pytest.fixture
@@ -64,8 +64,8 @@ def test_a_refused_claim_is_judged_anew_once_the_balance_covers_it(rich: Driver)
     assert (info["balance"], info["penalties"], info["claimed"]) == (4, 5, 31)
 
 
+@under_rules(1)
 def test_rules_1_never_judge_a_refused_claim_anew(rich: Driver) -> None:
-    rich.rules = 1
     first = rich.do("REWARD CLAIM", "alice", 31, "c1")
     rich.round("alice")
     before = rich.digest()

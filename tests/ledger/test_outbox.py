@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from database.documents import row_document
+from database.documents import plain, reward_document, row_document
 from ledger.claims import Claim
 from ledger.outbox import BanRow, DayRow, IntervalRow, ProjectionBatch
+from ledger.uptime import Totals
 from tests.ledger.ledger_driver import Driver
 
 
@@ -103,7 +104,7 @@ def test_past_their_bound_days_and_bans_are_dropped_and_the_totals_stay_right(
     days = [row for row in batch.rows if isinstance(row, DayRow)]
     assert [(row.node, row.day // DAY_MS - first, row.earned) for row in days] == [("a", 0, 10)]
     assert not any(isinstance(row, BanRow) for row in batch.rows)
-    assert book.ledger.outbox.dropped_rows == 8, "seven days and a ban"
+    assert book.ledger.outbox.dropped_rows == 10, "seven days, a ban and two outages"
     assert sum("outbox full" in news for news in book.events("cluster")) == 1
     today = next(DayRow.of(each, each.applied_index) for each in batch.rewards if each.id == "a")
     assert today.earned - days[0].earned == 40, "what was earned on the days that are missing"
@@ -178,6 +179,12 @@ def test_a_reward_row_is_the_follower_as_it_stands(book: Driver) -> None:
         info.pop(name)  # of the moment, not of the follower's document
     for name in ("check", "weight", "away", "away_left_s", "why", "seen", "last_miss"):
         info.pop(name)  # of `terms` and `intervals`
+    document = plain(reward_document(row))
+    for name in ("health", "health_since", "retired", "counted_until", *Totals().seconds()):
+        assert info.pop(name) == document[name]
+    for name in Totals().percentages():
+        assert float(info.pop(name)) == document[name]
+    assert info.pop("outages") == []
     assert {name: getattr(row, name) for name in info} == info
 
 

@@ -9,7 +9,7 @@ import pytest
 from database.documents import row_document
 from ledger import payouts
 from ledger.claims import Claim
-from tests.ledger.ledger_driver import Driver
+from tests.ledger.ledger_driver import Driver, under_rules
 
 
 @pytest.fixture
@@ -70,8 +70,8 @@ def test_a_claim_of_the_followers_own_is_no_part_of_a_payout_of_that_name(fleet:
     ]
 
 
+@under_rules(2)
 def test_a_payout_that_older_rules_began_stays_as_it_was(fleet: Driver) -> None:
-    fleet.rules = 2
     fleet.do("REWARD CLAIM", "b", 7, "x")
     fleet.do("REWARD PAYOUT", "x", 0, 10)
     fleet.rules = 3

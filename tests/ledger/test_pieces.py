@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from ledger.intervals import PIECE_MS
 from ledger.state import Ledger
 from machine.machine import Machine
+from runtime.rules import NEWEST, Rules
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_properties import MEMBERS, Run
 
@@ -42,9 +43,8 @@ def _small_pieces() -> Iterator[None]:
         yield
 
 
-def fleet(rules: int | None = None) -> Run:
-    run = Run()
-    run.book.rules = rules or run.book.rules
+def fleet(rules: int = NEWEST) -> Run:
+    run = Run(rules=rules)
     run.book.join(*FLEET)
     return run
 
@@ -93,8 +93,10 @@ def outcomes(ledger: Ledger) -> list[Any]:
 @settings(max_examples=60, deadline=None)
 @given(rounds)
 def test_pieces_give_what_one_entry_gives(played: list[tuple[int, set[str], list[Step]]]) -> None:
-    whole, cut = fleet(WHOLE), fleet()
-    play(whole, played)
+    whole, cut = fleet(), fleet()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("ledger.rewards.PIECE", 100)
+        play(whole, played)
     play(cut, played)
     assert followers(cut.book.ledger) == followers(whole.book.ledger)
     assert cut.book.ledger.intervals.closed == whole.book.ledger.intervals.closed
@@ -111,7 +113,7 @@ def test_a_command_between_pieces_stands_before_or_after_the_whole(
     while_judged: list[list[Step]],
 ) -> None:
     """After ~OPEN; and before ~CLOSE if its follower is not judged yet, but for answers and new leaders."""
-    whole, cut = fleet(WHOLE), fleet()
+    whole, cut = fleet(WHOLE), fleet(Rules.UPTIME - 1)
     for run in (whole, cut):
         play(run, played)
         run.step(("open", 1, True))

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from commands import Error
 from ledger.claims import Adjustment, Claim
 from ledger.outbox import IntervalRow
+from runtime.rules import NEWEST
 from tests.ledger.ledger_driver import Driver
 from tests.support.policy import POLICY, START_MS, members_json, policy_json
 
@@ -51,8 +52,8 @@ few = settings(max_examples=120)
 class Run:
     """A driver that knows the newest interval, so that steps can be near it."""
 
-    def __init__(self, outbox_bytes: int = 2**20) -> None:
-        self.book = Driver(outbox_bytes)
+    def __init__(self, outbox_bytes: int = 2**20, rules: int = NEWEST) -> None:
+        self.book = Driver(outbox_bytes, rules)
         self.book.take_office("node-1", "node-2")
         self.newest = 0
 

@@ -15,7 +15,7 @@ from ledger.findings import Findings
 from ledger.intervals import PIECE
 from ledger.terms import MOST_POINTS
 from tests.ledger.findings_support import check, close, judge, last
-from tests.ledger.ledger_driver import Driver
+from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_away import budget
 from tests.ledger.test_properties import few
 from tests.ledger.test_snapshot import restored
@@ -134,6 +134,7 @@ def test_terms_count_from_the_next_interval_on(book: Driver) -> None:
     assert book.events("rewards:a")[-1] == "3 hit 70 65"
 
 
+@under_rules(8)
 def test_a_service_is_warned_banned_and_admitted_again_by_itself(book: Driver) -> None:
     check(book, "a", "b")
     for _ in range(3):
@@ -148,6 +149,7 @@ def test_a_service_is_warned_banned_and_admitted_again_by_itself(book: Driver) -
     assert (last(book, "a"), book.info("b")["state"]) == (("hit", 10), "banned")
 
 
+@under_rules(8)
 def test_a_crowd_comes_back_from_its_ban_in_pieces(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(admission, "PIECE", 2)
     check(book, *"cab")

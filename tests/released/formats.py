@@ -27,9 +27,10 @@ from ledger.check_types import Check
 from ledger.claims import AdjustmentRow, ClaimRow, PayoutRow
 from ledger.followers import FollowerRow
 from ledger.intervals import ClosedInterval
-from ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, PackedOutcome
+from ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, OutageRow, PackedOutcome
 from ledger.policy import Long, Policy, Time
 from ledger.terms import Away, AwayRules, Terms
+from ledger.uptime import Account
 from ledger.versioned import split, type_at
 from ledger.why import Why
 from machine import snapshot
@@ -51,6 +52,7 @@ SINCE = {
     "users.lines": 6,
     **dict.fromkeys(("Decided", "Findings", "Terms", "Check", "Away", "AwayRules", "Trail", "Why"), 8),
     **dict.fromkeys(("Notice", "Lease", *(each for each in snapshot.REPLICATED if ".notices." in each)), 8),
+    **dict.fromkeys(("Account", "OutageRow", "Timeline", "Totals", "Untimed"), 9),
 }
 
 
@@ -77,7 +79,7 @@ def stored() -> dict[str, Fields]:
         },
         **{
             f"state in a snapshot {rules + snapshot._BEFORE_FIRST}": state(
-                tuple(type_at(kind, rules) for kind in (*snapshot.REPLICATED.values(), Why)),
+                tuple(type_at(kind, rules) for kind in (*snapshot.REPLICATED.values(), Why, Account)),
                 *[path for path, kind in snapshot.REPLICATED.items() if split(kind)[1] > rules],
                 *[name for name, since in SINCE.items() if since > rules],
             )
@@ -118,6 +120,7 @@ def grows() -> dict[str, Fields]:
             "claims": {"payout": "str"},
             "terms": in_mongodb(Terms),
             "terms.check": in_mongodb(Check),
+            "outages": in_mongodb(OutageRow) | {"code": "str", "reason": "str"},
             "terms.away": in_mongodb(Away),
             "intervals": {"excuse": "str | None", "why": "str", "seen": "list"},
             "intervals.seen": {

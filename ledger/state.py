@@ -263,7 +263,7 @@ class Ledger:
         elif intervals.closed:
             due_at = next(reversed(intervals.closed.values())).closed_at
         else:
-            return
+            due_at = timeline.began
         if context.at_ms - due_at > max(MIN_GAP_MS, policy.interval_ms // 10):
             timeline.add_gap(due_at, context.at_ms)
 

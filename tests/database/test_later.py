@@ -114,7 +114,7 @@ terms = st.one_of(
     st.tuples(st.just("FOLLOWER CHECK"), owners, st.sampled_from(["tcp://a:1", "http://b/", "OFF"])),
     st.tuples(st.just("FOLLOWER WEIGHT"), owners | st.just("node-1"), st.integers(1, 3)),
     st.tuples(st.just("FOLLOWER AWAY"), owners, st.sampled_from(["now", "+700"]), st.just(600), st.just("x")),
-    st.tuples(st.just("FOLLOWER BACK"), owners),
+    st.tuples(st.sampled_from(["FOLLOWER BACK", "FOLLOWER RETIRE"]), owners),
 )
 sequences = st.lists(steps | payouts | terms, max_size=60)
 
@@ -134,7 +134,15 @@ def test_a_restored_ledger_is_as_the_lost_one_was(
     assert sums(restored) == sums(lost.ledger)
     for each in lost.ledger.followers.in_order:
         found = restored.followers.by_id[each.id]
-        for field in (*FollowerRow.__struct_fields__, "banned_at", "answered", "missed", "excused"):
+        for field in (
+            *FollowerRow.__struct_fields__,
+            "banned_at",
+            "answered",
+            "missed",
+            "excused",
+            "account",
+            "departed",
+        ):
             assert getattr(found, field) == getattr(each, field), field
         assert found.latest_outcomes() == each.latest_outcomes()
     assert restored.claims == lost.ledger.claims
@@ -275,6 +283,7 @@ def test_a_leave_and_a_miss_of_the_backup_do_not_outlive_later_ones(
     book.ok("FOLLOWER LEAVE", "a")
     backup = lost.backup()
     book.at_ms += 600_000
+    book.round("node-1", "node-2")
     ban()
     lost.project()
     book.ledger, book.index = lost.restore(backup), book.index + 10
@@ -282,6 +291,21 @@ def test_a_leave_and_a_miss_of_the_backup_do_not_outlive_later_ones(
     book.open()
     close(book, {"a": "+++"}, "node-1", "node-2")
     assert (book.info("a")["state"], book.info("a")["last_miss"]) == ("active", None)
+
+
+def test_each_follower_gets_its_own_last_turns_back(server: EmbeddedServer, client: Any) -> None:
+    lost = Projected(server.uri, client)
+    book = lost.run.book
+    book.join("a")
+    backup = lost.backup()
+    for number in range(80):
+        if number == 40:
+            book.ok("FOLLOWER LEAVE", "a")
+        book.round("node-1", "node-2", *(["a"] if number < 40 and number % 5 else []))
+    lost.project()
+    before, after = lost.ledger.known("a"), lost.restore(backup).known("a")
+    assert after.latest_outcomes() == before.latest_outcomes() and len(after.latest_outcomes()) == 32
+    assert after.account == before.account
 
 
 def test_a_wiped_database_gets_all_terms_again(server: EmbeddedServer, client: Any) -> None:

@@ -10,8 +10,9 @@ from typing import Any
 import pytest
 
 from database.documents import ensure_indexes
-from database.report import DAY, Line, Records, ReportError, midnight, to_csv, total
+from database.report import DAY, UNTIMED_NOTE, Line, Records, ReportError, midnight, notes, to_csv, total
 from database.writer import LedgerWriter
+from runtime.rules import NEWEST, Rules
 from settings import DatabaseSettings
 from tests.ledger.findings_support import allow_maintenance
 from tests.ledger.ledger_driver import Driver
@@ -24,8 +25,8 @@ HOUR_MS = 3_600_000
 class Story:
     """A ledger, and all of it in MongoDB after each day."""
 
-    def __init__(self, client: Any, name: str, cluster_name: str = "test") -> None:
-        self.book = Driver()
+    def __init__(self, client: Any, name: str, cluster_name: str = "test", rules: int = NEWEST) -> None:
+        self.book = Driver(rules=rules)
         self.book.take_office("node-1")
         self._writer = LedgerWriter(client, name, cluster_name, 1)
         ensure_indexes(client[name], 30)
@@ -77,12 +78,12 @@ def test_a_period_is_the_difference_of_two_days(story: Story, records: Records) 
     story.write()
 
     found = {line.follower: line for line in records.lines(days[1], days[3])}
-    assert found["a"] == Line("a", 8, 8, 0, 0, 0, 100.0, 40, 80, 0, 0, 50, 70)
-    assert found["b"] == Line("b", 3, 0, 3, 0, 600, 0.0, 40, 0, 15, 9, 0, 34)
-    assert found["gone"] == Line("gone", 0, 0, 0, 0, 0, 0.0, 40, 0, 0, 0, 0, 40)
+    assert found["a"] == Line("a", 8, 8, 0, 0, 0, 100.0, 40, 80, 0, 0, 50, 70, 16, 0, 0, 172_784, 99.99)
+    assert found["b"] == Line("b", 3, 0, 3, 0, 600, 0.0, 40, 0, 15, 9, 0, 34, 0, 16, 0, 172_784, 99.99)
+    assert found["gone"] == Line("gone", 0, 0, 0, 0, 0, 0.0, 40, 0, 0, 0, 0, 40, 0, 16, 0, 172_784, 99.99)
     assert found["new"][:5] == ("new", 4, 4, 0, 0) and found["new"].closing == 40
     assert total(found.values()).closing == 70 + 34 + 40 + 40 + found["node-1"].closing
-    assert not list(records.lines(days[0] - DAY, days[0]))
+    assert not list(records.lines(datetime(2020, 1, 1, tzinfo=UTC), datetime(2023, 1, 1, tzinfo=UTC)))
     assert records.has_all_until(days[4]) and not records.has_all_until(days[4] + DAY)
     until = records.written_until()
     assert until is not None and until.timestamp() * 1000 == story.book.at_ms
@@ -105,10 +106,56 @@ def test_weights_count_in_points_and_maintenance_does_not_lower_the_uptime(
         book.round("node-1", "mended", answering)
     story.write()
     found = {line.follower: line for line in records.lines(day, TODAY)}
-    assert found["heavy"] == Line("heavy", 8, 7, 1, 0, 0, 87.5, 280, 490, 35, 0, 0, 735)
-    assert found["mended"] == Line("mended", 8, 2, 0, 6, 0, 100.0, 40, 20, 0, 0, 0, 60)
-    assert found["away"] == Line("away", 8, 0, 0, 8, 0, None, 40, 0, 0, 0, 0, 40)
+    assert found["heavy"] == Line(
+        "heavy", 8, 7, 1, 0, 0, 87.5, 280, 490, 35, 0, 0, 735, 14, 2, 0, 10_800, 99.85
+    )
+    assert found["mended"] == Line(
+        "mended", 8, 2, 0, 6, 0, 100.0, 40, 20, 0, 0, 0, 60, 4, 0, 12, 10_800, 99.85
+    )
+    assert found["away"] == Line("away", 8, 0, 0, 8, 0, None, 40, 0, 0, 0, 0, 40, 0, 0, 16, 10_800, 99.85)
     assert dict(book.do("REWARD PAYOUT", "x", 0)[2])["heavy"] == 735  # type: ignore[index, call-overload, arg-type]
+
+
+def test_days_before_the_upgrade_are_reported_from_turns_and_say_so(
+    client: Any, name: str, records: Records
+) -> None:
+    story, days = Story(client, name, rules=Rules.UPTIME - 1), [TODAY - ago * DAY for ago in (3, 2, 1, 0)]
+    story.book.join("a")
+    story.day(days[0], "a", rounds=3)
+    story.book.round("node-1")
+    story.write()
+    story.day(days[1], "a", rounds=2)
+    story.book.rules += 1
+    story.book.round("node-1")
+    story.book.round("node-1")
+    story.day(days[2], "a")
+    story.write()
+
+    def uptime(first: int, last: int) -> tuple[float | None, str, float]:
+        line = next(each for each in records.lines(days[first], days[last + 1]) if each.follower == "a")
+        return line.uptime_percent, line.uptime_basis, line.up_s
+
+    assert [uptime(n, n) for n in range(3)] == [(75, "turns", 0), (50, "mixed", 0), (100, "time", 8)]
+    assert uptime(0, 2) == (75, "mixed", 8)
+    assert ("uptime", UNTIMED_NOTE) in notes("", total(records.lines(days[0], TODAY)))
+    assert "uptime" not in dict(notes("", total(records.lines(days[2], TODAY))))
+
+
+def test_a_rebuilt_database_has_the_same_uptime_and_outages(
+    story: Story, records: Records, client: Any, name: str
+) -> None:
+    story.day(TODAY - DAY, rounds=0)
+    story.book.join("a")
+    for answering in (["a"], [], ["a"], ["a"]):
+        story.book.round("node-1", *answering)
+    story.write()
+    outages = list(client[name]["outages"].find({}, {"applied_index": 0}))
+    client.drop_database(name)
+    batch = story.book.ledger.pull(100, 0)
+    LedgerWriter(client, name, "test", 1).write_anew(batch.rewards, batch.rows)
+    assert [each["code"] for each in outages] == ["no_report"]
+    assert list(client[name]["outages"].find({}, {"applied_index": 0})) == outages
+    assert next(records.lines(TODAY - DAY, TODAY)).uptime_percent == 75
 
 
 def test_an_owner_sees_today_and_the_last_days(story: Story, records: Records) -> None:

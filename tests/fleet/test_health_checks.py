@@ -34,10 +34,10 @@ class Rounds:
         self.begun.append(tests)
 
 
-def leader(rounds: Rounds) -> Bench:
+def leader(rounds: Rounds, rules: Rules = Rules.HEALTH_CHECKS) -> Bench:
     """Its open interval has a turn for `web`."""
-    bench = Bench(newest_rules=Rules.HEALTH_CHECKS, tester=rounds)
-    bench.network.releases = {2: Rules.HEALTH_CHECKS, 3: Rules.HEALTH_CHECKS}
+    bench = Bench(newest_rules=rules, tester=rounds)
+    bench.network.releases = {2: rules, 3: rules}
     bench.lead()
     bench.turn()
     bench.settle()
@@ -139,6 +139,47 @@ def test_the_leader_closes_with_what_the_voters_have_found(own: bytes, second: b
     bench.turn((4, Found(number, {"web": UP})))
     run_interval(bench)
     assert outcome(bench, "web") == wanted
+
+
+def new_leader(rounds: Rounds) -> Bench:
+    """Node 1 has its own finding for interval 1, and has won an election after that interval was due."""
+    bench = follower(rounds)
+    rounds.found.append((1, {"web": UP}))
+    bench.follow()
+    bench.clock.now += INTERVAL_MS
+    bench.lead()
+    pass_time(bench, 100)
+    return bench
+
+
+def pass_time(bench: Bench, ms: int) -> None:
+    for _ in range(ms // 50):
+        bench.clock.now += 50
+        bench.ack(3)
+        bench.settle()
+
+
+def test_a_new_leader_holds_the_close_until_a_majority_has_sent_its_findings() -> None:
+    bench = new_leader(Rounds())
+    assert open_interval(bench) == 1 and bench.next_deadline() > bench.clock.now
+    bench.turn((3, Found(1, {"web": UP})))
+    pass_time(bench, 100)
+    assert outcome(bench, "web") == "hit"
+
+
+def test_a_new_leader_holds_the_close_for_a_bounded_time() -> None:
+    bench = new_leader(Rounds())
+    pass_time(bench, INTERVAL_MS)
+    assert outcome(bench, "web") == "excused"
+
+
+def test_every_interval_has_a_new_seed_for_the_probes() -> None:
+    rounds = Rounds()
+    bench = leader(rounds, Rules.CURL_PROBES)
+    run_interval(bench)
+    pass_time(bench, 100)
+    first, second = rounds.begun[-2:]
+    assert first.seed != second.seed and len(second.seed) == 32 and list(second.upcoming) == ["web"]
 
 
 @pytest.mark.parametrize(("saw", "wanted"), [(Saw.PONG, "hit"), (Saw.NO_PONG, "missed")])

@@ -14,6 +14,7 @@ from clients.resp import array_items, encode_reply
 from commands import Error, RefusedError, Words
 from ledger.check_types import MOST_WORDS_8, PRIVATE_FIELDS, parse_check, parse_check_8
 from runtime.rules import Rules
+from security.users import Denied, permitted
 
 _NOT_UPGRADED = Error(
     "ERR this URL or option requires release 0.9.0 on every node: upgrade the nodes that run an older release"
@@ -56,9 +57,12 @@ def _fits_version_8(words: Words) -> bool:
 
 
 def must_hide(connection: Connection, words: Words) -> bool:
-    """Whether this is FOLLOWER INFO from a client that has not logged in, on a node that has users."""
-    users = connection.server.users
-    return bool(users.digest and connection.user is users.default and _if_command(b"INFO", words))
+    """Whether this is FOLLOWER INFO from a client that has not logged in, and that could not read the
+    check from a backup either. On a node without users, every client can take a backup."""
+    user = connection.user
+    if user is not connection.server.users.default or not _if_command(b"INFO", words):
+        return False
+    return isinstance(permitted(user, [b"RAFT", b"BACKUP", b"OPEN"]), Denied)
 
 
 def hide(answer: bytes) -> bytes:

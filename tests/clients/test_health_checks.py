@@ -9,6 +9,7 @@ from typing import Any
 import hiredis
 import pytest
 
+import raft.worker.admin  # noqa: F401  # describes RAFT BACKUP
 from runtime.rules import NEWEST, Rules
 from security.users import Users
 from tests.clients.clients_support import Harness, Wire, resp
@@ -43,7 +44,7 @@ def with_ledger(harness: Harness) -> Harness:
 
 @pytest.fixture
 def with_users(make_harness: Callable[..., Harness], tmp_path: Path) -> Harness:
-    lines = f"user default on nopass ~* +@all\nuser admin on >{PASSWORD} ~* +@all\n"
+    lines = f"user default on nopass ~* +@all -raft|backup\nuser admin on >{PASSWORD} ~* +@all\n"
     (tmp_path / "users").write_text(f"{lines}user one on >{PASSWORD} ~follower:one +@all\n")
     return with_ledger(make_harness(users=Users(str(tmp_path / "users"))))
 
@@ -82,7 +83,12 @@ def test_private_parts_are_shown_only_after_a_login(
     )
 
 
-def test_without_users_the_client_port_shows_the_query(harness: Harness) -> None:
+@pytest.mark.parametrize("has_users", [False, True])
+def test_a_client_that_may_take_a_backup_sees_the_query(
+    make_harness: Callable[..., Harness], tmp_path: Path, has_users: bool
+) -> None:
+    (tmp_path / "users").write_text("user default on nopass ~* +@all\n")
+    harness = make_harness(users=Users(str(tmp_path / "users") if has_users else None))
     reply = str(ask(with_ledger(harness).connect(), "FOLLOWER INFO web"))
     assert "?key=private" in reply and "hunter2" not in reply
 

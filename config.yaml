@@ -110,6 +110,10 @@ checks:
   at_once: 1000
   # A PEM file with CA certificates that HTTPS checks trust in addition to the system's. Read at startup.
   ca: null
+  # Up to 8 URLs (http, https or tcp) by which this node verifies its own network when a service does not respond.
+  # If any of them accepts a connection, the service's failure counts, even if the whole fleet is silent. If none does,
+  # this node abstains. Choose reliable hosts outside the node's and the fleet's networks. `networks` does not apply.
+  reference: []
 
 # TLS and authentication. Neither is required while the nodes listen only on loopback. Any other address requires
 # `tls`, `client_tls` and `users_file`, or `insecure: true`. `super-node init` sets them up for a new cluster. For an

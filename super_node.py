@@ -52,7 +52,6 @@ OLD_COMMANDS = {
 }
 # What `import` calls the packages of requirements.txt. Any other module that is missing is a mistake of ours.
 PACKAGES = {
-    "aiohttp",
     "apprise",
     "bson",
     "cryptography",
@@ -69,7 +68,6 @@ PACKAGES = {
     "redis",
     "rich",
     "yaml",
-    "yarl",
 }
 
 

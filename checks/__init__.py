@@ -1,1 +1,1 @@
-"""Tests followers' services, in a process beside the node."""
+"""Probes followers' services, in a process beside the node."""

@@ -58,7 +58,7 @@ class Guard:
         self._public = PUBLIC in words
         self._listed = _networks(*words - {PUBLIC})
 
-    def allows(self, address: Address) -> bool:
+    def allows(self, address: Address, /) -> bool:
         """address: from address_of."""
         translated = address in _NAT64
         if translated:

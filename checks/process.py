@@ -23,12 +23,15 @@ import msgspec
 from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
 
+from checks.names import ascii_host
 from checks.rounds import LENGTH, Order, Report, Round, Setup, back_by_s, framed
+from commands import RefusedError
+from ledger.check_types import parse_check
 from runtime.program import own_module
 from runtime.sockets import Poller, send_waiting
 from security.pem import UnfitFileError, read_certificates
 from security.quiet_log import QuietLog
-from settings import CheckSettings
+from settings import CheckSettings, ConfigError
 
 log = logging.getLogger(__name__)
 
@@ -44,13 +47,18 @@ _INHERITED = (
     *("PYTHONHOME", "PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX", "LD_LIBRARY_PATH"),
     *("SSL_CERT_FILE", "SSL_CERT_DIR", "OPENSSL_CONF", "LOCALDOMAIN", "RES_OPTIONS"),
 )
+# By default the resolver asks the second name server after 5 seconds, which is a probe's whole timeout.
+_RESOLVER = "timeout:1 attempts:4"
 
 
 class ChildTester:
-    """The Tester of a real node. wake: wakes the worker. Raises UnfitFileError for checks.ca."""
+    """The Tester of a real node. wake: wakes the worker.
+
+    Raises UnfitFileError for checks.ca, and ConfigError for checks.reference."""
 
     def __init__(self, settings: CheckSettings, wake: Callable[[], None], node: int = 0) -> None:
         self.found: deque[tuple[int, dict[str, bytes]]] = deque(maxlen=MOST_FOUND)
+        _check_references(settings.reference)
         self._setup = Setup(settings, _read_ca(settings.ca), node)
         self._wake = wake
         self._orders: deque[Order] = deque(maxlen=1)
@@ -104,7 +112,7 @@ class ChildTester:
         if time.monotonic() >= child.hangs_at:
             raise TimeoutError("it hangs")
         if self._orders and child.spare and not child.kept_up:
-            log.info("this machine has no processor time to spare: testing followers takes its share now")
+            log.info("this machine has no processor time to spare: probing takes its share now")
             self._drop().end()
             self._poller.wake()
         elif child.flush() and self._orders:
@@ -122,7 +130,7 @@ class ChildTester:
     def _lose(self, error: Exception) -> None:
         child = self._child and self._drop()
         what = f"cannot be started: {error}" if child is None else f"is lost: {error}, {child.end()}"
-        text = f"the process that tests followers {what}. This node tests again in the next interval"
+        text = f"the process that probes services {what}. This node probes again in the next interval"
         self._losses.warning("lost", "checks", text)
         if child is None:
             self._orders.clear()
@@ -135,6 +143,8 @@ class _Child:
 
     def __init__(self, setup: Setup, poller: Poller) -> None:
         environment = {name: os.environ[name] for name in _INHERITED if name in os.environ}
+        environment["RES_OPTIONS"] = f"{_RESOLVER} {environment.get('RES_OPTIONS', '')}".strip()
+        environment.setdefault("OPENSSL_CONF", os.devnull)  # so that all nodes accept the same TLS
         environment["PYTHONPATH"] = os.pathsep.join(sys.path)
         with ExitStack() as ours, ExitStack() as theirs:
             self._socket, stdin = _pair(ours, theirs, poller, select.EPOLLIN | select.EPOLLOUT)
@@ -223,6 +233,14 @@ def _read_all(sock: socket.socket, into: bytearray) -> bool:
     except OSError as error:
         return not isinstance(error, BlockingIOError)
     return True
+
+
+def _check_references(urls: tuple[str, ...]) -> None:
+    for position, url in enumerate(urls):
+        try:
+            ascii_host(parse_check(url.encode(errors="replace"), []).target.host)
+        except (RefusedError, ValueError) as error:
+            raise ConfigError(f"checks.reference[{position}]", str(error).removeprefix("ERR ")) from None
 
 
 def _read_ca(file: str | None) -> str:

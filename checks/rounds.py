@@ -13,8 +13,7 @@ from settings import CheckSettings
 
 
 def back_by_s(length_s: float) -> float:
-    """How long after an interval's opening all findings are there. Late, for a service may be down unseen in
-    the rest."""
+    """Return how long after an interval's opening all of its findings are reported."""
     return length_s - min(0.15 * length_s, 2.0)
 
 
@@ -22,7 +21,8 @@ class Round(msgspec.Struct, frozen=True, array_like=True):
     """The tests of one interval, by follower. passed_ms: how much of its length is over already.
 
     seed: a secret of all nodes, from which each derives the same moment for a probe. It is empty before
-    Rules.CURL_PROBES. upcoming: the checks that the next interval is expected to have."""
+    Rules.CURL_PROBES. upcoming: the checks that the next interval is expected to have. turn_every: the number
+    of intervals from one turn of a service to its next."""
 
     interval: int
     length_ms: int
@@ -30,6 +30,7 @@ class Round(msgspec.Struct, frozen=True, array_like=True):
     checks: dict[str, Check]
     seed: bytes = b""
     upcoming: dict[str, Check] = {}
+    turn_every: int = 1
 
 
 class Tester(Protocol):
@@ -39,8 +40,9 @@ class Tester(Protocol):
     found: deque[tuple[int, dict[str, bytes]]]
 
     def begin(self, tests: Round) -> None:
-        """Starts the round and returns at once. The tester runs each check once before the interval ends, and
-        cancels the unfinished tests of the round before."""
+        """Starts the round and returns at once. The tester reports one finding for each check before the
+        interval ends, and cancels the unfinished probes of the round before. It may probe upcoming checks in
+        this interval's tail, and reports those findings in the next round."""
 
 
 # Between a node and its child, in MessagePack, each behind its LENGTH: first a Setup, then Orders; back come

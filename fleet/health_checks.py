@@ -101,7 +101,8 @@ class HealthChecks:
         checks = own.checks = to_test(self._machine.ledger, interval)
         following = upcoming(self._machine.ledger, interval) if interval.seed else {}
         if (checks or following) and self._tester is not None:
-            self._tester.begin(Round(interval.number, length_ms, passed_ms, checks, interval.seed, following))
+            seed, every = interval.seed, interval.policy.turn_every
+            self._tester.begin(Round(interval.number, length_ms, passed_ms, checks, seed, following, every))
         if state.leader_id != state.node_id:  # the leader has pinged all as it opened the interval
             peers = state.configuration.peers(state.node_id)
             own.silent = [peer for peer in peers if member_name(peer) in interval.turns]

@@ -30,8 +30,9 @@ OPERATORS = ("==", "!=", "<", "<=", ">", ">=")
 
 class CheckType(NamedTuple):
     """What a URL scheme stands for. port: the default, or 0 if the URL must name one. web: whether the URL
-    may have a path and credentials."""
+    may have a path and credentials. module: the file in checks/ that probes it."""
 
+    module: str
     port: int
     web: bool
     options: tuple[str, ...]
@@ -39,9 +40,9 @@ class CheckType(NamedTuple):
 
 _HTTP = ("STATUS", "TEXT", "WITHIN", "METHOD", "BODY", "HEADER", "JSON", "FRESH", "REDIRECTS")
 TYPES = {
-    "http": CheckType(80, web=True, options=_HTTP),
-    "https": CheckType(443, web=True, options=(*_HTTP, "CERT")),
-    "tcp": CheckType(0, web=False, options=("WITHIN", "SEND", "TEXT")),
+    "http": CheckType("http", 80, web=True, options=_HTTP),
+    "https": CheckType("http", 443, web=True, options=(*_HTTP, "CERT")),
+    "tcp": CheckType("tcp", 0, web=False, options=("WITHIN", "SEND", "TEXT")),
 }
 
 _LABEL = r"[^\x00-,./:-@\[-^`{-\xa0]{1,63}"  # letters, digits, "-", "_" and characters beyond ASCII
@@ -72,7 +73,7 @@ class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     url: str  # matches _URL
     status: int | None = None
-    text: str | None = None  # must be in the first 64 KiB of the response
+    text: str | None = None  # must be in the first MiB of the response
     within_ms: int | None = None
     certificate_days: int | None = None  # that are left at least
     method: Annotated[str | None, Rules.CHECK_OPTIONS] = None  # None: POST with a body, else GET

@@ -16,7 +16,9 @@ import msgspec
 from ledger.arguments import MEMBER_PREFIX
 from ledger.followers import EXCUSED, HIT, MISSED
 
-FINDING = struct.Struct("<BHIH")  # Saw; its number; ms from the interval's opening to the test; ms it took
+# Saw; its number; ms from the interval's opening to the probe, negative if the probe ran in the tail of the
+# interval before; the service's response time in ms, or without a response how long the probe took.
+FINDING = struct.Struct("<BHiH")
 
 
 class Saw(IntEnum):
@@ -28,18 +30,21 @@ class Saw(IntEnum):
     BUSY = 2  # it had no time or no socket left, or stood still itself
     UNDIALABLE = 3  # it cannot dial the address: it has no IPv6, for example
     OFFLINE = 4  # its own network or resolver does not work
+    UNUSABLE = 5  # it cannot apply the check: the host or a path is invalid, or secrets or CAs are missing
     # The follower passed.
     STATUS = 10  # number: the status
     CONNECTED = 11
     PONG = 12
     # It answered, but not as it should.
     WRONG_STATUS = 20  # number: the status
-    NO_TEXT = 21  # likewise
-    SLOW = 22  # likewise; 0 for tcp
+    NO_TEXT = 21  # likewise; 0 for tcp
+    SLOW = 22  # likewise
     CERTIFICATE_ENDS = 23  # number: whole days left
     BAD_CERTIFICATE = 24  # number: OpenSSL's X509_V_ERR
-    GARBLED = 25  # it took the connection, and then closed it or spoke no TLS or no HTTP
-    STALLED = 26  # it took the connection, and the time ran out
+    GARBLED = 25  # it took the connection, and then closed it or broke the protocol. number: a Fault or 0
+    STALLED = 26  # it took the connection, and the time ran out. number: a Fault or 0
+    WRONG_JSON = 27  # number: a Fault
+    STALE = 28  # number: by how much its value is behind the median, rounded up
     # Nothing answered. number: REFERENCE_ANSWERED or 0.
     REFUSED = 30
     TIMEOUT = 31
@@ -48,13 +53,30 @@ class Saw(IntEnum):
     NO_PONG = 34
 
 
+class Fault(IntEnum):
+    """The detail of GARBLED, STALLED or WRONG_JSON. The values are stored in the log."""
+
+    TCP = 1  # while a tcp check sent or waited for its text
+    TLS = 2  # in the handshake
+    NO_RESPONSE = 3
+    HTTP = 4  # the response is not valid HTTP
+    INCOMPLETE = 5  # the body
+    ENCODING = 6  # the body cannot be decompressed
+    REDIRECT = 7  # to an invalid URL
+    NOT_JSON = 8
+    TOO_LARGE = 9  # or too costly to evaluate
+    NO_PATH = 10
+    WRONG_VALUE = 11
+    NO_NUMBER = 12  # at the path of FRESH
+
+
 REFERENCE_ANSWERED = 1  # the node reached one of its checks.reference at that time, so its network works
 
 
 def pack(saw: Saw, number: int, after_ms: float, took_ms: float) -> bytes:
     """One finding. A number that does not fit becomes the nearest that does."""
-    number, after, took = max(number, 0), max(round(after_ms), 0), max(round(took_ms), 0)
-    return FINDING.pack(saw, min(number, 0xFFFF), min(after, 0xFFFF_FFFF), min(took, 0xFFFF))
+    number, after, took = max(number, 0), max(round(after_ms), -(2**31)), max(round(took_ms), 0)
+    return FINDING.pack(saw, min(number, 0xFFFF), min(after, 2**31 - 1), min(took, 0xFFFF))
 
 
 PASSED = frozenset(each for each in Saw if Saw.STATUS <= each < Saw.WRONG_STATUS)

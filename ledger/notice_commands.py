@@ -71,17 +71,20 @@ def list_notices(ledger: Ledger, context: Context, words: Words) -> Reply:
     after, notices = integer(words[2], "after", low=0), ledger.notices
     skipped = max(0, len(notices.kept) - max(0, notices.newest - after))
     page = versioned.downgrade([*islice(notices.kept, skipped, skipped + NOTICES_A_PAGE)], context.rules)
-    return [notices.newest, [[*msgspec.structs.astuple(each), *_as_now(ledger, each)] for each in page]]
+    return [
+        notices.newest,
+        [[*msgspec.structs.astuple(each), *_as_now(ledger, each, context.rules)] for each in page],
+    ]
 
 
-def _as_now(ledger: Ledger, notice: Notice) -> list[Reply]:
+def _as_now(ledger: Ledger, notice: Notice, rules: int) -> list[Reply]:
     follower = ledger.followers.by_id.get(notice.about) if notice.kind in OF_FOLLOWER else None
     if follower is None:
         return ["", "", 0, ""]
     address, _ = ledger.notices.addresses.get(follower.id, ("", False))
     checked, trail = follower.id in ledger.terms.checked, ledger.trails.get(follower.id)
     miss = trail.miss() if trail is not None and (checked or follower.kind == MEMBER) else None
-    return [address, follower.state, int(checked), miss.sentence() if miss else ""]
+    return [address, follower.state, int(checked), miss.sentence(rules=rules) if miss else ""]
 
 
 @_command(

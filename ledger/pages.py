@@ -69,7 +69,8 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
         excuse = _excuse(terms, closed.get(each.interval)) if each.outcome == "excused" else None
         told: dict[str, Any] = {"excuse": excuse, "why": None, "seen": []}
         if why := whys.get(each.interval):
-            told = {"excuse": why.excuse, "why": why.sentence(), "seen": why.seen()}
+            seen = why.seen(context.rules)
+            told = {"excuse": why.excuse, "why": why.sentence(seen), "seen": seen}
         history.append(each._asdict() | told)
     if context.rules >= Rules.HEALTH_CHECKS:
         info["departed"], info["away_rules"] = follower.departed, ledger.terms.away_rules

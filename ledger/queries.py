@@ -77,9 +77,10 @@ def _terms_and_why(ledger: Ledger, context: Context, follower: Follower) -> dict
         "weight": terms.weight,
         "away": [each.shown() for each in terms.away if each.until > context.at_ms],
         "away_left_s": away.seconds_left(ledger, terms.away, context.at_ms),
-        "why": last and last.sentence(),
-        "seen": last.seen() if last else [],
-        "last_miss": miss and {"interval": miss.interval, "at": miss.opened_at, "why": miss.sentence()},
+        "why": last and last.sentence(rules=context.rules),
+        "seen": last.seen(context.rules) if last else [],
+        "last_miss": miss
+        and {"interval": miss.interval, "at": miss.opened_at, "why": miss.sentence(rules=context.rules)},
     }
 
 

@@ -10,7 +10,8 @@ from typing import Any
 
 import msgspec
 
-from ledger.findings import FINDING, PASSED, Saw
+from ledger.findings import FINDING, PASSED, Fault, Saw
+from runtime.rules import NEWEST, Rules
 
 KEPT_TURNS = 10  # of each follower; MongoDB has the earlier ones
 _DAY_MS, _QUARTER_MS = 86_400_000, 900_000
@@ -19,7 +20,8 @@ _POINT = struct.Struct("<qHHHIH")
 _MOST_TURNS = 0xFFFF  # in a point
 _TIMED = PASSED | {Saw.SLOW}
 
-_WORDS: dict[int, str] = {
+# Before Rules.CURL_PROBES. Replies are replicated state, so these never change.
+_WORDS_8: dict[int, str] = {
     Saw.NOTHING: "no word",
     Saw.FORBIDDEN: "not tested, as checks.networks does not allow the address",
     Saw.BUSY: "too busy to test",
@@ -39,6 +41,51 @@ _WORDS: dict[int, str] = {
     Saw.NO_ADDRESS: "its name has no address",
     Saw.NO_PONG: "no answer to pings",
 }
+# Every failure of a probe names its layer: DNS, connection, TLS or HTTP.
+_WORDS = _WORDS_8 | {
+    Saw.FORBIDDEN: "not probed, as checks.networks does not allow the address",
+    Saw.BUSY: "too busy to probe",
+    Saw.UNDIALABLE: "not probed, as this node cannot dial the address (no IPv6, or no route)",
+    Saw.OFFLINE: "not probed, as this node's own network or resolver is down",
+    Saw.UNUSABLE: "not probed, as this node cannot use the check (see its log)",
+    Saw.WRONG_STATUS: "wrong status {} (HTTP)",
+    Saw.NO_TEXT: "{} without the text (HTTP)",
+    Saw.SLOW: "answered too slowly (HTTP)",
+    Saw.CERTIFICATE_ENDS: "the certificate ends in {} days (TLS)",
+    Saw.GARBLED: "connection accepted, but no proper answer",
+    Saw.STALLED: "connection accepted, but no answer",
+    Saw.WRONG_JSON: "wrong JSON (HTTP)",
+    Saw.STALE: "stale: {} behind the median of its peers (HTTP)",
+    Saw.TIMEOUT: "no answer to the connection attempt",
+    Saw.NO_ROUTE: "no route to it (connection)",
+    Saw.NO_ADDRESS: "its name has no address (DNS)",
+}
+# By code and number.
+_DETAILS: dict[tuple[int, int], str] = {
+    **{
+        (Saw.WRONG_STATUS, status): f"wrong status {status} (HTTP; set or raise REDIRECTS to follow it)"
+        for status in (301, 302, 303, 307, 308)
+    },
+    (Saw.NO_TEXT, 0): "connection ended without the text",
+    (Saw.SLOW, 0): "answered too slowly (connection)",
+    (Saw.GARBLED, Fault.TCP): "connection accepted, but then reset",
+    (Saw.GARBLED, Fault.TLS): "the TLS handshake failed",
+    (Saw.GARBLED, Fault.NO_RESPONSE): "connection closed without an HTTP response",
+    (Saw.GARBLED, Fault.HTTP): "the response is not valid HTTP",
+    (Saw.GARBLED, Fault.INCOMPLETE): "the HTTP response broke off",
+    (Saw.GARBLED, Fault.ENCODING): "the HTTP response cannot be decompressed",
+    (Saw.GARBLED, Fault.REDIRECT): "an HTTP redirect to an invalid URL",
+    (Saw.STALLED, Fault.TCP): "connection accepted, but the text did not arrive",
+    (Saw.STALLED, Fault.TLS): "connected, but no answer to the TLS handshake",
+    (Saw.STALLED, Fault.NO_RESPONSE): "connected, but no answer to the HTTP request",
+    (Saw.STALLED, Fault.INCOMPLETE): "the HTTP response did not end",
+    (Saw.WRONG_JSON, Fault.NOT_JSON): "the HTTP response is not JSON",
+    (Saw.WRONG_JSON, Fault.TOO_LARGE): "the JSON is too large or too complex to evaluate (HTTP)",
+    (Saw.WRONG_JSON, Fault.NO_PATH): "the JSON has nothing at the path (HTTP)",
+    (Saw.WRONG_JSON, Fault.WRONG_VALUE): "the JSON has a wrong value at the path (HTTP)",
+    (Saw.WRONG_JSON, Fault.NO_NUMBER): "the JSON has no number at the path of FRESH (HTTP)",
+    (Saw.STALE, 0xFFFF): "stale: 65535 or more behind the median of its peers (HTTP)",
+}
 # By X509_V_ERR of OpenSSL's x509_vfy.h.
 _CERTIFICATES = {
     9: "the certificate is not valid yet",
@@ -48,7 +95,7 @@ _CERTIFICATES = {
     **dict.fromkeys((62, 64), "the certificate is for another name"),
 }
 _NOT_COUNTED = " (not counted: it reached nothing)"
-_WITH_TIME = _TIMED | {Saw.WRONG_STATUS, Saw.NO_TEXT, Saw.STALLED, Saw.TIMEOUT}
+_WITH_TIME = _TIMED | {Saw.WRONG_STATUS, Saw.NO_TEXT, Saw.WRONG_JSON, Saw.STALLED, Saw.TIMEOUT}
 _node, _ms = itemgetter("node"), itemgetter("ms")
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -71,23 +118,23 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """Packed, as the ledger keeps it."""
         return _encode(self)
 
-    def seen(self) -> list[dict[str, Any]]:
-        """Each node's finding for programs: node, at, code, saw (in words), ms. A member does not test
-        itself."""
+    def seen(self, rules: int = NEWEST) -> list[dict[str, Any]]:
+        """Each node's finding for programs: node, at, code, saw (in words), ms. A member does not probe
+        itself. A reply must pass the rules version in force."""
         rows = []
         for node, finding in self.found.items():
             code, number, after_ms, took_ms = FINDING.unpack(finding)
-            name, words = _described(code, number, node in self.cut_off)
+            name, words = _described(code, number, node in self.cut_off, rules)
             at = None if name == "nothing" else self.opened_at + after_ms
-            took = took_ms if code in _WITH_TIME else None
+            took = took_ms if code in _WITH_TIME and name != "nothing" else None
             rows.append({"node": node, "at": at, "code": name, "saw": words, "ms": took})
         return rows
 
-    def sentence(self, seen: Sequence[dict[str, Any]] = ()) -> str:
+    def sentence(self, seen: Sequence[dict[str, Any]] = (), *, rules: int = NEWEST) -> str:
         """Such as "node 2: connection refused; 1 and 3: 200 in 84 to 91 ms". seen: what seen() has returned,
         if the caller has it."""
         groups: dict[str, list[dict[str, Any]]] = {}
-        for row in seen or self.seen():
+        for row in seen or self.seen(rules):
             groups.setdefault(row["saw"], []).append(row)
         in_order = sorted(groups.values(), key=len)
         parts = list(map(_said_by, in_order))
@@ -102,10 +149,16 @@ _decode = msgspec.msgpack.Decoder(Why).decode
 
 
 @lru_cache(maxsize=1000)  # most findings are alike
-def _described(code: int, number: int, cut_off: bool) -> tuple[str, str]:
+def _described(code: int, number: int, cut_off: bool, rules: int) -> tuple[str, str]:
     """A finding's name for programs, and its words."""
-    saw = Saw(code) if code in _WORDS else Saw.NOTHING
-    words = (saw is Saw.BAD_CERTIFICATE and _CERTIFICATES.get(number)) or _WORDS[saw].format(number)
+    is_new = rules >= Rules.CURL_PROBES
+    table = _WORDS if is_new else _WORDS_8
+    saw = Saw(code) if code in table else Saw.NOTHING
+    words = table[saw].format(number)
+    if saw is Saw.BAD_CERTIFICATE:
+        words = _CERTIFICATES.get(number, words) + " (TLS)" * is_new
+    elif is_new:
+        words = _DETAILS.get((saw, number), words)
     if cut_off and saw >= Saw.REFUSED:
         words += _NOT_COUNTED
     return saw.name.lower(), words
@@ -113,7 +166,7 @@ def _described(code: int, number: int, cut_off: bool) -> tuple[str, str]:
 
 def describe(code: int, number: int) -> tuple[str, str]:
     """Return a finding's name for programs, and its description."""
-    return _described(code, number, False)
+    return _described(code, number, False, NEWEST)
 
 
 def _said_by(rows: Sequence[dict[str, Any]]) -> str:

@@ -26,6 +26,14 @@ Version = Annotated[
 ]
 Host = Annotated[str, Meta(pattern=r"^[A-Za-z0-9._:-]{1,253}\Z", description="a host name or an IP address")]
 Network = Annotated[str, Meta(pattern=rf"^((?i:{PUBLIC})|[0-9A-Fa-f:./]{{2,49}})\Z", description=A_NETWORK)]
+# checks/process.py checks the rest of the URL when a node starts.
+Reference = Annotated[
+    str,
+    Meta(
+        pattern=r"^(?i:https?|tcp)://[^/?@\s]+([/?].*)?\Z",
+        description="a URL without a password, such as https://example.org/ or tcp://192.0.2.1:53",
+    ),
+]
 
 
 class ConfigError(Exception):
@@ -138,11 +146,12 @@ class RewardSettings(Section, frozen=True):
 
 
 class CheckSettings(Section, frozen=True):
-    """`checks`: where and how this node tests followers' services."""
+    """`checks`: where and how this node probes followers' services."""
 
     networks: tuple[Network, ...] = (PUBLIC,)
     at_once: Annotated[int, Meta(ge=1, le=20_000)] = 1000
     ca: str | None = None
+    reference: Annotated[tuple[Reference, ...], Meta(max_length=8)] = ()
 
 
 class TlsSettings(Section, frozen=True):

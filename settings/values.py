@@ -76,7 +76,7 @@ class Reading:
                     return given
                 if isinstance(given, Mapping | None):
                     return self._section(given or {}, each, key)
-            elif isinstance(each, _LISTS) and isinstance(given, list | tuple) and given:
+            elif isinstance(each, _LISTS) and isinstance(given, list | tuple) and _fits(given, each):
                 kinds = (
                     each.item_types if isinstance(each, inspect.TupleType) else (each.item_type,) * len(given)
                 )
@@ -150,6 +150,12 @@ class Reading:
         return meant or self.refuse(key, f"wants a name, got {typed!r}")
 
 
+def _fits(items: list[Any] | tuple[Any, ...], kind: inspect.Type) -> bool:
+    """Whether a list has an allowed length. Only a list with a maximum length may be empty."""
+    most = kind.max_length if isinstance(kind, inspect.VarTupleType) else None
+    return len(items) > 0 if most is None else len(items) <= most
+
+
 def meant_path(typed: str) -> str:
     """With the home directory for ~ and $HOME, and without what an editor has put around it."""
     name = re.sub(r"^\$(HOME|\{HOME\})(?![^/])", "~", _trimmed(typed))
@@ -217,6 +223,8 @@ def _wanted(kind: inspect.Type, key: str) -> str:
             return " or ".join(map(str, kind.values))
         case inspect.TupleType():
             return f"a list of {len(kind.item_types)} in brackets, each {_wanted(kind.item_types[0], key)}"
+        case inspect.VarTupleType(max_length=int(most)):
+            return f"a list of at most {most}, each behind `- ` and with {_wanted(kind.item_type, key)}"
         case inspect.VarTupleType():
             return f"a list of one or more, each behind `- ` and with {_wanted(kind.item_type, key)}"
         case inspect.StructType():

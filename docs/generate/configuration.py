@@ -46,7 +46,7 @@ def page() -> Blocks:
                 continue
             default = reduce(lambda tree, name: tree[name], key.split("."), defaults)
             shown = code(_yaml(default))
-            if isinstance(default, tuple) and isinstance(default[0], dict):
+            if isinstance(default, tuple) and default and isinstance(default[0], dict):
                 lines = "\n".join(f"- {_yaml(each)}" for each in default)
                 long_defaults += [f"The default of {code(key)}:", code_block(lines, "yaml")]
                 shown = "see below"
@@ -87,6 +87,8 @@ def _type(kind: inspect.Type) -> str:
             return listed([code(each) for each in kind.values])
         case inspect.TupleType():
             return f"list of {len(kind.item_types)}; each: {_type(kind.item_types[0])}"
+        case inspect.VarTupleType(max_length=int(most)):
+            return f"list of up to {most}; each: {_type(kind.item_type)}"
         case inspect.VarTupleType():
             return f"non-empty list; each: {_type(kind.item_type)}"
         case inspect.StructType():

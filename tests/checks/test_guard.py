@@ -9,10 +9,12 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
+from checks.dial import MOST_ADDRESSES, Line
 from checks.guard import Address, Guard, address_of
-from checks.probe import MOST_ADDRESSES, Line, Prober, Result
+from checks.result import Result
 from ledger.check_types import Check
 from ledger.findings import Saw
+from tests.checks.support import results
 
 EVERYTHING = ("public", "0.0.0.0/0", "::/0", "fc00::/7", "100.64.0.0/10", "64:ff9b::/96", "::ffff:0:0/96")
 SPECIAL = (
@@ -60,29 +62,27 @@ def test_a_network_lists_its_own_addresses_alone(network: str, addresses: str) -
 
 
 def dialled(url: str, resolve: Callable[[str], list[str]], **errors: int) -> tuple[Result, list[str]]:
-    """errors: what dialling meets with, by v4 and v6; 0: nothing answers. Without one it succeeds."""
+    """errors: by v4 and v6. Positive: from the network; negative: from this machine; 0: nothing answers."""
     addresses: list[str] = []
 
     class Dead(Line):
         def __init__(self, family: int) -> None:
             super().__init__(socket.AF_UNIX)
 
-        async def dial(self, address: Address, port: int) -> None:
+        def start(self, address: Address, port: int) -> None:
             addresses.append(str(address))
-            code = errors.get(f"v{address.version}")
-            if code == 0:
+            self.code = errors.get(f"v{address.version}")
+            if self.code and self.code < 0:
+                raise OSError(-self.code, "as the test wants it")
+
+        async def established(self) -> None:
+            if self.code == 0:
                 await asyncio.Event().wait()
-            if code:
-                raise OSError(code, "as the test wants it")
+            if self.code:
+                raise OSError(self.code, "as the test wants it")
 
-    async def test() -> Result:
-        prober = Prober(Guard(["public"]), "", resolve, Dead)
-        try:
-            return await prober.test(Check(url), 0.5)
-        finally:
-            await prober.close()
-
-    return asyncio.run(test()), addresses
+    wait_s = 1 if 0 in errors.values() else 20
+    return results(Check(url), wait_s=wait_s, resolve=resolve, line=Dead, networks=("public",))[0], addresses
 
 
 def by_spelling(host: str) -> list[str]:
@@ -114,18 +114,35 @@ def test_a_name_is_looked_up_once_and_only_its_allowed_addresses_are_dialled() -
     [
         ({}, Saw.CONNECTED, 1),
         ({"v6": 0}, Saw.CONNECTED, 2),
-        ({"v6": errno.ENETUNREACH}, Saw.CONNECTED, 2),
-        ({"v6": errno.EADDRNOTAVAIL, "v4": errno.ECONNREFUSED}, Saw.REFUSED, MOST_ADDRESSES),
-        ({"v6": errno.ENETUNREACH, "v4": errno.EHOSTUNREACH}, Saw.NO_ROUTE, MOST_ADDRESSES),
-        ({"v6": errno.ENETUNREACH, "v4": errno.EADDRNOTAVAIL}, Saw.BUSY, MOST_ADDRESSES),
-        ({"v6": errno.EMFILE, "v4": errno.EMFILE}, Saw.BUSY, MOST_ADDRESSES),
-        ({"v6": errno.ENETUNREACH, "v4": 0}, Saw.TIMEOUT, MOST_ADDRESSES),
+        ({"v6": -errno.ENETUNREACH}, Saw.CONNECTED, 2),
+        ({"v6": -errno.EADDRNOTAVAIL, "v4": errno.ECONNREFUSED}, Saw.REFUSED, MOST_ADDRESSES),
+        ({"v6": -errno.ENETUNREACH, "v4": errno.EHOSTUNREACH}, Saw.NO_ROUTE, MOST_ADDRESSES),
+        ({"v6": -errno.ENETUNREACH, "v4": -errno.EADDRNOTAVAIL}, Saw.BUSY, MOST_ADDRESSES),
+        ({"v6": -errno.EMFILE, "v4": -errno.EMFILE}, Saw.BUSY, MOST_ADDRESSES),
+        ({"v6": -errno.ENETUNREACH, "v4": 0}, Saw.TIMEOUT, MOST_ADDRESSES),
     ],
 )
 def test_the_families_are_tried_in_turns(errors: dict[str, int], saw: Saw, tried: int) -> None:
     found = ["2a00::1", "2a00::2", "2a00::3", "1.2.3.4", "1.2.3.5", "1.2.3.6"]
     result, addresses = dialled("tcp://a.invalid:1", lambda _: found, **errors)
     assert (result.saw, addresses) == (saw, ["2a00::1", "1.2.3.4", "2a00::2", "1.2.3.5"][:tried])
+
+
+@pytest.mark.parametrize(
+    ("host", "error", "saw"),
+    [
+        ("[2a00::1]", -errno.ENETUNREACH, Saw.UNDIALABLE),
+        ("[2a00::1]", -errno.EADDRNOTAVAIL, Saw.UNDIALABLE),
+        ("[2a00::1]", -errno.EAFNOSUPPORT, Saw.UNDIALABLE),
+        ("[2a00::1]", errno.ENETUNREACH, Saw.NO_ROUTE),
+        ("1.2.3.4", -errno.ENETUNREACH, Saw.OFFLINE),
+        ("1.2.3.4", errno.ENETUNREACH, Saw.NO_ROUTE),
+    ],
+)
+def test_a_missing_route_is_the_service_s_fault_only_beyond_this_machine(
+    host: str, error: int, saw: Saw
+) -> None:
+    assert dialled(f"http://{host}", by_spelling, v4=error, v6=error)[0].saw is saw
 
 
 @pytest.mark.parametrize(

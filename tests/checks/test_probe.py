@@ -1,8 +1,8 @@
-"""One test of a real service on loopback."""
+"""Probes of real services on loopback: what they send, and how they judge. See also test_curl.py."""
 
 from __future__ import annotations
 
-import asyncio
+import base64
 import gzip
 import socket
 import time
@@ -12,17 +12,19 @@ from typing import Any
 
 import pytest
 
-from checks.guard import Guard
-from checks.probe import MOST_BYTES, TLS_BYTES, Line, Prober
+from checks import trust
+from checks.content import MOST_BYTES
+from checks.dial import Line
 from ledger.check_types import Check
-from ledger.findings import Saw
+from ledger.findings import Fault, Saw
 from security.authority import DAYS
 from security.tls import Files, node_name
+from tests.checks.support import CHUNKED, endless, results, seen
 from tests.support.certificates import Authority
 from tests.support.ports import free_port
-from tests.support.services import Answer, page, service, silence
+from tests.support.services import WELL, Answer, page, service, silence
 
-CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+UP, GZIP = (Saw.STATUS, 200), b"Content-Encoding: gzip\r\n"
 
 
 @pytest.fixture(scope="module")
@@ -30,141 +32,244 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
     return Authority(tmp_path_factory.mktemp("ca"))
 
 
-@pytest.fixture(params=["http", "https"])
-def tls(request: pytest.FixtureRequest, authority: Authority) -> Files | None:
-    return authority.files("web", node_name("test", 1)) if request.param == "https" else None
-
-
-def seen(*checks: Check, ca: Path | None = None, wait_s: float = 20) -> tuple[Saw, int]:
-    """What the last of them comes to. Each closes its socket, and has read no more than it may."""
-    lines: list[Counted] = []
-
-    class Counted(Line):
-        count = 0
-
-        def __init__(self, family: int) -> None:
-            super().__init__(family)
-            lines.append(self)
-
-        def recv(self, *words: Any) -> bytes:
-            self.count += len(data := super().recv(*words))
-            return data
-
-        def recv_into(self, *words: Any) -> int:
-            self.count += (count := super().recv_into(*words))
-            return count
-
-    async def test() -> tuple[Saw, int]:
-        prober = Prober(Guard(["127.0.0.1"]), ca.read_text() if ca else "", lambda _: ["127.0.0.1"], Counted)
-        results = [await prober.test(each, wait_s) for each in checks]
-        await asyncio.sleep(0.01)
-        assert [each.fileno() for each in lines] == [-1] * len(checks)
-        await prober.close()
-        return results[-1].saw, results[-1].number
-
-    found = asyncio.run(test())
-    assert lines[-1].count <= MOST_BYTES + TLS_BYTES * checks[-1].url.startswith("https")
-    return found
-
-
-def endless(first: bytes, then: bytes, pause_s: float = 0) -> Answer:
-    def answer(sock: socket.socket) -> None:
-        sock.sendall(first)
-        for _ in range(100_000):
-            sock.sendall(then)
-            time.sleep(pause_s)
-
-    return answer
+@pytest.fixture
+def tls(authority: Authority) -> Files:
+    return authority.files("web", node_name("test", 1))
 
 
 def in_pieces(sock: socket.socket) -> None:
-    for piece in (CHUNKED, b"3\r\nK\xc3\xa4\r\n", b"2\r\nse\r\n"):
+    for piece in (CHUNKED, b"2\r\nK\xc3\r\n", b"3\r\n\xa4se\r\n", b"0\r\n\r\n"):
         sock.sendall(piece)
         time.sleep(0.01)
-    silence(sock)
 
 
-ANSWERS: dict[str, tuple[Answer, dict[str, Any], tuple[Saw, int]]] = {
-    "200": (page(), {}, (Saw.STATUS, 200)),
-    "any 2xx": (page(b"", 204), {}, (Saw.STATUS, 204)),
+def redirect(location: str, status: int = 302) -> bytes:
+    return page(b"", status, f"Location: {location}\r\n".encode())
+
+
+def parsed(request: bytes) -> tuple[str, dict[str, str], str]:
+    head, _, body = request.decode().partition("\r\n\r\n")
+    first, *lines = head.split("\r\n")
+    return first.removesuffix(" HTTP/1.1"), dict(line.split(": ") for line in lines), body
+
+
+RESPONSES: dict[str, tuple[Answer, dict[str, Any], tuple[Saw, int]]] = {
     "503": (page(status=503), {"text": "well"}, (Saw.WRONG_STATUS, 503)),
-    "another status": (page(), {"status": 401}, (Saw.WRONG_STATUS, 200)),
-    "redirect": (page(status=302, head=b"Location: /\r\n"), {}, (Saw.WRONG_STATUS, 302)),
-    "wanted redirect": (page(status=302, head=b"Location: /\r\n"), {"status": 302}, (Saw.STATUS, 302)),
-    "text": (page(), {"text": "is well"}, (Saw.STATUS, 200)),
-    "no text": (page(), {"text": "Well"}, (Saw.NO_TEXT, 200)),
-    "text in pieces": (in_pieces, {"text": "Käse"}, (Saw.STATUS, 200)),
-    "text until the close": (b"HTTP/1.0 200 OK\r\n\r\nwell", {"text": "well"}, (Saw.STATUS, 200)),
-    "text at 63 KiB": (page(b"." * 65_000 + b"well" + b"." * 99_000), {"text": "well"}, (Saw.STATUS, 200)),
-    "text past 64 KiB": (page(b"." * MOST_BYTES + b"well"), {"text": "well"}, (Saw.NO_TEXT, 200)),
-    "long header": (page(head=b"Policy: " + b"x" * 20_000 + b"\r\n"), {}, (Saw.STATUS, 200)),
-    "gzip": (
-        page(gzip.compress(b"well" * 99), head=b"Content-Encoding: gzip\r\n"),
-        {"text": "wellwellwell"},
-        (Saw.NO_TEXT, 200),
+    "another status": (WELL, {"status": 401}, (Saw.WRONG_STATUS, 200)),
+    "wanted error": (page(status=401), {"status": 401, "text": "well"}, (Saw.STATUS, 401)),
+    "redirect": (redirect("/"), {}, (Saw.WRONG_STATUS, 302)),
+    "wanted redirect": (redirect("/"), {"status": 302}, (Saw.STATUS, 302)),
+    "redirect to nowhere": (page(status=302), {"redirects": 1}, (Saw.WRONG_STATUS, 302)),
+    "redirect to ftp": (redirect("ftp://127.0.0.1/"), {"redirects": 1}, (Saw.GARBLED, Fault.REDIRECT)),
+    "redirect to no URL": (redirect("http://[x/"), {"redirects": 1}, (Saw.GARBLED, Fault.REDIRECT)),
+    "redirect past the guard": (redirect("http://127.0.0.2:1/"), {"redirects": 1}, (Saw.FORBIDDEN, 0)),
+    "HEAD": (WELL[:-11], {"method": "HEAD"}, UP),
+    "no text": (WELL, {"text": "Well"}, (Saw.NO_TEXT, 200)),
+    "text in pieces": (in_pieces, {"text": "Käse"}, UP),
+    "text in gzip": (page(gzip.compress(b"well" * 99), head=GZIP), {"text": "wellwellwell"}, UP),
+    "text in a charset": (
+        page("Привет".encode("koi8-r"), head=b"Content-Type: text/html; charset=KOI8-R\r\n"),
+        {"text": "Привет"},
+        UP,
     ),
-    "endless body": (endless(CHUNKED, b"400\r\n" + b"." * 1024 + b"\r\n"), {"text": "x"}, (Saw.NO_TEXT, 200)),
-    "endless head": (endless(b"HTTP/1.1 200 OK\r\nA: ", b"a" * 1000), {}, (Saw.GARBLED, 0)),
-    "endless 100": (endless(b"", b"HTTP/1.1 100 Continue\r\n\r\n" * 40), {}, (Saw.GARBLED, 0)),
-    "closed": (b"", {}, (Saw.GARBLED, 0)),
-    "no HTTP": (b"SSH-2.0-OpenSSH\r\n\r\n", {}, (Saw.GARBLED, 0)),
+    "text, then it breaks off": (WELL[:-1], {"text": "all"}, (Saw.GARBLED, Fault.INCOMPLETE)),
+    "text at the limit": (page(b"." * (MOST_BYTES - 4) + b"well."), {"text": "well"}, UP),
+    "text past the limit": (page(b"." * (MOST_BYTES - 3) + b"well"), {"text": "well"}, (Saw.NO_TEXT, 200)),
+    "JSON": (
+        page(b'{"a": "unhealthy"}'),
+        {"json": ("a", "==", "healthy")},
+        (Saw.WRONG_JSON, Fault.WRONG_VALUE),
+    ),
+    "endless body": (endless(CHUNKED, b"400\r\n" + b"." * 1024 + b"\r\n"), {}, UP),
+    "endless single bytes": (endless(CHUNKED, b"1\r\n.\r\n" * 1000), {"text": "x"}, (Saw.NO_TEXT, 200)),
+    "endless head": (endless(b"HTTP/1.1 200 OK\r\nA: ", b"a" * 1000), {}, (Saw.GARBLED, Fault.HTTP)),
+    "endless 100": (endless(b"", b"HTTP/1.1 100 Continue\r\n\r\n" * 40), {}, (Saw.GARBLED, Fault.HTTP)),
+    "endless gzip of nothing": (
+        endless(b"HTTP/1.1 200 OK\r\n" + GZIP + b"\r\n" + gzip.compress(b"")[:10], b"\0\0\0\xff\xff" * 9999),
+        {},
+        (Saw.GARBLED, Fault.HTTP),
+    ),
+    "gzip bomb": (
+        page(gzip.compress(b"0" * 8 * MOST_BYTES), head=GZIP),
+        {"json": ("a", "==", "1")},
+        (Saw.WRONG_JSON, Fault.TOO_LARGE),
+    ),
+    "nested gzip": (
+        page(gzip.compress(gzip.compress(b"a")), head=GZIP * 2),
+        {},
+        (Saw.GARBLED, Fault.ENCODING),
+    ),
 }
 
 
-@pytest.mark.parametrize("case", ANSWERS)
-def test_an_answer_to_the_one_request(case: str, tls: Files | None) -> None:
-    answer, asked, expected = ANSWERS[case]
-    with service(answer, tls) as it:
-        assert seen(Check(it.url("https" if tls else "http"), **asked), ca=tls and tls.ca) == expected
+@pytest.mark.parametrize("case", RESPONSES)
+def test_a_response(case: str) -> None:
+    answer, options, expected = RESPONSES[case]
+    with service(answer) as it:
+        assert seen(Check(it.url(), **options)) == expected
         assert len(it.requests) == 1
 
 
-@pytest.mark.parametrize("answer", [silence, endless(CHUNKED, b"1\r\n.\r\n", 0.02)], ids=["silent", "drips"])
-def test_the_time_is_for_the_whole_test(answer: Answer, tls: Files | None) -> None:
-    with service(answer, tls) as it:
-        check = Check(it.url("https" if tls else "http"), text="x")
-        assert seen(check, ca=tls and tls.ca, wait_s=0.2) == (Saw.STALLED, 0)
+@pytest.mark.parametrize(
+    ("scheme", "answer", "faults"),
+    [
+        ("http", silence, [Fault.NO_RESPONSE]),
+        ("https", silence, [Fault.TLS]),
+        # A busy machine may not deliver the head in time.
+        ("http", endless(CHUNKED, b"1\r\n.\r\n", 0.02), [Fault.INCOMPLETE, Fault.NO_RESPONSE]),
+        ("tcp", silence, [Fault.TCP]),
+    ],
+)
+def test_the_timeout_is_for_the_whole_probe(scheme: str, answer: Answer, faults: list[Fault]) -> None:
+    with service(answer) as it:
+        saw, fault = seen(Check(it.url(scheme), text="x"), wait_s=0.5)
+    assert saw is Saw.STALLED and fault in faults
 
 
 def test_the_request_is_as_given_and_brings_nothing_along(monkeypatch: pytest.MonkeyPatch) -> None:
-    path = "/a/../b//%7e%2F|{}?x=%zz&y=a+b?"
+    path = "/a/../b//%7E%2F|{}?x=%zz&y=a+b?"
     with service(page(head=b"Set-Cookie: a=b\r\n")) as it, service() as proxy:
         monkeypatch.setenv("http_proxy", proxy.url())
         check = Check(it.url(host="Web.invalid", path=path))
-        assert seen(check, check) == (Saw.STATUS, 200)
-    first, *lines = it.requests[1].decode().strip().splitlines()
-    headers = dict(line.split(": ") for line in lines)
-    assert (first, headers["Host"]) == (f"GET {path} HTTP/1.1", f"web.invalid:{it.port}")
+        assert [each.saw for each in results(check, check)] == [Saw.STATUS] * 2
+    first, headers, _ = parsed(it.requests[1])
+    assert (first, headers["Host"]) == (f"GET {path}", f"web.invalid:{it.port}")
     assert headers["User-Agent"].startswith("super-node/")
     assert it.requests[0] == it.requests[1] and not proxy.requests
 
 
-def test_tcp_connects_and_says_nothing() -> None:
-    with service(silence) as it:
-        assert seen(Check(it.url("tcp"))) == (Saw.CONNECTED, 0)
-        assert not any(it.requests)
-    assert seen(Check(f"tcp://127.0.0.1:{free_port()}")) == (Saw.REFUSED, 0)
-
-
-def test_certificates(authority: Authority) -> None:
-    def made(days_ago: int) -> Files:
-        now = datetime.now(UTC) - timedelta(days=days_ago, hours=12)
-        return authority.files(f"old-{days_ago}", node_name("test", 1), now)
-
-    files = made(DAYS - 11)
-    with service(tls=files) as it:
-        url = it.url("https", "localhost.")
-        assert seen(Check(url, certificate_days=10), ca=files.ca) == (Saw.STATUS, 200)
-        assert seen(Check(url, certificate_days=11), ca=files.ca) == (Saw.CERTIFICATE_ENDS, 10)
-        assert seen(Check(url)) == (Saw.BAD_CERTIFICATE, 20)  # no issuer that is known
-        assert seen(Check(it.url("https", "other.invalid")), ca=files.ca) == (Saw.BAD_CERTIFICATE, 62)
-    with service(tls=made(DAYS + 1)) as it:
-        assert seen(Check(it.url("https")), ca=files.ca) == (Saw.BAD_CERTIFICATE, 10)  # it has ended
+def test_a_url_is_encoded_as_a_browser_does() -> None:
+    asked = []
+    with service() as it:
+        check = Check(it.url(host="my_app.STRAßE.☃.test", path="/menü à?q=ä b"))
+        assert seen(check, resolve=lambda host: asked.append(host) or ["127.0.0.1"]) == UP
+    first, headers, _ = parsed(it.requests[0])
+    assert first == "GET /men%C3%BC%20%C3%A0?q=%C3%A4%20b"
+    assert asked == ["my_app.xn--strae-oqa.xn--n3h.test"] and headers["Host"] == f"{asked[0]}:{it.port}"
 
 
 @pytest.mark.parametrize(
-    ("answer", "saw"), [(page(), Saw.GARBLED), (b"", Saw.GARBLED), (silence, Saw.STALLED)]
+    "check",
+    [
+        Check("http://a\ufffd.test/?secret"),
+        Check("http://a\uff0fb.test/?secret"),
+        Check("http://a.test/?secret", json=("$[", "==", "1")),
+        Check("http://a.test/?secret", fresh=("$[", 1)),
+        Check("http://a.test/?secret", secrets_lost=True),
+    ],
 )
-def test_https_to_a_service_without_tls(answer: Answer, saw: Saw) -> None:
-    with service(answer) as it:
-        assert seen(Check(it.url("https")), wait_s=0.2 if saw is Saw.STALLED else 20) == (saw, 0)
+def test_a_node_abstains_from_a_check_that_it_cannot_use(check: Check) -> None:
+    (result,) = results(check, resolve=pytest.fail)
+    assert result.saw is Saw.UNUSABLE and "?secret" not in result.note
+
+
+@pytest.mark.parametrize(
+    ("options", "method", "content_type"),
+    [
+        ({"body": '{"ä": 1}'}, "POST", "application/json"),
+        ({"body": "a=1", "method": "PUT"}, "PUT", "application/x-www-form-urlencoded"),
+        ({"body": "{}", "method": "GET", "headers": (("Content-Type", "text/x"),)}, "GET", "text/x"),
+        ({"method": "DELETE"}, "DELETE", None),
+    ],
+)
+def test_method_and_body(options: dict[str, Any], method: str, content_type: str | None) -> None:
+    with service() as it:
+        assert seen(Check(it.url(), **options)) == UP
+    first, headers, body = parsed(it.requests[0])
+    assert (first, headers.get("Content-Type"), body) == (
+        f"{method} /",
+        content_type,
+        options.get("body", ""),
+    )
+
+
+@pytest.mark.parametrize("change", ["nothing", "host", "port"])
+def test_secrets_follow_a_redirect_only_within_the_origin(change: str) -> None:
+    with service() as first, service() as other:
+        second = other if change == "port" else first
+        location = second.url(host="b.test" if change == "host" else "a.test", path="/next")
+        first.answer = lambda sock: sock.sendall(WELL if first.requests[1:] else redirect(location))
+        secrets = {"headers": (("X-Key", "ö"),), "credentials": "me:p%40ss%3A"}
+        assert seen(Check(first.url(host="a.test"), redirects=1, **secrets)) == UP
+    sent = [
+        [parsed(it)[1].get(name) for name in ("X-Key", "Authorization")]
+        for it in first.requests + other.requests
+    ]
+    both = ["ö", "Basic " + base64.b64encode(b"me:p@ss:").decode()]
+    assert sent == [both, both if change == "nothing" else [None, None]]
+
+
+@pytest.mark.parametrize(("status", "then"), [(302, ("GET /b", "")), (307, ("POST /b", "{}"))])
+def test_redirects_are_counted_and_change_the_method_as_in_curl(status: int, then: tuple[str, str]) -> None:
+    with service(redirect("b", status)) as it:
+        assert seen(Check(it.url(path="/a"), body="{}", redirects=2)) == (Saw.WRONG_STATUS, status)
+    assert [parsed(each)[::2] for each in it.requests] == [("POST /a", "{}"), then, then]
+
+
+def test_tcp() -> None:
+    with service(silence) as it:
+        assert seen(Check(it.url("tcp"))) == (Saw.CONNECTED, 0)
+        assert not any(it.requests)
+    with service(in_pieces) as it:
+        assert seen(Check(it.url("tcp"), send="PING\r\n", text="\r\n\r\n2\r\nK")) == (Saw.CONNECTED, 0)
+        assert seen(Check(it.url("tcp"), send="PING\r\n", text="PONG")) == (Saw.NO_TEXT, 0)
+        assert it.requests == [b"PING\r\n"] * 2
+    with service(endless(b"", b"." * 9999)) as it:
+        assert seen(Check(it.url("tcp"), send="a", text="b")) == (Saw.NO_TEXT, 0)
+    assert seen(Check(f"tcp://127.0.0.1:{free_port()}")) == (Saw.REFUSED, 0)
+
+
+@pytest.mark.parametrize("scheme", ["http", "tcp"])
+def test_the_service_s_time_leaves_out_the_lookup_and_the_distance(scheme: str) -> None:
+    class Distant(Line):
+        async def established(self) -> None:
+            await super().established()
+            assert 0 < self.round_trip_s < 60
+            self.round_trip_s = 60
+
+    def slowly(sock: socket.socket) -> None:
+        sock.sendall(WELL[:-4])
+        time.sleep(0.05)
+        sock.sendall(WELL[-4:])
+
+    resolved = []
+
+    def resolve(_host: str) -> list[str]:
+        time.sleep(0.1)
+        resolved.append(time.monotonic())
+        return ["127.0.0.1"]
+
+    with service(slowly) as it:
+        check = Check(it.url(scheme, "a.test"), text="well", send="a" if scheme == "tcp" else None)
+        (near,) = results(check, resolve=resolve)
+        assert 0 < near.service_s <= time.monotonic() - resolved[0]
+        assert results(check, line=Distant)[0].service_s == 0
+
+
+def test_cert(authority: Authority) -> None:
+    made = datetime.now(UTC) - timedelta(days=DAYS - 11, hours=12)
+    files = authority.files("old", node_name("test", 1), made)
+    with service(tls=files) as it:
+        url = it.url("https", "localhost.")
+        found = results(Check(url, certificate_days=10), Check(url, certificate_days=11), ca=files.ca)
+    assert [(each.saw, each.number) for each in found] == [UP, (Saw.CERTIFICATE_ENDS, 10)]
+
+
+def test_no_tls_session_is_resumed(tls: Files) -> None:
+    resumed = []
+    with service(lambda sock: (resumed.append(sock.session_reused), sock.sendall(WELL)), tls) as it:
+        assert {each.saw for each in results(*[Check(it.url("https"))] * 3, ca=tls.ca)} == {Saw.STATUS}
+    assert resumed == [False] * 3
+
+
+def test_the_system_s_cas_are_trusted(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, tls: Files) -> None:
+    monkeypatch.setattr(trust, "_BUNDLES", ())
+    monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path))
+    monkeypatch.setenv("SSL_CERT_FILE", str(tls.ca))
+    with service(tls=tls) as it:
+        check = Check(it.url("https"))
+        assert seen(check) == UP
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "absent"))
+        assert seen(check) == (Saw.UNUSABLE, 0)
+        (tmp_path / "0123abcd.0").symlink_to(tls.ca)
+        assert seen(check) == UP

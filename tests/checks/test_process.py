@@ -144,6 +144,6 @@ def test_a_ca_that_cannot_be_read_is_refused_at_the_start(tmp_path: Path) -> Non
         ChildTester(CheckSettings(ca=str(tmp_path / "absent.pem")), lambda: None)
 
 
-def test_a_node_does_not_load_aiohttp() -> None:
-    code = "import sys, raft.node, checks.process; sys.exit('aiohttp' in sys.modules)"
+def test_a_node_does_not_load_libcurl() -> None:
+    code = "import sys, raft.node, checks.process; sys.exit('pycurl' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)

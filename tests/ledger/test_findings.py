@@ -71,4 +71,4 @@ def test_a_code_that_is_unknown_counts_as_no_test() -> None:
 
 
 def test_numbers_that_do_not_fit_are_cut() -> None:
-    assert FINDING.unpack(pack(Saw.SLOW, -1, 2**40, 1e9)) == (Saw.SLOW, 0, 2**32 - 1, 2**16 - 1)
+    assert FINDING.unpack(pack(Saw.SLOW, -1, 2**40, 1e9)) == (Saw.SLOW, 0, 2**31 - 1, 2**16 - 1)

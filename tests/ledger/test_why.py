@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
-from ledger.findings import Saw, pack
-from ledger.why import KEPT_TURNS, Trail, Why
+from ledger.findings import FAILED, Fault, Saw, pack
+from ledger.why import KEPT_TURNS, Trail, Why, describe
 from tests.ledger.findings_support import check, judge
 from tests.ledger.ledger_driver import Driver
 
@@ -33,8 +35,8 @@ def test_it_says_who_was_not_counted(book: Driver) -> None:
     check(book, "a")
     judge(book, a="+tt")
     assert book.info("a")["why"] == (
-        "node 1: 200 in 84 ms; 2 and 3: no answer in 84 ms (not counted: it reached nothing); "
-        "excused: too few nodes could test it, or they were split"
+        "node 1: 200 in 84 ms; 2 and 3: no answer to the connection attempt in 84 ms "
+        "(not counted: it reached nothing); excused: too few nodes could test it, or they were split"
     )
 
 
@@ -44,14 +46,33 @@ def test_the_last_miss_stays_however_long_ago(book: Driver) -> None:
     judge(book, a="555")
     for _ in range(KEPT_TURNS + 1):
         judge(book, a="+++")
-    miss = {"interval": 1, "at": opened_at, "why": "nodes 1, 2 and 3: wrong status 500 in 84 ms"}
+    miss = {"interval": 1, "at": opened_at, "why": "nodes 1, 2 and 3: wrong status 500 (HTTP) in 84 ms"}
     assert (book.info("a")["last_miss"], len(book.ledger.trails["a"].latest)) == (miss, KEPT_TURNS)
 
 
 def test_every_code_has_words_of_its_own() -> None:
     assert len({why((saw, 1, 1)).sentence() for saw in Saw}) == len(Saw)
-    assert why((Saw.BAD_CERTIFICATE, 10, 1)).sentence() == "node 1: the certificate has expired"
+    assert why((Saw.BAD_CERTIFICATE, 10, 1)).sentence() == "node 1: the certificate has expired (TLS)"
     assert why((Saw.STATUS, 200, 91), (Saw.STATUS, 200, 84)).sentence() == "nodes 1 and 2: 200 in 84 to 91 ms"
+
+
+def test_every_failure_of_a_probe_names_its_layer() -> None:
+    for saw in FAILED - {Saw.NO_PONG}:
+        for number in (0, *Fault, 62, 302, 500, 0xFFFF):
+            assert re.search("DNS|connection|TLS|HTTP", describe(saw, number)[1]), (saw, number)
+    assert "REDIRECTS" in describe(Saw.WRONG_STATUS, 302)[1]
+
+
+def test_version_8_keeps_its_words_and_knows_no_new_code() -> None:
+    found = why((Saw.WRONG_STATUS, 302, 5), (Saw.BAD_CERTIFICATE, 10, 1), (Saw.WRONG_JSON, 1, 1))
+    assert (
+        found.sentence(rules=8)
+        == "node 1: wrong status 302 in 5 ms; 2: the certificate has expired; 3: no word"
+    )
+
+
+def test_a_probe_in_the_previous_tail_has_its_own_time() -> None:
+    assert Why(1, 60_000, None, {1: pack(Saw.STATUS, 200, -3000, 1)}, []).seen()[0]["at"] == 57_000
 
 
 def test_a_turn_s_time_is_the_median_of_the_right_answers() -> None:

@@ -41,10 +41,12 @@ class Service:
 
 
 @contextmanager
-def service(answer: Answer = WELL, tls: Files | None = None) -> Iterator[Service]:
+def service(answer: Answer = WELL, tls: Files | ssl.SSLContext | None = None) -> Iterator[Service]:
     """It listens on 127.0.0.1, and has a thread for each connection."""
     it, context = Service(answer), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    if tls is not None:
+    if isinstance(tls, ssl.SSLContext):
+        context = tls
+    elif tls is not None:
         context.load_cert_chain(tls.cert, tls.key)
 
     class Handler(socketserver.BaseRequestHandler):

@@ -5,7 +5,7 @@ import { element, show } from "./elements.js";
 import { change, count, length, number, time } from "./words.js";
 
 const PASSED = ["status", "connected", "pong"];
-const UNTESTED = ["nothing", "forbidden", "busy"];
+const UNTESTED = ["nothing", "forbidden", "busy", "undialable", "offline", "unusable"];
 
 /** The maintenance that is under way, if any. */
 export function awayNow({ away = [] }) {

@@ -62,7 +62,7 @@ def test_services_are_paid_through_the_loss_of_children_and_leader(tmp_path: Pat
         for pid in eventually(lambda: len(found := checkers(cluster)) == 3 and found):
             os.kill(pid, signal.SIGKILL)
         comes_to(cluster, "https", "hit")
-        assert all("the process that tests followers is lost" in cluster.log_of(n) for n in cluster.ids)
+        assert all("the process that probes services is lost" in cluster.log_of(n) for n in cluster.ids)
 
         leader = cluster.leader()
         (orphan,) = eventually(lambda: checkers_of(cluster.processes[leader].pid))
@@ -93,4 +93,4 @@ def test_a_node_that_may_not_dial_the_address_is_outvoted(tmp_path: Path) -> Non
         for _ in range(3):
             comes_to(cluster, "web", "hit", "checks.networks")
         (line,) = (each for each in cluster.log_of(3).splitlines() if "checks.networks" in each)
-        assert "web is not tested" in line and "127.0.0.1" in line
+        assert "web is not probed" in line and "127.0.0.1" in line

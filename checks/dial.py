@@ -1,0 +1,172 @@
+"""Opens a probe's connections: resolves the name, applies the guard, and dials (RFC 8305).
+
+Every check type gets its sockets here, and libcurl neither resolves nor dials. So the guard judges exactly
+the addresses that are dialed. The error of each address is also known, which libcurl does not report, and
+which distinguishes a node without IPv6 from a service that is down.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import socket
+import struct
+import time
+from collections.abc import Iterable
+from itertools import chain, zip_longest
+
+from checks.guard import Address, Guard, address_of
+from checks.names import NO_SUCH_NAME, Names
+from checks.result import ProbeError, Result
+from ledger.findings import Saw
+
+MOST_ADDRESSES = 4  # of one name
+NEXT_ADDRESS_S = 0.25  # RFC 8305
+_SHORT_OF = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EAGAIN)
+# Of the results of a name's addresses, the first of these counts.
+_PRECEDENCE = (Saw.REFUSED, Saw.TIMEOUT, Saw.BUSY, Saw.NO_ROUTE, Saw.OFFLINE, Saw.UNDIALABLE)
+_TCP_INFO = struct.Struct("=68xI56xQ")  # tcpi_rtt (µs) and tcpi_bytes_received of linux/tcp.h
+
+
+class Line(socket.socket):
+    """A TCP connection. dial_s: how long it took to connect. round_trip_s: as the kernel measured it then."""
+
+    dial_s = round_trip_s = 0.0
+
+    def start(self, address: Address, port: int) -> None:
+        """Start to connect. Raises OSError if this machine refuses to, or if a local port is closed."""
+        self.setblocking(False)
+        if (code := self.connect_ex((str(address), port))) not in (0, errno.EINPROGRESS):
+            raise OSError(code, os.strerror(code))
+
+    async def established(self) -> None:
+        """Wait for the handshake. Raises OSError."""
+        loop = asyncio.get_running_loop()
+        writable = loop.create_future()
+        loop.add_writer(self.fileno(), lambda: None if writable.done() else writable.set_result(None))
+        try:
+            await writable
+        finally:
+            loop.remove_writer(self.fileno())
+        if code := self.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise OSError(code, os.strerror(code))
+        self.round_trip_s = self._info()[0] / 1e6
+
+    def received(self) -> int:
+        """Return the number of bytes that have arrived."""
+        return self._info()[1]
+
+    def _info(self) -> tuple[int, int]:
+        info = self.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
+        return _TCP_INFO.unpack(info.ljust(_TCP_INFO.size, b"\0"))
+
+
+class Attempt:
+    """The network as one probe sees it.
+
+    if_late: the result if the time runs out now; a check type updates it as the probe advances.
+    name_is_unknown: the resolver has replied that the name has no address."""
+
+    def __init__(self, guard: Guard, names: Names, line: type[Line], wait_s: float, extra_s: float) -> None:
+        self._guard, self._names, self._line, self._extra_s = guard, names, line, extra_s
+        self._next_address_s = min(NEXT_ADDRESS_S, wait_s / 8)
+        self.deadline = asyncio.get_running_loop().time() + wait_s
+        self.timeout = asyncio.timeout_at(self.deadline)
+        self.if_late = Result(Saw.NO_ADDRESS)
+        self.queued_s = 0.0
+        self.name_is_unknown = False
+
+    async def connect(self, host: str, port: int) -> Line:
+        """Return a connection, which the caller closes. host: from ascii_host. Raises ProbeError."""
+        try:
+            found = [address_of(host)]
+        except ValueError:
+            found = await self._look_up(host)
+        allowed = [each for each in found if self._guard.allows(each)]
+        if not allowed:
+            note = f"checks.networks does not allow its address {found[0]}; add the address to probe it"
+            raise ProbeError(Saw.FORBIDDEN, note=note)
+        self.if_late = Result(Saw.TIMEOUT)
+        if len(allowed) == 1:
+            return await self._dial(allowed[0], port)
+        first = [each for each in allowed if each.version == allowed[0].version]
+        other = [each for each in allowed if each.version != allowed[0].version]
+        alternating = [each for each in chain(*zip_longest(first, other)) if each is not None]
+        return await self._race(alternating[:MOST_ADDRESSES], port)
+
+    async def _look_up(self, host: str) -> list[Address]:
+        """Return the name's addresses, and extend the deadline by the time of the lookup, up to extra_s."""
+        self.if_late, began = Result(Saw.NO_ADDRESS), time.monotonic()
+        try:
+            found = await self._names.look_up(host, self._was_queued)
+        except OSError as error:
+            if not isinstance(error, socket.gaierror) or error.errno == socket.EAI_MEMORY:
+                raise ProbeError(Saw.BUSY, note=f"this node cannot resolve names: {error}") from None
+            self.name_is_unknown = error.errno in NO_SUCH_NAME
+            raise ProbeError(Saw.NO_ADDRESS) from None
+        added_s = min(time.monotonic() - began, self._extra_s)
+        self._extra_s -= added_s
+        self.deadline += added_s
+        self.timeout.reschedule(self.deadline)
+        return [*dict.fromkeys(map(address_of, found))]
+
+    def _was_queued(self, seconds: float) -> None:
+        self.queued_s += seconds
+
+    async def _race(self, addresses: list[Address], port: int) -> Line:
+        """Return the first connection. The next address is dialed after a delay, or when one fails."""
+        tries: list[asyncio.Task[Line]] = []
+        won = None
+        try:
+            while won is None:
+                if addresses:
+                    tries.append(asyncio.create_task(self._dial(addresses.pop(0), port)))
+                pending = [each for each in tries if not each.done()]
+                if not pending:
+                    raise _most_significant(each.exception() for each in tries)
+                timeout = self._next_address_s if addresses else None
+                await asyncio.wait(pending, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+                won = next((each for each in tries if each.done() and not each.exception()), None)
+            return won.result()
+        finally:
+            for each in tries:
+                if each is not won and not each.cancel() and not each.exception():
+                    each.result().close()
+
+    async def _dial(self, address: Address, port: int) -> Line:
+        began, started = time.monotonic(), False
+        try:
+            line = self._line(socket.AF_INET if address.version == 4 else socket.AF_INET6)
+            try:
+                line.start(address, port)
+                started = True
+                await line.established()
+            except BaseException:
+                line.close()
+                raise
+        except OSError as error:
+            raise _failure(error, address, started) from None
+        line.dial_s = time.monotonic() - began
+        return line
+
+
+def _failure(error: OSError, address: Address, started: bool) -> ProbeError:
+    """Classify the error of one address. started: a packet was sent, so the error came from the network."""
+    if isinstance(error, ConnectionError):
+        return ProbeError(Saw.REFUSED)
+    if started:
+        return ProbeError(Saw.TIMEOUT if isinstance(error, TimeoutError) else Saw.NO_ROUTE)
+    # A machine on which IPv6 is disabled has no source address for it.
+    if error.errno in _SHORT_OF and (error.errno, address.version) != (errno.EADDRNOTAVAIL, 6):
+        return ProbeError(Saw.BUSY, note=f"this node cannot open a socket: {error}")
+    # A machine without an IPv4 route has most likely lost its network.
+    saw = Saw.OFFLINE if (error.errno, address.version) == (errno.ENETUNREACH, 4) else Saw.UNDIALABLE
+    return ProbeError(saw, note=f"this node cannot connect to its IPv{address.version} address: {error}")
+
+
+def _most_significant(errors: Iterable[BaseException | None]) -> BaseException:
+    def rank(error: BaseException) -> int:
+        return _PRECEDENCE.index(error.result.saw) if isinstance(error, ProbeError) else -1
+
+    return min(filter(None, errors), key=rank)

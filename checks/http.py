@@ -1,0 +1,246 @@
+"""The check types http and https: libcurl speaks TLS and HTTP over a connection from checks/dial.py.
+
+Each request has a new handle, connection and TLS session, so that no earlier success hides a fault. This
+module follows redirects itself, because libcurl would send most secret headers on to another host.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import math
+import ssl
+import string
+import time
+from contextlib import closing, suppress
+from urllib.parse import quote, unquote, unquote_to_bytes, urlsplit
+
+import pycurl
+
+from checks.content import MOST_BYTES, Body, judge
+from checks.dial import Attempt, Line
+from checks.names import ascii_host
+from checks.result import ProbeError, Result
+from checks.rounds import Setup
+from checks.trust import bundle
+from ledger.check_types import TYPES, Check, Target
+from ledger.findings import Fault, Saw
+from runtime.program import VERSION
+
+# Of a connection; ends a stream that decodes to nothing. It includes what waits in the socket's buffer.
+MOST_WIRE_BYTES = 16 * MOST_BYTES
+MOST_HEADER_LINES = 5000
+FIRST_WINDOW = 14_600  # bytes that TCP sends before it waits for an acknowledgment (RFC 6928)
+# The same on every node. The first is offered in the handshake, and is the cheapest.
+_KEY_EXCHANGES = "X25519:P-256:P-384:P-521:X448:ffdhe2048:ffdhe3072:ffdhe4096"
+_REDIRECTS = (301, 302, 303, 307, 308)
+_PLAIN = (b"", b"identity", b"none")  # values of Content-Encoding
+_OTHER_NAME = 62  # X509_V_ERR_HOSTNAME_MISMATCH; libcurl compares the name itself
+_FAULTS = {
+    pycurl.E_GOT_NOTHING: Fault.NO_RESPONSE,
+    pycurl.E_SEND_ERROR: Fault.NO_RESPONSE,
+    pycurl.E_RECV_ERROR: Fault.NO_RESPONSE,
+    pycurl.E_COULDNT_CONNECT: Fault.NO_RESPONSE,
+    92: Fault.NO_RESPONSE,  # CURLE_HTTP2_STREAM, for which pycurl has no name
+    pycurl.E_PARTIAL_FILE: Fault.INCOMPLETE,
+    pycurl.E_BAD_CONTENT_ENCODING: Fault.ENCODING,
+}
+
+
+class Probe:
+    """See TypeProbe."""
+
+    def __init__(self, setup: Setup) -> None:
+        self._multi = pycurl.AsyncCurlMulti()
+        self._multi.setopt(pycurl.M_PIPELINING, pycurl.PIPE_NOTHING)
+        self._options: dict[int, object] = {
+            pycurl.PROTOCOLS: pycurl.PROTO_HTTP | pycurl.PROTO_HTTPS,
+            pycurl.PROXY: "",
+            pycurl.NOSIGNAL: 1,
+            pycurl.FRESH_CONNECT: 1,
+            pycurl.FORBID_REUSE: 1,
+            pycurl.PATH_AS_IS: 1,
+            pycurl.ACCEPT_ENCODING: "",  # all that libcurl can decode
+            pycurl.USERAGENT: f"super-node/{VERSION} (check by node {setup.node})",
+            pycurl.SOCKOPTFUNCTION: lambda *_: pycurl.SOCKOPT_ALREADY_CONNECTED,
+            pycurl.NOPROGRESS: 0,
+            pycurl.CAINFO: bundle(setup.ca),
+            pycurl.CAPATH: None,
+            pycurl.SSL_SESSIONID_CACHE: 0,
+            pycurl.SSL_EC_CURVES: _KEY_EXCHANGES,
+        }
+
+    async def run(self, check: Check, target: Target, attempt: Attempt) -> Result:
+        """The service's time is the sum over all requests. CERT applies to the check's own URL."""
+        origin, method, body = target[:3], method_of(check), check.body
+        service_s, days_left = 0.0, None
+        for hop in range(check.redirects + 1):
+            with await attempt.connect(target.host, target.port) as line, closing(pycurl.Curl()) as curl:
+                exchange = _Exchange(curl, line, target, keep=bool(check.text or check.json or check.fresh))
+                wants_days = hop == 0 and check.certificate_days is not None
+                request = _request(check, method, body, with_secrets=target[:3] == origin)
+                exchange.prepare(self._options | request | {pycurl.OPT_CERTINFO: int(wants_days)})
+                await exchange.perform(self._multi, attempt, check)
+                service_s += exchange.service_s()
+                days_left = exchange.days_left() if wants_days else days_left
+                status, location = exchange.status(), curl.getinfo_raw(pycurl.REDIRECT_URL)
+                content_type = curl.getinfo_raw(pycurl.CONTENT_TYPE) or b""
+            if hop == check.redirects or status not in _REDIRECTS or not location:
+                break
+            target = _redirected(location)
+            if (status == 303 and method != "HEAD") or (status in (301, 302) and method == "POST"):
+                method, body = "GET", None
+        result = Result(Saw.WRONG_STATUS, status)
+        if _passes(check, status):
+            result = judge(check, status, exchange.body, content_type)
+        if result.saw is Saw.STATUS and days_left is not None and days_left < (check.certificate_days or 0):
+            result.saw, result.number = Saw.CERTIFICATE_ENDS, days_left
+        result.service_s = service_s
+        return result
+
+
+def method_of(check: Check) -> str:
+    """Return the method of a check's first request."""
+    return check.method or ("GET" if check.body is None else "POST")
+
+
+def _passes(check: Check, status: int) -> bool:
+    return 200 <= status < 300 if check.status is None else status == check.status
+
+
+def _request(check: Check, method: str, body: str | None, *, with_secrets: bool) -> dict[int, object]:
+    """Return libcurl's options for a request's method, headers and body."""
+    headers = list(check.headers) if with_secrets else []
+    defaults = {"Expect": ""}  # an empty value removes libcurl's own header
+    if with_secrets and check.credentials is not None:
+        user, _, password = check.credentials.partition(":")
+        defaults["Authorization"] = (
+            "Basic " + base64.b64encode(unquote_to_bytes(f"{user}:{password}")).decode()
+        )
+    if body is not None and _is_json(body):
+        defaults["Content-Type"] = "application/json"
+    given = {name.lower() for name, _ in headers}
+    headers += [each for each in defaults.items() if each[0].lower() not in given]
+    options: dict[int, object] = {pycurl.HTTPHEADER: [f"{name}: {it}".encode() for name, it in headers]}
+    if method == "HEAD":
+        return options | {pycurl.NOBODY: 1}
+    if body is not None or method in ("POST", "PUT", "PATCH"):
+        options[pycurl.COPYPOSTFIELDS] = (body or "").encode()
+    return options | {pycurl.CUSTOMREQUEST: method}
+
+
+def _is_json(text: str) -> bool:
+    try:
+        json.loads(text)
+    except (ValueError, RecursionError):
+        return False
+    return True
+
+
+def _redirected(location: bytes) -> Target:
+    """Return the target of a redirect, without credentials. Raises ProbeError."""
+    try:
+        url = urlsplit(quote(location, safe=string.punctuation))
+        if url.scheme in ("http", "https"):
+            path = (url.path or "/") + (f"?{url.query}" if url.query else "")
+            host = ascii_host(unquote(url.hostname or ""))
+            return Target(url.scheme, host, url.port or TYPES[url.scheme].port, path)
+    except ValueError:
+        pass
+    raise ProbeError(Saw.GARBLED, Fault.REDIRECT)
+
+
+class _Exchange:
+    """One request and its response."""
+
+    def __init__(self, curl: pycurl.Curl, line: Line, target: Target, keep: bool) -> None:
+        self._curl, self._line, self._target = curl, line, target
+        self._unused = [line]
+        self._header_lines = self._encodings = self._progress_calls = 0
+        self._fault: Fault | None = None  # why a callback has ended the transfer
+        self.body = Body(keep)
+
+    def prepare(self, options: dict[int, object]) -> None:
+        """Set these options, and those that tie the handle to the connection."""
+        scheme, host, port, path = self._target
+        host = f"[{host}]" if ":" in host else host
+        options |= {
+            pycurl.URL: f"{scheme}://{host}:{port}{quote(path, safe=string.punctuation)}",
+            # libcurl never dials this address. It only keeps libcurl from resolving the host.
+            pycurl.CONNECT_TO: ["::127.0.0.1:"],
+            pycurl.OPENSOCKETFUNCTION: lambda *_: self._unused.pop() if self._unused else pycurl.SOCKET_BAD,
+            pycurl.HEADERFUNCTION: self._on_header,
+            pycurl.WRITEFUNCTION: self.body.add,
+            pycurl.XFERINFOFUNCTION: self._on_progress,
+        }
+        for option, value in options.items():
+            self._curl.setopt(option, value)
+
+    async def perform(self, multi: pycurl.AsyncCurlMulti, attempt: Attempt, check: Check) -> None:
+        """Run the transfer. Raises ProbeError."""
+        attempt.if_late = Result(Saw.STALLED, Fault.NO_RESPONSE)
+        done = multi.add_handle(self._curl)
+        try:
+            await done
+        except pycurl.error as error:
+            if not self.body.full:
+                raise self._failure(error.args[0], check) from None
+        finally:
+            if done.cancelled():
+                attempt.if_late = self._unfinished(Saw.STALLED, Fault.NO_RESPONSE, check).result
+                with suppress(RuntimeError):  # the cancellation has removed the handle already
+                    multi.remove_handle(self._curl)
+
+    def _on_header(self, line: bytes) -> int | None:
+        """End the transfer at nested compression, which can take minutes of CPU time without any output."""
+        self._header_lines += 1
+        if line[:17].lower() == b"content-encoding:":
+            self._encodings += sum(it.strip() not in _PLAIN for it in line[17:].lower().split(b","))
+        if self._encodings > 1 or self._header_lines > MOST_HEADER_LINES:
+            self._fault = Fault.ENCODING if self._encodings > 1 else Fault.HTTP
+            return 0
+        return None
+
+    def _on_progress(self, *_: int) -> int:
+        self._progress_calls += 1
+        if self._progress_calls % 16 == 0 and self._line.received() > MOST_WIRE_BYTES:
+            self._fault = Fault.HTTP
+        return int(self._fault is not None)
+
+    def _failure(self, code: int, check: Check) -> ProbeError:
+        if code == pycurl.E_SSL_CACERT_BADFILE:
+            note = "this node has no usable CA certificates; install the system's, or set checks.ca"
+            return ProbeError(Saw.UNUSABLE, note=note)
+        if code == pycurl.E_PEER_FAILED_VERIFICATION:
+            verified = self._curl.getinfo(pycurl.SSL_VERIFYRESULT)
+            return ProbeError(Saw.BAD_CERTIFICATE, verified if verified > 1 else _OTHER_NAME)
+        return self._unfinished(Saw.GARBLED, self._fault or _FAULTS.get(code, Fault.HTTP), check)
+
+    def _unfinished(self, saw: Saw, fault: Fault, check: Check) -> ProbeError:
+        """Return the result of a transfer that has failed or timed out, according to how far it got."""
+        if (status := self.status()) >= 200:
+            if not _passes(check, status) and not (check.redirects and status in _REDIRECTS):
+                return ProbeError(Saw.WRONG_STATUS, status)
+            return ProbeError(saw, Fault.INCOMPLETE if fault is Fault.NO_RESPONSE else fault)
+        if self._target.scheme == "https" and not self._curl.getinfo(pycurl.APPCONNECT_TIME):
+            return ProbeError(saw, Fault.TLS)
+        return ProbeError(saw, fault)
+
+    def status(self) -> int:
+        """Return the response's status, or 0."""
+        return int(self._curl.getinfo(pycurl.RESPONSE_CODE))
+
+    def service_s(self) -> float:
+        """Return the time from the request to the end of the response, less the round trips that TCP needs.
+
+        The first window takes one round trip, and each further round trip doubles the window."""
+        info = self._curl.getinfo
+        size = info(pycurl.HEADER_SIZE) + info(pycurl.SIZE_DOWNLOAD_T)
+        round_trips = max(math.ceil(math.log2(size / FIRST_WINDOW + 1)), 1)
+        took_s: float = info(pycurl.TOTAL_TIME) - info(pycurl.PRETRANSFER_TIME)
+        return max(took_s - round_trips * self._line.round_trip_s, 0)
+
+    def days_left(self) -> int:
+        """Return the whole days for which the service's certificate remains valid."""
+        fields = dict(self._curl.getinfo_raw(pycurl.INFO_CERTINFO)[0])
+        return int((ssl.cert_time_to_seconds(fields[b"Expire date"].decode()) - time.time()) // 86_400)

@@ -1,0 +1,71 @@
+"""Runs single probes against services on loopback."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from checks.dial import Line
+from checks.probe import Prober
+from checks.result import Result
+from checks.rounds import Setup
+from ledger.check_types import Check
+from ledger.findings import Saw
+from settings import CheckSettings
+from tests.support.services import Answer
+
+CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+
+
+def setup(networks: tuple[str, ...] = ("127.0.0.1",), ca: str = "", reference: tuple[str, ...] = ()) -> Setup:
+    return Setup(CheckSettings(networks=networks, reference=reference), ca, 1)
+
+
+def loopback(_host: str) -> list[str]:
+    return ["127.0.0.1"]
+
+
+def results(
+    *checks: Check,
+    ca: Path | None = None,
+    wait_s: float = 20,
+    extra_s: float = 0,
+    resolve: Callable[[str], list[str]] = loopback,
+    line: type[Line] = Line,
+    networks: tuple[str, ...] = ("127.0.0.1",),
+    reference: tuple[str, ...] = (),
+) -> list[Result]:
+    """Probe the checks in turn with one prober. Assert that no socket stays open and nothing raises."""
+    lines, errors = [], []
+
+    class Tracked(line):
+        def __init__(self, family: int) -> None:
+            super().__init__(family)
+            lines.append(self)
+
+    async def probe() -> list[Result]:
+        asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context))
+        prober = Prober(setup(networks, ca.read_text() if ca else "", reference), resolve, Tracked)
+        return [await prober.probe(each, wait_s, extra_s) for each in checks]
+
+    found = asyncio.run(probe())
+    assert not errors and all(each.fileno() == -1 for each in lines)
+    return found
+
+
+def seen(check: Check, **options: object) -> tuple[Saw, int]:
+    (result,) = results(check, **options)
+    return result.saw, result.number
+
+
+def endless(first: bytes, then: bytes, pause_s: float = 0) -> Answer:
+    def answer(sock: socket.socket) -> None:
+        sock.sendall(first)
+        while True:
+            sock.sendall(then)
+            time.sleep(pause_s)
+
+    return answer

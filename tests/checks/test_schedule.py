@@ -1,0 +1,330 @@
+"""Rounds: when probes start, whose fault a timeout is, and FRESH. Time is injected, except for lookups."""
+
+from __future__ import annotations
+
+import asyncio
+import selectors
+import socket
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from types import SimpleNamespace
+from typing import Any, NamedTuple
+
+import pytest
+from msgspec.structs import replace
+
+from checks import moments, names, schedule
+from checks.moments import BATCH, wait_s
+from checks.probe import Prober
+from checks.result import Result
+from checks.rounds import Order, Report, Round, back_by_s
+from checks.schedule import Schedule
+from ledger.check_types import Check
+from ledger.findings import FINDING, Fault, Saw
+from tests.checks.support import setup
+from tests.support.services import service
+
+
+class Finding(NamedTuple):
+    saw: Saw
+    number: int
+    after_ms: int
+    took_ms: int
+
+
+class World(selectors.SelectSelector):
+    """A loop whose waits take no time, and services that answer after as many seconds as their URL says.
+
+    answer: gives the result of a service that answers. probed: when each probe started, and its check."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.now, self.late_s = 0.0, 0.0
+        self.loop = asyncio.SelectorEventLoop(self)
+        self.loop.time = lambda: self.now
+        self.reports: list[tuple[float, Report]] = []
+        self.probed: list[tuple[float, Check]] = []
+        self.answer: Callable[[Check], Result] = lambda _: Result(Saw.STATUS, 200)
+        self.under_way = self.most = 0
+        self.start()
+
+    def start(self, slots: int = 1000) -> None:
+        self.schedule = Schedule(self, slots, lambda report: self.reports.append((self.now, report)))
+
+    def select(self, timeout: float | None = None) -> list[Any]:
+        self.now += timeout + self.late_s if timeout else 0
+        return []
+
+    def stand_still(self, at: float, seconds: float) -> None:
+        self.loop.call_at(at, lambda: setattr(self, "now", self.now + seconds))
+
+    async def probe(self, check: Check, wait_s: float, extra_s: float) -> Result:
+        takes_s = float(check.url)
+        self.probed.append((self.now, check))
+        self.under_way += 1
+        self.most = max(self.most, self.under_way)
+        await asyncio.sleep(min(takes_s, wait_s) + 1e-6)
+        self.under_way -= 1
+        return self.answer(check) if takes_s < wait_s else Result(Saw.TIMEOUT)
+
+    def run(self, tests: Round, passed_s: float = 0, seconds: float | None = None) -> dict[str, Finding]:
+        """Run an interval that opens now, and return its findings."""
+        opened, self.reports = self.now, []
+        self.now += passed_s
+        self.loop.call_soon(self.schedule.begin, Order(tests, opened))
+        self.loop.run_until_complete(asyncio.sleep((seconds or tests.length_ms / 1000) - passed_s))
+        found = [
+            each for _, it in self.reports if it.interval == tests.interval for each in it.findings.items()
+        ]
+        if seconds is None:
+            assert [report.last for _, report in self.reports] == [False] * (len(self.reports) - 1) + [True]
+            assert sorted(name for name, _ in found) == sorted(tests.checks)
+        return {name: Finding(*FINDING.unpack(it)) for name, it in found}
+
+    def round(self, checks: list[Check], length_s: float, passed_s: float = 0) -> list[Finding]:
+        found = self.run(Round(7, round(1000 * length_s), 0, named(checks), b"seed"), passed_s)
+        return [found[str(n)] for n in range(len(checks))]
+
+
+def named(checks: list[Check]) -> dict[str, Check]:
+    return {str(n): each for n, each in enumerate(checks)}
+
+
+def steady(interval: int, checks: dict[str, Check], length_s: int = 60) -> Round:
+    return Round(interval, 1000 * length_s, 0, checks, b"seed %d" % interval, checks)
+
+
+@pytest.fixture
+def world(monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
+    it = World()
+    monkeypatch.setattr(schedule, "time", SimpleNamespace(monotonic=lambda: it.now))
+    yield it
+    it.run(Round(0, 1000, 0, {}), seconds=1)  # cancels the probes that are left
+    it.loop.close()
+
+
+@pytest.fixture
+def _at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(moments, "_draw", lambda *_: 0)
+
+
+def saws(findings: list[Finding]) -> list[Saw]:
+    return [each.saw for each in findings]
+
+
+@pytest.mark.parametrize(
+    ("within_ms", "length_s", "seconds"), [(None, 60, 5), (100, 60, 5), (8000, 60, 9), (30_000, 20, 10)]
+)
+def test_how_long_a_service_has(within_ms: int | None, length_s: float, seconds: float) -> None:
+    assert wait_s(Check("", within_ms=within_ms), length_s) == seconds
+
+
+@pytest.mark.parametrize("length_s", [0.3, 2, 60])
+def test_tests_are_spread_and_all_are_back_in_time(world: World, length_s: float) -> None:
+    found = world.round([Check("0.001"), Check("99")] * 200, length_s, length_s / 20)
+    assert saws(found) == [Saw.STATUS, Saw.TIMEOUT] * 200
+    assert found[1].took_ms == 1000 * min(5, length_s / 2)
+    shares = [each.after_ms / 1000 / length_s for each in found]
+    assert 0.05 <= min(shares) < 0.1 and max(shares) > 0.2
+    assert world.reports[-1][0] <= max(0.85 * length_s, length_s - 2)
+    assert len(world.reports) <= 10 * length_s + 1
+
+
+@pytest.mark.parametrize("length_s", [1, 60])
+def test_each_turn_has_one_probe_and_all_time_is_sampled_alike(world: World, length_s: int) -> None:
+    checks = named([Check("0.001", status=n, within_ms=20_000 if n % 2 else None) for n in range(400)])
+    starts = []
+    for interval in range(21):
+        opened = world.now
+        found = world.run(steady(interval, checks, length_s))
+        assert set(saws([*found.values()])) == {Saw.STATUS}
+        assert world.reports[-1][0] <= opened + back_by_s(length_s)
+        starts += [(int(name), opened + each.after_ms / 1000) for name, each in found.items()]
+    last_opened = opened
+    probed = sorted((check.status, at) for at, check in world.probed if at < last_opened)
+    reported = sorted(each for each in starts if each[1] < last_opened - 0.0005)
+    assert len(probed) - 5 <= len(reported) <= len(probed) + 5  # rounding at the last opening
+    tenths = Counter(int(at / length_s % 1 * 10) for at, _ in world.probed if length_s <= at < last_opened)
+    expected = 19 * 400 / 10
+    assert len(tenths) == 10 and all(abs(n - expected) < 4 * expected**0.5 for n in tenths.values())
+
+
+def test_nodes_probe_at_the_same_moments_which_the_seed_decides(world: World) -> None:
+    checks = named([Check("0.001")] * 50)
+
+    def node(seed: bytes, passed_s: float) -> list[int]:
+        world.start()
+        found = world.run(Round(1, 60_000, 0, checks, seed), passed_s)
+        return [found[name].after_ms for name in checks]
+
+    def same(one: list[int], other: list[int]) -> bool:
+        return all(abs(a - b) <= 100 for a, b in zip(one, other, strict=True))
+
+    assert same(node(b"a", 0), node(b"a", 0.04))
+    assert not same(node(b"a", 0), node(b"b", 0)) and not same(node(b"", 0), node(b"", 0))
+
+
+def test_a_late_round_spreads_its_overdue_probes(world: World) -> None:
+    world.round([Check("0.01")] * 400, 60, 30)
+    assert world.most < 20
+
+
+def test_probes_in_the_tail_survive_the_next_round_s_arrival(world: World) -> None:
+    checks = named([Check("4")] * 300)
+    world.run(steady(1, checks), seconds=59)
+    found = world.run(steady(2, checks)).values()
+    assert set(saws([*found])) == {Saw.STATUS} and any(-4000 < each.after_ms < 0 for each in found)
+
+
+@pytest.mark.parametrize("change", ["interval", "check", "length", "pause", "seed"])
+def test_a_probe_in_the_tail_is_discarded_if_the_next_round_differs(world: World, change: str) -> None:
+    checks = named([Check("0.01")] * 100)
+    first = steady(1, checks)
+    world.run(
+        replace(first, seed=b"") if change == "seed" else first, seconds=200 if change == "pause" else 60
+    )
+    assert (len(world.probed) > 100) == (change != "seed")
+    checks = named([Check("0.02")] * 100) if change == "check" else checks
+    found = world.run(steady(2 + (change == "interval"), checks, 60 + (change == "length")))
+    assert min(each.after_ms for each in found.values()) >= 0
+
+
+def test_without_a_seed_the_findings_are_those_of_version_8(world: World) -> None:
+    new = [
+        (Saw.UNDIALABLE, 0),
+        (Saw.OFFLINE, 0),
+        (Saw.UNUSABLE, 0),
+        (Saw.GARBLED, Fault.TLS),
+        (Saw.REFUSED, 1),
+    ]
+    world.answer = lambda check: Result(*new[check.status])
+    found = world.run(Round(1, 60_000, 0, named([Check("0", status=n) for n in range(5)])))
+    old = [Saw.FORBIDDEN, Saw.BUSY, Saw.BUSY, Saw.GARBLED, Saw.REFUSED]
+    assert [found[str(n)][:2] for n in range(5)] == [(saw, 0) for saw in old]
+
+
+def test_within_and_the_finding_use_the_service_s_own_time(world: World) -> None:
+    world.answer = lambda _: Result(Saw.STATUS, 200, service_s=0.08)
+    found = world.round([Check("2", within_ms=100), Check("2", within_ms=50)], 60)
+    assert [(each.saw, each.took_ms) for each in found] == [(Saw.STATUS, 80), (Saw.SLOW, 80)]
+
+
+def chain(world: World, lags: list[int], path: str = "height") -> dict[str, Check]:
+    """Services that are so many blocks behind a chain with one block per second. They may lag by 2."""
+    world.answer = lambda check: Result(Saw.STATUS, 200, value=int(world.now) - check.status)
+    return named([Check("0.01", status=lag, fresh=(path, 2)) for lag in lags])
+
+
+def stale(found: dict[str, Finding]) -> dict[str, int]:
+    return {name: each.number for name, each in found.items() if each.saw != Saw.STATUS}
+
+
+@pytest.mark.parametrize(
+    ("lags", "expected"), [([0, 0, 0, 1, 9], {"4": 9}), ([0, -(10**30)], {}), ([0, 0, -999], {}), ([500], {})]
+)
+def test_fresh_compares_with_the_low_median(world: World, lags: list[int], expected: dict[str, int]) -> None:
+    checks = chain(world, lags)
+    checks["dead"] = Check("99", fresh=("$.height", 2))
+    checks["other chain"] = Check("0.01", status=10**6, body="{}", fresh=("height", 2))
+    for interval in range(12):
+        assert stale(world.run(steady(interval, checks))) == expected | {"dead": 0}
+
+
+def test_a_large_group_is_probed_in_batches_and_compared_fairly(world: World) -> None:
+    checks = chain(world, [1000] + [0] * 5 * BATCH)
+    for interval in range(4):
+        assert [*stale(world.run(steady(interval, checks)))] == ["0"]
+    assert world.most < 3 * BATCH
+
+
+def test_fresh_remembers_peers_for_one_cycle_of_turns(world: World) -> None:
+    checks = chain(world, [0, 0, 1000])
+
+    def turn(interval: int, name: str) -> list[str]:
+        return [*stale(world.run(Round(interval, 60_000, 0, {name: checks[name]}, b"seed", turn_every=3)))]
+
+    assert [turn(n, str(n % 3)) for n in range(6)] == [[], [], ["2"]] * 2
+    assert turn(8, "2") == []  # its peers have been removed
+
+
+def test_an_answer_after_its_time_is_slow(world: World) -> None:
+    found = world.round([Check("0.09", within_ms=100), Check("0.2", within_ms=100)], 60)
+    assert [each[:2] for each in found] == [(Saw.STATUS, 200), (Saw.SLOW, 200)]
+
+
+@pytest.mark.parametrize(("passed_s", "quick"), [(55, Saw.STATUS), (57.9, Saw.STATUS), (59, Saw.BUSY)])
+def test_a_late_round_finds_no_miss(world: World, passed_s: float, quick: Saw) -> None:
+    assert saws(world.round([Check("0.01"), Check("4")], 60, passed_s)) == [quick, Saw.BUSY]
+    assert world.reports[-1][0] < max(58, passed_s) + 0.001
+
+
+def test_tests_wait_for_a_slot_and_are_no_miss_without_one(world: World) -> None:
+    world.start(slots=2)
+    found = saws(world.round([Check("99")] * 40, 60))
+    assert world.most == 2 and set(found) == {Saw.TIMEOUT, Saw.BUSY}
+    assert "checks.at_once" in str(world.reports[-1][1].notes)
+
+
+@pytest.mark.usefixtures("_at_once")
+def test_a_process_that_stands_still_finds_no_miss(world: World) -> None:
+    world.stand_still(0.01, 6)
+    checks = [Check("99"), Check("0.05", within_ms=100), Check("0.05")]
+    assert saws(world.round(checks, 60)) == [Saw.BUSY, Saw.BUSY, Saw.STATUS]
+
+
+def test_small_delays_excuse_no_dead_service(world: World) -> None:
+    world.late_s = 0.01
+    assert saws(world.round([Check("99"), Check("2", within_ms=50)], 60)) == [Saw.TIMEOUT, Saw.SLOW]
+
+
+def test_a_mistake_of_ours_is_no_miss_and_ends_no_round(world: World) -> None:
+    assert saws(world.round([Check("no number"), Check("0.01")], 60)) == [Saw.BUSY, Saw.STATUS]
+    assert "ValueError" in str(world.reports) and "no number" not in str(world.reports)
+
+
+@pytest.mark.usefixtures("_at_once")
+def test_a_round_that_is_given_up_tells_what_it_has(world: World) -> None:
+    assert not world.run(Round(1, 60_000, 0, named([Check("0.01"), Check("3")])), seconds=0.2)
+    world.run(Round(2, 60_000, 0, {}), seconds=60)
+    told = [(report.interval, [*report.findings], report.last) for _, report in world.reports]
+    assert told == [(1, ["0"], False), (2, [], True)]
+
+
+@pytest.mark.usefixtures("_at_once")
+def test_slow_names_make_no_miss_of_others_and_then_keep_out_of_their_way(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(names, "LOOKUPS", 1)
+    monkeypatch.setattr(names, "SLOW_NAME_S", 0.1)
+    gives_up, asked = threading.Semaphore(0), []
+
+    def resolve(host: str) -> list[str]:
+        asked.append(host)
+        if host.endswith(".example."):
+            raise socket.gaierror(socket.EAI_NONAME, "")
+        if host == "slow":
+            gives_up.acquire(timeout=20)
+            raise socket.gaierror(socket.EAI_AGAIN, "")
+        return ["127.0.0.1"]
+
+    async def rounds(url: Callable[[str, str], str]) -> list[Saw]:
+        prober, found = Prober(setup(), resolve), []
+        # Tests that are due together begin with the first name.
+        checks = {
+            name: Check(url("tcp", host)) for name, host in zip("abc", ["slow", "slow", "quick"], strict=True)
+        }
+        for _ in range(2):
+            reports: list[Report] = []
+            Schedule(prober, 9, reports.append).begin(Order(Round(1, 1000, 0, checks), time.monotonic()))
+            while not any(each.last for each in reports):
+                await asyncio.sleep(0.01)
+            found += [each.findings["c"][0] for each in reports if "c" in each.findings]
+            gives_up.release()
+            await asyncio.sleep(0.1)
+        return found
+
+    with service() as it:
+        assert asyncio.run(rounds(it.url)) == [Saw.BUSY, Saw.CONNECTED]
+    assert asked.count("slow") == 2

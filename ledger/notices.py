@@ -11,6 +11,8 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     payout     payout    (likewise `paid` and `undone`)
     excused    -         the interval            intervals in a row   how many missed it
     counted    -         the interval after them
+    unmeasured -         the interval            intervals in a row   how many services were undecided
+    measured   -         the interval after them
     outbox     -
 """
 
@@ -28,11 +30,12 @@ from ledger.outbox import DAY_MS
 from runtime.rules import Rules
 
 MOST_NOTICES = 50_000  # the oldest go
-EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator hears of it
+EXCUSED_IN_ROW = 3  # intervals that too many have missed, or left undecided, until the operator is notified
 
 WARNING, BAN, BAN_OVER, PARDON = "warning", "ban", "ban over", "pardon"
 PAYOUT, PAID, UNDONE = "payout", "paid", "undone"
 EXCUSED, COUNTED, OUTBOX = "excused", "counted", "outbox"
+UNMEASURED, MEASURED = "unmeasured", "measured"
 BY_PROBE, BY_RETIREMENT = "probe", "retirement"  # what has ended a ban
 OF_FOLLOWER, OF_PAYOUT = (WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
 
@@ -76,6 +79,7 @@ class Notices:
         self.kept: deque[Notice] = deque(maxlen=MOST_NOTICES)
         self.ban_ends: list[tuple[int, str]] = []
         self.excused = 0
+        self.unmeasured = 0  # intervals in a row in which most services were undecided
         self.outbox_at = 0
         self.addresses: dict[str, tuple[str, bool]] = {}
         self.lease: Lease | None = None
@@ -140,6 +144,17 @@ class Notices:
             if self.excused >= EXCUSED_IN_ROW:
                 self.add(when, COUNTED, "", number)
             self.excused = 0
+
+    def services_probed(self, when: When, number: int, undecided: int, probed: int) -> None:
+        """Note for how many of an interval's probed services the nodes reached no decision."""
+        if 2 * undecided > probed:
+            self.unmeasured += 1
+            if self.unmeasured == EXCUSED_IN_ROW:
+                self.add(when, UNMEASURED, "", number, EXCUSED_IN_ROW, f"{undecided} of {probed}")
+        elif probed:
+            if self.unmeasured >= EXCUSED_IN_ROW:
+                self.add(when, MEASURED, "", number)
+            self.unmeasured = 0
 
     def outbox_full(self, when: When) -> None:
         """Once a day at most: beside a slow MongoDB the outbox overflows after each batch."""

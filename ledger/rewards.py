@@ -212,7 +212,7 @@ def close_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     ledger.note_gap(context)
     intervals.deal(ledger.followers, intervals.undealt)  # none, if a leader has waited for its pieces
     if context.rules >= Rules.HEALTH_CHECKS:
-        intervals.decided = services.decide(ledger, interval, findings, answered)
+        intervals.decided = services.decide(ledger, context, interval, findings, answered)
     verdict = _decide(ledger, context, interval, leader, NO_QUORUM if excused else interval.excuse, answered)
     intervals.verdict, intervals.silent_and_gone = verdict, 0
     _judge(ledger, context, interval, verdict)

@@ -18,6 +18,7 @@ from runtime.rules import Rules
 
 MAX_WEIGHT = 1_000_000
 IN_BAN = "banned, so the turn brings no points"
+SECRETS_LOST = "a restore lost the secrets of its check; repeat FOLLOWER CHECK"
 NO_MAJORITY = "too few nodes could test it, or they were split"
 
 _admin = partial(
@@ -100,7 +101,9 @@ def _checks(all_terms: Iterable[Terms], interval: OpenInterval) -> dict[str, Che
     }
 
 
-def decide(ledger: Ledger, interval: OpenInterval, findings: Findings, answered: Collection[str]) -> Decided:
+def decide(
+    ledger: Ledger, context: Context, interval: OpenInterval, findings: Findings, answered: Collection[str]
+) -> Decided:
     """The turns of members that the nodes have pinged, and of followers with terms. answered: members that
     need no findings."""
     cut_off, turns = findings.cut_off(), interval.turns
@@ -119,6 +122,9 @@ def decide(ledger: Ledger, interval: OpenInterval, findings: Findings, answered:
         elif name not in outcomes:
             is_member = name in answered and name.startswith(arguments.MEMBER_PREFIX)
             outcomes[name] = HIT if is_member or turns[name] is not None else MISSED
+    if context.rules >= Rules.UPTIME:
+        probed = [each for name, each in tested.items() if not name.startswith(arguments.MEMBER_PREFIX)]
+        ledger.notices.services_probed(context, interval.number, probed.count(EXCUSED), len(probed))
     banned = {name: outcomes.get(name, HIT if name in answered else EXCUSED) for name in interval.banned}
     return Decided(outcomes | dict.fromkeys(banned, EXCUSED), findings, cut_off, banned)
 
@@ -143,8 +149,9 @@ class Explainer:
         interval = self._interval
         excuse = self._excuse if outcome == EXCUSED else None
         if found == EXCUSED:
-            away = self._ledger.terms.in_force(name).away_in(interval)
-            excuse = away.excuse if away else NO_MAJORITY
+            terms = self._ledger.terms.in_force(name)
+            away, check = terms.away_in(interval), terms.check
+            excuse = away.excuse if away else SECRETS_LOST if check and check.secrets_lost else NO_MAJORITY
             self._ledger.events.undecided += away is None
         elif name in self._decided.banned:
             excuse = IN_BAN

@@ -81,6 +81,7 @@ REPLICATED: dict[str, Any] = {
     "terms.at_open": dict[str, Terms],
     "terms.away_rules": Annotated[AwayRules | None, Rules.HEALTH_CHECKS],
     "trails": dict[str, Trail],
+    "notices.unmeasured": Annotated[int, Rules.UPTIME],
     "timeline": Annotated[Timeline, Rules.UPTIME],
 }
 

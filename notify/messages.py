@@ -16,7 +16,7 @@ from runtime.formatting import counted, utc_minute
 DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how many
 IN_FULL, LISTED = 10, 200  # different events of one message that get advice and a link; events in all
 Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
-_ALARMING = (notices.WARNING, notices.BAN, notices.EXCUSED, notices.OUTBOX, DROPPED)
+_ALARMING = (notices.WARNING, notices.BAN, notices.EXCUSED, notices.UNMEASURED, notices.OUTBOX, DROPPED)
 _MARKUP = re.compile(r"[@<\[*~`|\\#&$]|\b_|:\w+:")
 _CALL = re.compile(r"(?<![^\W_])@|@(?=everyone|here)|<(?=[!@#])")
 
@@ -93,7 +93,11 @@ def _told(event: Event) -> tuple[str, list[str]]:
     else:
         cure = "See that its program runs, and reaches the cluster."
     by_itself = event.checked or member
-    back = "it gets turns again by itself" if by_itself else "it gets turns again once its program says JOIN"
+    back = (
+        "it earns again as soon as the nodes reach it"
+        if by_itself
+        else "it gets turns again once its program says JOIN"
+    )
     now = {ACTIVE: "It gets turns again.", LEFT: "It has left, and gets no turns."}.get(event.state)
     match event.kind:
         case notices.WARNING:
@@ -133,6 +137,14 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
             return f"missed turns count again since interval {event.number}", [
                 "The followers answer again, or have been silent for so long that they count as gone."
             ]
+        case notices.UNMEASURED:
+            return f"most services were not measured in {event.of} intervals in a row", [
+                f"Interval {event.number}: {event.text} were undecided. FOLLOWER INFO shows what each node saw.",
+                "Check the nodes' network, their load and checks.networks. With checks.reference, a fleet that "
+                "is wholly silent counts as down.",
+            ]
+        case notices.MEASURED:
+            return f"the services are measured again since interval {event.number}", []
         case notices.OUTBOX:
             return "MongoDB will lack some outcomes, days or bans", [
                 "It was away or behind for too long. Balances, claims and payouts are whole.",

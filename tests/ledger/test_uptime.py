@@ -284,6 +284,15 @@ def test_a_dark_fleet_is_down_if_the_nodes_reach_a_reference(book: Driver, numbe
     assert times(book, "a") == wanted
 
 
+def test_the_operator_is_notified_once_while_most_services_are_unmeasured(book: Driver) -> None:
+    check(book, "a", "b")
+    for _ in range(5):
+        judge(book, a="ttt", b="ttt")
+    assert notices(book) == ["unmeasured"]
+    judge(book, a="+++", b="bbb")
+    assert notices(book) == ["unmeasured", "measured"]
+
+
 def test_each_day_gets_its_own_time(book: Driver) -> None:
     book.at_ms = midnight = day_of(book.at_ms) + DAY_MS
     book.at_ms -= 3000

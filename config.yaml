@@ -79,14 +79,15 @@ rewards:
   # A follower is banned after this many consecutive missed turns. It is warned at half of this number, and again
   # one miss before the ban.
   ban_threshold: 60
-  # The length of a ban in seconds.
+  # The minimum length of a ban in seconds. After this cooldown, a service with a health check returns when a probe
+  # passes, and a self-reporting follower when it joins again.
   ban_cooldown_s: 600
   # A follower is banned after this many reports out of turn. A report in its turn resets the count to 0.
   max_spam: 10
   # The version that a follower must send with `FOLLOWER JOIN`. To accept several, use a list: `["1.0", "1.1"]`.
   follower_version: "1.0"
   # If more than this percentage of an interval's turns is missed, the misses are excused and cost no points. This
-  # applies only to intervals with at least 10 turns. `100` disables the rule.
+  # applies only to intervals with at least 10 turns. `100` disables the rule. An excuse does not erase downtime.
   excuse_above_percent: 30
   # Each follower has one turn in this many intervals; the replies to `JOIN` and `REPORT` name its next turn. `1`
   # gives it a turn in every interval. An interval holds up to 10,000 turns, so raise this value for larger fleets.

@@ -25,15 +25,19 @@ from prometheus_client.parser import text_string_to_metric_families
 from commands import COMMANDS, Error
 from database import documents
 from database.client import new_client
+from database.report import Line
 from docs.generate import http_api
 from docs.generate.commands import is_own
 from docs.generate.fields import DATA, Fields, of_entry
 from docs.generate.pages import FOLDER, PAGES, text_of
+from ledger.outbox import DayRow
 from machine import sessions
 from raft import RaftNode
+from runtime.rules import Rules
 from setup import HERE, program_files
 from status import NodeStatus
 from tests.database.conftest import server  # noqa: F401 - fixture
+from tests.ledger.ledger_driver import Driver
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 from web import pages
@@ -64,6 +68,12 @@ def test_only_attributes_of_node_status_are_described() -> None:
     assert DATA["NodeStatus"].keys() <= set(NodeStatus.__struct_fields__)
 
 
+def test_the_columns_of_the_report_are_described_in_their_order() -> None:
+    assert [*of_entry(DATA["outputs"]["rewards"])] == [*Line._fields, "points"]
+    columns = http_api.OPERATIONS["/api/v1/rewards.csv"]["description"].partition(".")[0]
+    assert tuple(re.findall(r"`(\w+)`", columns)) == Line._fields
+
+
 def test_the_error_codes_are_those_in_the_source() -> None:
     found = set()
     for name in program_files():
@@ -85,7 +95,7 @@ def test_the_session_errors_are_those_in_the_source() -> None:
 # --- Against a running cluster ---
 
 # Sent again and again until every documented field and error has appeared. `quiet` never reports, `spammer`
-# is banned and pardoned, `banned` stays banned, and the check of `web` always fails.
+# is banned and pardoned, `banned` stays banned, `old` is retired, and the check of `web` always fails.
 SCENARIO = """
 FOLLOWER REPORT w {turn} data / FOLLOWER JOIN w 2.0 / FOLLOWER JOIN quiet 1.0
 FOLLOWER JOIN spammer 1.0 / FOLLOWER REPORT spammer 999999 a / FOLLOWER PARDON spammer reason
@@ -93,6 +103,7 @@ FOLLOWER JOIN banned 1.0 / FOLLOWER REPORT banned 999999 a / FOLLOWER JOIN gone 
 FOLLOWER CHECK web {url} STATUS 418 TEXT a WITHIN 100 / FOLLOWER WEIGHT web 2 / FOLLOWER PARDON web reason
 FOLLOWER CHECK tls https://127.0.0.1:{port} CERT 1 / FOLLOWER CHECK no OFF / FOLLOWER PARDON quiet reason
 FOLLOWER CHECK rpc {url} BODY a HEADER a b JSON a == 1 FRESH a 1 REDIRECTS 1 / FOLLOWER INFO rpc
+FOLLOWER JOIN old 1.0 / FOLLOWER INFO old / FOLLOWER RETIRE old / FOLLOWER RETIRE no
 FOLLOWER AWAY w +3600 60 a / FOLLOWER AWAY gone now 1 a
 FOLLOWER AWAY banned now 60 a / FOLLOWER BACK banned / FOLLOWER NOTIFY w a@example.org DAILY
 FOLLOWER INFO w / FOLLOWER INFO web / FOLLOWER INFO tls / FOLLOWER INFO banned / FOLLOWER LIST
@@ -105,7 +116,7 @@ FOLLOWER REPORT no 1 a / FOLLOWER LEAVE no / FOLLOWER INFO no / FOLLOWER WEIGHT 
 FOLLOWER BACK no / FOLLOWER PARDON no a / FOLLOWER NOTIFY no OFF / REWARD BALANCE no / REWARD HISTORY no
 FOLLOWER AWAY no now 1 a / REWARD CLAIM no 1 a / REWARD ADJUST no 1 a a
 """
-FOLLOWERS = ("w", "web", "tls", "rpc", "gone", "banned", "spammer")
+FOLLOWERS = ("w", "web", "tls", "rpc", "gone", "banned", "spammer", "old")
 # These need a membership change, a fault or a users file, which the scenario does not have.
 NOT_PROVOKED = {
     *(f"RAFT {word}: OK" for word in ("ADD", "PROMOTE", "REMOVE", "TRANSFER")),
@@ -114,7 +125,7 @@ NOT_PROVOKED = {
 }
 
 JSON_TYPES = {bool: "boolean", int: "integer", float: "number", str: "string", list: "array", dict: "object"}
-BSON_TYPES = JSON_TYPES | {int: "int32", Int64: "int64", datetime: "date", bytes: "binary"}
+BSON_TYPES = JSON_TYPES | {int: "int32", Int64: "int64", float: "double", datetime: "date", bytes: "binary"}
 
 
 class Comparison:
@@ -232,6 +243,20 @@ def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
             comparison.add_reply(name, reply)
 
 
+def add_upgraded_follower(comparison: Comparison) -> None:
+    """Add the documents of a follower with turns from before time was counted. No new cluster has any."""
+    book = Driver()
+    book.rules = Rules.UPTIME - 1
+    book.take_office()
+    book.join("a")
+    book.round("a")
+    book.rules = Rules.UPTIME
+    book.round("a")
+    follower = book.ledger.known("a")
+    comparison.add("rewards", "", documents.reward_document(follower), BSON_TYPES)
+    comparison.add("days", "", documents.row_document(DayRow.of(follower, 1))[1], BSON_TYPES)
+
+
 def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes, server: Any) -> None:  # noqa: F811
     comparison, rounds = Comparison(), count()
     responses = {
@@ -242,6 +267,7 @@ def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes
         **{name: of_entry(entry) for name, entry in (DATA["commands"] | DATA["collections"]).items()},
         **{f"GET {path}": fields for path, fields in responses.items() if fields},
     }
+    add_upgraded_follower(comparison)
 
     def compare() -> bool:
         node = nodes.leader()

@@ -93,7 +93,10 @@ GROUPS = {
     },
     "Ledger": {
         "followers": _gauge("Followers, by state: active, banned or left", "state"),
-        "turns_total": _counter("Scored turns, by outcome: hit, missed or excused", "outcome"),
+        "turns_total": _counter(
+            "Scored turns, by outcome: hit, missed or excused. A banned service's turns are excused",
+            "outcome",
+        ),
         "turns_undecided_total": _counter(
             "Turns excused because too few nodes could run the health check, or their results were tied"
         ),

@@ -66,6 +66,16 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of all turns are missed: is it the followers' fault?"
 
+      # A service that stays down stays banned. Its turns are then excused, so SuperNodeFleetMisses resolves.
+      - alert: SuperNodeFleetBanned
+        expr: |
+          max by (job) (supernode_followers{state="banned"})
+          / max by (job) (sum by (job, instance) (supernode_followers{state=~"active|banned"})) > 0.2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of the followers are banned; FOLLOWER RETIRE those that are gone for good"
+
       - alert: SuperNodeChecksUndecided
         expr: |
           max by (job) (rate(supernode_turns_undecided_total[10m]))

@@ -145,6 +145,21 @@ tests:
     alert_rule_test:
       - {alertname: SuperNodeFleetMisses, eval_time: 20m}
 
+  - name: a quarter of the fleet is banned from minute 10 on, and its turns are excused
+    interval: 1m
+    input_series:
+      - {series: 'supernode_followers{job="super-node", instance="a", state="active"}', values: "100x9 75x20"}
+      - {series: 'supernode_followers{job="super-node", instance="a", state="banned"}', values: "0x9 25x20"}
+      - {series: 'supernode_followers{job="super-node", instance="a", state="left"}', values: "500x30"}
+    alert_rule_test:
+      - {alertname: SuperNodeFleetBanned, eval_time: 12m}
+      - alertname: SuperNodeFleetBanned
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: super-node}
+            exp_annotations:
+              summary: "super-node: 25% of the followers are banned; FOLLOWER RETIRE those that are gone for good"
+
   - name: the nodes cannot test half of the services
     interval: 1m
     input_series:

@@ -10,6 +10,7 @@ import os
 from unittest import mock
 
 import super_node
+from docs.generate.fields import DATA, field_table, of_entry
 from docs.generate.markdown import Blocks, code, code_block, escaped, link, sentence, table
 from runtime.program import PROGRAM
 
@@ -73,6 +74,9 @@ def _command(name: str, parser: argparse.ArgumentParser) -> Blocks:
     yield _argument_table(parser)
     if parser.epilog:
         yield code_block(parser.epilog.strip().replace(PROGRAM, _NAME))
+    if output := DATA["outputs"].get(name):
+        yield output["notes"]
+        yield field_table(of_entry(output))
     for word, subcommand in subcommands.items():
         yield from _command(f"{name} {word}", subcommand)
 

@@ -106,6 +106,35 @@ NodeStatus:
   figures: This node's statistics, with the attributes of `figures` in [/status](http-api.md#get-status)
   heard: The last ping reply of each peer, with the attributes `peer`, `round_trip_ms`, `heard_monotonic_s` and `figures`
 
+# What commands of the program print with `--json`.
+outputs:
+  rewards:
+    notes: >-
+      `--json` prints an object with `since`, `until` (the close of the last interval in MongoDB, or null) and
+      `followers`. Each follower has the fields below. `--csv` and `--xlsx` have the same columns, except `points`.
+    like: Period
+    fields:
+      follower: (string) The follower's name
+      turns:
+      answered:
+      missed:
+      excused:
+      banned_s: (integer) Seconds in bans. A ban that no probe has ended counts only up to the end of its cooldown
+      uptime_percent:
+      opening:
+      earned:
+      penalties:
+      adjusted:
+      claimed:
+      closing:
+      up_s:
+      down_s:
+      maintenance_s:
+      unmeasured_s:
+      unmeasured_percent:
+      uptime_basis:
+      points:
+
 # The routes outside web/openapi.json.
 routes:
   /: The dashboard.
@@ -124,8 +153,9 @@ groups:
   FOLLOWER: >-
     A follower is a machine or service that the cluster scores once per turn. Its name has 1 to 64 characters from
     `A-Z a-z 0-9 _ . : -`, and cannot be `.` or `..`. Names that begin with `node-` are reserved for the cluster's own
-    nodes, and `JOIN`, `REPORT`, `LEAVE` and `CHECK` reject them. A reason is one line of up to 256 bytes of UTF-8.
-    [Concepts](../concepts.md) explains turns, outcomes and bans.
+    nodes, and `JOIN`, `REPORT`, `LEAVE`, `RETIRE` and `CHECK` reject them. A reason is one line of up to 256 bytes of
+    UTF-8. [Concepts](../concepts.md) explains turns, outcomes and bans, and [Measure uptime](../guides/uptime.md) how
+    time is counted.
   REWARD: >-
     For every follower, balance = earned − penalties − claimed + adjusted. Claim ids, adjustment ids and payout names
     have 1 to 128 printable ASCII characters. [`super-node payout`](cli.md#payout) runs the payout commands for you;
@@ -164,7 +194,8 @@ commands:
   FOLLOWER CHECK:
     notes: >-
       From the next interval on, every voting node probes the service once per turn, and the majority decides the
-      outcome. The command replaces any previous check. After `FOLLOWER CHECK name OFF`, the follower must send reports.
+      outcome. The command replaces any previous check, and readmits a follower that has left or is retired. It does not
+      lift a ban. After `FOLLOWER CHECK name OFF`, the follower must send reports.
       The command does not validate the address against `checks.networks`; each node does that when it probes.
       The options from `METHOD` on require release 0.9.0 on every node. See
       [Check a service](../guides/health-checks.md) for examples.
@@ -196,7 +227,8 @@ commands:
   FOLLOWER JOIN:
     notes: >-
       The command is idempotent, so an active follower can repeat it to learn its next turn. It also readmits a follower
-      that has left or whose ban has expired.
+      that has left, or a self-reporting follower whose ban has passed its cooldown. A banned service with a health check
+      returns only when a probe passes.
     arguments:
       version: Must be one of the versions in `rewards.follower_version`.
       address: Where the follower can be found, in up to 255 bytes. The cluster only records it.
@@ -206,7 +238,8 @@ commands:
       interval: (integer) The interval of the follower's next turn
       wait_ms: (integer) Milliseconds until that interval opens; 0 if it is open and awaits the report
     errors:
-      BANNED: The follower is banned. The message gives the remaining seconds.
+      BANNED: The follower is banned. The message gives the seconds to wait.
+      RETIRED: An admin has retired the follower.
       VERSION: The cluster does not accept this version.
       ERR: An argument is invalid, or the ledger is full (1,048,576 followers).
   FOLLOWER REPORT:
@@ -223,18 +256,31 @@ commands:
       NOTURN: >-
         The interval is closed, is not open yet, or has no turn for this follower. The report counts towards
         `rewards.max_spam`, unless it is merely early or late for the follower's own turn.
-      BANNED: The follower is banned, or has not joined again since its ban expired.
-      NOFOLLOWER: The follower is unknown or has left.
+      BANNED: The follower is banned, or has not been readmitted since the ban's cooldown ended.
+      NOFOLLOWER: The follower is unknown, has left or is retired.
       ERR: An argument is invalid.
   FOLLOWER LEAVE:
-    notes: The follower gets no more turns. Leaving does not lift a ban or reset the count of consecutive misses.
+    notes: >-
+      The follower gets no more turns but stays enrolled, so its time counts as downtime until it is readmitted or
+      retired. Leaving does not lift a ban or reset the count of consecutive misses. A banned follower is no longer
+      probed, and its state becomes `left` after the cooldown.
     reply: OK
     errors: &follower_errors
       NOFOLLOWER: &unknown The follower is unknown.
       ERR: An argument is invalid.
+  FOLLOWER RETIRE:
+    notes: >-
+      The follower's state becomes `left`, any ban ends, and `FOLLOWER JOIN` is rejected with `RETIRED`. The follower
+      keeps its history and its health check. The command is idempotent. `FOLLOWER PARDON` or `FOLLOWER CHECK` with a URL
+      enrolls the follower again.
+    reply: OK
+    errors: *follower_errors
   FOLLOWER INFO:
     reply: map
-    reply note: The fields from `check` to `last_miss` are absent until all nodes run release 0.8.0 or later.
+    reply note: >-
+      The fields from `check` to `last_miss` are absent until all nodes run release 0.8.0 or later, and those from
+      `health` on until all nodes run release 0.9.0 or later. The times from `up_s` on are totals over the follower's
+      whole enrollment, in whole seconds. Percentages are text, such as `99.95`, because RESP2 has no decimal numbers.
     like: Follower
     fields:
       node: (string) The follower's name
@@ -266,6 +312,21 @@ commands:
       why:
       seen:
       last_miss:
+      health:
+      health_since:
+      retired: (integer) 1 if the enrollment has ended, by `FOLLOWER RETIRE` or because the member was removed; otherwise 0
+      up_s: (integer)
+      down_s: (integer)
+      maintenance_s: (integer)
+      unmeasured_s: (integer)
+      uptime_percent: (string or null)
+      unmeasured_percent: (string or null)
+      counted_until:
+      outages: (array) The last 5 outages, newest first, including the current outage
+      outages[].from:
+      outages[].until:
+      outages[].code:
+      outages[].reason:
     errors: *follower_errors
   FOLLOWER LIST:
     arguments:
@@ -309,11 +370,13 @@ commands:
       NOFOLLOWER: *unknown
       ERR: An argument is invalid, or the follower has no current or future window at that time.
   FOLLOWER PARDON:
-    notes: The follower becomes active again with no misses, unless it has left in the meantime.
+    notes: >-
+      The follower becomes active again with no misses, unless it has left during the ban. A pardon does not change the
+      time that was counted.
     reply: OK
     errors:
       NOFOLLOWER: *unknown
-      ERR: An argument is invalid, or the follower is not banned.
+      ERR: An argument is invalid, or the follower is neither banned nor retired.
   FOLLOWER NOTIFY:
     notes: "[`super-node notify`](cli.md#notify) sends the notifications."
     arguments:
@@ -449,12 +512,14 @@ commands:
       | Kind | Event | `about` | `number` | `of` | `text` |
       | --- | --- | --- | --- | --- | --- |
       | `warning` | A follower is close to a ban | follower | consecutive misses | ban threshold | |
-      | `ban` | A ban began | follower | when it expires | | `misses` or `spam` |
-      | `ban over` | A ban expired | follower | | | |
-      | `pardon` | A ban was lifted | follower | | | the reason |
+      | `ban` | A ban began | follower | when its cooldown ends | | `misses` or `spam` |
+      | `ban over` | A ban ended, or a self-reporting follower may join again | follower | | | |
+      | `pardon` | An admin lifted a ban | follower | | | the reason |
       | `payout`, `paid`, `undone` | A payout was completed, paid or undone | payout | | | |
       | `excused` | Too many followers missed several intervals in a row | | interval | intervals in a row | the excuse |
       | `counted` | Misses count again | | interval | | |
+      | `unmeasured` | Most probed services were undecided in several intervals in a row | | interval | intervals in a row | how many, as in `7 of 9` |
+      | `measured` | The services are measured again | | interval | | |
       | `outbox` | The queue for MongoDB overflowed | | | | |
     arguments:
       after: The serial number of the last notice that you have seen, or 0.
@@ -464,8 +529,8 @@ commands:
       serial: (integer) The notice's serial number, from 1 and without gaps
       at: (integer) When the event happened
       kind: >-
-        (`warning`, `ban`, `ban over`, `pardon`, `payout`, `paid`, `undone`, `excused`, `counted` or `outbox`) The kind
-        of event
+        (`warning`, `ban`, `ban over`, `pardon`, `payout`, `paid`, `undone`, `excused`, `counted`, `unmeasured`,
+        `measured` or `outbox`) The kind of event
       about: (string) The name of the follower or payout; otherwise empty
       number: (integer) Depends on the kind; otherwise 0
       of: (integer) Depends on the kind; otherwise 0
@@ -666,14 +731,17 @@ errors:
     meaning: The leader was lost after it had accepted the command. The command may or may not have been executed.
     retry: Only if the command is idempotent or was sent with [ONCE](#once).
   NOFOLLOWER:
-    meaning: The follower is unknown, or has left.
+    meaning: The follower is unknown, has left or is retired.
     retry: Yes, after `FOLLOWER JOIN`.
   NOTURN:
     meaning: The follower has no open turn in this interval.
     retry: No. Repeated reports can cause a ban. Send `FOLLOWER JOIN` to learn the next turn.
   BANNED:
-    meaning: The follower is banned. The second word is the number of seconds left.
-    retry: Yes. Send `FOLLOWER JOIN` once the ban has expired.
+    meaning: The follower is banned. The second word is the number of seconds to wait.
+    retry: Yes. Send `FOLLOWER JOIN` after that time. A service with a health check stays banned until a probe passes.
+  RETIRED:
+    meaning: An admin has ended the follower's enrollment with `FOLLOWER RETIRE`.
+    retry: Yes, but it fails until an admin enrolls the follower again.
   VERSION:
     meaning: The follower's version is not in `rewards.follower_version`.
     retry: Yes, but it fails until you upgrade the follower.
@@ -737,7 +805,9 @@ channels:
 collections:
   rewards:
     for: each follower
-    notes: It holds the follower's current state.
+    notes: >-
+      It holds the follower's current state. The fields from `up_s` on are absent until the cluster has counted time for
+      the follower, which requires release 0.9.0 on all nodes. The times are totals over the whole enrollment.
     like: Follower
     fields:
       _id: &follower (string) The follower's name
@@ -758,6 +828,27 @@ collections:
       joined_at: (date)
       updated_at: (date)
       applied_index: &index (int64) The index of the log entry that produced this version of the document
+      up_s: (double)
+      down_s: (double)
+      maintenance_s: (double)
+      unmeasured_s: (double)
+      uptime_percent: (double or null)
+      unmeasured_percent: (double or null)
+      untimed: &untimed (object or null) The turns from before the upgrade to release 0.9.0; null if there were none
+      untimed.answered: &untimed_answered (int32) The number of answered turns
+      untimed.missed: &untimed_missed (int32) The number of missed turns
+      untimed.turn_ms: &turn_ms (int32) The time between two turns at the upgrade
+      counted_until: (date)
+      health:
+      health_since: (date)
+      outage: (object or null) The current outage, which began at `health_since`; null unless the follower is down
+      outage.code: &outage_code >-
+        (string) Why the outage began: `no_report`, `left`, `banned`, or the `code` of the most frequent failure in `seen`
+      outage.reason: &outage_reason (string) The same as readable text
+      outage.reason_id: &reason_id (int32) The same as an internal number, which `restore` reads
+      passed: (boolean) Whether the follower has ever passed a probe
+      retired:
+      departed:
   intervals:
     for: each turn
     notes: >-
@@ -807,7 +898,10 @@ collections:
       excuse:
   days:
     for: each follower and each day (UTC) on which the follower changed
-    notes: The values are running totals. To get one day's figures, subtract the follower's previous document.
+    notes: >-
+      The values are running totals. To get one day's figures, subtract the follower's previous document. The percentages
+      also cover the whole enrollment, so compute a day's uptime from the differences of `up_s` and `down_s`. The fields
+      from `up_s` on are absent for days before the upgrade to release 0.9.0.
     like: Follower
     fields:
       _id: (object) The follower and the day, in this order
@@ -824,6 +918,30 @@ collections:
       missed: (int64) Total missed turns
       excused: (int64) Total excused turns
       applied_index: *index
+      up_s: (double)
+      down_s: (double)
+      maintenance_s: (double)
+      unmeasured_s: (double)
+      uptime_percent: (double or null)
+      unmeasured_percent: (double or null)
+      untimed: *untimed
+      untimed.answered: *untimed_answered
+      untimed.missed: *untimed_missed
+      untimed.turn_ms: *turn_ms
+  outages:
+    for: each outage that has ended
+    notes: The current outage is in `rewards`.
+    fields:
+      _id: (object) The follower and the start of the outage, in this order
+      _id.node: *follower
+      _id.from: &outage_began (date) When the outage began
+      node: *follower
+      from: *outage_began
+      until: (date) When the outage ended
+      code: *outage_code
+      reason: *outage_reason
+      reason_id: *reason_id
+      applied_index: *index
   bans:
     for: each ban
     fields:
@@ -832,9 +950,11 @@ collections:
       _id.from: &began (date) When the ban began
       node: *follower
       from: *began
-      until: (date) When the ban expires, or when a pardon ended it
+      until: (date) When a probe or a pardon ended the ban; otherwise when its cooldown ends, or the retirement if that is earlier
       reason: (`misses` or `spam`) The cause of the ban
-      ended_by: "(string or null) `time`, or `pardon: ` followed by the reason; null until the ledger has lifted the ban"
+      ended_by: >-
+        (string or null) `probe` if a probe passed after the cooldown. `time` if the follower joined or left, and the
+        cooldown had passed. `retirement`, or `pardon: ` followed by the reason. Null until the ledger has lifted the ban
       applied_index: *index
   terms:
     for: each follower that has been given a health check, a weight or a maintenance window
@@ -961,4 +1081,7 @@ since:
   0.8.0: [
     FOLLOWER AWAY, FOLLOWER BACK, FOLLOWER CHECK, FOLLOWER NOTIFY, FOLLOWER WEIGHT, NOTICE FOLLOWERS, NOTICE HELP,
     NOTICE LEASE, NOTICE LIST, NOTICE MARK, NOTICE MARKS,
+  ]
+  0.9.0: [
+    FOLLOWER RETIRE,
   ]

@@ -14,6 +14,7 @@ from playwright.sync_api import Browser, Page, Request, Route, expect, sync_play
 
 from ledger.rewards import FEWEST_TURNS
 from ledger.why import KEPT_TURNS
+from runtime.rules import Rules
 from tests.conftest import require_tool
 from tests.ledger.findings_support import allow_maintenance, judge
 from tests.ledger.ledger_driver import Driver
@@ -115,6 +116,7 @@ def follower(name: str = "w-1") -> dict[str, Any]:
 def record(name: str = "w-1") -> dict[str, Any]:
     """What /api/v1/records/<name> answers."""
     line = {"turns": 5, "answered": 3, "missed": 2, "excused": 0, "points": 20}
+    line |= {"uptime_percent": 60.0, "unmeasured_percent": 0.0, "uptime_basis": "time"}
     return {
         "id": name, "problem": None, "periods": [{"days": days, **line} for days in (1, 7, 30)],
         "adjustments": [{"id": "a", "at": NOW, "amount": 25, "reason": name, "balance": 35}],
@@ -358,10 +360,10 @@ def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
         "within 150 ms. Its certificate must be valid for at least 7 more days."
     )
     expect(page.locator("#last-miss")).to_contain_text(
-        "(node 3: 200 in 84 ms; 1 and 2: wrong status 500 in 84 ms)"
+        "(node 3: 200 in 84 ms; 1 and 2: wrong status 500 (HTTP) in 84 ms)"
     )
     expect(page.locator("#reasons li")).to_contain_text(
-        ["excused: too few nodes", f"excused: maintenance: {EVIL}", "500 in 84 ms). −15 points"]
+        ["excused: too few nodes", f"excused: maintenance: {EVIL}", "(HTTP) in 84 ms). −15 points"]
     )
     expect(page.locator("#findings tbody tr").nth(1).locator("td")).to_have_text(
         [
@@ -421,11 +423,74 @@ def test_nobody_is_told_to_join_who_has_no_program(page: Page) -> None:
         judge(book, web="rrr")
     for name in ("web", "node-2"):
         visit(page, book, name)
-        expect(page.locator("#seen")).to_contain_text("The ban expires in 10 minutes.")
+        expect(page.locator("#seen")).to_contain_text("nor loses points until a probe passes after")
         assert not re.search("join|run version", page.locator("body").inner_text())
     book.ok("FOLLOWER LEAVE", "web")
     visit(page, book, "web")
     expect(page.locator("#next")).to_have_text("No turns until an admin sets its health check again")
+
+
+def test_a_banned_service_waits_for_a_probe_after_its_cooldown(page: Page) -> None:
+    book = checked()
+    for _ in range(3):
+        judge(book, web="rrr")
+    book.at_ms += 600_000
+    judge(book, web="rrr")
+    visit(page, book, "web")
+    expect(page.get_by_role("status")).to_have_text("Banned, because it missed too many turns in a row")
+    expect(page.locator("#next")).to_have_text("No points until a probe passes")
+    expect(page.locator("#reasons li").first).to_contain_text("1 turn excused: banned")
+
+
+def test_an_owner_reads_uptime_and_outages(page: Page) -> None:
+    book = checked()
+    for seen in ("+++", "rrr", "rrr", "+++", "???", "555"):
+        judge(book, web=seen)
+    visit(page, book, "web")
+    expect(page.locator("#since")).to_contain_text("Down since")
+    expect(page.locator("#outages span")).to_contain_text(
+        ["2 seconds so far: wrong status 500", "4 seconds: connection refused"]
+    )
+    today, week, month = record()["periods"]
+    week |= {"uptime_percent": 99.99, "unmeasured_percent": 0.01, "uptime_basis": "mixed"}
+    month |= {"uptime_percent": None, "unmeasured_percent": 100.0}
+    stored = record()
+    page.route("**/records/*", lambda route: route.fulfill(json=stored))
+    for periods, shown in (
+        (
+            [today, week, month],
+            ["60.00%", "99.99%0.01% unmeasuredpartly based on turns", "–100.00% unmeasured"],
+        ),
+        ([], ["40.00%16.67% unmeasured"]),  # without MongoDB: the ledger's total
+    ):
+        stored["periods"] = periods
+        page.reload()
+        expect(page.locator("#percentages dd")).to_have_text(shown)
+
+
+def test_leaving_is_downtime_and_retirement_is_not(page: Page) -> None:
+    book = checked()
+    for command, status, outlook in (
+        ("FOLLOWER LEAVE", "Left the cluster", "This time counts as downtime."),
+        ("FOLLOWER RETIRE", "Retired", "until an admin enrolls it again. This time is not counted."),
+    ):
+        book.ok(command, "web")
+        visit(page, book, "web")
+        expect(page.get_by_role("status")).to_have_text(status)
+        expect(page.locator("#seen")).to_contain_text(outlook)
+
+
+def test_before_time_is_counted_a_ban_expires_and_there_is_no_uptime(page: Page) -> None:
+    book = Driver()
+    book.rules = Rules.UPTIME - 1
+    book.take_office()
+    book.ok("FOLLOWER CHECK", "web", "tcp://a:1")
+    for _ in range(3):
+        judge(book, web="rrr")
+    visit(page, book, "web")
+    expect(page.locator("#seen")).to_contain_text("The ban expires in 10 minutes.")
+    expect(page.locator("#points")).to_contain_text("7 days")
+    expect(page.locator("#uptime")).to_be_hidden()
 
 
 def test_a_page_under_older_rules_has_neither_tests_nor_maintenance(page: Page) -> None:
@@ -455,7 +520,7 @@ def test_services_that_are_being_tested_do_not_look_dead(
     serve(page, lambda path: shown)
     page.goto(NODE)
     expect(page.locator("#interval")).to_have_text(re.compile(f"{told}$"))
-    expect(page.locator("#intervals title")).to_contain_text("Excused: maintenance, or")
+    expect(page.locator("#intervals title")).to_contain_text("Excused: maintenance, a ban, or")
 
 
 def test_follows_a_failover_and_finds_a_follower(page: Page, tmp_path: Path) -> None:

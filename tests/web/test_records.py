@@ -53,7 +53,8 @@ def test_rewards_of_days_that_are_over(server: Any, client: Any, name: str) -> N
     head, first, *more = page.body.decode().splitlines()
     assert head == (
         "follower,turns,answered,missed,excused,banned_s,uptime_percent,"
-        "opening,earned,penalties,adjusted,claimed,closing"
+        "opening,earned,penalties,adjusted,claimed,closing,"
+        "up_s,down_s,maintenance_s,unmeasured_s,unmeasured_percent,uptime_basis"
     )
     assert first == "-1,4,4,0,0,0,100.0,0,40,0,0,0,40" and len(more) == 2
 

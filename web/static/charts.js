@@ -23,7 +23,7 @@ export function intervalStrip(intervals) {
       return shape("rect", { class: outcome, x, y, width: 8, height });
     });
     const { interval: name, closed_at, leader, excused, excuse } = interval;
-    const why = excused ? `. Excused: ${excuse ?? "maintenance, or no majority in the health check"}` : "";
+    const why = excused ? `. Excused: ${excuse ?? "maintenance, a ban, or no majority in the health check"}` : "";
     const title = `Interval ${name}, closed at ${time(closed_at)} by node ${leader}: ${inWords(interval)}${why}`;
     return shape("g", {}, shape("title", {}, title), parts);
   });

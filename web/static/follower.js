@@ -10,6 +10,9 @@ const POINTS = {
   Balance: "balance", Earned: "earned", Penalties: "penalties", Adjusted: "adjusted", Claimed: "claimed",
 };
 const PERIODS = { 1: "Today (UTC)", 7: "7 days", 30: "30 days" };
+const HEALTH = { up: "Up", down: "Down", maintenance: "In maintenance", unknown: "Not measured" };
+const BASES = { turns: "based on turns, not time", mixed: "partly based on turns" };
+const OUTAGES = 5; // shown
 const SHOWN = 10; // on record, and of what the nodes saw
 const PAGE = 100; // turns
 const RECORD_MS = 30_000; // MongoDB is asked so often
@@ -36,6 +39,7 @@ function draw(follower) {
   latest = follower;
   turns = joined(follower.history, turns);
   drawPoints();
+  drawUptime();
   show("next", nextTurn(follower));
   drawTurns();
   drawTests(follower);
@@ -96,15 +100,40 @@ function point(name, value, title) {
   return element("div", { title }, element("dt", {}, name), element("dd", {}, value));
 }
 
+/** Whether the cluster counts time, which it does once all nodes run release 0.9.0. */
+function countsTime(follower) {
+  return "health" in follower;
+}
+
+/** Draws the uptime of MongoDB's periods, or else the ledger's total. */
+function drawUptime() {
+  document.getElementById("uptime").hidden = !countsTime(latest);
+  if (!countsTime(latest)) return;
+  show("since", `${HEALTH[latest.health]} since ${time(latest.health_since)}`);
+  show("percentages", periods.length ? periods.map((each) => uptime(PERIODS[each.days], each)) : uptime("Total", latest));
+  const outages = latest.outages.slice(0, OUTAGES).map(outage);
+  show("outages", outages.length ? outages : element("li", { class: "none" }, "None."));
+}
+
+function uptime(name, { uptime_percent: up, unmeasured_percent: unmeasured, uptime_basis: basis }) {
+  const notes = [unmeasured && `${unmeasured.toFixed(2)}% unmeasured`, BASES[basis]].filter(Boolean);
+  return point(name, [up === null ? number(null) : `${up.toFixed(2)}%`, notes.map((note) => element("small", {}, note))]);
+}
+
+function outage({ from, until, reason }) {
+  const lasted = duration(Math.max(0, (until ?? Date.now()) - from) / 1000);
+  return element("li", {}, element("time", {}, time(from)), element("span", {}, `${lasted}${until ? "" : " so far"}: ${reason}`));
+}
+
 /** What MongoDB has on record. */
 function drawRecord({ problem, periods: found, adjustments, bans, claims }) {
   periods = found;
   if (latestAt) drawPoints();
+  drawUptime();
   const lines = [
     ...adjustments.map(({ at, amount, reason }) => [at, `Adjusted by ${change(amount)}: ${reason}`]),
     ...claims.map((claim) => [claim.at, claimed(claim)]),
-    ...bans.map(({ from, until, reason, ended_by: end }) =>
-      [from, `Banned until ${time(until)}: ${cause(reason)}${end?.startsWith("pardon") ? `. Ended by a ${end}` : ""}`]),
+    ...bans.map((ban) => [ban.from, banned(ban)]),
   ];
   lines.sort(([one], [other]) => other - one);
   const shown = lines.slice(0, SHOWN).map(([at, text]) =>
@@ -121,6 +150,12 @@ function claimed({ id: name, amount, accepted, payout, paid_at, undone_at }) {
   return `Payout ${payout}: ${count(amount, "point")}, ${state}`;
 }
 
+function banned({ until, reason, ended_by: end }) {
+  const ending = end?.startsWith("pardon") ? `. Ended by a ${end}` : end === "retirement" ? ". Ended by retirement" : "";
+  const isExact = end === "probe" || end?.startsWith("pardon"); // otherwise `until` may be only the cooldown's end
+  return `Banned until ${isExact ? "" : "at least "}${time(until)}: ${cause(reason)}${ending}`;
+}
+
 /** Why it was banned. */
 function cause(reason) {
   return reason === "spam" ? "it sent too many reports out of turn" : "it missed too many turns in a row";
@@ -135,7 +170,15 @@ function drawSilence(error) {
 /** How the follower stands: a level, which gives the colour, a sentence, and what comes next. */
 function standing(follower) {
   const { state, banned_until, ban_reason, misses_in_row: misses, misses_to_ban: left } = follower;
-  if (state === "left") return ["unknown", "Left the cluster", `This follower gets no turns until ${comeback(follower)}.`];
+  if (state === "left") {
+    const counted = !countsTime(follower) ? "" : ` This time ${follower.retired ? "is not counted" : "counts as downtime"}.`;
+    const sentence = isRetired(follower) ? "Retired" : "Left the cluster";
+    return ["unknown", sentence, `This follower gets no turns until ${comeback(follower)}.${counted}`];
+  }
+  if (isProbedInBan(follower)) {
+    const outlook = `The nodes still probe it. It neither earns nor loses points until ${comeback(follower)}.`;
+    return ["critical", `Banned, because ${cause(ban_reason)}`, outlook];
+  }
   if (state === "banned") {
     const seconds = Math.ceil((banned_until - Date.now()) / 1000);
     const when = seconds > 0 ? `in ${duration(seconds)}` : "now";
@@ -148,7 +191,7 @@ function standing(follower) {
   if (away) return ["ok", `In maintenance until ${time(away.until)}`, `Reason: “${away.reason}”.`];
   const more = misses ? "more " : "";
   const next = `${count(left, `${more}miss`, `${more}misses`)} in a row would result in a ban.`;
-  if (!misses) return ["ok", "Active", next];
+  if (!misses) return follower.health === "down" ? ["warning", "Active, but last counted as down", next] : ["ok", "Active", next];
   const turns = misses === 1 ? "turn" : `${number(misses)} turns`;
   return [misses >= left ? "warning" : "ok", `Active, but missed its last ${turns}`, next];
 }
@@ -158,8 +201,21 @@ function isTested({ kind, check }) {
   return kind === "member" || Boolean(check);
 }
 
-/** What gives a follower that is not active turns again. */
+/** Whether an admin has retired it. A removed member has `retired` too. */
+function isRetired({ retired, kind }) {
+  return retired && kind !== "member";
+}
+
+function isProbedInBan(follower) {
+  return follower.state === "banned" && countsTime(follower) && isTested(follower) && !follower.departed;
+}
+
+/** What makes a follower active again. */
 function comeback(follower) {
+  if (isRetired(follower)) return "an admin enrolls it again";
+  if (isProbedInBan(follower)) {
+    return `a probe passes${follower.banned_until > Date.now() ? ` after ${time(follower.banned_until)}` : ""}`;
+  }
   if (!isTested(follower)) return "it joins again";
   if (follower.state === "banned" && !follower.departed) return "its ban expires";
   return follower.check ? "an admin sets its health check again" : "it is a member of the cluster again";
@@ -167,7 +223,7 @@ function comeback(follower) {
 
 function nextTurn(follower) {
   const { state, turn, next_turn, next_turn_at } = follower;
-  if (state !== "active") return `No turns until ${comeback(follower)}`;
+  if (state !== "active") return `No ${isProbedInBan(follower) ? "points" : "turns"} until ${comeback(follower)}`;
   if (turn !== null && (isTested(follower) || awayNow(follower))) return `Current turn: interval ${turn}`;
   if (turn !== null) return `Current turn: interval ${turn}, waiting for a report`;
   return `Next turn: interval ${next_turn}, at ${time(next_turn_at)}`;
@@ -201,7 +257,7 @@ function reason(period, { kind, check }) {
     : `no ${check ? "valid response" : "report"} arrived before the interval ended`;
   const why = newest.outcome === "missed"
     ? `missed${newest.why ? ` (${newest.why})` : `: ${silence}`}. ${change(lost)} points.`
-    : `excused: ${newest.excuse ?? "the follower was not at fault"}. No points earned or lost.`;
+    : `excused: ${newest.excuse ?? "the reason is not available"}. No points earned or lost.`;
   return element("li", {},
     element("time", {}, from + time(newest.closed_at)),
     element("span", {}, `${count(period.length, "turn")} ${why}`));
@@ -211,6 +267,9 @@ function rules(follower) {
   const { policy, kind, check, weight = 1 } = follower;
   const { interval_ms, turn_every, reward, penalty, ban_threshold, ban_cooldown_s, max_spam } = policy;
   const [earned, lost] = [reward, penalty].map((points) => Math.min(points * weight, MOST_POINTS));
+  const banEnds = countsTime(follower)
+    ? ". The probes continue, their turns are excused, and the ban ends when a probe passes after that time."
+    : ", which expires automatically.";
   const byMajority = "weight" in follower; // under older rules the leader alone judges a member
   return [
     `Each follower is scored in one turn every ${duration(interval_ms * turn_every / 1000)}.`,
@@ -225,9 +284,11 @@ function rules(follower) {
       `${policy.excuse_above_percent}% of at least 10 turns were missed in the same interval.`,
     `A follower that is excused ${count(ban_threshold, "time")} in a row because other followers also missed is considered down. ` +
       "Its further misses cost points.",
-    `Missing ${count(ban_threshold, "turn")} in a row results in a ban of ${duration(ban_cooldown_s)}` +
-      (isTested(follower) ? ", which expires automatically." : `. So does sending ${count(max_spam, "report")} out of turn.`),
+    `Missing ${count(ban_threshold, "turn")} in a row results in a ban of at least ${duration(ban_cooldown_s)}` +
+      (isTested(follower) ? banEnds : `. So does sending ${count(max_spam, "report")} out of turn.`),
     check && `Sending ${count(max_spam, "report")} out of turn also results in a ban.`,
+    countsTime(follower) && "Uptime is the time up, divided by the time up or down. Maintenance and unmeasured time are left out. " +
+      "A confirmed failure is downtime even if its turn is excused.",
     !isTested(follower) && `Followers must run version ${[policy.follower_version].flat().join(" or ")}.`,
   ];
 }

@@ -368,7 +368,7 @@ def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
     expect(page.locator("#findings tbody tr").nth(1).locator("td")).to_have_text(
         [
             re.compile(r"^200 in 84 ms\d\d:.* GMT\+9$"),
-            re.compile(r"^after 84 ms: no answer \(not counted"),
+            re.compile(r"^after 84 ms: no answer to the connection attempt \(not counted"),
             "no word",
         ]
     )

@@ -56,7 +56,7 @@ def test_rewards_of_days_that_are_over(server: Any, client: Any, name: str) -> N
         "opening,earned,penalties,adjusted,claimed,closing,"
         "up_s,down_s,maintenance_s,unmeasured_s,unmeasured_percent,uptime_basis"
     )
-    assert first == "-1,4,4,0,0,0,100.0,0,40,0,0,0,40" and len(more) == 2
+    assert first == "-1,4,4,0,0,0,100.0,0,40,0,0,0,40,8.0,0.0,0.0,86392.0,99.99,time" and len(more) == 2
 
     named = ask(server.uri, name, "rewards.csv", f"from={day}&to={day}&members=no").body.decode()
     assert [line.partition(",")[0] for line in named.splitlines()] == ["follower", "-1", "a"]

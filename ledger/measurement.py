@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator, Mapping
 
 from ledger.findings import FAILED, FINDING, NOT_DIALED, PASSED
-from ledger.followers import ACTIVE, BANNED, HIT, LEFT, MAX_FOLLOWERS, MISSED, Follower
+from ledger.followers import ACTIVE, BANNED, HIT, LEFT, MAX_FOLLOWERS, MEMBER, MISSED, Follower
 from ledger.intervals import PIECE, OpenInterval, Verdict
 from ledger.state import Ledger
 from ledger.uptime import DOWN, NO_REPORT, UNKNOWN, UP, Measured, reason_of
@@ -28,20 +28,22 @@ def of_report(interval: OpenInterval, verdict: Verdict, found: int, outcome: int
     )
 
 
-def of_probes(ledger: Ledger, follower: Follower, found: int, findings: Collection[bytes]) -> Measured:
+def of_probes(ledger: Ledger, follower: Follower, found: int, findings: Mapping[int, bytes]) -> Measured:
     """Measure a turn that the nodes' findings decide. found: what their majority made of it.
 
     An address that the nodes do not dial is downtime once the service has passed a probe. Otherwise an owner
-    could hide an outage by changing a DNS record."""
+    could hide an outage by changing a DNS record. A node that is cut off has no say in that."""
     if found == HIT:
         return _PASSED
-    seen = [FINDING.unpack(each)[:2] for each in findings]
+    decided = ledger.intervals.decided
+    cut_off = decided.cut_off if decided and follower.kind != MEMBER else ()
+    seen = [FINDING.unpack(each)[:2] for node, each in findings.items() if node not in cut_off]
     against = [each for each in seen if each[0] in FAILED]
     if found != MISSED:
         not_dialed = [each for each in seen if each[0] in NOT_DIALED]
         against += not_dialed
         is_hidden = (
-            not_dialed and 2 * len(against) > len(seen) and PASSED.isdisjoint(each[0] for each in seen)
+            not_dialed and 2 * len(against) > len(findings) and PASSED.isdisjoint(each[0] for each in seen)
         )
         if not is_hidden or not ledger.account_of(follower).passed:
             return _UNKNOWN

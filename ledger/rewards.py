@@ -225,6 +225,7 @@ def next_piece(ledger: Ledger, context: Context, words: Words) -> Reply:
     number, intervals = integer(words[1], "interval", low=1), ledger.intervals
     if intervals.open is None or intervals.open.number != number or not intervals.unfinished:
         raise RefusedError(f"ERR interval {number} has no piece left")
+    ledger.note_gap(context)  # the rules may have been raised since ~CLOSE
     if intervals.verdict is None:
         _deal(ledger, context)
     else:
@@ -356,7 +357,7 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
         if counts_time and findings is None:
             measured = measurement.of_report(interval, verdict, found, outcome)
         elif counts_time and findings is not None:
-            measured = measurement.of_probes(ledger, follower, found, findings.values())
+            measured = measurement.of_probes(ledger, follower, found, findings)
         if follower.updated_at < today:
             ledger.begin_day(follower, context, measured)
         if measured is not None:

@@ -275,6 +275,13 @@ def test_an_address_that_is_not_dialed_is_downtime_once_the_service_has_passed(b
     assert book.info("a")["outages"][0]["code"] == "forbidden"
 
 
+def test_a_node_that_is_cut_off_does_not_confirm_an_address_that_is_not_dialed(book: Driver) -> None:
+    check(book, "a", "b")
+    judge(book, a="+++", b="+++")
+    judge(book, a="ft?", b="+t?")
+    assert times(book, "a") == (2, 0, 0, 2)
+
+
 @pytest.mark.parametrize(("number", "wanted"), [(0, (0, 0, 0, 2)), (REFERENCE_ANSWERED, (0, 2, 0, 0))])
 def test_a_dark_fleet_is_down_if_the_nodes_reach_a_reference(book: Driver, number: int, wanted: Any) -> None:
     check(book, "a", "b")
@@ -320,6 +327,21 @@ def test_the_upgrade_keeps_balances_and_turns_and_counts_time_from_then_on(book:
     account = book.ledger.account_of(book.ledger.known("a"))
     assert (book.info("a")["balance"], account.totals) == (25, Totals(2000, untimed=Untimed(2, 1, 2000)))
     assert (book.info("gone")["balance"], times(book, "gone")) == (30, (0, 2, 0, 0))
+
+
+@under_rules(Rules.UPTIME - 1)
+def test_an_upgrade_between_two_pieces_counts_no_earlier_time(
+    book: Driver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    book.join("a", "b")
+    book.round("a", "b")
+    book.open()
+    book.report("a")
+    monkeypatch.setattr("ledger.rewards.PIECE", 1)
+    book.close()
+    book.rules += 1
+    book.ok("~PIECE", book.interval)
+    assert book.ledger.account_of(book.ledger.known("b")).totals == Totals(untimed=Untimed(1, 0, 2000))
 
 
 def test_outages_are_bounded_and_a_large_fleet_keeps_fewer(

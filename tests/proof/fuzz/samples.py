@@ -74,14 +74,14 @@ TERMS: tuple[bytes, ...] = (
     b"FOLLOWER CHECK f1 tcp://[2001:db8::1]:22", b"FOLLOWER CHECK f2 OFF", b"FOLLOWER WEIGHT web 3",
     b"FOLLOWER AWAY f2 now 60 disks", b"FOLLOWER AWAY f1 2023-11-30T23:59:30+00:00 60 disks",
     b"FOLLOWER AWAY web +600 5 disks", b"FOLLOWER BACK f2", b"FOLLOWER BACK f1 1701388770",
-    b"FOLLOWER INFO web",
+    b"FOLLOWER RETIRE f2", b"FOLLOWER PARDON f2 returns", b"FOLLOWER INFO web",
 )  # fmt: skip
 SYSTEM: tuple[list[bytes], ...] = (
     [b"~TERM", b"1", POLICY, MEMBERS],
     [b"~MEMBERS", MEMBERS],
     [b"~OPEN", b"1", b"1700000002000", b"1", POLICY],
     [b"~CLOSE", b"1", b"1", b"0", b"node-1"],
-    [b"~OPEN", b"2", b"1700000004000", b"1", POLICY],
+    [b"~OPEN", b"2", b"1700000004000", b"1", POLICY, b"5e" * 16],
     [b"~PIECE", b"2"],
     [b"~PROJECTED", b"3"],
     [b"~EXPIRE"],

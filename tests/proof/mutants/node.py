@@ -168,8 +168,8 @@ MUTANTS = (
     Mutant(
         0,
         "fleet/health_checks.py",
-        "in self._received.items() if number == interval.number}",
-        "in self._received.items()}",
+        "in latest.items() if number == interval.number}",
+        "in latest.items()}",
         "a silent node's last findings count again",
     ),
 )

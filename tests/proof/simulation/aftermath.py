@@ -79,9 +79,8 @@ class Aftermath(Turns):
         sound = [
             n for n in configuration.voters if self.hosts[n].up and not self.members.is_lost(n, configuration)
         ]
-        others = [
-            n for n in sound if n != leader and not {f"node-{n}"} & (books.banned | books.terms.latest.keys())
-        ]
+        special = books.roster.banned | books.terms.latest.keys()
+        others = [n for n in sound if n != leader and f"node-{n}" not in special]
         if not others or len(sound) < max(3, len(configuration.voters)) or leader not in sound:
             return
         name, links = f"node-{others[0]}", {(leader, others[0]), (others[0], leader)}
@@ -89,7 +88,9 @@ class Aftermath(Turns):
 
         def is_over() -> bool:
             outcomes = books.since(opened, name)
-            rests = name in books.terms.latest or (name in books.banned and not outcomes)  # from before
+            rests = name in books.terms.latest or (
+                name in books.roster.banned and not outcomes
+            )  # from before
             return "hit" in outcomes or rests or max(self.checker.leaders) > terms
 
         self._until(is_over, limit_ms, f"pay for {name} behind a broken link")
@@ -114,6 +115,7 @@ class Aftermath(Turns):
         newest.ledger.check()
         if self.mongo is not None:
             self.mongo.check_rows(newest.ledger)
+            self.mongo.check_times()
 
     def _expect_peace(self) -> None:
         """Everybody is up, also who was removed, and thinks perhaps that he is a voter: the leader stays

@@ -7,7 +7,7 @@ checked elsewhere (tests/proof/simulation/machines.py).
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from ledger.claims import Adjustment, Claim
 from ledger.followers import Follower
@@ -16,7 +16,9 @@ from ledger.policy import Policy
 from machine.machine import Machine
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import Happenings
+from tests.proof.simulation.roster import Roster, Standing
 from tests.proof.simulation.terms import Agreements
+from tests.proof.simulation.times import Times
 from tests.proof.simulation.verdicts import Verdicts
 
 Turn = tuple[int, str]  # interval, follower
@@ -37,9 +39,12 @@ class Sums:
 class Books:
     """outcomes: by turn, for ever. opened: interval -> (index, term). closed: how many were. claims: by
     follower and id, where last; paid: those that were accepted. acknowledged: turns whose report a client was
-    told is in; reported: those with one in the log. judging: outcomes and deltas of the open interval."""
+    told is in; reported: those with one in the log. judging: outcomes and deltas of the open interval;
+    measured: what the accounts show of its turns. in_ban: the turns of followers that were banned at ~OPEN.
+    exact: the model knows which commands are carried out."""
 
     policy: Policy
+    exact: bool
     outcomes: dict[Turn, str] = field(default_factory=dict)
     judged_at: list[tuple[Turn, int]] = field(default_factory=list)
     opened: dict[int, tuple[int, int]] = field(default_factory=dict)
@@ -54,18 +59,26 @@ class Books:
     excused: dict[int, bool] = field(default_factory=dict)  # by interval, as its ~CLOSE has it
     reported: set[Turn] = field(default_factory=set)
     judging: dict[str, tuple[str, int]] = field(default_factory=dict)
-    banned: set[str] = field(default_factory=set)
+    measured: dict[str, str] = field(default_factory=dict)
+    in_ban: set[Turn] = field(default_factory=set)
     terms: Agreements = field(init=False)
+    roster: Roster = field(init=False)
+    times: Times = field(init=False)
     verdicts: Verdicts = field(default_factory=Verdicts)
+    before: dict[str, Standing] = field(default_factory=dict)  # the banned and gone ones, before the entry
+    absent: set[str] = field(default_factory=set)  # those of them that can have no turns
 
     def __post_init__(self) -> None:
         self.terms = Agreements(self.policy.interval_ms)
+        self.roster = Roster(self.verdicts.cases)
+        self.times = Times(self.roster, self.terms, self.policy.turn_every)
 
     def take(
         self, machine: Machine, commands: list[list[bytes]], at_ms: int, voters: tuple[int, ...]
     ) -> None:
         """An entry has carried out these commands. voters: of the configuration before it."""
         last = len(self.opened)
+        self.roster.begin_entry(unclear=not self.exact and any(each[0] == b"~ONCE" for each in commands))
         for words in commands:
             self.pieces += words[0] == b"~PIECE"
             if words[0] == b"~CLOSE":
@@ -76,11 +89,14 @@ class Books:
             if words[0] in (b"~CLOSE", b"~PIECE") and last in machine.ledger.intervals.closed:
                 self.terms.open = None
             self.terms.take(words, at_ms)
+            self.roster.take(words, at_ms, self.terms.rules)
+            self.times.take(words, at_ms, machine.ledger.timeline.began)
         if any(words[0] == b"FOLLOWER" for words in commands):
             self.terms.compare(machine)
 
-    def write(self, index: int, machine: Machine, events: Happenings) -> None:
+    def write(self, index: int, machine: Machine, events: Happenings, at_ms: int) -> None:
         """The entry at index was applied, and its commands are taken."""
+        judged = len(self.judged_at)
         for channel, payload in events:
             if channel.startswith("rewards:"):
                 if payload.startswith("warning"):
@@ -89,12 +105,12 @@ class Books:
                 self._outcome(index, (int(number), channel[8:]), outcome, int(delta))
             elif channel == "turns":
                 self._open(index, machine, int(payload.split()[0]))
-            elif payload.startswith("banned"):
-                self.bans += 1
-                self.banned.add(payload.split()[1])
-            elif payload.startswith(("joined", "pardoned")):
-                self.banned.discard(payload.split()[1])
-        state = machine.ledger
+            elif payload.startswith(("banned", "joined", "pardoned", "left")):
+                self.bans += payload.startswith("banned")
+                self.roster.hear(payload, at_ms)
+        state, touched = machine.ledger, touched_at(machine, index)
+        if touched or self.roster.named:
+            self._account(machine, touched, at_ms, {turn[1] for turn, _ in self.judged_at[judged:]})
         if summary := state.intervals.closed.get(self.summed_up + 1):
             self._sum_up(summary)
         for row in reversed(state.outbox.rows):
@@ -104,10 +120,50 @@ class Books:
                 self.sums[row.node].adjusted += row.amount
             elif isinstance(row, Claim):
                 self._claim(index, row)
-        for each in touched_at(machine, index):
+        for each in touched:
             sums = self.sums[each.id]
             if Sums(each.earned, each.penalties, each.claimed, each.adjusted) != sums:
                 violated(f"after {index} the sums of {each.id} are {each}, but its outcomes give {sums}")
+
+    def _account(self, machine: Machine, touched: list[Follower], at_ms: int, judged: set[str]) -> None:
+        """Check the followers' states and time after an entry. judged: whose turns the entry has judged."""
+        roster, index = self.roster, machine.applied_index
+        for follower in machine.ledger.followers.in_order:
+            roster.compare(follower, index)
+        for follower in touched:
+            name = follower.id
+            # A check that is set or removed in this entry decides whether a banned follower is absent.
+            unclear = not {b"CHECK", b"OFF"}.isdisjoint(roster.named.get(name, ()))
+            absent = name in self.absent and (self.before[name].gone or not unclear)
+            if measured := self.times.count(follower, at_ms, absent=absent, judged=name in judged):
+                self.measured[name] = measured
+            if self.times.began and name in self.before and self.before[name].is_banned:
+                self._check_ban(name, at_ms, judged=name in judged)
+        self.before = {
+            name: replace(each) for name, each in roster.standings.items() if each.gone or each.is_banned
+        }
+        self.absent = {
+            name for name, each in self.before.items() if each.gone or not self.terms.is_probed(name)
+        }
+
+    def _check_ban(self, name: str, at_ms: int, *, judged: bool) -> None:
+        """A probed follower's ban ends exactly when the cooldown is over and a probe passes, unless an admin
+        ends it. After LEAVE the cooldown is enough, and the follower stays away."""
+        before, now, verbs = self.before[name], self.roster.standings[name], self.roster.named.get(name, [])
+        cases, served = self.verdicts.cases, before.has_served(at_ms)
+        if before.gone and not verbs:
+            swept = self.times.closed_at[-1:] == [at_ms] and served
+            if not now.gone or (swept and now.is_banned) or not (served or now.is_banned):
+                violated(f"{name} sent LEAVE in its ban, and has {now} at {at_ms}")
+            cases["bans that ended in left"] += not now.is_banned
+        elif name not in self.absent and {b"JOIN", b"REPORT"}.issuperset(verbs):
+            probed = judged and (len(self.times.closed_at), name) in self.in_ban
+            measured, is_back = self.measured.get(name), name in self.roster.admitted
+            if is_back and not (served and probed and measured in ("up", None)):
+                violated(f"the ban of {name} ends at {at_ms} without a passed probe after {before}")
+            if served and probed and measured == "up" and not is_back:
+                violated(f"{name} has passed a probe at {at_ms} after its cooldown, and is still banned")
+            cases["bans ended by a probe"] += is_back
 
     def _claim(self, index: int, claim: Claim) -> None:
         key = (claim.node, claim.id)
@@ -125,6 +181,7 @@ class Books:
         if number in self.opened:
             violated(f"interval {number} is opened at {self.opened[number][0]} and at {index}")
         self.opened[number] = (index, machine.applied_term)
+        self.in_ban.update((number, name) for name in self.roster.banned)
 
     def _close(self, machine: Machine, number: int, *, no_quorum: bool) -> None:
         """Silence is excused if the leader has changed, or says that its quorum was away."""
@@ -150,6 +207,8 @@ class Books:
             violated(f"the turn {turn} at {index} is {outcome}, and gives {delta}")
         if outcome == "missed" and self.excused[number]:
             violated(f"the turn {turn} at {index} counts as missed, though it is excused")
+        if turn in self.in_ban and (outcome != "excused" or not self.times.began or self._needs_report(turn)):
+            violated(f"the turn {turn} at {index} is {outcome}, though its follower was banned")
         if not self._needs_report(turn):
             return
         if turn in self.acknowledged and outcome != "hit":
@@ -179,14 +238,35 @@ class Books:
         told = [summary.answered, summary.missed, summary.excused, summary.earned, summary.penalties]
         if told != counts + sums:
             violated(f"the summary is not the sum of its outcomes: {summary}, {self.judging}")
-        lenient = self.excused[number] or len(outcomes) >= CROWD
-        self.verdicts.judge(number, self.terms.opened[number], outcomes, lenient=lenient)
-        self.summed_up, self.judging = number, {}
+        paid = {name: outcome for name, outcome in outcomes.items() if (number, name) not in self.in_ban}
+        self.verdicts.cases["turns in a ban"] += len(outcomes) - len(paid)
+        lenient, opened = self.excused[number] or len(paid) >= CROWD, self.terms.opened[number]
+        self.verdicts.judge(number, opened, paid, lenient=lenient)
+        for name, measured in self.measured.items():
+            self._check_measured((number, name), measured, outcomes)
+        self.verdicts.measure(number, opened, self.measured, outcomes)
+        self.times.check_lag(number)
+        self.summed_up, self.judging, self.measured = number, {}, {}
+
+    def _check_measured(self, turn: Turn, measured: str, outcomes: dict[str, str]) -> None:
+        """A paid turn is uptime and a fined turn is downtime. A missing report that is excused is downtime
+        only if the cluster could receive reports."""
+        number, name = turn
+        wanted = {"hit": "up", "missed": "down"}.get(outcomes[name])
+        if wanted is None and self._needs_report(turn):
+            if self.excused[number]:
+                wanted = "unmeasured"
+            elif any(
+                each == "hit" and self._needs_report((number, other)) for other, each in outcomes.items()
+            ):
+                wanted = "down"
+        if wanted not in (None, measured):
+            violated(f"the turn {turn} is {outcomes[name]}, and its time is {measured}")
 
     def since(self, number: int, name: str) -> set[str]:
-        """The outcomes of the follower's turns after this interval."""
+        """The outcomes of the follower's turns after this interval, except those in a ban."""
         turns = ((each + 1, name) for each in range(number, len(self.opened)))
-        return {self.outcomes[turn] for turn in turns if turn in self.outcomes}
+        return {self.outcomes[turn] for turn in turns if turn in self.outcomes and turn not in self.in_ban}
 
     def judged_between(self, after: int, upto: int) -> list[tuple[Turn, int]]:
         """The turns whose outcomes stand in the entries from after + 1 to upto, with their entries."""

@@ -358,7 +358,9 @@ def draw_checks(rng: random.Random) -> Scenario:
     options = replace(
         scenario.options, max_append_bytes=large, max_inflight_bytes=large, max_inflight_messages=128
     )
-    policy = replace_struct(scenario.service.policy, interval_ms=rng.choice((170, 250)), ban_threshold=5)
+    policy = replace_struct(
+        scenario.service.policy, interval_ms=rng.choice((170, 250)), ban_threshold=rng.choice((2, 5))
+    )
     voters = tuple(range(1, rng.choice((3, 3, 3, 4, 5)) + 1))
     return replace(
         scenario,

@@ -151,7 +151,9 @@ class Crowd:
             if str(reply).startswith("b'OK"):
                 self.workload.shown(self.workload.machines.index_of(tuple(words), reply))
                 follower.joined = True
-            elif isinstance(reply, hiredis.ReplyError) and not str(reply).startswith(("BANNED", "VERSION")):
+            elif isinstance(reply, hiredis.ReplyError) and not str(reply).startswith(
+                ("BANNED", "VERSION", "RETIRED")
+            ):
                 again()
 
         node = self.workload.cluster.any_node(rng)

@@ -7,6 +7,14 @@ from tests.proof.simulation.events import Plan
 from tests.proof.simulation.process import SimulatedNode, Turn
 from tests.support.policy import START_MS
 
+MIDNIGHT_MS = START_MS + -START_MS % 86_400_000
+
+
+def _epoch_ms(plan: Plan) -> int:
+    """Return when the schedule begins. Two of three begin shortly before midnight."""
+    rng = plan.stream("epoch")
+    return rng.choice((START_MS, MIDNIGHT_MS - 1500, MIDNIGHT_MS - 3000))
+
 
 class Host:
     """A machine in the simulation: a node's clock, inbox, and the turn that it is in the middle of."""
@@ -15,6 +23,7 @@ class Host:
         self.node = node
         self.rate = rate
         self.clock_start = start
+        self.epoch_ms = _epoch_ms(plan)
         self.wall_offset = plan.stream(f"wall {node.node_id}").uniform(-2000, 2000)
         self.rng = plan.stream(f"core {node.node_id}")  # seeds the core's own generator at each start
         self.turn_rng = plan.stream(f"turns {node.node_id}")
@@ -39,7 +48,7 @@ class Host:
         return self.clock_start + now * self.rate
 
     def wall_ms(self, now: float) -> int:
-        return int(START_MS + self.wall_offset + now * self.rate)
+        return int(self.epoch_ms + self.wall_offset + now * self.rate)
 
 
 class Refused(Exception):

@@ -36,7 +36,7 @@ class Machines:
     def __init__(self, plan: ServicePlan) -> None:
         self.exact = not plan.sessions_expire  # else the model does not know which sessions are gone
         self.model = Model(self.exact)
-        self.books = Books(plan.policy)
+        self.books = Books(plan.policy, self.exact)
         self.prints: list[Print] = []  # by index, from 1 on
         self.events: list[Happenings] = []
         self.digests: dict[int, str] = {}
@@ -106,7 +106,9 @@ class Machines:
     def _first(self, node: SimulatedNode, machine: Machine, events: Happenings) -> None:
         index, entry = machine.applied_index, node.applied[-1]
         self.rules = machine.rules
-        if entry.kind == EntryKind.COMMANDS:
+        if entry.kind != EntryKind.COMMANDS:
+            self.books.take(machine, [], self.model.at_ms, ())
+        else:
             batch = decode_batch(entry.data)
             self.model.apply(index, batch.at_ms, batch.commands)
             data = node.applied_configuration
@@ -129,7 +131,7 @@ class Machines:
         for follower in touched_at(machine, index):
             key = b"balance " + follower.id.encode()
             self._became(key, (index, LAST), follower.balance)
-        self.books.write(index, machine, events)
+        self.books.write(index, machine, events, self.model.at_ms)
         projected = machine.ledger.outbox.projected_index
         if projected > self.projected:
             self.projected = projected
@@ -215,7 +217,7 @@ def print_of(machine: Machine) -> Print:
         ledger.outbox.projected_index,
         ledger.outbox.bytes,
         tuple(
-            (each.id, each.state, each.balance, each.spam)
+            (each.id, each.state, each.balance, each.spam, each.account)
             for each in touched_at(machine, machine.applied_index)
         ),
     )

@@ -28,7 +28,10 @@ from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import SimulatedNode
 from tests.proof.simulation.stored import CLUSTER
 
-TABLES = ("rewards", "intervals", "summary", "days", "claims", "adjustments", "bans", "terms", "projection")
+TABLES = (
+    "rewards", "intervals", "summary", "days", "claims", "adjustments", "bans", "outages", "terms",
+    "projection",
+)  # fmt: skip
 FAILS = 0.03  # share of writes at which MongoDB goes away: half of them before, half after they are done
 
 
@@ -106,7 +109,7 @@ class Table:
 
 
 class Mongo:
-    """The database: four tables, and what must hold between them and the ledger."""
+    """The database: its tables, and what must hold between them and the ledger."""
 
     def __init__(self, rng: random.Random, books: Books) -> None:
         self.rng = rng
@@ -153,6 +156,16 @@ class Mongo:
                 violated(f"MongoDB has {row}, the ledger {follower}")
             elif row["applied_index"] < follower.applied_index <= self.checkpoint:
                 violated(f"MongoDB's checkpoint is {self.checkpoint}, but {follower.id} is as of {row}")
+
+    def check_times(self) -> None:
+        """At the end: the time in `rewards`, `days` and `outages` adds up."""
+        for name, reward in self.tables["rewards"].documents.items():
+            days, outages = (
+                [each for each in self.tables[table].documents.values() if each["node"] == name]
+                for table in ("days", "outages")
+            )
+            if reward["applied_index"] <= self.checkpoint:
+                self.books.times.check_documents(reward, days, outages)
 
 
 class Projector:

@@ -9,19 +9,26 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from checks.rounds import Round
-from ledger.findings import Saw, pack
+from ledger.findings import REFERENCE_ANSWERED, Saw, pack
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import SimulatedNode
+from tests.proof.simulation.roster import Standing
 from tests.proof.simulation.terms import Agreed
-from tests.proof.simulation.verdicts import DOWN, FLAKY, NEAR, SILENT, SLOW, UP, truth
+from tests.proof.simulation.verdicts import DOWN, FLAKY, FORBIDDEN, NEAR, SILENT, SLOW, UNHEARD, UP, truth
 
 if TYPE_CHECKING:
     from tests.proof.simulation.simulation import Simulation
 
-STEADY = "s0"  # always up and never away
-URLS = (UP, UP, DOWN, DOWN, SILENT, SLOW, FLAKY, FLAKY, f"{NEAR}1", f"{NEAR}2")
-FAULTS = {"praises": 1.0, "blames": 1.0, "cut_off": 1.0, "late": 1.0, "dies": 0.5, "pongs": 0.3}  # weights
-WRONGLY_SEEN = {"praises": Saw.STATUS, "blames": Saw.WRONG_STATUS, "cut_off": Saw.NO_ROUTE, "pongs": Saw.PONG}
+STEADY = "s0"  # up unless the fleet is dark, and never away
+URLS = (UP, UP, DOWN, DOWN, SILENT, SLOW, FLAKY, FLAKY, f"{NEAR}1", f"{NEAR}2", FORBIDDEN)
+FAULTS = {  # weights; "dark" is the one fault of the services: none of them answers
+    "praises": 1.0, "blames": 1.0, "cut_off": 1.0, "late": 1.0, "dies": 0.5, "pongs": 0.3, "undialable": 0.6,
+    "dark": 0.3,
+}  # fmt: skip
+WRONGLY_SEEN = {
+    "praises": Saw.STATUS, "blames": Saw.WRONG_STATUS, "cut_off": Saw.NO_ROUTE, "pongs": Saw.PONG,
+    "undialable": Saw.UNDIALABLE,
+}  # fmt: skip
 
 
 class Services:
@@ -34,6 +41,11 @@ class Services:
         self.interval_ms = simulation.scenario.service.policy.interval_ms
         self.names = [f"s{number}" for number in range(simulation.scenario.services)]
         self.faults: dict[int, tuple[str, float]] = {}
+        self.has_reference = simulation.plan.stream("reference").random() < 0.5
+
+    def is_dark(self, number: int) -> bool:
+        """Whether the whole fleet is down in an interval. The first node that probes in it decides that."""
+        return self.books.verdicts.dark.setdefault(number, "dark" in map(self.fault_of, self.faults))
 
     def fault_of(self, node_id: int) -> str:
         """One of FAULTS, or ""."""
@@ -70,14 +82,32 @@ class Services:
         simulation.at(simulation.now + pause_ms, partial(self.administer, rng))
         lines = [f"CHECK {name} {UP if name == STEADY else rng.choice(URLS)}" for name in new]
         if simulation.calm:  # the log's time may stand still for hours, and a ban with it
-            lines += [f"PARDON {name} healed" for name in self.sound() if name in self.books.banned]
+            at_ms = simulation.machines.model.at_ms
+            sound = {name: self.books.roster.standings.get(name, Standing()) for name in self.sound()}
+            lines += [f"CHECK {name} {UP}" for name, its in sound.items() if its.gone]
+            lines += [f"PARDON {name} healed" for name, its in sound.items() if its.must_wait(at_ms)]
         elif not new:
             lines += [self._change(rng) for _ in range(rng.randint(1, 3))]
+            lines += self._come_or_go(rng) if rng.random() < 0.6 else []
             lines += lines[-1:] * (rng.random() < 0.3)  # typed twice
         node = simulation.any_node(rng)
         if node is not None and lines:
             commands = [[b"FOLLOWER", *line.encode().split()] for line in lines]
             simulation.workload.ask(node, commands, True, lambda _replies: None, lambda: None)
+
+    def _come_or_go(self, rng: random.Random) -> list[str]:
+        """Retire a follower or reverse that, repair a banned one, or send its owner's LEAVE or JOIN."""
+        standings = self.books.roster.standings
+        names = sorted(name for name in standings if name != STEADY and not name.startswith("node-"))
+        gone = [name for name in names if standings[name].gone]
+        banned = [name for name in names if standings[name].is_banned]
+        if banned and rng.random() < 0.5:
+            line = rng.choice(("LEAVE {}", "LEAVE {}", "JOIN {} 1.0", "RETIRE {}", *[f"CHECK {{}} {UP}"] * 2))
+            return [line.format(rng.choice(banned))]
+        if gone and rng.random() < 0.8:
+            line = rng.choice(("PARDON {} again", "JOIN {} 1.0", f"CHECK {{}} {rng.choice(URLS)}"))
+            return [line.format(rng.choice(gone))]
+        return [f"{rng.choice(('RETIRE', 'LEAVE'))} {rng.choice(names)}"] if rng.random() < 0.4 else []
 
     def _change(self, rng: random.Random) -> str:
         latest, kind = self.books.terms.latest, rng.random()
@@ -111,11 +141,18 @@ class SimulatedTester:
             violated(f"{node_id} tests interval {tests.interval} after interval {self._begun}")
         self._begun, opened = tests.interval, services.books.terms.opened[tests.interval]
         fault, findings = services.fault_of(node_id), []
+        if not tests.checks:
+            return
+        dark = services.is_dark(tests.interval)
+        # As in the product, a round without a seed has only the findings that version 8 knows.
+        online = services.has_reference and bool(tests.seed) and fault != "cut_off"
         for name, check in tests.checks.items():
             if check.url != opened.tested(name):
                 violated(f"{node_id} tests {name} in {tests.interval} by other terms than {opened.of(name)}")
-            saw = WRONGLY_SEEN.get(fault) or truth(check.url, node_id, tests.interval)
-            findings.append((name, pack(saw, 200, tests.passed_ms, rng.randrange(60_000))))
+            saw = WRONGLY_SEEN.get(fault) or truth(check.url, node_id, tests.interval, dark=dark)
+            saw = Saw.FORBIDDEN if saw == Saw.UNDIALABLE and not tests.seed else saw
+            number = REFERENCE_ANSWERED * online if saw in UNHEARD else 200
+            findings.append((name, pack(saw, number, tests.passed_ms, rng.randrange(60_000))))
         first = rng.randint(1, len(findings))
         for part in filter(None, (findings[:first], [] if fault == "dies" else findings[first:])):
             share = rng.uniform(0.7, 2.0) if fault == "late" else rng.uniform(0, 0.3)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from dataclasses import dataclass, field, replace
 
 from machine.machine import Machine
@@ -46,21 +47,32 @@ class Opened:
 @dataclass(slots=True)
 class Agreements:
     """latest: by follower. opened: by interval, for ever. open: until its last turn is judged. A schedule
-    lies within one month, and names only followers that the ledger has."""
+    lies within one month, and names only followers that the ledger has. announced: every window that each
+    follower ever had."""
 
     interval_ms: int  # what the shortest maintenance takes from the budget
     latest: dict[str, Agreed] = field(default_factory=dict)
     opened: dict[int, Opened] = field(default_factory=dict)
     open: Opened | None = None
-    in_force: bool = False  # version 8 of the rules
+    announced: defaultdict[str, set[Span]] = field(default_factory=lambda: defaultdict(set))
+    rules: int = 1
     budget_ms: int = 0
     over_budget: int = 0  # announcements that were refused for it
     ended_early: int = 0
 
+    @property
+    def in_force(self) -> bool:
+        """Whether the rules have checks, weights and maintenance."""
+        return self.rules >= 8
+
+    def is_probed(self, name: str) -> bool:
+        """Whether the nodes probe or ping the follower."""
+        return name.startswith("node-") or (name in self.latest and self.latest[name].url is not None)
+
     def take(self, words: list[bytes], at_ms: int) -> None:
         """A command is carried out."""
         if words[0] == b"~RULES":
-            self.in_force = int(words[1]) >= 8
+            self.rules = int(words[1])
         elif words[0] == b"~BUDGET":
             self.budget_ms = json.loads(words[1])["away_budget_s"] * 1000
         elif words[0] == b"~OPEN":
@@ -70,6 +82,7 @@ class Agreements:
             before = self.latest.get(name, Agreed())
             if (after := self._changed(name, before, words, at_ms)) != before:
                 self.latest[name] = after
+                self.announced[name].update(after.away)
 
     def _changed(self, name: str, terms: Agreed, words: list[bytes], at_ms: int) -> Agreed:
         if words[1] == b"CHECK":

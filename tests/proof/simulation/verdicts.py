@@ -7,20 +7,27 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from ledger.findings import FINDING, Saw
+from ledger.findings import FINDING, REFERENCE_ANSWERED, Saw
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.terms import Opened
 
 UP, DOWN, SILENT, SLOW, FLAKY = (f"http://{host}/" for host in ("up", "down", "silent", "slow", "flaky"))
+FORBIDDEN = "http://forbidden/"  # its name resolves to an address that no node may dial
 NEAR = "http://near/"  # and the number of the one node that reaches it
 UNHEARD = frozenset({Saw.TIMEOUT, Saw.NO_ROUTE})  # what a node finds that reaches nothing
 _FAILED = UNHEARD | {Saw.REFUSED, Saw.SLOW, Saw.WRONG_STATUS}
 _ANSWERS = frozenset({Saw.STATUS, Saw.SLOW, Saw.WRONG_STATUS})
+_NOT_DIALED = frozenset({Saw.FORBIDDEN, Saw.UNDIALABLE})
+_AS_OUTCOME = {"up": "hit", "down": "missed", "unmeasured": "excused"}
 Words = dict[int, int]  # of one turn: by voting node, the code of what it saw
 
 
-def truth(url: str, node: int, interval: int) -> Saw:
-    """What a sound node sees of a service."""
+def truth(url: str, node: int, interval: int, *, dark: bool) -> Saw:
+    """What a sound node sees of a service. dark: the whole fleet is down."""
+    if url == FORBIDDEN:
+        return Saw.FORBIDDEN
+    if dark:
+        return Saw.TIMEOUT
     if url == FLAKY:  # so a finding of the interval before is a wrong one
         return Saw.STATUS if interval % 2 else Saw.WRONG_STATUS
     if url.startswith(NEAR):
@@ -34,7 +41,10 @@ class Verdicts:
     pong from which member since the last interval ended. cases: how often each case occurred.
 
     leader, words, unreaching, reaching: of the newest ~CLOSE; the last two are the nodes that have tested
-    several services and heard nothing, and those that got an answer."""
+    several services and heard nothing, and those that got an answer, be it from their reference.
+
+    dark: by interval, whether the whole fleet is down in it. passed: the services that have surely passed a
+    probe; answered: those that may have."""
 
     found: defaultdict[tuple[int, int, str], set[bytes]] = field(default_factory=lambda: defaultdict(set))
     ponged: set[tuple[int, int]] = field(default_factory=set)
@@ -43,6 +53,9 @@ class Verdicts:
     words: dict[str, Words] = field(default_factory=dict)
     unreaching: set[int] = field(default_factory=set)
     reaching: set[int] = field(default_factory=set)
+    dark: dict[int, bool] = field(default_factory=dict)
+    passed: set[str] = field(default_factory=set)
+    answered: set[str] = field(default_factory=set)
 
     def close(self, command: list[bytes], voters: tuple[int, ...]) -> None:
         """A ~CLOSE has of each voter only what that has found in this very interval."""
@@ -53,6 +66,7 @@ class Verdicts:
         if sorted(by_node) != sorted(voters):
             violated(f"interval {number} is judged by the nodes {sorted(by_node)}, not by {voters}")
         tests: dict[int, list[int]] = {node: [] for node in by_node}
+        online = set()
         for node, packed in by_node.items():
             for place, name in enumerate(names):
                 finding = packed[place * FINDING.size : (place + 1) * FINDING.size]
@@ -61,11 +75,14 @@ class Verdicts:
                     if code == Saw.PONG and (node, int(name[5:])) not in self.ponged:
                         violated(f"interval {number} has a pong of {name}, which {node} has not heard in it")
                 elif code != Saw.NOTHING:
-                    tests[node].append(code)
+                    tests[node] += [code] * (code not in _NOT_DIALED)
+                    if code in UNHEARD and FINDING.unpack(finding)[1] == REFERENCE_ANSWERED:
+                        online.add(node)
                     if finding not in self.found[number, node, name]:
                         violated(f"interval {number} has a finding of {name} that {node} has not made in it")
         self.unreaching = {node for node, its in tests.items() if len(its) > 1 and UNHEARD.issuperset(its)}
-        self.reaching = {node for node, its in tests.items() if _ANSWERS.intersection(its)}
+        self.unreaching -= online
+        self.reaching = online | {node for node, its in tests.items() if _ANSWERS.intersection(its)}
 
     def judge(self, number: int, opened: Opened, outcomes: dict[str, str], *, lenient: bool) -> None:
         """All turns of the interval have their outcomes. lenient: a miss may be excused."""
@@ -80,10 +97,52 @@ class Verdicts:
                     violated(f"{turn}, and no node was asked")
                 self.cases[f"checked turns {outcome}"] += 1
                 self._by_majority(turn, outcome, self.words[name], lenient=lenient)
-                self._by_truth(turn, outcome, self.words[name], url, number)
-            elif name.startswith("node-") and name in self.words and name != f"node-{self.leader}":
+                self.cases["checked turns with a node cut off"] += bool(self.unreaching)
+                self.cases.update(self._by_truth(turn, outcome, self.words[name], url, number))
+            elif self._is_pinged(name):
                 self._member(turn, outcome, self.words[name], lenient=lenient)
+                unheard = self.words[name].get(self.leader) == Saw.NO_PONG
+                self.cases["members paid that the leader did not hear"] += outcome == "hit" and unheard
+                self.cases["members fined by a majority"] += outcome == "missed"
         self.ponged.clear()
+
+    def _is_pinged(self, name: str) -> bool:
+        return name.startswith("node-") and name in self.words and name != f"node-{self.leader}"
+
+    def measure(
+        self, number: int, opened: Opened, measured: dict[str, str], outcomes: dict[str, str]
+    ) -> None:
+        """The time of a turn follows the same rules as its pay, but no excuse and no ban changes it."""
+        for name, health in measured.items():
+            turn, found = f"the time of the turn {number, name} is {health}", _AS_OUTCOME[health]
+            if opened.away(name):
+                if health != "unmeasured":
+                    violated(f"{turn}, though a maintenance kept the nodes from probing")
+            elif url := opened.tested(name):
+                words = self.words[name]
+                if not self._is_hidden(turn, health, name):
+                    self._by_majority(turn, found, words, lenient=False)
+                self._by_truth(turn, found, words, url, number, of_time=True)
+                self.passed.update([name] * (health == "up"))
+                self.cases["downtime without a penalty"] += health == "down" and outcomes[name] == "excused"
+                self.cases["downtime of a dark fleet"] += health == "down" and self.dark.get(number, False)
+            elif self._is_pinged(name):
+                self._member(turn, found, self.words[name], lenient=False)
+        self.answered.update(name for name, outcome in outcomes.items() if outcome == "hit")
+        self.answered.update(name for name, words in self.words.items() if Saw.STATUS in words.values())
+
+    def _is_hidden(self, turn: str, health: str, name: str) -> bool:
+        """Whether the turn is downtime because nodes do not dial a service that has passed before."""
+        words = self.words[name]
+        not_dialed = {node for node, code in words.items() if code in _NOT_DIALED}
+        failed = {node for node, code in words.items() if code in _FAILED} - self.unreaching
+        if not not_dialed or Saw.STATUS in words.values():
+            return False
+        if name in self.passed and len(not_dialed | (failed & self.reaching)) > len(words) / 2:
+            self.cases["downtime at an address that is not dialed"] += 1
+            if health != "down":
+                violated(f"{turn}, though it has passed before and most nodes cannot reach it: {words}")
+        return health == "down" and name in self.answered and len(not_dialed | failed) > len(words) / 2
 
     def _by_majority(self, turn: str, outcome: str, words: Words, *, lenient: bool) -> None:
         """Nothing but the nodes' words decides a checked turn, a report least of all."""
@@ -100,21 +159,25 @@ class Verdicts:
             violated(f"{turn}, though most nodes reached it: {words}")
         if len(surely_failed) > half and outcome != "missed" and not lenient:
             violated(f"{turn}, though it failed for most nodes: {words}")
-        self.cases["checked turns with a node cut off"] += bool(self.unreaching)
 
-    def _by_truth(self, turn: str, outcome: str, words: Words, url: str, number: int) -> None:
-        """One wrong node changes nobody's pay for the worse or the better, nor do any that reach nothing."""
+    def _by_truth(
+        self, turn: str, outcome: str, words: Words, url: str, number: int, *, of_time: bool = False
+    ) -> list[str]:
+        """One wrong node changes nobody's pay for the worse or the better, nor do any that reach nothing.
+
+        of_time: the outcome stands for the turn's time, for which a node that cannot dial is wrong too.
+        Returns the cases that the turn is an example of."""
         if url.startswith(NEAR):
-            self.cases["turns of services that one node sees"] += 1
-            return
-        is_up = truth(url, 0, number) == Saw.STATUS
+            return ["turns of services that one node sees"]
+        is_up = truth(url, 0, number, dark=self.dark.get(number, False)) == Saw.STATUS
         untrue = _FAILED if is_up else {Saw.STATUS}
         wrong = {node for node, code in words.items() if code in untrue} - self.unreaching
-        if len(wrong) > 1 or len(words) < 3:
-            return
-        self.cases[f"turns with one false {'alarm' if is_up else 'praise'}"] += len(wrong)
+        undialing = {node for node, code in words.items() if code in _NOT_DIALED and is_up and of_time}
+        if len(wrong | undialing) > 1 or len(words) < 3:
+            return []
         if outcome == ("missed" if is_up else "hit"):
             violated(f"{turn}, but it is {'up' if is_up else 'down'} and only {wrong} say otherwise: {words}")
+        return [f"turns with one false {'alarm' if is_up else 'praise'}"] * len(wrong)
 
     def _member(self, turn: str, outcome: str, words: Words, *, lenient: bool) -> None:
         """A member is paid if it was heard, whichever one link is broken."""
@@ -127,7 +190,3 @@ class Verdicts:
             violated(f"{turn} on the word of one node: {words}")
         if outcome != "missed" and not pongs and silences > len(words) / 2 and not lenient:
             violated(f"{turn}, though it is silent for most nodes: {words}")
-        self.cases["members paid that the leader did not hear"] += (
-            outcome == "hit" and words.get(self.leader) == Saw.NO_PONG
-        )
-        self.cases["members fined by a majority"] += outcome == "missed"

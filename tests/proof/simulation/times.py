@@ -1,0 +1,179 @@
+"""Each follower's time, checked against the log without the ledger's arithmetic.
+
+up + down + maintenance + unmeasured = enrolled time, in the ledger and in MongoDB. The time that an entry
+adds to an account must also be of the right kind.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any
+
+from ledger.followers import Follower
+from ledger.uptime import DOWN, MAX_OUTAGES, UP, Account
+from tests.proof.simulation.checker import violated
+from tests.proof.simulation.roster import Roster
+from tests.proof.simulation.terms import Agreements, Span
+
+DAY_MS = 86_400_000
+GAP_MS = 1000  # if ~OPEN or ~CLOSE is later than this, the cluster did not measure meanwhile
+TIMES = ("up_s", "down_s", "maintenance_s", "unmeasured_s")
+
+
+def covered(spans: Iterable[Span], begin: int, end: int) -> int:
+    """Return how much of the time from begin to end lies in at least one span."""
+    total = 0
+    for first, last in sorted(spans):
+        first, last = max(first, begin), min(last, end)
+        if first < last:
+            total, begin = total + last - first, last
+    return total
+
+
+@dataclass(slots=True)
+class Times:
+    """began: when the ledger began to count. due: when the next ~OPEN or ~CLOSE is due. closed_at: by
+    interval, from 1 on. accounts: as last seen. rechecked: the interval in which each follower's check was
+    last set or removed."""
+
+    roster: Roster
+    terms: Agreements
+    turn_every: int
+    raised_at: int | None = None  # to version 9
+    began: int = 0
+    due: int | None = None
+    gaps: list[Span] = field(default_factory=list)
+    closed_at: list[int] = field(default_factory=list)
+    accounts: dict[str, Account] = field(default_factory=dict)
+    rechecked: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))
+
+    def take(self, words: list[bytes], at_ms: int, began: int) -> None:
+        """A command is carried out. began: what the ledger has after the entry."""
+        if words[0] == b"~RULES" and int(words[1]) >= 9 and self.raised_at is None:
+            self.raised_at = at_ms
+        elif words[0] in (b"~OPEN", b"~CLOSE"):
+            self.gaps = self._gaps(at_ms)
+            self.due = int(words[2]) if words[0] == b"~OPEN" else at_ms
+            self.closed_at += [at_ms] * (words[0] == b"~CLOSE")
+        elif words[:2] == [b"FOLLOWER", b"CHECK"]:
+            self.rechecked[words[2].decode()] = len(self.closed_at) + 1
+        if self.raised_at is not None and not self.began:
+            if began != at_ms and (began or words[0] in (b"~OPEN", b"~CLOSE", b"~PIECE")):
+                violated(f"time is counted from {began}, though version 9 is used from {at_ms}")
+            self.began = began
+            self.due = self.due or began or None
+
+    def _gaps(self, at_ms: int) -> list[Span]:
+        if self.due is not None and at_ms - self.due > GAP_MS:
+            return [*self.gaps, (self.due, at_ms)]
+        return self.gaps
+
+    def enrolled_ms(self, name: str, until: int) -> int:
+        """Return the follower's enrolled time from the beginning of the count to `until`."""
+        return covered(self.roster.standings[name].enrolled, self.began, until)
+
+    def count(self, follower: Follower, at_ms: int, *, absent: bool, judged: bool) -> str | None:
+        """Check the time that an entry has added to an account.
+
+        absent: it could have no turns before the entry. judged: the entry has judged its turn. Returns how
+        the turn was measured: up, down or unmeasured; None if the account does not show that."""
+        name, cases = follower.id, self.roster.cases
+        if not follower.account:
+            return None
+        new, enrolled = Account.decode(follower.account), self.roster.standings[name].enrolled
+        old = self.accounts.get(name) or Account(max(self.began, enrolled[0][0]))
+        self.accounts[name] = new
+        self._check_sums(name, new, at_ms)
+        begin, end = old.until, new.until
+        up, down, rest = new.up_ms - old.up_ms, new.down_ms - old.down_ms, new.maintenance_ms
+        rest -= old.maintenance_ms
+        windows, gaps = self.terms.announced[name], self._gaps(at_ms)
+        told = f"{name} gets {up} ms up, {down} down and {rest} of maintenance from {begin} to {end}"
+        if min(up, down, rest, new.unmeasured_ms - old.unmeasured_ms, end - begin) < 0:
+            violated(f"{told}: counted time is taken back")
+        if rest > covered(windows, begin, end):
+            violated(f"{told}, but it announced {windows}")
+        if up + down > end - begin - covered(gaps, begin, end):
+            violated(f"{told}, but no interval ran in {gaps}")
+        cases["spans with a gap"] += covered(gaps, begin, end) > 0
+        if old.retired or (new.retired and begin == end):
+            return None
+        if absent:
+            cases["spans of absence"] += down > 0
+            if up or down < end - begin - covered([*gaps, *windows], begin, end):
+                violated(f"{told}, though it was absent")
+        elif name in self.roster.named:
+            return None  # a command may have counted some of the time before the turn did
+        elif judged:
+            return self._measured(name, told, begin, up, down, rest)
+        elif (up and old.health != UP) or (down and old.health != DOWN):
+            violated(f"{told}, without a turn")
+        return None
+
+    def _measured(self, name: str, told: str, begin: int, up: int, down: int, rest: int) -> str | None:
+        """A turn decides all time since the last count, except for maintenance and gaps."""
+        end, windows = self.closed_at[-1], self.terms.opened[len(self.closed_at)].of(name).away
+        if rest < covered(windows, begin, end):
+            violated(f"{told}, but it was in maintenance in {windows}")
+        wanted = end - begin - covered([*self.gaps, *windows], begin, end)
+        if wanted <= 0:
+            return None
+        if (up and down) or 0 < up + down < wanted:
+            violated(f"{told}, but one turn decides {wanted} ms")
+        return "up" if up else "down" if down else "unmeasured"
+
+    def _check_sums(self, name: str, account: Account, at_ms: int) -> None:
+        counted = account.up_ms + account.down_ms + account.maintenance_ms + account.unmeasured_ms
+        until = account.until if self.roster.standings[name].is_enrolled else at_ms
+        if not self.began or until > at_ms or counted != self.enrolled_ms(name, until):
+            violated(f"{name} was enrolled for {self.enrolled_ms(name, until)} ms, but has {account}")
+        outages = [(each.begins_at, each.until or 0) for each in account.past_outages()]
+        if len(outages) < MAX_OUTAGES:
+            outages += [(account.since, account.until)] * (account.health == DOWN)
+            lengths = sum(last - first for first, last in outages)
+            if not lengths == covered(outages, self.began, until) == account.down_ms:
+                violated(f"{name} was down for {account.down_ms} ms, but its outages are {outages}")
+
+    def check_lag(self, number: int) -> None:
+        """An interval is judged: no account is more than one turn behind.
+
+        A banned follower whose check is set or removed may wait for one turn more."""
+        earlier = number - self.turn_every
+        if not self.began or earlier < 1:
+            return
+        for name, standing in self.roster.standings.items():
+            if standing.is_enrolled and not (standing.is_banned and self.rechecked[name] >= earlier):
+                until = self.accounts[name].until if name in self.accounts else self.began
+                if until < self.closed_at[earlier - 1]:
+                    violated(f"after interval {number} the time of {name} is counted only until {until}")
+
+    def check_documents(self, reward: Mapping[str, Any], days: list[Any], outages: list[Any]) -> None:
+        """MongoDB has everything up to this document of `rewards`. days, outages: the follower's."""
+        if "up_s" not in reward:
+            if reward["_id"] in self.accounts and _ms(reward["updated_at"]) > self.began:
+                violated(f"MongoDB has no time in {reward}")
+            return
+        name, until, updated = reward["_id"], _ms(reward["counted_until"]), _ms(reward["updated_at"])
+        ends = [(reward, until)]
+        for day in days:
+            if (midnight := _ms(day["day"]) + DAY_MS) <= updated:
+                self.roster.cases["days split at midnight"] += midnight > self.began
+                ends.append((day, midnight))
+            elif day["applied_index"] == reward["applied_index"]:
+                ends.append((day, until))
+        for document, end in ends:
+            if sum(round(1000 * document.get(each, 0)) for each in TIMES) != self.enrolled_ms(name, end):
+                violated(f"{name} was enrolled for {self.enrolled_ms(name, end)} ms, MongoDB has {document}")
+        ended = [each for each in outages if each["applied_index"] <= reward["applied_index"]]
+        down_ms = sum(_ms(each["until"]) - _ms(each["from"]) for each in ended)
+        down_ms += (until - _ms(reward["health_since"])) * (reward["health"] == "down")
+        if down_ms != round(1000 * reward["down_s"]):
+            violated(f"the outages of {name} in MongoDB last {down_ms} ms, but it has {reward}")
+        self.roster.cases["outages in MongoDB"] += len(ended)
+
+
+def _ms(date: datetime) -> int:
+    return round(date.timestamp() * 1000)

@@ -26,7 +26,9 @@ NEXT_ADDRESS_S = 0.25  # RFC 8305
 _SHORT_OF = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EAGAIN)
 # Of the results of a name's addresses, the first of these counts.
 _PRECEDENCE = (Saw.REFUSED, Saw.TIMEOUT, Saw.BUSY, Saw.NO_ROUTE, Saw.OFFLINE, Saw.UNDIALABLE)
-_TCP_INFO = struct.Struct("=68xI56xQ")  # tcpi_rtt (µs) and tcpi_bytes_received of linux/tcp.h
+# tcpi_last_data_recv (ms ago), tcpi_rtt (µs) and tcpi_bytes_received of linux/tcp.h
+_TCP_INFO = struct.Struct("=52xI12xI56xQ")
+_JIFFY_S = 0.01  # the coarsest resolution of tcpi_last_data_recv
 
 
 class Line(socket.socket):
@@ -51,13 +53,18 @@ class Line(socket.socket):
             loop.remove_writer(self.fileno())
         if code := self.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
-        self.round_trip_s = self._info()[0] / 1e6
+        self.round_trip_s = self._info()[1] / 1e6
 
     def received(self) -> int:
         """Return the number of bytes that have arrived."""
-        return self._info()[1]
+        return self._info()[2]
 
-    def _info(self) -> tuple[int, int]:
+    def unread_s(self, read_at: float) -> float:
+        """Return how long the last data had waited in the kernel when this process read it at `read_at`."""
+        ago_s = self._info()[0] / 1000
+        return max(read_at - (time.monotonic() - ago_s) - _JIFFY_S, 0)
+
+    def _info(self) -> tuple[int, int, int]:
         info = self.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
         return _TCP_INFO.unpack(info.ljust(_TCP_INFO.size, b"\0"))
 

@@ -158,6 +158,7 @@ class _Exchange:
         self._unused = [line]
         self._header_lines = self._encodings = self._progress_calls = 0
         self._fault: Fault | None = None  # why a callback has ended the transfer
+        self._read_at = 0.0  # when libcurl last worked on the transfer
         self.body = Body(keep)
 
     def prepare(self, options: dict[int, object]) -> None:
@@ -203,6 +204,7 @@ class _Exchange:
 
     def _on_progress(self, *_: int) -> int:
         self._progress_calls += 1
+        self._read_at = time.monotonic()
         if self._progress_calls % 16 == 0 and self._line.received() > MOST_WIRE_BYTES:
             self._fault = Fault.HTTP
         return int(self._fault is not None)
@@ -238,7 +240,7 @@ class _Exchange:
         size = info(pycurl.HEADER_SIZE) + info(pycurl.SIZE_DOWNLOAD_T)
         round_trips = max(math.ceil(math.log2(size / FIRST_WINDOW + 1)), 1)
         took_s: float = info(pycurl.TOTAL_TIME) - info(pycurl.PRETRANSFER_TIME)
-        return max(took_s - round_trips * self._line.round_trip_s, 0)
+        return max(took_s - self._line.unread_s(self._read_at) - round_trips * self._line.round_trip_s, 0)
 
     def days_left(self) -> int:
         """Return the whole days for which the service's certificate remains valid."""

@@ -30,7 +30,8 @@ class Probe:
                     return Result(Saw.NO_TEXT)
             except OSError:
                 return Result(Saw.GARBLED, Fault.TCP)
-            took_s = time.monotonic() - began if check.text else line.dial_s
+            ended = time.monotonic()
+            took_s = (ended - began if check.text else line.dial_s) - line.unread_s(ended)
             return Result(Saw.CONNECTED, service_s=max(took_s - line.round_trip_s, 0))
 
 

@@ -204,8 +204,8 @@ commands:
         `http://…`, `https://…` or `tcp://host:port`, as a browser shows it, in up to 1,024 bytes of UTF-8. A fragment is
         dropped. `user:password@` is a secret, and is sent as Basic authentication.
       STATUS n: The required HTTP status, from 200 to 599. Without this option, 200 to 299 pass. Not for `tcp`.
-      TEXT text: Case-sensitive text of 1 to 256 bytes that the first 64 KiB of the response must contain.
-      WITHIN ms: The longest time that a probe may take, from 1 to 30,000.
+      TEXT text: Case-sensitive text of 1 to 256 bytes that the first MiB of the response must contain.
+      WITHIN ms: The longest response time of the service, without lookup and network distance, from 1 to 30,000.
       CERT days: The number of days for which the certificate must remain valid, from 1 to 3,650. Only for `https`.
       METHOD method: >-
         `GET`, `HEAD`, `POST`, `PUT`, `PATCH`, `DELETE` or `OPTIONS`. The default is `POST` with `BODY`, and `GET`

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from checks import trust
-from checks.content import MOST_BYTES
+from checks.content import MOST_BYTES, Body
 from checks.dial import Line
 from ledger.check_types import Check
 from ledger.findings import Fault, Saw
@@ -244,6 +244,24 @@ def test_the_service_s_time_leaves_out_the_lookup_and_the_distance(scheme: str) 
         (near,) = results(check, resolve=resolve)
         assert 0 < near.service_s <= time.monotonic() - resolved[0]
         assert results(check, line=Distant)[0].service_s == 0
+
+
+@pytest.mark.parametrize("scheme", ["http", "tcp"])
+def test_the_service_s_time_leaves_out_a_delay_of_this_node(
+    monkeypatch: pytest.MonkeyPatch, scheme: str
+) -> None:
+    add, delayed_at = Body.add, []
+
+    def slow_add(body: Body, piece: bytes) -> int | None:
+        delayed_at.append(time.monotonic())
+        time.sleep(0.3)
+        return add(body, piece)
+
+    monkeypatch.setattr(Body, "add", slow_add)
+    with service() as it:
+        began = time.monotonic()
+        (result,) = results(Check(it.url(scheme), text="well", send="a" if scheme == "tcp" else None))
+    assert result.service_s < delayed_at[0] - began + 0.2
 
 
 def test_cert(authority: Authority) -> None:

@@ -14,6 +14,7 @@ import socket
 import struct
 import time
 from collections.abc import Iterable
+from contextlib import suppress
 from itertools import chain, zip_longest
 
 from checks.guard import Address, Guard, address_of
@@ -65,7 +66,9 @@ class Line(socket.socket):
         return max(read_at - (time.monotonic() - ago_s) - _JIFFY_S, 0)
 
     def _info(self) -> tuple[int, int, int]:
-        info = self.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
+        info = b""
+        with suppress(OSError):  # a sandbox may provide only a part of it, or nothing
+            info = self.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
         return _TCP_INFO.unpack(info.ljust(_TCP_INFO.size, b"\0"))
 
 

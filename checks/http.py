@@ -13,6 +13,7 @@ import ssl
 import string
 import time
 from contextlib import closing, suppress
+from typing import NamedTuple
 from urllib.parse import quote, unquote, unquote_to_bytes, urlsplit
 
 import pycurl
@@ -47,13 +48,29 @@ _FAULTS = {
 }
 
 
+Options = dict[int, object]  # of libcurl
+
+
+class _Response(NamedTuple):
+    status: int
+    location: bytes | None
+    content_type: bytes
+    body: Body
+    service_s: float
+    days_left: int | None  # of the certificate
+
+
+class _ReconnectError(ProbeError):
+    """libcurl requires a second connection, because the service has refused the request over HTTP/2."""
+
+
 class Probe:
     """See TypeProbe."""
 
     def __init__(self, setup: Setup) -> None:
         self._multi = pycurl.AsyncCurlMulti()
         self._multi.setopt(pycurl.M_PIPELINING, pycurl.PIPE_NOTHING)
-        self._options: dict[int, object] = {
+        self._options: Options = {
             pycurl.PROTOCOLS: pycurl.PROTO_HTTP | pycurl.PROTO_HTTPS,
             pycurl.PROXY: "",
             pycurl.NOSIGNAL: 1,
@@ -75,16 +92,16 @@ class Probe:
         origin, method, body = target[:3], method_of(check), check.body
         service_s, days_left = 0.0, None
         for hop in range(check.redirects + 1):
-            with await attempt.connect(target.host, target.port) as line, closing(pycurl.Curl()) as curl:
-                exchange = _Exchange(curl, line, target, keep=bool(check.text or check.json or check.fresh))
-                wants_days = hop == 0 and check.certificate_days is not None
-                request = _request(check, method, body, with_secrets=target[:3] == origin)
-                exchange.prepare(self._options | request | {pycurl.OPT_CERTINFO: int(wants_days)})
-                await exchange.perform(self._multi, attempt, check)
-                service_s += exchange.service_s()
-                days_left = exchange.days_left() if wants_days else days_left
-                status, location = exchange.status(), curl.getinfo_raw(pycurl.REDIRECT_URL)
-                content_type = curl.getinfo_raw(pycurl.CONTENT_TYPE) or b""
+            request = _request(check, method, body, with_secrets=target[:3] == origin)
+            request[pycurl.OPT_CERTINFO] = int(hop == 0 and check.certificate_days is not None)
+            try:
+                response = await self._fetch(check, target, attempt, request)
+            except _ReconnectError:
+                request[pycurl.HTTP_VERSION] = pycurl.CURL_HTTP_VERSION_1_1
+                response = await self._fetch(check, target, attempt, request)
+            status, location = response.status, response.location
+            service_s += response.service_s
+            days_left = response.days_left if hop == 0 else days_left
             if hop == check.redirects or status not in _REDIRECTS or not location:
                 break
             target = _redirected(location)
@@ -92,11 +109,25 @@ class Probe:
                 method, body = "GET", None
         result = Result(Saw.WRONG_STATUS, status)
         if _passes(check, status):
-            result = judge(check, status, exchange.body, content_type)
+            result = judge(check, status, response.body, response.content_type)
         if result.saw is Saw.STATUS and days_left is not None and days_left < (check.certificate_days or 0):
             result.saw, result.number = Saw.CERTIFICATE_ENDS, days_left
         result.service_s = service_s
         return result
+
+    async def _fetch(self, check: Check, target: Target, attempt: Attempt, request: Options) -> _Response:
+        with await attempt.connect(target.host, target.port) as line, closing(pycurl.Curl()) as curl:
+            exchange = _Exchange(curl, line, target, keep=bool(check.text or check.json or check.fresh))
+            exchange.prepare(self._options | request)
+            await exchange.perform(self._multi, attempt, check)
+            return _Response(
+                exchange.status(),
+                curl.getinfo_raw(pycurl.REDIRECT_URL),
+                curl.getinfo_raw(pycurl.CONTENT_TYPE) or b"",
+                exchange.body,
+                exchange.service_s(),
+                exchange.days_left() if request[pycurl.OPT_CERTINFO] else None,
+            )
 
 
 def method_of(check: Check) -> str:
@@ -108,7 +139,7 @@ def _passes(check: Check, status: int) -> bool:
     return 200 <= status < 300 if check.status is None else status == check.status
 
 
-def _request(check: Check, method: str, body: str | None, *, with_secrets: bool) -> dict[int, object]:
+def _request(check: Check, method: str, body: str | None, *, with_secrets: bool) -> Options:
     """Return libcurl's options for a request's method, headers and body."""
     headers = list(check.headers) if with_secrets else []
     defaults = {"Expect": ""}  # an empty value removes libcurl's own header
@@ -121,7 +152,7 @@ def _request(check: Check, method: str, body: str | None, *, with_secrets: bool)
         defaults["Content-Type"] = "application/json"
     given = {name.lower() for name, _ in headers}
     headers += [each for each in defaults.items() if each[0].lower() not in given]
-    options: dict[int, object] = {pycurl.HTTPHEADER: [f"{name}: {it}".encode() for name, it in headers]}
+    options: Options = {pycurl.HTTPHEADER: [f"{name}: {it}".encode() for name, it in headers]}
     if method == "HEAD":
         return options | {pycurl.NOBODY: 1}
     if body is not None or method in ("POST", "PUT", "PATCH"):
@@ -155,13 +186,12 @@ class _Exchange:
 
     def __init__(self, curl: pycurl.Curl, line: Line, target: Target, keep: bool) -> None:
         self._curl, self._line, self._target = curl, line, target
-        self._unused = [line]
-        self._header_lines = self._encodings = self._progress_calls = 0
+        self._opens = self._header_lines = self._encodings = self._progress_calls = 0
         self._fault: Fault | None = None  # why a callback has ended the transfer
         self._read_at = 0.0  # when libcurl last worked on the transfer
         self.body = Body(keep)
 
-    def prepare(self, options: dict[int, object]) -> None:
+    def prepare(self, options: Options) -> None:
         """Set these options, and those that tie the handle to the connection."""
         scheme, host, port, path = self._target
         host = f"[{host}]" if ":" in host else host
@@ -169,7 +199,7 @@ class _Exchange:
             pycurl.URL: f"{scheme}://{host}:{port}{quote(path, safe=string.punctuation)}",
             # libcurl never dials this address. It only keeps libcurl from resolving the host.
             pycurl.CONNECT_TO: ["::127.0.0.1:"],
-            pycurl.OPENSOCKETFUNCTION: lambda *_: self._unused.pop() if self._unused else pycurl.SOCKET_BAD,
+            pycurl.OPENSOCKETFUNCTION: self._on_open,
             pycurl.HEADERFUNCTION: self._on_header,
             pycurl.WRITEFUNCTION: self.body.add,
             pycurl.XFERINFOFUNCTION: self._on_progress,
@@ -192,6 +222,10 @@ class _Exchange:
                 with suppress(RuntimeError):  # the cancellation has removed the handle already
                     multi.remove_handle(self._curl)
 
+    def _on_open(self, *_: object) -> object:
+        self._opens += 1
+        return self._line if self._opens == 1 else pycurl.SOCKET_BAD
+
     def _on_header(self, line: bytes) -> int | None:
         """End the transfer at nested compression, which can take minutes of CPU time without any output."""
         self._header_lines += 1
@@ -210,6 +244,8 @@ class _Exchange:
         return int(self._fault is not None)
 
     def _failure(self, code: int, check: Check) -> ProbeError:
+        if self._opens > 1:
+            return _ReconnectError(Saw.GARBLED, Fault.NO_RESPONSE)
         if code == pycurl.E_SSL_CACERT_BADFILE:
             note = "this node has no usable CA certificates; install the system's, or set checks.ca"
             return ProbeError(Saw.UNUSABLE, note=note)

@@ -165,3 +165,38 @@ def test_older_ciphers(tmp_path: Path, ciphers: str, curve: str, expected: tuple
     context.set_ecdh_curve(curve)
     with service(tls=context) as it:
         compare("https", it.port, expected, ca=root.file)
+
+
+def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
+    return len(payload).to_bytes(3) + struct.pack(">BBI", kind, flags, stream) + payload
+
+
+@pytest.mark.parametrize(
+    ("frames", "expected"),
+    [
+        pytest.param(frame(1, 4, 1, b"\x88") + frame(0, 1, 1, b"well"), UP, id="200"),
+        pytest.param(frame(3, 0, 1, (13).to_bytes(4)), UP, id="HTTP/1.1 required"),
+        pytest.param(
+            frame(1, 4, 1, b"\x88") + frame(3, 0, 1, (2).to_bytes(4)),
+            (Saw.GARBLED, Fault.INCOMPLETE),
+            id="reset",
+        ),
+    ],
+)
+def test_http_2(tmp_path: Path, frames: bytes, expected: tuple[Saw, int]) -> None:
+    def answer(sock: ssl.SSLSocket) -> None:
+        if sock.selected_alpn_protocol() != "h2":
+            return sock.sendall(WELL)
+        received = it.requests[-1]
+        while b"\x01\x05\0\0\0\x01" not in received and (piece := sock.recv(9999)):  # the request's HEADERS
+            received += piece
+        sock.sendall(frame(4, 0, 0) + frames)
+        while sock.recv(9999):
+            pass
+        return None
+
+    root = Certificate(tmp_path / "root", None)
+    context = Certificate(tmp_path / "web", root, HOST).context()
+    context.set_alpn_protocols(["h2", "http/1.1"])
+    with service(answer, context) as it:
+        compare("https", it.port, expected, ca=root.file)

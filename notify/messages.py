@@ -139,9 +139,9 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
             ]
         case notices.UNMEASURED:
             return f"most services were not measured in {event.of} intervals in a row", [
-                f"Interval {event.number}: {event.text} were undecided. FOLLOWER INFO shows what each node saw.",
-                "Check the nodes' network, their load and checks.networks. With checks.reference, a fleet that "
-                "is wholly silent counts as down.",
+                f"Interval {event.number}: {event.text} were undecided. FOLLOWER INFO has the details.",
+                "Check the nodes' network, their load and checks.networks. With checks.reference, a fleet "
+                "that is wholly silent counts as down.",
             ]
         case notices.MEASURED:
             return f"the services are measured again since interval {event.number}", []

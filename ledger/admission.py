@@ -331,7 +331,7 @@ def _admit_new(
     ledger: Ledger, context: Context, place: int, follower_id: str, kind: str, address: str
 ) -> Follower:
     follower = ledger.followers.add(place, follower_id, kind, address, context.at_ms)
-    ledger.set_state(follower, ACTIVE, context)
+    ledger.enroll(follower, context)
     ledger.changed(follower, context)
     ledger.events.cluster(f"joined {follower_id}")
     return follower

@@ -149,6 +149,17 @@ class Ledger:
     def set_state(self, follower: Follower, state: str, context: Context, *, retire: bool = False) -> None:
         """Move follower to state. Only active ones have turns. retire: with LEFT, end its enrollment."""
         self.count_time(follower, context)
+        self._move(follower, state)
+        self.note_presence(follower, context, retire=retire)
+
+    def enroll(self, follower: Follower, context: Context) -> None:
+        """Make a follower active that has just been added."""
+        self._move(follower, ACTIVE)
+        if context.rules >= Rules.UPTIME:
+            self.note_gap(context)
+            follower.account = Account(context.at_ms).encode()
+
+    def _move(self, follower: Follower, state: str) -> None:
         was, follower.state = follower.state, state
         if was == ACTIVE:
             self.intervals.deal_to(self.followers, follower)  # it has had its turn since ~OPEN
@@ -162,7 +173,6 @@ class Ledger:
             self.intervals.give_turns(follower, self.policy.turn_every if self.policy else 1)
         elif was == ACTIVE and state != ACTIVE:
             self.intervals.take_turns(follower)
-        self.note_presence(follower, context, retire=retire)
 
     def free_place(self) -> int | None:
         """The ordinal for one more follower. In a full register it is that of the one which went first of

@@ -109,9 +109,8 @@ class Totals(msgspec.Struct, frozen=True, array_like=True, gc=False):
         }
 
 
-class Account(msgspec.Struct, array_like=True, omit_defaults=True, gc=False):
-    """One follower's time and health. Follower.account keeps it packed, which saves memory; the fields that
-    are seldom set come last and are then left out."""
+class Account(msgspec.Struct, array_like=True, gc=False):
+    """One follower's time and health. Follower.account keeps it packed, which saves memory."""
 
     until: int  # all enrolled time before this moment is counted
     health: int = UNKNOWN

@@ -188,7 +188,7 @@ def test_web_services_are_judged_by_the_majority(demo: RunningDemo) -> None:
     for name, told in {
         "web-healthy": r"paid \+30 \(.*200 in",
         "web-bad-link": r"paid \+10 \(.*200 in",
-        "web-one-place": r"missed -5 \(.*2 and 3: connected, but no proper answer",
+        "web-one-place": r"missed -5 \(.*2 and 3: connection closed without an HTTP response",
         "web-slow": r"missed -5 \(.*(too slowly|but no answer)",
         "web-broken": r"missed -5 \(.*wrong status 500",
         "web-away": r"excused \(maintenance: a new disk",
@@ -198,7 +198,7 @@ def test_web_services_are_judged_by_the_majority(demo: RunningDemo) -> None:
         link = demo.line(name)[-1]
         with urlopen(link, timeout=10) as page:
             assert link.endswith(f"/f/{name}") and page.status == 200
-    why = "node 2: connected, but no proper answer; 1 and 3: 200 in"
+    why = "node 2: connection closed without an HTTP response; 1 and 3: 200 in"
     eventually(lambda: demo.info("web-bad-link")["why"].startswith(why), "one node outvoted", 30)
     eventually(lambda: "banned web-broken" in demo.output(), "the ban of a service", 30)
     away = demo.info("web-away")

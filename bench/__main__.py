@@ -26,7 +26,7 @@ from typing import Any
 
 import yaml
 
-from bench import checks, comeback, failover, followers, loads
+from bench import checks, comeback, failover, followers, loads, probes
 from bench.page import page, sections
 from bench.run import ROOT, SOURCES, Amounts, Run
 from cli.output import ended_by_sigterm, progress_bar
@@ -44,7 +44,8 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "failover": (failover.failover, 55),
     "clients": (comeback.clients, 300),
     "followers": (followers.ten_thousand, 90),
-    "checks": (checks.beside_sets, 400),
+    "probes": (probes.beside_exporter, 210),
+    "checks": (checks.beside_sets, 360),
     "million": (followers.million, 235),
 }
 
@@ -102,7 +103,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     add(
         "--minutes",
         type=float,
-        default=23.0,
+        default=26.0,
         metavar="N",
         help="for all cases together; default: %(default)s",
     )

@@ -20,13 +20,11 @@ from bench.loads import fill
 from bench.run import Run
 from bench.servers import HOST, Server, cluster, running, until
 from remote.link import Link, fields
-from security.tls import Files, node_name
-from tests.support.certificates import Authority
+from security.tls import Files
 from tests.support.services import WELL
 from tests.support.usage import checkers_of
 
 A_MINUTE = 10_000
-HTTPS_SHARE = 10  # the one thread that serves https cannot take all checks
 
 
 class Served:
@@ -78,9 +76,9 @@ class Intervals:
         answer = self._link.ask("INTERVAL", "SHOW", str(number))
         return {} if isinstance(answer, Exception) else fields(answer)
 
-    def check(self, url: str, share: int = 1) -> None:
-        """From the next interval on, for one in so many followers."""
-        for answer in self._link.ask_all([["FOLLOWER", "CHECK", name, url] for name in self._names[::share]]):
+    def check(self, url: str) -> None:
+        """From the next interval on."""
+        for answer in self._link.ask_all([["FOLLOWER", "CHECK", name, url] for name in self._names]):
             if isinstance(answer, Exception):
                 raise answer
 
@@ -115,12 +113,10 @@ def beside_sets(run: Run) -> dict[str, Any]:
     interval_s, keys = run.amounts.checks_interval_s, run.amounts.keys // 10
     rounds = (run.amounts.rounds + 1) // 2
     count = round(A_MINUTE * interval_s / 60)
-    tls = Authority(run.directory / "ca").files("web", node_name("web", 1))
     rewards = {"interval_ms": round(1000 * interval_s), "ban_threshold": 10**6}
-    checks = {"networks": [HOST], "ca": str(tls.ca)}
+    checks = {"networks": [HOST]}
     with (
         served() as http,
-        served(tls) as https,
         cluster(run.directory, run.program, rewards=rewards, checks=checks) as nodes,
         Link((HOST, (leader := nodes.server()).port), 30) as link,
     ):
@@ -138,7 +134,8 @@ def beside_sets(run: Run) -> dict[str, Any]:
         with running(load.split(), run.directory / "load.log"):
             marks = [intervals.next()]
             children = Children(leader)
-            cpu_s, requests, first = children.cpu_s(), http.requests, intervals.number
+            children.cpu_s()
+            requests, first = http.requests, intervals.number
             for done in range(2 * rounds + 1):
                 run.tell(f"round {done // 2 + 1}", done, 2 * rounds + 1)
                 intervals.check(http.url if done % 2 == 0 and done < 2 * rounds else "OFF")
@@ -147,12 +144,6 @@ def beside_sets(run: Run) -> dict[str, Any]:
         if intervals.number != first + 2 * rounds + 1:
             raise RuntimeError("the machine is too slow for intervals of this length")
         tests, replaced = http.requests - requests, len(children.seen) - len(leader.pids)
-        cpu_us = {"http": 1e6 * (children.cpu_s() - cpu_s) / max(tests, 1)}
-        intervals.check(https.url, HTTPS_SHARE)
-        cpu_s = children.cpu_s()
-        intervals.next()
-        intervals.next()
-        cpu_us["https"] = 1e6 * (children.cpu_s() - cpu_s) / max(https.requests, 1)
         turns: Counter[str] = Counter()
         for shown in map(intervals.shown, range(first + 1, first + 2 * rounds, 2)):
             turns.update({key: int(shown[key]) for key in ("answered", "excused", "missed")})
@@ -164,5 +155,4 @@ def beside_sets(run: Run) -> dict[str, Any]:
         "tests": [tests, count * rounds * len(leader.pids)],
         "replaced": replaced,
         "turns": dict(turns),
-        "cpu_us": {scheme: rounded(each) for scheme, each in cpu_us.items()},
     }

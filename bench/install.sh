@@ -1,6 +1,6 @@
 #!/bin/sh
-# The peers of the benchmarks, from apt: redis-server with redis-benchmark, etcd and HAProxy. Nothing is done where
-# they are there already. Debian starts them as services; `systemctl disable --now redis-server etcd haproxy` ends that.
+# The peers of the benchmarks, from apt: redis-server with redis-benchmark, etcd, HAProxy and blackbox_exporter.
+# Nothing is done where they are there already. Debian starts them as services; `systemctl disable --now` ends that.
 set -eu
 
 as_root() {
@@ -14,6 +14,7 @@ wanted=
 have redis-server || wanted="$wanted redis-server"
 have redis-benchmark || wanted="$wanted redis-tools"
 have haproxy || wanted="$wanted haproxy"
+have prometheus-blackbox-exporter || wanted="$wanted prometheus-blackbox-exporter"
 have etcd || wanted="$wanted etcd-server"
 if [ -n "$wanted" ]; then
   as_root apt-get update -qq

@@ -8,6 +8,7 @@ from statistics import median
 from textwrap import fill
 from typing import Any
 
+from bench import probes
 from bench.checks import A_MINUTE
 from bench.comeback import PATIENCE_S
 from bench.figures import percentile
@@ -53,7 +54,7 @@ AGAIN = """\
 ## Run the benchmarks
 
 ```sh
-make bench                                          # run everything and rewrite this page: up to 23 minutes
+make bench                                          # run everything and rewrite this page: up to 26 minutes
 make bench-quick                                    # only the five ratios to redis-server: 2 minutes
 make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # compare two builds
 make bench BENCH="--only million --million 200000"  # selected cases with other sizes; see --help
@@ -232,10 +233,6 @@ def _checks(found: Found, amounts: Found) -> list[str]:
         ["probes that reached the server", f"{made:,} of {due:,}", "", ""],
         ["nodes whose probes needed more than idle CPU time", str(found["replaced"]), "", ""],
         ["turns answered / excused / missed", turns, "", ""],
-        *(
-            [f"CPU of an {name.upper()} probe, µs", _number(us), "", ""]
-            for name, us in found["cpu_us"].items()
-        ),
     ]
     return [
         "50 clients send SETs continuously. In every second interval of "
@@ -243,8 +240,37 @@ def _checks(found: Found, amounts: Found) -> list[str]:
         f"{A_MINUTE:,} per minute. In the intervals before and after, the same followers have no health "
         "check. The probes of all three nodes and the web server share the cores with the load. The goal "
         "counts as reached only if 99% of the probes are made. The turns include those of the cluster's own "
-        "nodes. CPU time is that of the probing process; HTTPS is measured afterwards, without the load.",
+        "nodes.",
         _table(["", "measured", "goal", ""], rows),
+    ]
+
+
+def _probes(found: Found, amounts: Found) -> list[str]:
+    rows = []
+    for scheme, each in found["schemes"].items():
+        ours, theirs = each["cpu_us"][probes.OURS], each["cpu_us"][probes.EXPORTER]
+        ratios = [one / other for one, other in zip(ours, theirs, strict=True)]
+        turns = " / ".join(f"{each['turns'][key]:,}" for key in ("answered", "excused", "missed"))
+        verdict = _verdict(
+            median(ratios) < 1 and not each["turns"]["excused"] and not each["turns"]["missed"]
+        )
+        rows.append([scheme, _number(median(ours)), _number(median(theirs)), _spread(ratios), turns, verdict])
+    head = [
+        "",
+        "CPU of a probe, µs",
+        f"{probes.EXPORTER}, µs",
+        "ratio",
+        "turns answered / excused / missed",
+        "",
+    ]
+    return [
+        f"A single node probes {found['checks']:,} services in each interval of "
+        f"{amounts['checks_interval_s']:g} s, a rate of {A_MINUTE:,} per minute. At the same time, Debian's "
+        f"{probes.EXPORTER} probes an equal web server at the same rate, with its default HTTP prober. Every "
+        "probe opens a new connection, and verifies the certificate for https. CPU time is that of the node's "
+        "probing process, and that of the exporter, which includes answering the request that starts the "
+        "probe. The goal is a ratio below 1, with no turn excused or missed. The turns include the node's own.",
+        _table(head, rows),
     ]
 
 
@@ -361,6 +387,7 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "failover": ("Leader failover", _failover),
     "clients": ("Client failover", _clients),
     "followers": ("Followers with MongoDB", _followers),
+    "probes": ("The cost of a probe", _probes),
     "checks": ("Health checks under write load", _checks),
     "million": ("A million followers", _million),
 }

@@ -142,7 +142,10 @@ def test_a_warning_says_what_the_nodes_saw_and_what_to_do(world: World) -> None:
     world.wait()
     world.take()
     assert world.bodies["bob"].count("connection refused") == 2
-    assert "gets turns again by itself" in world.bodies["bob"] and "its service runs" in world.bodies["bob"]
+    assert (
+        "earns again as soon as the nodes reach it" in world.bodies["bob"]
+        and "its service runs" in world.bodies["bob"]
+    )
 
 
 def test_the_first_start_tells_no_history_and_a_later_one_what_it_has_missed(world: World) -> None:

@@ -61,12 +61,19 @@ def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
         ("sizes", "| SET, 50 clients, 5 nodes |"),
         ("keys", "| SET, 50 clients, 1,000 keys |"),
         ("steady", "| per second |"),
-        ("checks", "| CPU of an HTTPS probe, µs |"),
+        ("checks", "| probes that reached the server |"),
         ("failover", "| 1 |"),
     ],
 )
 def test_a_case_fills_its_table(tmp_path: Path, case: str, row: str) -> None:
     assert row in measured(case, tmp_path)[1]
+
+
+@pytest.mark.needs_tool("prometheus-blackbox-exporter")
+def test_probes_are_measured_beside_the_exporter(tmp_path: Path) -> None:
+    found, section = measured("probes", tmp_path)
+    assert "| https |" in section
+    assert all(min(times) > 0 for each in found["schemes"].values() for times in each["cpu_us"].values())
 
 
 def test_followers_are_paid_for_every_acknowledged_turn(tmp_path: Path) -> None:

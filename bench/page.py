@@ -267,9 +267,10 @@ def _probes(found: Found, amounts: Found) -> list[str]:
         f"A single node probes {found['checks']:,} services in each interval of "
         f"{amounts['checks_interval_s']:g} s, a rate of {A_MINUTE:,} per minute. At the same time, Debian's "
         f"{probes.EXPORTER} probes an equal web server at the same rate, with its default HTTP prober. Every "
-        "probe opens a new connection, and verifies the certificate for https. CPU time is that of the node's "
-        "probing process, and that of the exporter, which includes answering the request that starts the "
-        "probe. The goal is a ratio below 1, with no turn excused or missed. The turns include the node's own.",
+        "probe opens a new connection, and verifies the certificate for https. CPU time is that of the "
+        "node's probing process, and that of the exporter, including the request that starts the probe. "
+        "The goal is a ratio below 1, with no turn excused or missed. The turns include the node's "
+        "own.",
         _table(head, rows),
     ]
 

@@ -39,6 +39,8 @@ BY_TIME, BY_TURNS, MIXED = "time", "turns", "mixed"
 UNTIMED_NOTE = (
     "for the days before the upgrade to 0.9.0, the uptime is computed from answered and missed turns"
 )
+# Followers whose time the ledger keeps counting. A full ledger skips absent ones that never earned points.
+_COUNTED = {"retired": False, "$or": [{"state": "active"}, {"earned": {"$gt": 0}}]}
 _NOTHING: Document = dict.fromkeys(("amount", *_SUMS, *_TURNS), 0)
 
 
@@ -147,7 +149,8 @@ class Records:
 
     def has_all_until(self, end: datetime) -> bool:
         """Whether MongoDB has every change from before end: so it is once the checkpoint vouches for a later
-        one. Waits a little for a checkpoint that is just to be written."""
+        one, and every follower's time is counted that far. Waits a little for a checkpoint that is just to be
+        written."""
         deadline = time.monotonic() + CHECKPOINT_S
         own = {"_id": self._cluster_name} if self._cluster_name else {}
         with self._asking():
@@ -155,7 +158,7 @@ class Records:
             while later is not None and time.monotonic() < deadline:
                 checkpoint = self._in("projection").find_one(own)
                 if checkpoint is not None and checkpoint["applied_index"] >= later["applied_index"]:
-                    return True
+                    return self._in("rewards").find_one({"counted_until": {"$lt": end}, **_COUNTED}) is None
                 time.sleep(0.05)
         return False
 

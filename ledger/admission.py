@@ -191,9 +191,7 @@ def ends_by_itself(ledger: Ledger, context: Context, follower: Follower) -> bool
 
 def _record_ban(ledger: Ledger, context: Context, follower: Follower, ended_by: str | None) -> None:
     until, reason = follower.banned_until or 0, follower.ban_reason or ""
-    if ended_by == BY_PROBE:
-        until = context.at_ms
-    elif ended_by is not None:
+    if ended_by is not None:
         until = min(until, context.at_ms)  # a pardon ends it early
     ledger.for_mongodb(BanRow(follower.id, follower.banned_at, until, reason, ended_by, context.index))
 

@@ -119,7 +119,7 @@ outputs:
       answered:
       missed:
       excused:
-      banned_s: (integer) Seconds in bans. A ban that no probe has ended counts only up to the end of its cooldown
+      banned_s: (integer) Seconds in the cooldowns of bans. The wait for a `JOIN` or a passing probe afterwards is not included
       uptime_percent:
       opening:
       earned:
@@ -950,7 +950,7 @@ collections:
       _id.from: &began (date) When the ban began
       node: *follower
       from: *began
-      until: (date) When a probe or a pardon ended the ban; otherwise when its cooldown ends, or the retirement if that is earlier
+      until: (date) When the ban's cooldown ends, or the pardon or retirement if that is earlier
       reason: (`misses` or `spam`) The cause of the ban
       ended_by: >-
         (string or null) `probe` if a probe passed after the cooldown. `time` if the follower joined or left, and the

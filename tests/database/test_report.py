@@ -158,6 +158,21 @@ def test_a_rebuilt_database_has_the_same_uptime_and_outages(
     assert next(records.lines(TODAY - DAY, TODAY)).uptime_percent == 75
 
 
+def test_a_day_is_complete_once_every_followers_time_is_counted_to_its_end(
+    story: Story, records: Records
+) -> None:
+    story.day(TODAY - DAY, rounds=0)
+    story.book.join("a")
+    story.day(TODAY - DAY, "a")
+    story.day(TODAY, rounds=0)
+    story.book.do("REWARD CLAIM", "a", 1, "x")
+    story.write()
+    assert not records.has_all_until(TODAY)
+    story.book.round("node-1", "a")
+    story.write()
+    assert records.has_all_until(TODAY)
+
+
 def test_an_owner_sees_today_and_the_last_days(story: Story, records: Records) -> None:
     story.book.join("a")
     for ago in (40, 10, 3, 0):

@@ -221,7 +221,7 @@ def test_a_banned_service_is_measured_and_returns_when_cooldown_and_probe_have_p
     assert (book.info("a")["balance"], notices(book)) == (-15, ["warning", "ban"])
     judge(book, a="+++")
     ended = [row for row in book.ledger.outbox.rows if isinstance(row, BanRow)][-1]
-    assert (ended.ended_by, ended.until, notices(book)[2:]) == ("probe", book.at_ms, ["ban over"])
+    assert (ended.ended_by, notices(book)[2:]) == ("probe", ["ban over"])
     judge(book, a="+++")
     assert (last(book, "a"), times(book, "a")) == (("hit", 10), (6, 26, 0, 0))
 

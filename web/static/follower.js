@@ -152,7 +152,7 @@ function claimed({ id: name, amount, accepted, payout, paid_at, undone_at }) {
 
 function banned({ until, reason, ended_by: end }) {
   const ending = end?.startsWith("pardon") ? `. Ended by a ${end}` : end === "retirement" ? ". Ended by retirement" : "";
-  const isExact = end === "probe" || end?.startsWith("pardon"); // otherwise `until` may be only the cooldown's end
+  const isExact = end?.startsWith("pardon"); // otherwise `until` may be only the cooldown's end
   return `Banned until ${isExact ? "" : "at least "}${time(until)}: ${cause(reason)}${ending}`;
 }
 

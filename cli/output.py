@@ -43,10 +43,11 @@ def print_table(
     sums: Sequence[str | int] = (),
     caption: str = "",
 ) -> None:
-    """Prints names and their numbers for people, and the sums as the last row; many rows as plain lines."""
+    """Prints names and their numbers for people, and the sums as the last row. Many rows are printed as
+    plain lines, and so are rows that are too wide for the terminal, in which a table would cut numbers off."""
     lines = [[each if isinstance(each, str) else f"{each:,}" for each in row] for row in (head, *rows, sums)]
-    if len(lines) > MANY_ROWS:
-        widths = [max(map(len, column)) for column in zip_longest(*lines, fillvalue="")]
+    widths = [max(map(len, column)) for column in zip_longest(*lines, fillvalue="")]
+    if len(lines) > MANY_ROWS or sum(widths) + len(widths) + 1 > console().width:
         print(title)
         for first, *others in filter(None, lines):
             cells = [each.rjust(width) for each, width in zip(others, widths[1:], strict=True)]

@@ -10,7 +10,7 @@ from typing import NamedTuple, TypeAlias
 
 from clients.subscriptions import MAX_NAME_BYTES
 from commands import Error, shown
-from ledger.state import is_own_channel
+from ledger.events import is_own_channel
 
 MAX_PAYLOAD_BYTES = 1024 * 1024  # a heartbeat may have to wait behind one message
 MAX_OUTGOING = 256 * 1024  # weight; beyond it publishers wait

@@ -17,6 +17,7 @@ applied the same log entries holds the same ledger, byte for byte.
     payouts.py     all are paid out, or get it back
     queries.py     the commands that only read
     notices.py     what owners are to hear of; notice_commands.py: FOLLOWER NOTIFY and NOTICE
+    events.py      what subscribers receive
     outbox.py      what MongoDB has not got yet
     takeover.py    a restored ledger takes over what MongoDB knows
 """

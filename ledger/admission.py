@@ -10,11 +10,12 @@ import msgspec
 
 from commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
 from ledger import arguments
+from ledger.events import BanEvent
 from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, OUTSIDE, Follower
 from ledger.intervals import PIECE
 from ledger.notices import BY_PROBE, BY_RETIREMENT
 from ledger.outbox import BanRow
-from ledger.state import BanEvent, Context, Ledger
+from ledger.state import Context, Ledger
 from runtime.rules import Rules
 
 _follower = partial(command, kind=WRITE, on=Ledger, group="followers")

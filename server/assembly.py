@@ -16,7 +16,7 @@ from database.client import new_client
 from database.projector import Projector
 from database.report import Records
 from fleet.fleet import Fleet
-from ledger.state import BanEvent
+from ledger.events import BanEvent
 from raft.core.configuration import Configuration
 from raft.peers.confirmations import Confirmations
 from raft.peers.members import peer_addresses

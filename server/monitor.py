@@ -8,7 +8,7 @@ import threading
 import time
 
 from clients.server import ClientServer
-from ledger.state import BanEvent
+from ledger.events import BanEvent
 from raft.storage.confirmed import ConfirmedFile
 from raft.worker.parts import Owner, Parts
 from security.tls import Certificates

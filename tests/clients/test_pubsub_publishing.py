@@ -10,7 +10,7 @@ import pytest
 
 from clients.mailbox import MAX_OUTGOING, MAX_PAYLOAD_BYTES, Message, Parcel
 from commands import Error
-from ledger.state import Events, is_own_channel
+from ledger.events import Events, is_own_channel
 from runtime.rules import Rules
 from security.users import Users
 from tests.clients.clients_support import Backend, Harness, Wire, resp

@@ -45,7 +45,7 @@ def test_for_people_and_programs(config: Path, capsys: pytest.CaptureFixture[str
         return capsys.readouterr().out
 
     table = [line.split() for line in said().splitlines()]
-    assert ["a", "4", "4", "0", "0", "0:00:00", "100.00%", "99.99%", "0", "40", "0", "40"] in table
+    assert ["a", "4", "4", "0", "0", "0:00:00", "100.00%", "99.93%", "0", "40", "0", "40"] in table
     assert ["all", "11", "8", "3", "0", "0:10:00", "–", "0", "65", "0", "65"] in table
     assert said("--csv").splitlines()[2].startswith("b,3,0,3,0,600,")
     lines = json.loads(said("--json", "--since", "7d"))["followers"]

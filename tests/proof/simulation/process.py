@@ -20,7 +20,7 @@ from msgspec.structs import asdict
 
 from checks.rounds import Tester
 from fleet.projector_feed import ProjectorFeed
-from ledger.state import Events
+from ledger.events import Events
 from machine.machine import Machine
 from raft.core.configuration import Configuration, encode_configuration
 from raft.core.core import RaftCore

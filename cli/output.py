@@ -44,7 +44,7 @@ def print_table(
     caption: str = "",
 ) -> None:
     """Prints names and their numbers for people, and the sums as the last row. Many rows are printed as
-    plain lines, and so are rows that are too wide for the terminal, in which a table would cut numbers off."""
+    plain lines. So are rows that are wider than the terminal, where a table would cut numbers off."""
     lines = [[each if isinstance(each, str) else f"{each:,}" for each in row] for row in (head, *rows, sums)]
     widths = [max(map(len, column)) for column in zip_longest(*lines, fillvalue="")]
     if len(lines) > MANY_ROWS or sum(widths) + len(widths) + 1 > console().width:

@@ -17,6 +17,7 @@ from tests.proof.chaos.books import BAN_COOLDOWN_S, BAN_THRESHOLD, PENALTY, REWA
 Document = dict[str, Any]
 DELTAS = {"hit": REWARD, "missed": -PENALTY, "excused": 0}
 SHORTEST = 0.9  # of an interval, in the log's time: it may run a tenth slower than real time
+TIMES = ("up_s", "down_s", "maintenance_s", "unmeasured_s")
 OF_ALL = ("opened_at", "due_at", "closed_at", "leader", "term", "applied_index")
 
 
@@ -54,8 +55,12 @@ def audit(
         )
     if strangers := {d["node"] for d in record.intervals} - nodes.keys():
         wrong.append(f"outcomes of followers without a document: {strangers}")
+    starts = {node: _counted_from(reward) for node, reward in nodes.items() if "up_s" in reward}
     for book in books:
-        wrong += _check_book(book, [d for d in record.intervals if d["node"] == book.name])
+        outcomes = [d for d in record.intervals if d["node"] == book.name]
+        wrong += _check_book(book, outcomes)
+        if book.name in starts:
+            wrong += _check_time(book, nodes[book.name], outcomes, min(starts.values()))
     stored = {(d["node"], d["interval"]): (d["outcome"], d["delta"], d["amount"]) for d in record.intervals}
     newest = max(numbers, default=0)
     lies = [key for key, told in heard.items() if key[1] <= newest and stored.get(key) != told]
@@ -171,6 +176,31 @@ def _check_bans(found: dict[int, Document]) -> list[str]:
         if streak >= BAN_THRESHOLD:
             streak, free_at = 0, d["closed_at"] + timedelta(seconds=BAN_COOLDOWN_S)
     return []
+
+
+def _counted_from(reward: Document) -> int:
+    """Return when a follower's counted time begins, if none of it is missing or counted twice."""
+    return _ms(reward["counted_until"]) - sum(round(1000 * reward[name]) for name in TIMES)
+
+
+def _check_time(book: Book, reward: Document, outcomes: list[Document], began: int) -> list[str]:
+    """The four times add up to the enrolled time, and the cluster's faults are no downtime.
+
+    began: when the ledger began to count. joined_at is a follower's latest admission, so the time of one that
+    was admitted again begins earlier."""
+    wrong, has_stayed = [], not book.bans and not book.leaves
+    start, enrolled = _counted_from(reward), max(_ms(reward["joined_at"]), began)
+    if start > enrolled or (start < enrolled and has_stayed):
+        wrong.append(f"its time adds up from {start}, but it was enrolled at {enrolled}")
+    judged = [d for d in outcomes if d["applied_index"] <= reward["applied_index"]]
+    if any(d["closed_at"] > reward["counted_until"] for d in judged):
+        wrong.append("a turn is judged, but its time is not counted")
+    is_blameless = (
+        has_stayed and reward["state"] == "active" and all(d["outcome"] != "missed" for d in judged)
+    )
+    if is_blameless and reward["down_s"]:
+        wrong.append("it has downtime without a miss, a ban or a LEAVE")
+    return [f"{book.name}: {text}: {reward}" for text in wrong]
 
 
 def _ms(at: datetime) -> int:

@@ -55,6 +55,12 @@ def sound() -> tuple[Record, list[Book], dict[tuple[str, int], tuple[str, int, i
         record.rewards[-1]["adjusted"] = 0
         record.rewards[-1]["earned"] = REWARD * len(book.reported)
         record.rewards[-1]["penalties"] = 0 if book is good else PENALTY * len(MISSES)
+        down_s = 0 if book is good else len(MISSES) + len(BANNED)
+        record.rewards[-1] |= {
+            "state": "active", "joined_at": START + timedelta(seconds=1 if book is good else BANNED.stop),
+            "counted_until": START + timedelta(seconds=LAST + 1), "up_s": LAST - 1 - down_s, "down_s": down_s,
+            "maintenance_s": 0, "unmeasured_s": 1,
+        }  # fmt: skip
     for amount, accepted in ((REWARD, True), (10_000, False)):
         record.rewards[0]["amount"] -= amount if accepted else PENALTY
         record.rewards[0]["claimed" if accepted else "penalties"] += amount if accepted else PENALTY
@@ -69,6 +75,21 @@ def sound() -> tuple[Record, list[Book], dict[tuple[str, int], tuple[str, int, i
 
 def test_a_sound_ledger_passes() -> None:
     assert audit(*sound()) == []
+
+
+@pytest.mark.parametrize(
+    ("changes", "complaint"),
+    [
+        ({"unmeasured_s": 0}, "adds up from"),
+        ({"unmeasured_s": 0, "down_s": 1}, "downtime without a miss"),
+        ({"unmeasured_s": 0, "counted_until": START + timedelta(seconds=LAST)}, "not counted"),
+    ],
+)
+def test_wrong_time_is_found(changes: dict[str, Any], complaint: str) -> None:
+    record, books, heard = sound()
+    record.rewards[0] |= changes
+    (wrong,) = audit(record, books, heard)
+    assert complaint in wrong
 
 
 def test_an_interval_may_be_a_tenth_shorter_in_the_time_of_the_log() -> None:

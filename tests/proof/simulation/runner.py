@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import multiprocessing
 import signal
 import time
@@ -31,6 +32,10 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "turns in a maintenance": 50, "maintenances over the budget": 4, "maintenances ended early": 15,
     "members paid that the leader did not hear": 10, "members fined by a majority": 30,
     "services paid after healing": 15, "links broken after healing": 3,
+    "turns in a ban": 50, "bans ended by a probe": 3, "LEAVE during a ban": 0.3, "retirements": 6,
+    "retirements reversed": 4, "downtime without a penalty": 40, "downtime of a dark fleet": 1.5,
+    "downtime at an address that is not dialed": 0.7, "spans of absence": 100, "spans with a gap": 60,
+    "days split at midnight": 25, "outages in MongoDB": 12,
 }  # fmt: skip
 
 
@@ -106,6 +111,7 @@ def _prepare() -> None:
     def hangs(number: int, _frame: FrameType | None) -> None:
         raise TimeoutError(f"no end within {MAX_CPU_S if number == signal.SIGPROF else MAX_WALL_S} s")
 
+    gc.freeze()  # collections need not look at the modules again
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGALRM, hangs)
     signal.signal(signal.SIGPROF, hangs)

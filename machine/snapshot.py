@@ -91,7 +91,8 @@ _any_head = msgspec.msgpack.Decoder(list[Any])
 _head = msgspec.msgpack.Decoder(tuple[str, int, str, int])
 _frame = msgspec.msgpack.Decoder(tuple[str, msgspec.Raw])
 _getters = {path: attrgetter(path) for path in REPLICATED}
-_tables = [path for path, kind in REPLICATED.items() if get_origin(kind) in (dict, list)]
+_tables = {path for path, kind in REPLICATED.items() if get_origin(kind) in (dict, list)}
+_since = {path: versioned.split(kind)[1] for path, kind in REPLICATED.items()}
 _sha256 = hashlib.sha256()  # to be copied: OpenSSL takes locks to find it, which a forked child must not
 
 
@@ -157,10 +158,11 @@ def _contents(machine: State) -> Iterator[tuple[int, bytes]]:
     """(rows, content) of each frame but the last."""
     yield 0, _encode((MAGIC, machine.rules + _BEFORE_FIRST, machine.cluster_name, row_count(machine)))
     for path, get in _getters.items():
+        value = get(machine)
         if path in _tables:
-            yield from _pieces(path, get(machine), machine.rules)
-        elif machine.rules >= versioned.split(REPLICATED[path])[1]:
-            value = get(machine)
+            if value:
+                yield from _pieces(path, value, machine.rules)
+        elif machine.rules >= _since[path]:
             older = _is_older(path, machine.rules)
             yield 0, _encode((path, versioned.downgrade(value, machine.rules) if older else value))
 

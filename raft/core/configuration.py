@@ -51,7 +51,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
 
     def peers(self, node_id: int) -> tuple[int, ...]:
         """Everyone else that receives the log, voters first."""
-        return tuple(peer for peer in (*self.voters, *self.learners) if peer != node_id)
+        return tuple([peer for peer in self.voters + self.learners if peer != node_id])
 
     def has_quorum(self, nodes: Iterable[int]) -> bool:
         """Whether these nodes hold a majority of the voters. Others, and repeats, do not count."""
@@ -69,7 +69,10 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
 
     def server(self, node_id: int) -> Server | None:
         """The member's addresses, None if it is none or they are not known."""
-        return next((server for server in self.servers if server.id == node_id), None)
+        for server in self.servers:
+            if server.id == node_id:
+                return server
+        return None
 
     def identity_of(self, node_id: int) -> str:
         """The name of the member's data directory, "" if it is not known."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import lru_cache
 
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.events import Plan
@@ -67,9 +68,12 @@ class Aftermath(Turns):
     def _expect_pay(self, after: int, limit_ms: float) -> None:
         """Services that are up are paid again, for an interval after this one."""
         books, sound = self.machines.books, self.services.sound
-        self._until(
-            lambda: all("hit" in books.since(after, name) for name in sound()), limit_ms, "pay for services"
-        )
+
+        @lru_cache(1)  # only an entry changes the answer
+        def are_paid(_index: int) -> bool:
+            return all("hit" in books.since(after, name) for name in sound())
+
+        self._until(lambda: are_paid(self.machines.last_index), limit_ms, "pay for services")
         books.verdicts.cases["services paid after healing"] += len(sound())
 
     def _expect_pay_behind_a_broken_link(self, limit_ms: float) -> None:
@@ -86,14 +90,16 @@ class Aftermath(Turns):
         name, links = f"node-{others[0]}", {(leader, others[0]), (others[0], leader)}
         self.network.blocked |= links
 
-        def is_over() -> bool:
+        @lru_cache(1)
+        def is_over(_index: int, _leaders: int) -> bool:
             outcomes = books.since(opened, name)
             rests = name in books.terms.latest or (
                 name in books.roster.banned and not outcomes
             )  # from before
             return "hit" in outcomes or rests or max(self.checker.leaders) > terms
 
-        self._until(is_over, limit_ms, f"pay for {name} behind a broken link")
+        what = f"pay for {name} behind a broken link"
+        self._until(lambda: is_over(self.machines.last_index, len(self.checker.leaders)), limit_ms, what)
         books.verdicts.cases["links broken after healing"] += "hit" in books.since(opened, name)
         self.network.blocked -= links
 
@@ -177,13 +183,12 @@ class Aftermath(Turns):
         workload, fresh = self.workload, self.workload.fresh
         if workload.fresh_index is None:
             return False
-        configuration = self.members.committed()
-        healthy = {n for n in healthy if configuration.has(n) and not self.members.is_lost(n, configuration)}
-        last_read = workload.last_read_answered
-        return all(
-            len(self.nodes[n].applied) >= workload.fresh_index and last_read.get(n, -1) >= fresh
-            for n in healthy
-        )
+        configuration, last_read = self.members.committed(), workload.last_read_answered
+        for n in healthy:
+            lags = len(self.nodes[n].applied) < workload.fresh_index or last_read.get(n, -1) < fresh
+            if lags and configuration.has(n) and not self.members.is_lost(n, configuration):
+                return False
+        return True
 
     def _is_answered(self, healthy: set[int]) -> bool:
         """Whatever the outcome, nobody waits long for an answer."""

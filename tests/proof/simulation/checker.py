@@ -21,7 +21,7 @@ from raft.core.messages import (
     RequestVote,
     RequestVoteResponse,
 )
-from raft.core.state import CoreOptions, Progress, Role
+from raft.core.state import CoreOptions, CoreState, Progress, Role
 from tests.proof.simulation.disk import Snapshot
 from tests.proof.simulation.node import Node
 
@@ -61,6 +61,7 @@ class Committed:
     in_term: int
 
 
+_OF_VOTES = (RequestVote, RequestVoteResponse)
 _decoded = lru_cache(256)(decode_configuration)  # asked for after every iteration
 
 
@@ -109,9 +110,10 @@ class Checker:
     def changed(self, node: Node) -> None:
         """Something happened inside the node's core."""
         state, seen = node.running.state, self.seen[node.node_id]
+        last = state.log.last_index
         if state.term < seen.term:
             violated(f"term of {node.node_id} went from {seen.term} to {state.term}")
-        if not seen.commit <= state.commit_index <= state.log.last_index:
+        if not seen.commit <= state.commit_index <= last:
             violated(f"commit of {node.node_id} went from {seen.commit} to {state.commit_index}")
         if state.voted_for != seen.voted_for and seen.voted_for is not None and state.term == seen.term:
             violated(f"{node.node_id} forgets its vote for {seen.voted_for} within term {state.term}")
@@ -121,7 +123,7 @@ class Checker:
             )
         seen.term, seen.voted_for = state.term, state.voted_for
         if state.role is Role.LEADER:
-            self._check_leader(node, seen)
+            self._check_leader(node, state, seen, last)
         if state.commit_index > seen.commit:
             self._check_committed(node, seen.commit + 1, state.commit_index)
             seen.commit = state.commit_index
@@ -164,7 +166,7 @@ class Checker:
             self._check_append_entries(node, message)
         elif isinstance(message, InstallSnapshot):
             self._check_leads(node, message)
-        promises_term = not isinstance(message, RequestVote | RequestVoteResponse) or not message.pre_vote
+        promises_term = not isinstance(message, _OF_VOTES) or not message.pre_vote
         if promises_term and message.term > stored.term:
             violated(f"{message} left {node.node_id} before its term was stored")
 
@@ -230,14 +232,13 @@ class Checker:
 
     # --- single properties ------------------------------------------------------------------------------
 
-    def _check_leader(self, node: Node, seen: Seen) -> None:
-        state = node.running.state
+    def _check_leader(self, node: Node, state: CoreState, seen: Seen, last: int) -> None:
         if node.disk.hard_state.term < state.term:
             # One voter alone wins at once; until its vote is stored nobody can hear of it.
             self.elected.add((state.term, node.node_id))
             return
-        self._claim(state.term, node.node_id)
-        last = state.log.last_index
+        if self.leaders.get(state.term) != node.node_id:
+            self._claim(state.term, node.node_id)
         if seen.led_term != state.term:
             if not may_campaign(node):
                 violated(f"{node.node_id} leads without being a voter")
@@ -251,14 +252,15 @@ class Checker:
             seen.match = {peer: match for peer, match in seen.match.items() if peer in state.progress}
         for peer, progress in state.progress.items():
             match = progress.match_index
-            # A peer that is on its way out may have lost its disk; the leader finds out, and counts it anew.
-            counted_anew = match == 0 and (peer in self.wiped or self.nodes[peer].disk.has_lost)
-            if match < seen.match.get(peer, 0) and not counted_anew:
-                violated(f"match of {peer} at {node.node_id} regressed to {match}")
+            if match != (before := seen.match.get(peer)):
+                # A peer on its way out may have lost its disk; the leader finds out, and counts it anew.
+                counted_anew = match == 0 and (peer in self.wiped or self.nodes[peer].disk.has_lost)
+                if match < (before or 0) and not counted_anew:
+                    violated(f"match of {peer} at {node.node_id} regressed to {match}")
+                seen.match[peer] = match
             if not match < progress.next_index <= last + 1:
                 violated(f"next of {peer} at {node.node_id}: {progress}")
-            seen.match[peer] = match
-            if not window_is_sound(progress, node.options):
+            if (progress.inflight or progress.inflight_bytes) and not window_is_sound(progress, node.options):
                 violated(f"window of {peer} at {node.node_id}: {progress}")
 
     def _check_completeness(self, node: Node) -> None:
@@ -375,7 +377,9 @@ def window_is_sound(progress: Progress, options: CoreOptions) -> bool:
     """Whether an in-flight window keeps its bounds (one message may overshoot the bytes) and its count."""
     if not progress.inflight:
         return progress.inflight_bytes == 0
-    sizes = [size for _, size in progress.inflight]
-    total = sum(sizes)
-    within = total - sizes[-1] < options.max_inflight_bytes
-    return within and total == progress.inflight_bytes and len(sizes) <= options.max_inflight_messages
+    total = 0
+    for _, size in progress.inflight:
+        total += size
+    within = total - size < options.max_inflight_bytes
+    few = len(progress.inflight) <= options.max_inflight_messages
+    return within and few and total == progress.inflight_bytes

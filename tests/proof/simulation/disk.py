@@ -206,4 +206,5 @@ class Disk:
 
     def synced_index(self) -> int:
         """The last index that a power cut now would leave, in the log or covered by the snapshot."""
-        return max(self.synced.last_index, self.snapshot.index)
+        last, covered = self.synced.base_index + len(self.synced), self.snapshot.index
+        return last if last > covered else covered  # the checker asks after every event, and max() is slow

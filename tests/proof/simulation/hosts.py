@@ -44,9 +44,6 @@ class Host:
     def up(self) -> bool:
         return self.node.process is not None
 
-    def local_ms(self, now: float) -> float:
-        return self.clock_start + now * self.rate
-
     def wall_ms(self, now: float) -> int:
         return int(self.epoch_ms + self.wall_offset + now * self.rate)
 

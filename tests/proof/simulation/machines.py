@@ -73,13 +73,16 @@ class Machines:
 
     def compare_digest(self, node: SimulatedNode, machine: Machine) -> None:
         """The real digest, which must be everybody's at this index."""
-        index, digest = machine.applied_index, machine.digest()
+        self._compare(node, machine.applied_index, machine.digest())
+
+    def _compare(self, node: SimulatedNode, index: int, digest: str) -> None:
         if self.digests.setdefault(index, digest) != digest:
             violated(f"the machine of {node.node_id} has another digest at {index}")
 
-    def dumped(self, node: SimulatedNode, machine: Machine) -> None:
-        """What the snapshot is of."""
-        self.compare_digest(node, machine)
+    def dumped(self, node: SimulatedNode, machine: Machine, dump: bytes) -> None:
+        """What the snapshot is of. A dump ends with the digest."""
+        machine.ledger.check()
+        self._compare(node, machine.applied_index, dump[-32:].hex())
 
     def loaded(self, node: SimulatedNode, machine: Machine) -> None:
         """A machine from a snapshot is the one that the snapshot was taken of."""

@@ -24,8 +24,8 @@ from ledger.events import Events
 from machine.machine import Machine
 from raft.core.configuration import Configuration, encode_configuration
 from raft.core.core import RaftCore
-from raft.core.effects import AppendLog, Effects, HardState, LogOperation, ResetLog, TruncateLog
-from raft.core.messages import Entry, EntryKind
+from raft.core.effects import AppendLog, HardState, LogOperation, ResetLog, TruncateLog
+from raft.core.messages import Entry, EntryKind, InstallSnapshot, InstallSnapshotResponse
 from raft.core.state import Role
 from raft.node import RaftNode
 from raft.peers.messages import Forward, NodeMessage, PeerMessage
@@ -58,6 +58,8 @@ EVENTS = (  # after each of them the checker looks at the core
     "receive", "tick", "propose", "read", "disk_done", "suspect", "disconnected", "not_sent", "transfer",
     "change_configuration", "snapshot_installed", "take_effects",
 )  # fmt: skip
+NETWORK_STEPS = ("received", "message")  # only EVENTS change the core or the disk before them
+OF_SNAPSHOTS = (InstallSnapshot, InstallSnapshotResponse)
 Happenings = list[tuple[str, str]]
 
 
@@ -69,41 +71,39 @@ def _run_calls(call: Callable[[], None]) -> None:
 
 
 class Turn:
-    """A call in a greenlet. Iteration resumes it, and gives the names of the steps at which it pauses; it
-    raises what the call raises."""
+    """A call in a greenlet. stops(step): whether the call waits before that step until it is resumed."""
 
     _unused: ClassVar[list[greenlet]] = []  # a new greenlet for each call would cost a tenth of a schedule
 
-    def __init__(self, call: Callable[[], None]) -> None:
+    def __init__(self, call: Callable[[], None], stops: Callable[[str], bool]) -> None:
+        self._stops = stops
         self._call: Callable[[], None] | None = call  # until it has begun
         self._greenlet: greenlet | None = None  # while the call is under way
         self._ended = False
 
-    def __iter__(self) -> Iterator[str]:
-        return self
-
-    def __next__(self) -> str:
+    def resume(self) -> bool:
+        """Run the call until it stops. Returns whether it has ended, and raises what the call raises."""
         call, self._call = self._call, None
         if call is not None:
             self._greenlet = self._unused.pop() if self._unused else greenlet(_run_calls)
         running = self._greenlet
         if running is None:
-            raise StopIteration
+            return True
         running.parent = getcurrent()
-        step = running.switch(call)
-        if isinstance(step, str):
-            return step
+        if isinstance(running.switch(call), str):
+            return False
         self._greenlet = None
         if not running.dead:
             self._unused.append(running)
-        raise StopIteration
+        return True
 
     def pause(self, step: str) -> None:
-        """Called inside: wait until somebody resumes."""
+        """Called inside before each step."""
         if getcurrent() is self._greenlet:
             if self._ended:
                 raise GreenletExit
-            self._greenlet.parent.switch(step)
+            if self._stops(step):
+                self._greenlet.parent.switch(step)
 
     def end(self) -> None:
         """The process has died: no further step."""
@@ -135,7 +135,7 @@ class Watcher(Protocol):
     def applied(self, node: SimulatedNode, machine: Machine, events: Happenings) -> None:
         """An entry was applied, all of it; the node's record has it. events: what happened in the ledger."""
 
-    def dumped(self, node: SimulatedNode, machine: Machine) -> None:
+    def dumped(self, node: SimulatedNode, machine: Machine, dump: bytes) -> None:
         """A snapshot is about to be taken."""
 
     def loaded(self, node: SimulatedNode, machine: Machine) -> None:
@@ -176,12 +176,12 @@ class SimulatedNode:
         # That the installed release can apply: with updates every other node begins as the release before.
         self.newest_rules = scenario.old_rules if scenario.updates and node_id % 2 else NEWEST
         self.stepped_back = False  # it was once the newer release
+        self._sees_events = False  # the checker looks after each of the core's EVENTS
         self.turns = 0
         self.passed_reads_in = -1  # the last turn in which reads were passed on to a leader
         self.turn: Turn | None = None
         self.applied: list[Entry] = []
         self.applied_configuration = b""  # of the newest CONFIGURATION entry applied
-        self.news: list[str] = []
         self.connections = Connections(self)
         self.load_job: Callable[[], None] | None = None
         self.loaded: Snapshot | None = None
@@ -251,12 +251,11 @@ class SimulatedNode:
         with suppress(AttributeError):  # compiled code takes no patches: pause() looks then
             for name in EVENTS:
                 setattr(process.core, name, self._then_look(getattr(process.core, name)))
+            self._sees_events = True
 
     def _then_look(self, event: Callable[..., Any]) -> Callable[..., Any]:
         def watched(*arguments: Any) -> Any:
             answer = event(*arguments)
-            if isinstance(answer, Effects):
-                self.news.extend(answer.news)
             self.look()
             return answer
 
@@ -287,7 +286,7 @@ class SimulatedNode:
 
     # --- turns ------------------------------------------------------------------------------------------
 
-    def begin_turn(self, received: Sequence[tuple[int, PeerMessage]]) -> Turn:
+    def begin_turn(self, received: Sequence[tuple[int, PeerMessage]], stops: Callable[[str], bool]) -> Turn:
         """A turn that has not done anything yet."""
         process = self.process
         assert process is not None
@@ -299,16 +298,18 @@ class SimulatedNode:
             # As if its disk were full. This turn must not keep house: it would see that there is space.
             process.router.pass_reads_on = True
             process.housekeeping_ms = float("inf")
-        self.turn = Turn(lambda: process.iterate(self._looking_between(received)))
+        self.turn = Turn(lambda: process.iterate(self._looking_between(received)), stops)
         return self.turn
 
     def _looking_between(
         self, received: Sequence[tuple[int, PeerMessage]]
     ) -> Iterator[tuple[int, PeerMessage]]:
-        """In compiled code the checker would miss what a leader commits just before it is deposed."""
+        """In compiled code the checker would miss what a leader commits just before it is deposed. Messages
+        about snapshots have effects outside the core."""
         for message in received:
             yield message
-            self.look()
+            if not self._sees_events or isinstance(message[1], OF_SNAPSHOTS):
+                self.look()
 
     def end_turn(self) -> float:
         """The turn is over: how long the process sleeps if nothing arrives, ms by its own clock."""
@@ -326,7 +327,8 @@ class SimulatedNode:
     def pause(self, step: str) -> None:
         """The turn under way is about to do this."""
         if self.turn is not None:
-            self.look()
+            if not self._sees_events or step not in NETWORK_STEPS:
+                self.look()
             self.turn.pause(step)
 
     def suspect(self, peer: int) -> None:
@@ -351,8 +353,8 @@ class SimulatedNode:
         if last.index <= self.disk.snapshot.index:
             return False
         configuration = self.applied_configuration or encode_configuration(self.founding)
-        self.watcher.dumped(self, process.machine)
         dump = b"".join(process.machine.dump())
+        self.watcher.dumped(self, process.machine, dump)
         snapshot = Snapshot(last.index, last.term, configuration, tuple(self.applied), dump)
         self.observer.saving(self, snapshot)
         self.child = self.disk.take(snapshot)
@@ -482,12 +484,7 @@ class Clock:
 
     def __init__(self, node: SimulatedNode) -> None:
         self.node = node
-
-    def monotonic_ms(self) -> float:
-        return self.node.outside.monotonic_ms()
-
-    def wall_ms(self) -> int:
-        return self.node.outside.wall_ms()
+        self.monotonic_ms, self.wall_ms = node.outside.monotonic_ms, node.outside.wall_ms
 
     def sleep(self, _seconds: float) -> None:
         self.node.pause("disk full")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import re
 import traceback
 from collections import Counter
@@ -55,6 +56,7 @@ class Outcome:
 def execute(schedule: Schedule, build: Callable[[int, Plan], Simulation] | None = None) -> Outcome:
     """Run it to its end or its failure. build: instead of Simulation."""
     simulation: Simulation | None = None
+    gc.disable()  # little becomes garbage before the schedule ends
     try:
         simulation = (build or Simulation)(schedule.seed, Plan(schedule.seed, schedule.only))
         simulation.run(schedule.steps)
@@ -62,6 +64,8 @@ def execute(schedule: Schedule, build: Callable[[int, Plan], Simulation] | None 
         step, at_ms = (simulation.steps, simulation.now) if simulation else (0, 0.0)
         failure = Failure(step, at_ms, type(error).__name__, str(error), signature_of(error))
         return Outcome(step, failure, *_told(simulation), traceback.format_exc())
+    finally:
+        gc.enable()
     return Outcome(simulation.steps, None, *_told(simulation))
 
 

@@ -61,7 +61,8 @@ class Surroundings:
         self.send = simulation.network.send
 
     def monotonic_ms(self) -> float:
-        return self.simulation.hosts[self.node_id].local_ms(self.simulation.now)
+        host = self.simulation.hosts[self.node_id]
+        return host.clock_start + self.simulation.now * host.rate
 
     def wall_ms(self) -> int:
         return self.simulation.hosts[self.node_id].wall_ms(self.simulation.now)
@@ -181,7 +182,9 @@ class Simulation(FaultEvents, Aftermath):
 
     def run(self, steps: int) -> None:
         """`steps` events with faults, then healing; raises at the first thing that is not as it must be."""
-        with patch.object(rewards, "PIECE", TURNS_A_PIECE[self.seed % len(TURNS_A_PIECE)]):
+        piece = TURNS_A_PIECE[self.seed % len(TURNS_A_PIECE)]
+        # A follower yields the processor after each write, which is of no use to a simulated leader.
+        with patch.object(rewards, "PIECE", piece), patch("os.sched_yield", lambda: None):
             for _ in range(steps):
                 self.step()
             self.expect_progress()

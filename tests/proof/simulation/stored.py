@@ -199,5 +199,5 @@ class StoredDisk(Witness):
     def note_newest(self) -> None:
         """Tell the witness which snapshot counts now."""
         info = self.running.snapshots.latest()
-        if info is not None:
+        if info is not None and info.index != self.snapshot.index:
             self.snapshot_is_newest(info.index)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from functools import partial
 
 from raft.peers.messages import Found, PeerMessage, Pong
 from raft.storage.errors import DiskFullError, StorageError
@@ -134,7 +135,7 @@ class Turns:
 
     def wake(self, host: Host) -> None:
         """Let the node run, unless it is down, paused, or in the middle of its effects."""
-        if not host.up or host.turn is not None:
+        if host.turn is not None or not host.up:
             return
         if self.now < host.paused_until:
             self._wake_at(host, host.paused_until)
@@ -153,6 +154,8 @@ class Turns:
         def wake() -> None:
             if host.wake_at == when:
                 host.wake_at = float("inf")
+            elif self.calm:
+                return  # an earlier wake-up has replaced this one, and progress must not depend on it
             if host.node.incarnation == incarnation and host.up and host.turn is None:
                 if self.now < host.paused_until:
                     self._wake_at(host, host.paused_until)
@@ -167,7 +170,7 @@ class Turns:
     def _turn(self, host: Host) -> None:
         """One turn of the node, with everything that has arrived."""
         received, host.inbox = host.inbox, []
-        host.turn = host.node.begin_turn(received)
+        host.turn = host.node.begin_turn(received, partial(self._stops, host))
         self._carry_on(host)
 
     def _go_on(self, host: Host) -> None:
@@ -175,30 +178,11 @@ class Turns:
 
     def _carry_on(self, host: Host) -> None:
         """Carry out effects until one takes time, the node crashes, or all are done."""
-        turn, rng = host.turn, host.turn_rng
-        assert turn is not None
-        for step in turn:
-            if host.crash_in is not None:
-                host.crash_in -= 1
-                if host.crash_in < 0:
-                    self._crash(host)
-                    return
-            delay = 0.0
-            if step == "fsync":
-                delay = rng.uniform(*self.faults.fsync_ms)
-                if not self.calm and self.faults.disk_hang and rng.random() < self.faults.disk_hang:
-                    delay = self._hang(host)
-                    if delay == float("inf"):
-                        return
-            elif step == "disk full":
-                delay = RETRY_S * 1000
-            elif step == "received" and host.stall_ms:
-                delay, host.stall_ms = host.stall_ms, 0.0
-            elif self.faults.interleave and rng.random() < self.faults.interleave:
-                delay = rng.uniform(0, 2)
-            if delay > 0.15:
-                self._resume_at(host, self.now + delay)
-                return
+        assert host.turn is not None
+        if not host.turn.resume():
+            if host.crash_in is not None and host.crash_in < 0:
+                self._crash(host)
+            return
         host.turn = None
         sleep_ms = host.node.end_turn()
         self.checker.settled(host.node, goes_on=host.node.unfinished and not sleep_ms)
@@ -207,6 +191,30 @@ class Turns:
         if host.inbox or host.node.connections.lost:
             sleep_ms = 0.0
         self._wake_at(host, self.now + sleep_ms / host.rate + 1e-6)
+
+    def _stops(self, host: Host, step: str) -> bool:
+        """Whether the node crashes before this step of its turn, or the step takes time."""
+        if host.crash_in is not None:
+            host.crash_in -= 1
+            if host.crash_in < 0:
+                return True
+        rng, delay = host.turn_rng, 0.0
+        if step == "fsync":
+            delay = rng.uniform(*self.faults.fsync_ms)
+            if not self.calm and self.faults.disk_hang and rng.random() < self.faults.disk_hang:
+                delay = self._hang(host)
+                if delay == float("inf"):
+                    return True
+        elif step == "disk full":
+            delay = RETRY_S * 1000
+        elif step == "received" and host.stall_ms:
+            delay, host.stall_ms = host.stall_ms, 0.0
+        elif self.faults.interleave and rng.random() < self.faults.interleave:
+            delay = rng.uniform(0, 2)
+        if delay <= 0.15:
+            return False
+        self._resume_at(host, self.now + delay)
+        return True
 
     def _resume_at(self, host: Host, when: float) -> None:
         self._then(host, when, self._go_on)

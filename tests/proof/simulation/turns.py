@@ -252,6 +252,9 @@ class Turns:
         """Between turns: take a snapshot, compact the log, begin to load what arrived."""
         plan, node, rng = self.scenario.snapshots, host.node, host.snapshot_rng
         assert plan is not None
+        if self.calm and self.scenario.load_every_ms and node.process is not None:
+            # Under steady load the state grows faster than a few bytes for each round trip can carry it.
+            node.process.parts.snapshot_sender.chunk_bytes = max(plan.chunk_bytes, 1000)
         before = node.disk.snapshot.index
         if node.child is None:
             if len(node.applied) - before >= host.next_snapshot and node.begin_snapshot():

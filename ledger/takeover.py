@@ -158,8 +158,9 @@ def _take_accounts(ledger: Ledger, later: Later, context: Context) -> None:
             continue
         before = ledger.account_of(follower)
         account = msgspec.structs.replace(later.accounts.get(follower.id, before), outages=before.outages)
+        kept_until = before.since if follower.account else 0
         for row in outages.get(follower.id, ()):
-            if before.since <= row.begins_at and row.until <= account.since:
+            if kept_until <= row.begins_at and row.until <= account.since:
                 account.keep(Outage(row.begins_at, row.until, row.reason), len(ledger.followers.in_order))
         if account.retired and follower.state != LEFT:  # FOLLOWER CHECK has enrolled it again
             account.retired, account.until, account.lasted_ms = False, context.at_ms, 0

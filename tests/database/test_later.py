@@ -308,6 +308,23 @@ def test_each_follower_gets_its_own_last_turns_back(server: EmbeddedServer, clie
     assert after.account == before.account
 
 
+def test_a_follower_that_the_backup_lacks_keeps_outages_from_before_its_last_join(
+    server: EmbeddedServer, client: Any
+) -> None:
+    lost = Projected(server.uri, client)
+    book, backup = lost.run.book, lost.backup()
+    book.join("a")
+    for _ in range(2):
+        book.ok("FOLLOWER LEAVE", "a")
+        book.round("node-1", "node-2")
+        book.join("a")
+        book.round("node-1", "node-2", "a")
+    lost.project()
+    restored = lost.restore(backup)
+    assert len(restored.account_of(restored.known("a")).past_outages()) == 2
+    assert restored.known("a").account == lost.ledger.known("a").account
+
+
 def test_a_wiped_database_gets_all_terms_again(server: EmbeddedServer, client: Any) -> None:
     lost = Projected(server.uri, client)
     stored = client[lost.settings.name]["terms"]

@@ -148,7 +148,10 @@ class Ledger:
 
     def set_state(self, follower: Follower, state: str, context: Context, *, retire: bool = False) -> None:
         """Move follower to state. Only active ones have turns. retire: with LEFT, end its enrollment."""
-        self.count_time(follower, context)
+        if (follower.state, state) == (ACTIVE, BANNED) and self.is_probed(follower):
+            self.note_gap(context)  # the probes continue, so its next turn counts this time
+        else:
+            self.count_time(follower, context)
         self._move(follower, state)
         self.note_presence(follower, context, retire=retire)
 
@@ -221,7 +224,7 @@ class Ledger:
 
     def begin_day(self, follower: Follower, context: Context, measured: Measured | None = None) -> None:
         """Before a follower's first change on a new day: keep what it had at the end of the days before, if
-        MongoDB may not have that. measured: see count_time."""
+        MongoDB may not have that. measured: see count_until."""
         today = day_of(context.at_ms)
         if follower.updated_at >= today:
             return
@@ -278,12 +281,12 @@ class Ledger:
         if context.at_ms - due_at > max(MIN_GAP_MS, policy.interval_ms // 10):
             timeline.add_gap(due_at, context.at_ms)
 
-    def count_time(self, follower: Follower, context: Context) -> None:
-        """Count the follower's time up to now without a new measurement, as before a change of its state."""
+    def count_time(self, follower: Follower, context: Context, measured: Measured | None = None) -> None:
+        """Count the follower's time up to now, as before a change of its state. measured: see count_until."""
         if context.rules >= Rules.UPTIME:
             self.note_gap(context)
-            self.begin_day(follower, context)
-            self.count_until(follower, context, context.at_ms)
+            self.begin_day(follower, context, measured)
+            self.count_until(follower, context, context.at_ms, measured)
 
     def count_until(
         self, follower: Follower, context: Context, until: int, measured: Measured | None = None

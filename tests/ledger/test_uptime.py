@@ -137,6 +137,39 @@ def test_leaving_before_each_turn_hides_no_downtime(book: Driver) -> None:
     assert times(book, "a") == (2, 10, 0, 0)
 
 
+@pytest.mark.parametrize("trick", ["leave", "spam", "leave in a ban"])
+def test_an_owner_cannot_hide_a_failed_probe_just_before_its_turn_closes(book: Driver, trick: str) -> None:
+    def spam() -> None:
+        while book.info("a")["state"] == "active":
+            book.do("FOLLOWER REPORT", "a", 999, "x")
+
+    check(book, "a")
+    if trick == "leave in a ban":
+        spam()
+    judge(book, a="+++")
+    book.open()
+    book.at_ms += 2000
+    if trick == "spam":
+        spam()
+    else:
+        book.ok("FOLLOWER LEAVE", "a")
+        book.do("FOLLOWER JOIN", "a", "1.0")
+    book.at_ms -= 2000  # close() moves the clock to the same moment
+    close(book, {"a": "555"})
+    assert times(book, "a") == (2, 2, 0, 0)
+
+
+def test_leave_in_a_maintenance_window_is_no_downtime(book: Driver) -> None:
+    allow_maintenance(book)
+    check(book, "a")
+    judge(book, a="+++")
+    book.open()
+    book.ok("FOLLOWER AWAY", "a", "+1", 60, "disks")
+    book.at_ms += 2000
+    book.ok("FOLLOWER LEAVE", "a")
+    assert times(book, "a") == (3, 0, 1, 0)
+
+
 def test_time_after_retire_counts_for_nothing_until_an_admin_enrolls_it_again(book: Driver) -> None:
     book.join("a")
     book.round("a")

@@ -263,7 +263,8 @@ commands:
     notes: >-
       The follower gets no more turns but stays enrolled, so its time counts as downtime until it is readmitted or
       retired. Leaving does not lift a ban or reset the count of consecutive misses. A banned follower is no longer
-      probed, and its state becomes `left` after the cooldown.
+      probed, and its state becomes `left` after the cooldown. Outside a maintenance window, the downtime of a service
+      with a health check begins at its last turn.
     reply: OK
     errors: &follower_errors
       NOFOLLOWER: &unknown The follower is unknown.

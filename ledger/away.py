@@ -78,10 +78,11 @@ def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
     kept = [each for each in terms.away if each.until > _period(rules, context.at_ms)[0]]
     if len(kept) >= MOST_ANNOUNCED:
         raise RefusedError(f"ERR {follower.id} has announced {MOST_ANNOUNCED} times: no more are kept")
-    at_ms = begins_at
-    while at_ms < max(new.until, begins_at + ledger.policy_in_force().interval_ms):
+    at_ms, least_ms = begins_at, _least_ms(ledger, context)
+    while at_ms < max(new.until, begins_at + least_ms):
         begin, at_ms = _period(rules, at_ms)
-        wanted_s, left_s = _spent_s(ledger, [new], begin, at_ms), seconds_left(ledger, terms.away, begin)
+        wanted_s = _spent_s([new], least_ms, begin, at_ms)
+        left_s = seconds_left(ledger, context, terms.away, begin)
         if wanted_s > left_s:
             raise RefusedError(
                 f"ERR {follower.id} has {left_s} of {rules.away_budget_s} seconds (rewards.away_budget_s) "
@@ -112,19 +113,24 @@ def come_back(ledger: Ledger, context: Context, words: Words) -> Reply:
     return OK
 
 
-def seconds_left(ledger: Ledger, announced: Sequence[Away], at_ms: int) -> int:
+def seconds_left(ledger: Ledger, context: Context, announced: Sequence[Away], at_ms: int) -> int:
     """Of the budget of the month or year of at_ms."""
     rules = ledger.terms.away_rules
-    return (
-        0
-        if rules is None
-        else max(0, rules.away_budget_s - _spent_s(ledger, announced, *_period(rules, at_ms)))
+    if rules is None:
+        return 0
+    return max(
+        0, rules.away_budget_s - _spent_s(announced, _least_ms(ledger, context), *_period(rules, at_ms))
     )
 
 
-def _spent_s(ledger: Ledger, announced: Sequence[Away], begin_ms: int, end_ms: int) -> int:
-    """Each counts for an interval at least, since the shortest excuses a whole turn."""
-    least_ms, spent_ms = ledger.policy_in_force().interval_ms, 0
+def _least_ms(ledger: Ledger, context: Context) -> int:
+    """Return what the shortest window costs. It excuses a whole turn, whose time is then unmeasured."""
+    policy = ledger.policy_in_force()
+    return policy.interval_ms * (policy.turn_every if context.rules >= Rules.UPTIME else 1)
+
+
+def _spent_s(announced: Sequence[Away], least_ms: int, begin_ms: int, end_ms: int) -> int:
+    spent_ms = 0
     for each in announced:
         until = max(each.until, each.begins_at + least_ms)
         spent_ms += max(0, min(until, end_ms) - max(each.begins_at, begin_ms))

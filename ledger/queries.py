@@ -76,7 +76,7 @@ def _terms_and_why(ledger: Ledger, context: Context, follower: Follower) -> dict
         "check": terms.check and terms.check.shown(context.rules),
         "weight": terms.weight,
         "away": [each.shown() for each in terms.away if each.until > context.at_ms],
-        "away_left_s": away.seconds_left(ledger, terms.away, context.at_ms),
+        "away_left_s": away.seconds_left(ledger, context, terms.away, context.at_ms),
         "why": last and last.sentence(rules=context.rules),
         "seen": last.seen(context.rules) if last else [],
         "last_miss": miss

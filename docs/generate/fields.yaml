@@ -350,7 +350,8 @@ commands:
   FOLLOWER AWAY:
     notes: >-
       Every turn that overlaps the window is excused, except a turn that is already open. The window counts against
-      `rewards.away_budget_s`, with a minimum of one interval. The command is idempotent if `from` is an absolute time.
+      `rewards.away_budget_s`, with the time between two turns as its minimum. The command is idempotent if `from` is an
+      absolute time.
     arguments:
       from: >-
         `now`, `+SECONDS`, a Unix time in seconds or milliseconds, or a date with a time zone such as

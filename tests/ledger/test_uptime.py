@@ -229,6 +229,14 @@ def test_maintenance_is_the_announced_window_and_the_rest_of_its_turns_is_unmeas
     assert (times(book, "a"), health) == ((4, 0, 4, 2), ["up", "maintenance", "maintenance", "unknown", "up"])
 
 
+def test_a_short_window_costs_all_the_time_that_it_can_leave_unmeasured(book: Driver) -> None:
+    book.take_office(turn_every=10)
+    allow_maintenance(book)
+    check(book, "a")
+    book.ok("FOLLOWER AWAY", "a", "now", 1, "reboot")
+    assert book.info("a")["away_left_s"] == 3600 - 20
+
+
 def test_a_turn_covers_the_time_since_the_previous_turn(book: Driver) -> None:
     book.take_office(turn_every=3)
     book.join("a")

@@ -4,6 +4,7 @@ bounded."""
 from __future__ import annotations
 
 import codecs
+import gc
 import json
 import operator
 import re
@@ -85,7 +86,7 @@ def _decoded(data: bytearray, content_type: bytes) -> str:
     try:
         charset = codecs.lookup(charset).name
         return data.decode(_INSTEAD.get(charset, charset), "replace")
-    except (LookupError, ValueError):
+    except (LookupError, ValueError, RuntimeError):  # the last from iso2022_jp_2, in spite of "replace"
         return data.decode("cp1252", "replace")
 
 
@@ -164,9 +165,11 @@ def _cpu_limit(seconds: float) -> Iterator[None]:
             raise _TooCostlyError
 
     signal.signal(signal.SIGVTALRM, interrupt)
+    gc.disable()  # it can multiply the time of json.loads, which no signal interrupts
     signal.setitimer(signal.ITIMER_VIRTUAL, seconds)
     try:
         yield
     finally:
         running = False
         signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+        gc.enable()

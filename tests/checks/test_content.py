@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 from fractions import Fraction
 from typing import Any
@@ -28,6 +29,7 @@ def judged(data: bytes, content_type: bytes = b"", **options: Any) -> Result:
         ("Käse".encode(), b"text/html; charset=ISO-8859-1", "Käse"),
         ("Käse".encode("latin-1"), b"text/html; charset=unheard-of", "Käse"),
         ("Käse".encode("latin-1"), b"text/html; charset=zlib", "Käse"),
+        (b"well\x1b.J\x1bNa", b"text/html; charset=iso-2022-jp-2", "well"),  # Python's codec raises
         ("well".encode("utf-16"), b"", "well"),
         ("well".encode("utf-16-be"), b'text/plain; charset="UTF-16BE"', "well"),
         ('<meta charset="Shift_JIS">正常'.encode("shift_jis"), b"text/html", "正常"),
@@ -93,3 +95,14 @@ def test_json(data: bytes, path: str, number: int) -> None:
 def test_the_number_of_fresh(text: str, value: object) -> None:
     result = judged(b'{"result": %s}' % text.encode(), fresh=("result", 0))
     assert (result.value, result.saw) == (value, Saw.WRONG_JSON if value is None else Saw.STATUS)
+
+
+def test_the_garbage_collector_does_not_add_to_the_cost_of_json() -> None:
+    data, phases = b'{"a": 1, "b": [%s1]}' % (b"[]," * 20_000), []
+    judged(b"{}", fresh=("a", 0))  # loads the library
+    gc.callbacks.append(lambda phase, _: phases.append(phase))
+    try:
+        assert judged(data, fresh=("a", 0)).value == 1
+    finally:
+        gc.callbacks.pop()
+    assert phases.count("start") <= 2 and gc.isenabled()

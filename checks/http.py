@@ -6,6 +6,7 @@ module follows redirects itself, because libcurl would send most secret headers 
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import json
 import math
@@ -31,6 +32,7 @@ from runtime.program import VERSION
 # Of a connection; ends a stream that decodes to nothing. It includes what waits in the socket's buffer.
 MOST_WIRE_BYTES = 16 * MOST_BYTES
 MOST_HEADER_LINES = 5000
+LARGE_BODY = 32 * 1024  # bytes; a smaller body is judged at once
 FIRST_WINDOW = 14_600  # bytes that TCP sends before it waits for an acknowledgment (RFC 6928)
 # The same on every node. The first is offered in the handshake, and is the cheapest.
 _KEY_EXCHANGES = "X25519:P-256:P-384:P-521:X448:ffdhe2048:ffdhe3072:ffdhe4096"
@@ -68,6 +70,7 @@ class Probe:
     """See TypeProbe."""
 
     def __init__(self, setup: Setup) -> None:
+        self._judging = asyncio.Lock()
         self._multi = pycurl.AsyncCurlMulti()
         self._multi.setopt(pycurl.M_PIPELINING, pycurl.PIPE_NOTHING)
         self._options: Options = {
@@ -109,11 +112,21 @@ class Probe:
                 method, body = "GET", None
         result = Result(Saw.WRONG_STATUS, status)
         if _passes(check, status):
-            result = judge(check, status, response.body, response.content_type)
+            result = await self._judge(check, response, attempt)
         if result.saw is Saw.STATUS and days_left is not None and days_left < (check.certificate_days or 0):
             result.saw, result.number = Saw.CERTIFICATE_ENDS, days_left
         result.service_s = service_s
         return result
+
+    async def _judge(self, check: Check, response: _Response, attempt: Attempt) -> Result:
+        """Judge large bodies one at a time, and let the loop run in between.
+
+        Several in a row would stall this process, and a stall excuses the timeouts of all running probes."""
+        if len(response.body.data) >= LARGE_BODY:
+            attempt.timeout.reschedule(None)  # the service has responded in time
+            async with self._judging:
+                await asyncio.sleep(0)
+        return judge(check, response.status, response.body, response.content_type)
 
     async def _fetch(self, check: Check, target: Target, attempt: Attempt, request: Options) -> _Response:
         with await attempt.connect(target.host, target.port) as line, closing(pycurl.Curl()) as curl:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import gzip
 import socket
@@ -12,14 +13,16 @@ from typing import Any
 
 import pytest
 
-from checks import trust
-from checks.content import MOST_BYTES, Body
+from checks import http, trust
+from checks.content import MOST_BYTES, Body, judge
 from checks.dial import Line
+from checks.probe import Prober
+from checks.result import Result
 from ledger.check_types import Check
 from ledger.findings import Fault, Saw
 from security.authority import DAYS
 from security.tls import Files, node_name
-from tests.checks.support import CHUNKED, endless, results, seen
+from tests.checks.support import CHUNKED, endless, results, seen, setup
 from tests.support.certificates import Authority
 from tests.support.ports import free_port
 from tests.support.services import WELL, Answer, page, service, silence
@@ -291,3 +294,22 @@ def test_the_system_s_cas_are_trusted(monkeypatch: pytest.MonkeyPatch, tmp_path:
         assert seen(check) == (Saw.UNUSABLE, 0)
         (tmp_path / "0123abcd.0").symlink_to(tls.ca)
         assert seen(check) == UP
+
+
+def test_large_bodies_that_arrive_together_do_not_stall_other_probes(monkeypatch: pytest.MonkeyPatch) -> None:
+    order = []
+
+    def slowly(*arguments: Any) -> Result:
+        time.sleep(0 if order else 0.2)  # meanwhile, the other responses arrive
+        order.append("body")
+        asyncio.get_running_loop().call_soon(order.append, "loop")
+        return judge(*arguments)
+
+    async def probe(check: Check) -> list[Result]:
+        prober = Prober(setup())
+        return await asyncio.gather(*(prober.probe(check, 20) for _ in range(6)))
+
+    monkeypatch.setattr(http, "judge", slowly)
+    with service(page(b'{"a": 1}' + b" " * 40_000)) as it:
+        found = asyncio.run(probe(Check(it.url(), fresh=("a", 0))))
+    assert [each.value for each in found] == [1] * 6 and order == ["body", "loop"] * 6

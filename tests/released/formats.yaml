@@ -5,7 +5,7 @@ snapshot file and backup 1:
   header: <8sIIQQII
   chunk: <II
   footer: <IIQQI4s
-state in a snapshot 3: &id001
+state in a snapshot 3:
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -162,7 +162,163 @@ state in a snapshot 3: &id001
   - size int
   - answers dict[int, bytes]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None]]
-state in a snapshot 4: *id001
+state in a snapshot 4:
+  applied_index: int
+  applied_term: int
+  kv.at_ms: int
+  kv.values: dict[bytes, bytes]
+  kv.buckets: int
+  kv.expiry.at_ms: dict[bytes, int]
+  kv.versions.recent: dict[bytes, int]
+  kv.versions.older: dict[bytes, int]
+  kv.versions.floor: int
+  kv.versions.turned: int
+  kv.versions.weighed: int
+  kv.versions.weight: int
+  kv.versions.limit: int
+  sessions.by_name: dict[bytes, Session]
+  sessions.taken_bytes: int
+  sessions.tombstones: list[int]
+  sessions.hours: list[list[int]]
+  ledger.policy: Policy | None
+  ledger.followers.members: list[str]
+  ledger.followers.counts: dict[str, int]
+  ledger.followers.in_order: list[Follower]
+  ledger.followers.idle: dict[int, None]
+  ledger.intervals.last: int
+  ledger.intervals.open: OpenInterval | None
+  ledger.intervals.closed: dict[int, ClosedInterval]
+  ledger.claims: dict[str, Claim]
+  ledger.refused_claims: dict[str, Claim]
+  ledger.adjustments: dict[str, Adjustment]
+  ledger.payouts: dict[str, Payout]
+  ledger.outbox.max_bytes: int
+  ledger.outbox.projected_index: int
+  ledger.outbox.dropped_rows: int
+  ledger.outbox.overflowing: bool
+  ledger.outbox.bytes: int
+  ledger.outbox.record_rows: int
+  ledger.outbox.records: list[IntervalRecord]
+  ledger.outbox.rows: list[Claim | Adjustment | BanRow | DayRow]
+  Adjustment:
+  - tag adjustment
+  - node str
+  - amount int
+  - at int
+  - reason str
+  - balance int
+  - applied_index int
+  - id str
+  BanRow:
+  - tag ban
+  - node str
+  - from int
+  - until int
+  - reason str
+  - ended_by str | None
+  - applied_index int
+  Claim:
+  - tag claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  ClosedInterval:
+  - interval int
+  - opened_at int
+  - due_at int
+  - closed_at int
+  - leader int
+  - term int
+  - expected int
+  - hit int
+  - missed int
+  - excused int
+  - earned int
+  - penalties int
+  - excuse str | None
+  DayRow:
+  - tag day
+  - node str
+  - day int
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - answered int
+  - missed int
+  - excused int
+  - applied_index int
+  Follower:
+  - node str
+  - kind str
+  - address str
+  - state str
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - misses_in_row int
+  - spam int
+  - banned_until int | None
+  - ban_reason str | None
+  - pardon_reason str | None
+  - joined_at int
+  - updated_at int
+  - applied_index int
+  - ordinal int
+  - departed bool
+  - banned_at int
+  - next_turn int
+  - excused_in_row int
+  - answered int
+  - missed int
+  - excused int
+  - judged_interval int
+  - judged_at int
+  - judged_balance int
+  - history bytes
+  IntervalRecord:
+  - applied_index int
+  - interval ClosedInterval
+  - outcome_count int
+  - outcomes bytes
+  OpenInterval:
+  - number int
+  - opened_at int
+  - due_at int
+  - leader int
+  - term int
+  - policy Policy
+  - turns dict[str, bytes | None]
+  - answered int
+  - excuse str | None
+  Payout:
+  - total int
+  - least int
+  - done int
+  Policy:
+    interval_ms: int
+    reward: int
+    penalty: int
+    ban_threshold: int
+    ban_cooldown_s: int
+    max_spam: int
+    follower_version: str | tuple[str, ...]
+    excuse_above_percent: int
+    outcomes: str
+    turn_every: int
+  Session:
+  - last_ms int
+  - size int
+  - answers dict[int, bytes]
+  IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None]]
 term and vote 1:
   file: <8sIIQB7sQ
 identity 2:
@@ -445,7 +601,7 @@ entries of the log:
   Transaction:
   - watched list[tuple[bytes, int]]
   - commands list[list[bytes]]
-state in a snapshot 5: &id002
+state in a snapshot 5:
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -653,6 +809,14 @@ new in MongoDB:
     text: str | None
     within_ms: int | None
     certificate_days: int | None
+  outages:
+    node: str
+    from: date
+    until: date
+    reason_id: int
+    applied_index: int64
+    code: str
+    reason: str
   terms.away:
     from: date
     until: date
@@ -667,7 +831,189 @@ new in MongoDB:
     code: str
     saw: str
     ms: int | None
-state in a snapshot 6: *id002
+state in a snapshot 6:
+  applied_index: int
+  applied_term: int
+  kv.at_ms: int
+  kv.values: dict[bytes, bytes]
+  kv.buckets: int
+  kv.expiry.at_ms: dict[bytes, int]
+  kv.versions.recent: dict[bytes, int]
+  kv.versions.older: dict[bytes, int]
+  kv.versions.floor: int
+  kv.versions.turned: int
+  kv.versions.weighed: int
+  kv.versions.weight: int
+  kv.versions.limit: int
+  sessions.by_name: dict[bytes, Session]
+  sessions.taken_bytes: int
+  sessions.tombstones: list[int]
+  sessions.hours: list[list[int]]
+  ledger.policy: Policy | None
+  ledger.followers.members: list[str]
+  ledger.followers.counts: dict[str, int]
+  ledger.followers.in_order: list[Follower]
+  ledger.followers.idle: dict[int, None]
+  ledger.intervals.last: int
+  ledger.intervals.open: OpenInterval | None
+  ledger.intervals.closed: dict[int, ClosedInterval]
+  ledger.claims: dict[str, Claim | PayoutClaim]
+  ledger.refused_claims: dict[str, Claim]
+  ledger.adjustments: dict[str, Adjustment]
+  ledger.payouts: dict[str, Payout]
+  ledger.payout_records: dict[str, PayoutRecord]
+  ledger.outbox.max_bytes: int
+  ledger.outbox.projected_index: int
+  ledger.outbox.dropped_rows: int
+  ledger.outbox.overflowing: bool
+  ledger.outbox.bytes: int
+  ledger.outbox.record_rows: int
+  ledger.outbox.records: list[IntervalRecord]
+  ledger.outbox.rows: list[Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow]
+  Adjustment:
+  - tag adjustment
+  - node str
+  - amount int
+  - at int
+  - reason str
+  - balance int
+  - applied_index int
+  - id str
+  BanRow:
+  - tag ban
+  - node str
+  - from int
+  - until int
+  - reason str
+  - ended_by str | None
+  - applied_index int
+  Claim:
+  - tag claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  ClosedInterval:
+  - interval int
+  - opened_at int
+  - due_at int
+  - closed_at int
+  - leader int
+  - term int
+  - expected int
+  - hit int
+  - missed int
+  - excused int
+  - earned int
+  - penalties int
+  - excuse str | None
+  DayRow:
+  - tag day
+  - node str
+  - day int
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - answered int
+  - missed int
+  - excused int
+  - applied_index int
+  Follower:
+  - node str
+  - kind str
+  - address str
+  - state str
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - misses_in_row int
+  - spam int
+  - banned_until int | None
+  - ban_reason str | None
+  - pardon_reason str | None
+  - joined_at int
+  - updated_at int
+  - applied_index int
+  - ordinal int
+  - departed bool
+  - banned_at int
+  - next_turn int
+  - excused_in_row int
+  - answered int
+  - missed int
+  - excused int
+  - judged_interval int
+  - judged_at int
+  - judged_balance int
+  - history bytes
+  IntervalRecord:
+  - applied_index int
+  - interval ClosedInterval
+  - outcome_count int
+  - outcomes bytes
+  OpenInterval:
+  - number int
+  - opened_at int
+  - due_at int
+  - leader int
+  - term int
+  - policy Policy
+  - turns dict[str, bytes | None]
+  - answered int
+  - excuse str | None
+  Payout:
+  - total int
+  - least int
+  - done int
+  PayoutClaim:
+  - tag payout claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  - payout str
+  PayoutRecord:
+  - tag payout
+  - begun_at int
+  - complete_at int | None
+  - paid_at int | None
+  - undone_at int | None
+  - members bool
+  - min int
+  - followers int
+  - points int
+  - applied_index int
+  - name str
+  - run str
+  - undone int | None
+  Policy:
+    interval_ms: int
+    reward: int
+    penalty: int
+    ban_threshold: int
+    ban_cooldown_s: int
+    max_spam: int
+    follower_version: str | tuple[str, ...]
+    excuse_above_percent: int
+    outcomes: str
+    turn_every: int
+  Session:
+  - last_ms int
+  - size int
+  - answers dict[int, bytes]
+  IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None]]
 confirmed.json:
   Confirmed:
     marks: dict[str, tuple[int, int]]
@@ -861,7 +1207,7 @@ state in a snapshot 7:
   - mass bool
   - pinged list[str]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None]]
-state in a snapshot 8: &id003
+state in a snapshot 8:
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -1050,7 +1396,195 @@ state in a snapshot 8: &id003
   - mass bool
   - pinged list[str]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None]]
-state in a snapshot 9: *id003
+state in a snapshot 9:
+  applied_index: int
+  applied_term: int
+  kv.at_ms: int
+  kv.values: dict[bytes, bytes]
+  kv.buckets: int
+  kv.expiry.at_ms: dict[bytes, int]
+  kv.versions.recent: dict[bytes, int]
+  kv.versions.older: dict[bytes, int]
+  kv.versions.floor: int
+  kv.versions.turned: int
+  kv.versions.weighed: int
+  kv.versions.weight: int
+  kv.versions.limit: int
+  sessions.by_name: dict[bytes, Session]
+  sessions.taken_bytes: int
+  sessions.tombstones: list[int]
+  sessions.hours: list[list[int]]
+  ledger.policy: Policy | None
+  ledger.followers.members: list[str]
+  ledger.followers.counts: dict[str, int]
+  ledger.followers.in_order: list[Follower]
+  ledger.followers.idle: dict[int, None]
+  ledger.intervals.last: int
+  ledger.intervals.open: OpenInterval | None
+  ledger.intervals.verdict: Verdict | None
+  ledger.intervals.closed: dict[int, ClosedInterval]
+  ledger.claims: dict[str, Claim | PayoutClaim]
+  ledger.refused_claims: dict[str, Claim]
+  ledger.adjustments: dict[str, Adjustment]
+  ledger.payouts: dict[str, Payout]
+  ledger.payout_records: dict[str, PayoutRecord]
+  ledger.outbox.max_bytes: int
+  ledger.outbox.projected_index: int
+  ledger.outbox.dropped_rows: int
+  ledger.outbox.overflowing: bool
+  ledger.outbox.bytes: int
+  ledger.outbox.record_rows: int
+  ledger.outbox.records: list[IntervalRecord]
+  ledger.outbox.rows: list[Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow]
+  users.lines: dict[str, str]
+  Adjustment:
+  - tag adjustment
+  - node str
+  - amount int
+  - at int
+  - reason str
+  - balance int
+  - applied_index int
+  - id str
+  BanRow:
+  - tag ban
+  - node str
+  - from int
+  - until int
+  - reason str
+  - ended_by str | None
+  - applied_index int
+  Claim:
+  - tag claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  ClosedInterval:
+  - interval int
+  - opened_at int
+  - due_at int
+  - closed_at int
+  - leader int
+  - term int
+  - expected int
+  - hit int
+  - missed int
+  - excused int
+  - earned int
+  - penalties int
+  - excuse str | None
+  DayRow:
+  - tag day
+  - node str
+  - day int
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - answered int
+  - missed int
+  - excused int
+  - applied_index int
+  Follower:
+  - node str
+  - kind str
+  - address str
+  - state str
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - misses_in_row int
+  - spam int
+  - banned_until int | None
+  - ban_reason str | None
+  - pardon_reason str | None
+  - joined_at int
+  - updated_at int
+  - applied_index int
+  - ordinal int
+  - departed bool
+  - banned_at int
+  - next_turn int
+  - excused_in_row int
+  - answered int
+  - missed int
+  - excused int
+  - judged_interval int
+  - judged_at int
+  - judged_balance int
+  - history bytes
+  IntervalRecord:
+  - applied_index int
+  - interval ClosedInterval
+  - outcome_count int
+  - outcomes bytes
+  OpenInterval:
+  - number int
+  - opened_at int
+  - due_at int
+  - leader int
+  - term int
+  - policy Policy
+  - turns dict[str, bytes | None]
+  - answered int
+  - excuse str | None
+  Payout:
+  - total int
+  - least int
+  - done int
+  PayoutClaim:
+  - tag payout claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  - payout str
+  PayoutRecord:
+  - tag payout
+  - begun_at int
+  - complete_at int | None
+  - paid_at int | None
+  - undone_at int | None
+  - members bool
+  - min int
+  - followers int
+  - points int
+  - applied_index int
+  - name str
+  - run str
+  - undone int | None
+  Policy:
+    interval_ms: int
+    reward: int
+    penalty: int
+    ban_threshold: int
+    ban_cooldown_s: int
+    max_spam: int
+    follower_version: str | tuple[str, ...]
+    excuse_above_percent: int
+    outcomes: str
+    turn_every: int
+  Session:
+  - last_ms int
+  - size int
+  - answers dict[int, bytes]
+  Verdict:
+  - closed ClosedInterval
+  - mass bool
+  - pinged list[str]
+  IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None]]
 state in a snapshot 10:
   applied_index: int
   applied_term: int
@@ -1292,6 +1826,311 @@ state in a snapshot 10:
   - latest tuple[bytes, ...]
   - last_miss bytes
   - points bytes
+  Verdict:
+  - closed ClosedInterval
+  - mass bool
+  - pinged list[str]
+  Why:
+  - interval int
+  - opened_at int
+  - excuse str | None
+  - found dict[int, bytes]
+  - cut_off list[int]
+  IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
+    bytes]]
+state in a snapshot 11:
+  applied_index: int
+  applied_term: int
+  kv.at_ms: int
+  kv.values: dict[bytes, bytes]
+  kv.buckets: int
+  kv.expiry.at_ms: dict[bytes, int]
+  kv.versions.recent: dict[bytes, int]
+  kv.versions.older: dict[bytes, int]
+  kv.versions.floor: int
+  kv.versions.turned: int
+  kv.versions.weighed: int
+  kv.versions.weight: int
+  kv.versions.limit: int
+  sessions.by_name: dict[bytes, Session]
+  sessions.taken_bytes: int
+  sessions.tombstones: list[int]
+  sessions.hours: list[list[int]]
+  ledger.policy: Policy | None
+  ledger.followers.members: list[str]
+  ledger.followers.counts: dict[str, int]
+  ledger.followers.in_order: list[Follower]
+  ledger.followers.idle: dict[int, None]
+  ledger.intervals.last: int
+  ledger.intervals.open: OpenInterval | None
+  ledger.intervals.verdict: Verdict | None
+  ledger.intervals.closed: dict[int, ClosedInterval]
+  ledger.claims: dict[str, Claim | PayoutClaim]
+  ledger.refused_claims: dict[str, Claim]
+  ledger.adjustments: dict[str, Adjustment]
+  ledger.payouts: dict[str, Payout]
+  ledger.payout_records: dict[str, PayoutRecord]
+  ledger.notices.kept: list[Notice]
+  ledger.notices.ban_ends: list[tuple[int, str]]
+  ledger.notices.excused: int
+  ledger.notices.outbox_at: int
+  ledger.notices.addresses: dict[str, tuple[str, bool]]
+  ledger.notices.lease: Lease | None
+  ledger.notices.marks: dict[str, str]
+  ledger.outbox.max_bytes: int
+  ledger.outbox.projected_index: int
+  ledger.outbox.dropped_rows: int
+  ledger.outbox.overflowing: bool
+  ledger.outbox.bytes: int
+  ledger.outbox.record_rows: int
+  ledger.outbox.records: list[IntervalRecord]
+  ledger.outbox.rows: list[Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow | OutageRow]
+  ledger.outbox.terms: dict[str, Terms]
+  ledger.intervals.decided: Decided | None
+  ledger.terms.latest: dict[str, Terms]
+  ledger.terms.at_open: dict[str, Terms]
+  ledger.terms.away_rules: AwayRules | None
+  ledger.trails: dict[str, Trail]
+  ledger.notices.unmeasured: int
+  ledger.timeline: Timeline
+  users.lines: dict[str, str]
+  Account:
+  - until int
+  - health int
+  - lasted_ms int
+  - up_ms int
+  - unmeasured_ms int
+  - down_ms int
+  - maintenance_ms int
+  - reason int
+  - outages bytes
+  - passed bool
+  - retired bool
+  - untimed Untimed | None
+  Adjustment:
+  - tag adjustment
+  - node str
+  - amount int
+  - at int
+  - reason str
+  - balance int
+  - applied_index int
+  - id str
+  Away:
+  - from int
+  - until int
+  - reason str
+  AwayRules:
+    away_budget_s: int
+    away_budget_per: str
+    away_notice_s: int
+  BanRow:
+  - tag ban
+  - node str
+  - from int
+  - until int
+  - reason str
+  - ended_by str | None
+  - applied_index int
+  Check:
+  - url str
+  - status int | None
+  - text str | None
+  - within_ms int | None
+  - certificate_days int | None
+  - method str | None
+  - body str | None
+  - headers tuple[tuple[str, str], ...]
+  - credentials str | None
+  - json tuple[str, str, str] | None
+  - fresh tuple[str, int] | None
+  - redirects int
+  - send str | None
+  - secrets_index int
+  - secrets_lost bool
+  Claim:
+  - tag claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  ClosedInterval:
+  - interval int
+  - opened_at int
+  - due_at int
+  - closed_at int
+  - leader int
+  - term int
+  - expected int
+  - hit int
+  - missed int
+  - excused int
+  - earned int
+  - penalties int
+  - excuse str | None
+  DayRow:
+  - tag day
+  - node str
+  - day int
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - answered int
+  - missed int
+  - excused int
+  - applied_index int
+  - time Totals | None
+  Decided:
+  - outcomes dict[str, int]
+  - findings Findings
+  - cut_off list[int]
+  - banned dict[str, int]
+  Findings:
+  - names list[str]
+  - by_node dict[int, bytes]
+  Follower:
+  - node str
+  - kind str
+  - address str
+  - state str
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - misses_in_row int
+  - spam int
+  - banned_until int | None
+  - ban_reason str | None
+  - pardon_reason str | None
+  - joined_at int
+  - updated_at int
+  - applied_index int
+  - ordinal int
+  - departed bool
+  - banned_at int
+  - next_turn int
+  - excused_in_row int
+  - answered int
+  - missed int
+  - excused int
+  - judged_interval int
+  - judged_at int
+  - judged_balance int
+  - history bytes
+  - account bytes
+  IntervalRecord:
+  - applied_index int
+  - interval ClosedInterval
+  - outcome_count int
+  - outcomes bytes
+  Lease:
+  - run str
+  - turn int
+  - until int
+  Notice:
+  - serial int
+  - at int
+  - kind str
+  - about str
+  - number int
+  - of int
+  - text str
+  OpenInterval:
+  - number int
+  - opened_at int
+  - due_at int
+  - leader int
+  - term int
+  - policy Policy
+  - turns dict[str, bytes | None]
+  - answered int
+  - excuse str | None
+  - seed bytes
+  - banned tuple[str, ...]
+  OutageRow:
+  - tag outage
+  - node str
+  - from int
+  - until int
+  - reason_id int
+  - applied_index int
+  Payout:
+  - total int
+  - least int
+  - done int
+  PayoutClaim:
+  - tag payout claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  - payout str
+  PayoutRecord:
+  - tag payout
+  - begun_at int
+  - complete_at int | None
+  - paid_at int | None
+  - undone_at int | None
+  - members bool
+  - min int
+  - followers int
+  - points int
+  - applied_index int
+  - name str
+  - run str
+  - undone int | None
+  Policy:
+    interval_ms: int
+    reward: int
+    penalty: int
+    ban_threshold: int
+    ban_cooldown_s: int
+    max_spam: int
+    follower_version: str | tuple[str, ...]
+    excuse_above_percent: int
+    outcomes: str
+    turn_every: int
+  Session:
+  - last_ms int
+  - size int
+  - answers dict[int, bytes]
+  Terms:
+  - tag terms
+  - node str
+  - check Check | None
+  - weight int
+  - away tuple[Away, ...]
+  - applied_index int
+  Timeline:
+  - began int
+  - turn_ms int
+  - gaps list[tuple[int, int]]
+  - swept int
+  Totals:
+  - up_ms int
+  - down_ms int
+  - maintenance_ms int
+  - unmeasured_ms int
+  - untimed Untimed | None
+  Trail:
+  - latest tuple[bytes, ...]
+  - last_miss bytes
+  - points bytes
+  Untimed:
+  - answered int
+  - missed int
+  - turn_ms int
   Verdict:
   - closed ClosedInterval
   - mass bool

@@ -69,9 +69,9 @@ class Books:
     absent: set[str] = field(default_factory=set)  # those of them that can have no turns
 
     def __post_init__(self) -> None:
-        self.terms = Agreements(self.policy.interval_ms)
+        self.terms = Agreements(self.policy.interval_ms, self.policy.turn_every)
         self.roster = Roster(self.verdicts.cases)
-        self.times = Times(self.roster, self.terms, self.policy.turn_every)
+        self.times = Times(self.roster, self.terms)
 
     def take(
         self, machine: Machine, commands: list[list[bytes]], at_ms: int, voters: tuple[int, ...]
@@ -106,7 +106,9 @@ class Books:
             elif channel == "turns":
                 self._open(index, machine, int(payload.split()[0]))
             elif payload.startswith(("banned", "joined", "pardoned", "left")):
-                self.bans += payload.startswith("banned")
+                if payload.startswith("banned"):
+                    self.bans += 1
+                    self.times.reschedule(payload.split()[1])
                 self.roster.hear(payload, at_ms)
         state, touched = machine.ledger, touched_at(machine, index)
         if touched or self.roster.named:

@@ -50,7 +50,8 @@ class Agreements:
     lies within one month, and names only followers that the ledger has. announced: every window that each
     follower ever had."""
 
-    interval_ms: int  # what the shortest maintenance takes from the budget
+    interval_ms: int
+    turn_every: int
     latest: dict[str, Agreed] = field(default_factory=dict)
     opened: dict[int, Opened] = field(default_factory=dict)
     open: Opened | None = None
@@ -100,7 +101,8 @@ class Agreements:
         if terms.touching(*span):
             return terms
         away = tuple(sorted((*terms.away, span)))
-        if sum(max(until - begin, self.interval_ms) for begin, until in away) > self.budget_ms:
+        least_ms = self.interval_ms * (self.turn_every if self.rules >= 9 else 1)  # of the shortest window
+        if sum(max(until - begin, least_ms) for begin, until in away) > self.budget_ms:
             self.over_budget += 1
             return terms
         return replace(terms, away=away)

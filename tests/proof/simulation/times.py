@@ -15,7 +15,7 @@ from typing import Any
 from ledger.followers import Follower
 from ledger.uptime import DOWN, MAX_OUTAGES, UP, Account
 from tests.proof.simulation.checker import violated
-from tests.proof.simulation.roster import Roster
+from tests.proof.simulation.roster import FOREVER, Roster
 from tests.proof.simulation.terms import Agreements, Span
 
 DAY_MS = 86_400_000
@@ -36,19 +36,19 @@ def covered(spans: Iterable[Span], begin: int, end: int) -> int:
 @dataclass(slots=True)
 class Times:
     """began: when the ledger began to count. due: when the next ~OPEN or ~CLOSE is due. closed_at: by
-    interval, from 1 on. accounts: as last seen. rechecked: the interval in which each follower's check was
-    last set or removed."""
+    interval, from 1 on. accounts: as last seen; first_seen: at which entry. rescheduled: the interval in
+    which each follower was last banned, or its check was set or removed."""
 
     roster: Roster
     terms: Agreements
-    turn_every: int
     raised_at: int | None = None  # to version 9
     began: int = 0
     due: int | None = None
     gaps: list[Span] = field(default_factory=list)
     closed_at: list[int] = field(default_factory=list)
     accounts: dict[str, Account] = field(default_factory=dict)
-    rechecked: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))
+    first_seen: dict[str, int] = field(default_factory=dict)
+    rescheduled: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))
 
     def take(self, words: list[bytes], at_ms: int, began: int) -> None:
         """A command is carried out. began: what the ledger has after the entry."""
@@ -59,12 +59,16 @@ class Times:
             self.due = int(words[2]) if words[0] == b"~OPEN" else at_ms
             self.closed_at += [at_ms] * (words[0] == b"~CLOSE")
         elif words[:2] == [b"FOLLOWER", b"CHECK"]:
-            self.rechecked[words[2].decode()] = len(self.closed_at) + 1
+            self.reschedule(words[2].decode())
         if self.raised_at is not None and not self.began:
             if began != at_ms and (began or words[0] in (b"~OPEN", b"~CLOSE", b"~PIECE")):
                 violated(f"time is counted from {began}, though version 9 is used from {at_ms}")
             self.began = began
             self.due = self.due or began or None
+
+    def reschedule(self, name: str) -> None:
+        """The follower's next turn may be in another interval from now on."""
+        self.rescheduled[name] = len(self.closed_at) + 1
 
     def _gaps(self, at_ms: int) -> list[Span]:
         if self.due is not None and at_ms - self.due > GAP_MS:
@@ -86,6 +90,7 @@ class Times:
         new, enrolled = Account.decode(follower.account), self.roster.standings[name].enrolled
         old = self.accounts.get(name) or Account(max(self.began, enrolled[0][0]))
         self.accounts[name] = new
+        self.first_seen.setdefault(name, follower.applied_index)
         self._check_sums(name, new, at_ms)
         begin, end = old.until, new.until
         up, down, rest = new.up_ms - old.up_ms, new.down_ms - old.down_ms, new.maintenance_ms
@@ -140,12 +145,12 @@ class Times:
     def check_lag(self, number: int) -> None:
         """An interval is judged: no account is more than one turn behind.
 
-        A banned follower whose check is set or removed may wait for one turn more."""
-        earlier = number - self.turn_every
+        A banned follower may wait for one turn more after its ban has begun or its check has changed."""
+        earlier = number - self.terms.turn_every
         if not self.began or earlier < 1:
             return
         for name, standing in self.roster.standings.items():
-            if standing.is_enrolled and not (standing.is_banned and self.rechecked[name] >= earlier):
+            if standing.is_enrolled and not (standing.is_banned and self.rescheduled[name] >= earlier):
                 until = self.accounts[name].until if name in self.accounts else self.began
                 if until < self.closed_at[earlier - 1]:
                     violated(f"after interval {number} the time of {name} is counted only until {until}")
@@ -153,7 +158,7 @@ class Times:
     def check_documents(self, reward: Mapping[str, Any], days: list[Any], outages: list[Any]) -> None:
         """MongoDB has everything up to this document of `rewards`. days, outages: the follower's."""
         if "up_s" not in reward:
-            if reward["_id"] in self.accounts and _ms(reward["updated_at"]) > self.began:
+            if reward["applied_index"] >= self.first_seen.get(reward["_id"], FOREVER):
                 violated(f"MongoDB has no time in {reward}")
             return
         name, until, updated = reward["_id"], _ms(reward["counted_until"]), _ms(reward["updated_at"])

@@ -96,6 +96,12 @@ class Line(NamedTuple):
         return self
 
 
+def lines_as_csv(lines: Iterable[Line], *, all_columns: bool) -> Iterator[str]:
+    """Return the lines of a CSV report. By default it ends with `closing`, as programs expect since 0.1.0."""
+    width = len(Line._fields) if all_columns else Line._fields.index("closing") + 1
+    return to_csv(Line._fields[:width], (line[:width] for line in lines))
+
+
 def total(lines: Iterable[Line]) -> Line:
     """All lines as one. Raises ReportError if its sums do not add up."""
     sums: Document = {name: 0 for name in Line._fields if name not in _NOT_SUMMED}

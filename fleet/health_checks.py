@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 from checks.rounds import Round, Tester
 from clients.request import NEVER
 from ledger.arguments import member_name
-from ledger.check_types import Check
 from ledger.findings import FINDING, Findings, Saw, pack
+from ledger.followers import EXCUSED
 from ledger.intervals import OpenInterval
 from ledger.services import to_test, upcoming
 from ledger.terms import MAX_CHECKS
@@ -37,7 +37,6 @@ class _Interval:
     pinged_ms: float = 0.0
     ping_deadline_ms: float = NEVER
     silent: list[int] = field(default_factory=list)
-    checks: dict[str, Check] = field(default_factory=dict)
     found: dict[str, bytes] = field(default_factory=dict)
     unsent: dict[str, bytes] = field(default_factory=dict)
 
@@ -55,6 +54,10 @@ class HealthChecks:
         self._own = _Interval()
         self._sent_to: tuple[int | None, int] = (None, 0)  # the leader and its term
         self._received: dict[int, tuple[int, dict[str, bytes]]] = {}  # by node: an interval, and its findings
+        self._awaited = (
+            (0, 0),
+            False,
+        )  # the last result of awaits_findings(), by interval and count of findings
 
     def advance(self, now: float, at_ms: int) -> None:
         """Start work on a newly opened interval, collect new findings, and send them to the leader.
@@ -98,7 +101,7 @@ class HealthChecks:
         self._own = own = _Interval(interval.number, now - passed_ms, now)
         if state.node_id not in state.configuration.voters:
             return
-        checks = own.checks = to_test(self._machine.ledger, interval)
+        checks = to_test(self._machine.ledger, interval)
         following = upcoming(self._machine.ledger, interval) if interval.seed else {}
         if (checks or following) and self._tester is not None:
             seed, every = interval.seed, interval.policy.turn_every
@@ -155,16 +158,25 @@ class HealthChecks:
             set(map(len, message.findings.values())) <= {FINDING.size}
         ):
             raise ProtocolViolation("its findings are too many, or are none")
-        found |= message.findings
+        # A node that has restarted abstains from what it has already probed. Its first result stays.
+        found |= {
+            name: it for name, it in message.findings.items() if it[0] >= Saw.STATUS or name not in found
+        }
         self._received[sender] = message.interval, found
 
-    def has_majority(self, interval: OpenInterval) -> bool:
-        """Whether a majority of the voting nodes has sent a finding for every check of the interval."""
-        state, own = self._state, self._own
+    def awaits_findings(self, interval: OpenInterval) -> bool:
+        """Whether a service's turn is undecided while a voting node has not sent its finding.
+
+        Findings from a majority are not enough, because a node that has just restarted abstains."""
         self._take_found()
-        checks = own.checks if own.number == interval.number else to_test(self._machine.ledger, interval)
-        found, voters = self._found_in(interval), state.configuration.voters
-        return 2 * sum(checks.keys() <= found.get(node, {}).keys() for node in voters) > len(voters)
+        found, voters = self._found_in(interval), self._state.configuration.voters
+        progress = interval.number, sum(map(len, found.values()))
+        if progress != self._awaited[0]:
+            names = list(to_test(self._machine.ledger, interval))
+            findings = Findings.of(names, {node: found.get(node, {}) for node in voters})
+            undecided = {name for name, it in findings.outcomes(findings.cut_off()).items() if it == EXCUSED}
+            self._awaited = progress, any(not undecided <= found.get(node, {}).keys() for node in voters)
+        return self._awaited[1]
 
     def _found_in(self, interval: OpenInterval) -> dict[int, dict[str, bytes]]:
         """Return the findings for an interval by node, including this node's own."""

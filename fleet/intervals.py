@@ -3,7 +3,7 @@
 A leadership begins with ~TERM, which records the reward policy and the members. The leader knows the whole
 ledger only once that entry is applied. From then on one such entry is in flight at a time, so clients'
 commands run between the batches of a large interval. An interval that a former leader opened stays open until
-it is due, and then for a bounded time until a majority's findings have arrived.
+it is due, and then for a bounded time until the nodes' findings decide its turns.
 
 ledger/rewards.py decides from the applied state what to propose. The monotonic clock decides when, so an
 interval keeps its length even if log time jumps.
@@ -30,7 +30,7 @@ from settings import Settings
 
 log = logging.getLogger(__name__)
 
-MAX_HOLD_MS = 3000  # several round trips between continents, with a lost packet
+MAX_HOLD_MS = 5000  # several round trips between continents, with a lost packet
 
 
 def policy(settings: Settings) -> Policy:
@@ -120,7 +120,7 @@ class IntervalKeeper:
         interval = self._machine.ledger.intervals.open
         if interval is None or interval.term == self._state.term or now >= self._hold_until_ms:
             self._hold_until_ms = 0.0
-        return bool(interval and self._hold_until_ms and not self._health_checks.has_majority(interval))
+        return bool(interval and self._hold_until_ms and self._health_checks.awaits_findings(interval))
 
     def _propose_budget(self, rules: int) -> bool:
         """Propose this leader's maintenance limits if they differ from the ledger's."""

@@ -13,7 +13,7 @@ from urllib.parse import parse_qsl, unquote_to_bytes
 import msgspec
 
 from commands import Error, RefusedError
-from database.report import DAY, AwayError, Line, Records, ReportError, midnight, notes, to_csv, total
+from database.report import DAY, AwayError, Line, Records, ReportError, lines_as_csv, midnight, notes, total
 from database.xlsx import to_xlsx
 from ledger.arguments import follower_id
 from ledger.check_types import PRIVATE_FIELDS
@@ -99,10 +99,8 @@ class Api:
             first, last = _days(given)
             if not first <= last < midnight(datetime.now(UTC)):
                 return refusal("ERR from and to want days that are over (UTC), the first and the last", 404)
-            members = given.get("members", "yes")
-            if members not in ("yes", "no"):
-                raise RefusedError("ERR members wants yes or no")
-            return self._read(lambda records: _rewards(records, first, last, members == "yes", path))
+            members, all_columns = _yes(given, "members", "yes"), _yes(given, "all_columns", "no")
+            return self._read(lambda records: _rewards(records, first, last, members, all_columns, path))
         count = b"%d" % _number(given, "count", 100, 1, MOST)
         if path == "followers":
             state = given.get("state")
@@ -182,7 +180,9 @@ def _turns(records: Records, name: str, before: int, count: int) -> Page:
     return json_page({"id": name, "problem": problem, "before": last, "turns": found[:count]})
 
 
-def _rewards(records: Records, first: datetime, last: datetime, members: bool, path: str) -> Page:
+def _rewards(
+    records: Records, first: datetime, last: datetime, members: bool, all_columns: bool, path: str
+) -> Page:
     """The days from first to last as the file that path names."""
     kind = path.removeprefix("rewards.")
     if not records.has_all_until(last + DAY):
@@ -194,10 +194,17 @@ def _rewards(records: Records, first: datetime, last: datetime, members: bool, p
     name = f"rewards-{first:%Y-%m-%d}-{last:%Y-%m-%d}.{kind}"
     disposition = ("Content-Disposition", f'attachment; filename="{name}"')
     if kind == "csv":
-        return Page(200, CSV, "".join(to_csv(Line._fields, lines)).encode(), (disposition,))
+        return Page(200, CSV, "".join(lines_as_csv(lines, all_columns=all_columns)).encode(), (disposition,))
     file, period = io.BytesIO(), f"{first:%Y-%m-%d} to {last:%Y-%m-%d} UTC"
     to_xlsx(file, "rewards", Line._fields, lines, notes(period, together))
     return Page(200, XLSX, file.getvalue(), (disposition,))
+
+
+def _yes(given: dict[str, str], name: str, default: str) -> bool:
+    text = given.get(name, default)
+    if text not in ("yes", "no"):
+        raise RefusedError(f"ERR {name} wants yes or no")
+    return text == "yes"
 
 
 def _days(given: dict[str, str]) -> tuple[datetime, datetime]:

@@ -18,9 +18,9 @@ from database.report import (
     Line,
     Records,
     ReportError,
+    lines_as_csv,
     midnight,
     notes,
-    to_csv,
     total,
 )
 from remote.link import client_settings
@@ -54,6 +54,11 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add_csv(parser)
     add_xlsx(parser)
     add_no_members(parser)
+    parser.add_argument(
+        "--all-columns",
+        action="store_true",
+        help="with --csv, add the counted times and the unmeasured share",
+    )
     parser.add_argument(
         "--since",
         type=since,
@@ -98,7 +103,12 @@ def run(options: argparse.Namespace) -> int:
         followers = [{**line._asdict(), "points": line.points} for line in lines]
         print_json({"since": begin, "until": until, "followers": followers})
     elif options.csv:
-        sys.stdout.writelines(to_csv(Line._fields, lines))
+        sys.stdout.writelines(lines_as_csv(lines, all_columns=options.all_columns))
+        if not options.all_columns and (together.unmeasured_s or together.uptime_basis != BY_TIME):
+            print(
+                "rewards: some time is unmeasured or from before the upgrade: see --all-columns",
+                file=sys.stderr,
+            )
     else:
         print_table("rewards", _COLUMNS, map(_shown, lines), _shown(together), period)
         if together.uptime_basis != BY_TIME:

@@ -111,7 +111,8 @@ outputs:
   rewards:
     notes: >-
       `--json` prints an object with `since`, `until` (the close of the last interval in MongoDB, or null) and
-      `followers`. Each follower has the fields below. `--csv` and `--xlsx` have the same columns, except `points`.
+      `followers`. Each follower has the fields below. `--xlsx` has the same columns, except `points`. So has `--csv`
+      with `--all-columns`; without that option it ends with `closing`.
     like: Period
     fields:
       follower: (string) The follower's name

@@ -167,6 +167,26 @@ def test_a_new_leader_holds_the_close_until_a_majority_has_sent_its_findings() -
     assert outcome(bench, "web") == "hit"
 
 
+def test_a_restarted_node_does_not_end_the_hold() -> None:
+    bench = new_leader(Rounds())
+    bench.turn((3, Found(1, {"web": pack(Saw.BUSY, 0, 0, 0)})))
+    pass_time(bench, 100)
+    bench.turn((2, Found(1, {"web": UP})))
+    pass_time(bench, 100)
+    assert outcome(bench, "web") == "hit"
+
+
+def test_a_restarted_node_does_not_take_its_finding_back() -> None:
+    rounds = Rounds()
+    bench = leader(rounds)
+    number = open_interval(bench)
+    rounds.found.append((number, {"web": UP}))
+    for finding in (UP, pack(Saw.BUSY, 0, 0, 0)):
+        bench.turn((2, Found(number, {"web": finding})))
+    run_interval(bench)
+    assert outcome(bench, "web") == "hit"
+
+
 def test_a_new_leader_holds_the_close_for_a_bounded_time() -> None:
     bench = new_leader(Rounds())
     pass_time(bench, INTERVAL_MS)

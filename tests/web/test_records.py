@@ -48,7 +48,9 @@ def test_rewards_of_days_that_are_over(server: Any, client: Any, name: str) -> N
     story.day(TODAY - DAY, "a")
     story.write()
     day = f"{TODAY - 2 * DAY:%Y-%m-%d}"
-    page = ask(server.uri, name, "rewards.csv", f"from={day}&to={day}")
+    usual = ask(server.uri, name, "rewards.csv", f"from={day}&to={day}").body.decode().splitlines()
+    assert usual[0].endswith(",claimed,closing") and usual[1] == "-1,4,4,0,0,0,100.0,0,40,0,0,0,40"
+    page = ask(server.uri, name, "rewards.csv", f"from={day}&to={day}&all_columns=yes")
     assert page.code == 200 and dict(page.headers)["Content-Disposition"].count(day) == 2
     head, first, *more = page.body.decode().splitlines()
     assert head == (

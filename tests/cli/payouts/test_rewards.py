@@ -47,7 +47,8 @@ def test_for_people_and_programs(config: Path, capsys: pytest.CaptureFixture[str
     table = [line.split() for line in said().splitlines()]
     assert ["a", "4", "4", "0", "0", "0:00:00", "100.00%", "99.93%", "0", "40", "0", "40"] in table
     assert ["all", "11", "8", "3", "0", "0:10:00", "–", "0", "65", "0", "65"] in table
-    assert said("--csv").splitlines()[2].startswith("b,3,0,3,0,600,")
+    assert said("--csv").splitlines()[2] == "b,3,0,3,0,600,0.0,0,0,15,0,0,-15"
+    assert said("--csv", "--all-columns").splitlines()[2].endswith(",-15,0.0,8.0,0.0,10800.0,99.93,time")
     lines = json.loads(said("--json", "--since", "7d"))["followers"]
     assert [(each["follower"], each["points"]) for each in lines] == [("a", 40), ("b", -15), ("node-1", 40)]
     assert [line[:2] for line in said("--csv", "--no-members").splitlines()] == ["fo", "a,", "b,"]

@@ -263,8 +263,8 @@ def check_files(month: Month, balances: dict[str, int], own: int) -> None:
     """The rewards file, the list of payouts, an owner's page and MongoDB say what the ledger says."""
     sheet = month.cluster.config.with_name("rewards.xlsx")
     printed = month.type("rewards", "--no-members", "--csv", "--since", "7d", "--xlsx", str(sheet))
-    _, *rows = openpyxl.load_workbook(sheet).worksheets[0].values
-    assert {row[0]: row[-1] for row in rows} == balances
+    head, *rows = openpyxl.load_workbook(sheet).worksheets[0].values
+    assert {row[0]: row[head.index("closing")] for row in rows} == balances
     lines = {each["follower"]: each for each in csv.DictReader(io.StringIO(printed))}
     assert lines.keys() == balances.keys()
     for name, balance in balances.items():

@@ -159,7 +159,9 @@ def views(cluster: Cluster, uri: str) -> dict[str, dict[str, Any]]:
         documents = {each["node"]: each for each in database["rewards"].find()}
         outages = list(database["outages"].find())
     report = json.loads(program(cluster, "rewards", "--since", "7d", "--json"))["followers"]
-    table = csv.DictReader(io.StringIO(program(cluster, "rewards", "--since", "7d", "--csv")))
+    table = csv.DictReader(
+        io.StringIO(program(cluster, "rewards", "--since", "7d", "--csv", "--all-columns"))
+    )
     others = [
         documents,
         {each["follower"]: each for each in report},

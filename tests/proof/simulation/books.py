@@ -106,10 +106,7 @@ class Books:
             elif channel == "turns":
                 self._open(index, machine, int(payload.split()[0]))
             elif payload.startswith(("banned", "joined", "pardoned", "left")):
-                if payload.startswith("banned"):
-                    self.bans += 1
-                    self.times.reschedule(payload.split()[1])
-                self.roster.hear(payload, at_ms)
+                self._hear(payload, at_ms)
         state, touched = machine.ledger, touched_at(machine, index)
         if touched or self.roster.named:
             self._account(machine, touched, at_ms, {turn[1] for turn, _ in self.judged_at[judged:]})
@@ -126,6 +123,12 @@ class Books:
             sums = self.sums[each.id]
             if Sums(each.earned, each.penalties, each.claimed, each.adjusted) != sums:
                 violated(f"after {index} the sums of {each.id} are {each}, but its outcomes give {sums}")
+
+    def _hear(self, payload: str, at_ms: int) -> None:
+        if payload.startswith("banned"):
+            self.bans += 1
+            self.times.reschedule(payload.split()[1])
+        self.roster.hear(payload, at_ms)
 
     def _account(self, machine: Machine, touched: list[Follower], at_ms: int, judged: set[str]) -> None:
         """Check the followers' states and time after an entry. judged: whose turns the entry has judged."""

@@ -16,7 +16,7 @@ from ledger.intervals import PIECE
 from ledger.notices import BY_PROBE, BY_RETIREMENT
 from ledger.outbox import BanRow
 from ledger.state import Context, Ledger
-from ledger.uptime import DOWN, HAS_LEFT, Measured
+from ledger.uptime import DOWN, HAS_LEFT, UNKNOWN, Measured
 from runtime.rules import Rules
 
 _follower = partial(command, kind=WRITE, on=Ledger, group="followers")
@@ -106,12 +106,12 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
 def leave(ledger: Ledger, context: Context, words: Words) -> Reply:
     """No more turns. A ban stands until its end, and then leaves the follower left.
 
-    A probed service's time since its last turn is downtime. If its last health continued, LEAVE and JOIN just
-    before a turn closes would hide a failed probe."""
+    A probed service's time since its last turn is downtime, or unmeasured if it leaves in a maintenance
+    window. If its last health continued, LEAVE and JOIN just before a close would hide a failed probe."""
     follower = ledger.known(arguments.outside_id(words[2]))
-    is_away = ledger.terms.of(follower.id).away_between(context.at_ms, context.at_ms + 1)
-    if ledger.is_probed(follower) and not ledger.absence(follower) and not is_away:
-        ledger.count_time(follower, context, Measured(DOWN, HAS_LEFT))
+    if ledger.is_probed(follower) and not ledger.absence(follower):
+        is_away = ledger.terms.of(follower.id).away_between(context.at_ms, context.at_ms + 1)
+        ledger.count_time(follower, context, Measured(UNKNOWN) if is_away else Measured(DOWN, HAS_LEFT))
     if follower.state == BANNED and follower.seconds_left(context.at_ms):
         _set_departed(ledger, context, follower, True)
     elif follower.state != LEFT:

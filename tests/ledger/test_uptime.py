@@ -159,7 +159,7 @@ def test_an_owner_cannot_hide_a_failed_probe_just_before_its_turn_closes(book: D
     assert times(book, "a") == (2, 2, 0, 0)
 
 
-def test_leave_in_a_maintenance_window_is_no_downtime(book: Driver) -> None:
+def test_leave_in_a_maintenance_window_is_neither_downtime_nor_uptime(book: Driver) -> None:
     allow_maintenance(book)
     check(book, "a")
     judge(book, a="+++")
@@ -167,7 +167,7 @@ def test_leave_in_a_maintenance_window_is_no_downtime(book: Driver) -> None:
     book.ok("FOLLOWER AWAY", "a", "+1", 60, "disks")
     book.at_ms += 2000
     book.ok("FOLLOWER LEAVE", "a")
-    assert times(book, "a") == (3, 0, 1, 0)
+    assert times(book, "a") == (2, 0, 0, 2)
 
 
 def test_time_after_retire_counts_for_nothing_until_an_admin_enrolls_it_again(book: Driver) -> None:

@@ -6,6 +6,7 @@ if they are all in one file, and for every connection otherwise.
 
 from __future__ import annotations
 
+import ctypes
 import os
 import re
 import ssl
@@ -27,7 +28,10 @@ def bundle(own: str) -> str:
     for directory in os.environ.get(paths.openssl_capath_env, paths.openssl_capath).split(os.pathsep):
         files += Path(directory).glob("????????.[0-9]")  # the names under which OpenSSL looks for a CA
     found = _certificates(files) or _certificates([*map(Path, _BUNDLES)])
-    descriptor = os.memfd_create("ca-bundle")
+    # Through ctypes, because a Python that was built for an old C library lacks os.memfd_create.
+    descriptor = ctypes.CDLL(None, use_errno=True).memfd_create(b"ca-bundle", 0)
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), "memfd_create has failed")
     with os.fdopen(descriptor, "wb", closefd=False) as file:
         file.write(b"\n".join([*dict.fromkeys(found), own.encode()]))
     return f"/proc/self/fd/{descriptor}"

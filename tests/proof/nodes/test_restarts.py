@@ -107,7 +107,8 @@ def test_a_full_restart_from_snapshots_and_log_forgets_nothing(tmp_path: Path, s
         # Behind the snapshots, so that the log has something to tell, too.
         assert cluster.execute(1, "REWARD", "CLAIM", "claimer", 3, "claim-1") is not None
         assert cluster.execute(1, "ONCE", "session", 2, "INCRBY", "counted", 10) == 11
-        assert cluster.execute(1, "FOLLOWER", "LEAVE", "spammer") == "OK"
+        for name in ("worker", "spammer"):  # after LEAVE alone, their downtime would keep growing
+            assert cluster.execute(1, "FOLLOWER", "RETIRE", name) == "OK"
         current = interval(cluster, 1)["interval"]
         eventually(lambda: interval(cluster, 1)["interval"] > current + 1, "its last turn being judged", 20)
         eventually(lambda: all(start_of_log(cluster, node) > 1 for node in cluster.ids), "shorter logs", 20)

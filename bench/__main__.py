@@ -45,7 +45,7 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "clients": (comeback.clients, 300),
     "followers": (followers.ten_thousand, 90),
     "probes": (probes.beside_exporter, 210),
-    "checks": (checks.beside_sets, 360),
+    "checks": (checks.beside_sets, 390),
     "million": (followers.million, 235),
 }
 

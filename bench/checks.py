@@ -1,6 +1,7 @@
 """What 10,000 checks a minute on each node cost a full load of SETs.
 
-One cluster takes SETs without a pause. Its followers have their checks in every second interval.
+One cluster takes SETs without a pause. Its followers have no checks in one interval, and checks in the next
+two. The first of those two is not measured: it runs all of its own probes as well as the second's early ones.
 """
 
 from __future__ import annotations
@@ -109,9 +110,10 @@ class Children:
 
 
 def beside_sets(run: Run) -> dict[str, Any]:
-    """rate: SETs a second in each interval with checks; without: the mean of the two around it."""
+    """rate: SETs a second in each measured interval with checks; without: the mean of the two without checks
+    around it."""
     interval_s, keys = run.amounts.checks_interval_s, run.amounts.keys // 10
-    rounds = (run.amounts.rounds + 1) // 2
+    rounds = run.amounts.rounds // 3 + 1
     count = round(A_MINUTE * interval_s / 60)
     rewards = {"interval_ms": round(1000 * interval_s), "ban_threshold": 10**6}
     checks = {"networks": [HOST]}
@@ -132,27 +134,28 @@ def beside_sets(run: Run) -> dict[str, Any]:
         intervals.check("OFF")
         load = f"redis-benchmark -h {HOST} -p {leader.port} -c 50 -n 2000000000 -r {keys} -d 64 -t set --csv"
         with running(load.split(), run.directory / "load.log"):
-            marks = [intervals.next()]
-            children = Children(leader)
+            marks, received = [intervals.next()], [http.requests]
+            children, first = Children(leader), intervals.number
             children.cpu_s()
-            requests, first = http.requests, intervals.number
-            for done in range(2 * rounds + 1):
-                run.tell(f"round {done // 2 + 1}", done, 2 * rounds + 1)
-                intervals.check(http.url if done % 2 == 0 and done < 2 * rounds else "OFF")
+            for done, change in enumerate([*(http.url, None, "OFF") * rounds, "OFF"]):
+                run.tell(f"round {done // 3 + 1}", done, 3 * rounds + 1)
+                if change:
+                    intervals.check(change)
                 marks.append(intervals.next())
+                received.append(http.requests)
                 children.cpu_s()
-        if intervals.number != first + 2 * rounds + 1:
+        if intervals.number != first + 3 * rounds + 1:
             raise RuntimeError("the machine is too slow for intervals of this length")
-        tests, replaced = http.requests - requests, len(children.seen) - len(leader.pids)
         turns: Counter[str] = Counter()
-        for shown in map(intervals.shown, range(first + 1, first + 2 * rounds, 2)):
+        for shown in map(intervals.shown, range(first + 2, intervals.number, 3)):
             turns.update({key: int(shown[key]) for key in ("answered", "excused", "missed")})
     rates = [(b[1] - a[1]) / (b[0] - a[0]) for a, b in pairwise(marks)]
+    probes = [b - a for a, b in pairwise(received)]
     return {
-        "rate": [rounded(each) for each in rates[1::2]],
-        "without": [rounded((a + b) / 2) for a, b in pairwise(rates[::2])],
+        "rate": [rounded(each) for each in rates[2::3]],
+        "without": [rounded((a + b) / 2) for a, b in pairwise(rates[::3])],
         "checks": count,
-        "tests": [tests, count * rounds * len(leader.pids)],
-        "replaced": replaced,
+        "tests": [sum(probes[2::3]), count * rounds * len(leader.pids)],
+        "replaced": len(children.seen) - len(leader.pids),
         "turns": dict(turns),
     }

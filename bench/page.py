@@ -228,19 +228,20 @@ def _checks(found: Found, amounts: Found) -> list[str]:
             f"with checks ÷ without, {len(ratios)} rounds",
             _spread(ratios),
             f"> {BESIDE_CHECKS}",
-            _verdict(median(ratios) > BESIDE_CHECKS and made >= 0.99 * due),
+            _verdict(median(ratios) > BESIDE_CHECKS and made >= 0.98 * due and not found["turns"]["excused"]),
         ],
-        ["probes that reached the server", f"{made:,} of {due:,}", "", ""],
+        ["probes that reached the server", f"{made:,} of about {due:,}", "", ""],
         ["nodes whose probes needed more than idle CPU time", str(found["replaced"]), "", ""],
         ["turns answered / excused / missed", turns, "", ""],
     ]
     return [
-        "50 clients send SETs continuously. In every second interval of "
-        f"{amounts['checks_interval_s']:g} s, each node probes {found['checks']:,} HTTP services, a rate of "
-        f"{A_MINUTE:,} per minute. In the intervals before and after, the same followers have no health "
-        "check. The probes of all three nodes and the web server share the cores with the load. The goal "
-        "counts as reached only if 99% of the probes are made. The turns include those of the cluster's own "
-        "nodes.",
+        f"50 clients send SETs continuously. For two intervals of {amounts['checks_interval_s']:g} s, each "
+        f"node probes {found['checks']:,} HTTP services, a rate of {A_MINUTE:,} per minute. The second "
+        "interval is compared with the intervals before and after the two, in which the same followers have "
+        "no health check. The probes of all three nodes and the web server share the cores with the load. "
+        "The goal counts as reached only if no turn is excused and 98% of the expected probes are made; "
+        "their number varies by chance, because a probe can run before its interval opens. The turns include "
+        "those of the cluster's own nodes.",
         _table(["", "measured", "goal", ""], rows),
     ]
 

@@ -25,7 +25,7 @@ from ledger.findings import Saw
 MOST_ADDRESSES = 4  # of one name
 NEXT_ADDRESS_S = 0.25  # RFC 8305
 _SHORT_OF = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EAGAIN)
-# Of the results of a name's addresses, the first of these counts.
+# If all of a name's addresses fail, the probe reports the failure that comes first here.
 _PRECEDENCE = (Saw.REFUSED, Saw.TIMEOUT, Saw.BUSY, Saw.NO_ROUTE, Saw.OFFLINE, Saw.UNDIALABLE)
 # tcpi_last_data_recv (ms ago), tcpi_rtt (µs) and tcpi_bytes_received of linux/tcp.h
 _TCP_INFO = struct.Struct("=52xI12xI56xQ")

@@ -29,7 +29,7 @@ from ledger.check_types import TYPES, Check, Target
 from ledger.findings import Fault, Saw
 from runtime.program import VERSION
 
-# Of a connection; ends a stream that decodes to nothing. It includes what waits in the socket's buffer.
+# Ends a stream that decodes to nothing. The count includes what waits in the socket's buffer.
 MOST_WIRE_BYTES = 16 * MOST_BYTES
 MOST_HEADER_LINES = 5000
 LARGE_BODY = 32 * 1024  # bytes; a smaller body is judged at once

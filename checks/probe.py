@@ -19,13 +19,12 @@ from checks.names import Names, ascii_host, resolve
 from checks.result import ProbeError, Result
 from checks.rounds import Setup
 from ledger.check_types import TYPES, Check, Target, parse_check
-from ledger.findings import REFERENCE_ANSWERED, Saw
+from ledger.findings import REFERENCE_ANSWERED, RESPONDED, SILENT, Saw
 from runtime.program import own_module
 
-# Of a probe's timeout. A control starts at the latest when half of the timeout has passed, so it ends first.
+# A control's timeout, as a share of the probe's. It starts by half time, so it ends before the probe does.
 CONTROL_SHARE = 0.4
 LONGEST_CONTROL_S = 2.0
-_SILENT = (Saw.REFUSED, Saw.TIMEOUT, Saw.NO_ROUTE, Saw.NO_ADDRESS)
 _NO_ROUTE_HERE = (Saw.UNDIALABLE, Saw.OFFLINE)
 
 
@@ -93,7 +92,7 @@ class Prober:
                 )
                 result = Result(Saw.OFFLINE, note=f"this node's {fault}; check its network")
                 break
-            if control is self._network and result.saw in _SILENT:
+            if control is self._network and result.saw in SILENT:
                 result.number = REFERENCE_ANSWERED
             elif control is self._network:
                 result.saw = Saw.UNDIALABLE
@@ -103,7 +102,7 @@ class Prober:
     def _controls(self, saw: Saw, attempt: Attempt) -> list[_Control]:
         """Return the controls that must pass before this result counts against the service."""
         controls = [self._resolver] if saw is Saw.NO_ADDRESS and not attempt.name_is_unknown else []
-        if self._references and (saw in _SILENT or saw in _NO_ROUTE_HERE):
+        if self._references and (saw in SILENT or saw in _NO_ROUTE_HERE):
             controls.append(self._network)
         return controls
 
@@ -131,7 +130,7 @@ class Prober:
         ]
         try:
             for probe in asyncio.as_completed(probes):
-                if (saw := (await probe).saw) >= Saw.STATUS and saw not in _SILENT:
+                if (await probe).saw in RESPONDED:
                     return True
             return False
         finally:

@@ -54,10 +54,8 @@ class HealthChecks:
         self._own = _Interval()
         self._sent_to: tuple[int | None, int] = (None, 0)  # the leader and its term
         self._received: dict[int, tuple[int, dict[str, bytes]]] = {}  # by node: an interval, and its findings
-        self._awaited = (
-            (0, 0),
-            False,
-        )  # the last result of awaits_findings(), by interval and count of findings
+        self._awaits = False  # the last result of awaits_findings()
+        self._awaits_for = (0, 0)  # the interval and the count of findings that it was computed from
 
     def advance(self, now: float, at_ms: int) -> None:
         """Start work on a newly opened interval, collect new findings, and send them to the leader.
@@ -171,12 +169,13 @@ class HealthChecks:
         self._take_found()
         found, voters = self._found_in(interval), self._state.configuration.voters
         progress = interval.number, sum(map(len, found.values()))
-        if progress != self._awaited[0]:
+        if progress != self._awaits_for:
             names = list(to_test(self._machine.ledger, interval))
             findings = Findings.of(names, {node: found.get(node, {}) for node in voters})
             undecided = {name for name, it in findings.outcomes(findings.cut_off()).items() if it == EXCUSED}
-            self._awaited = progress, any(not undecided <= found.get(node, {}).keys() for node in voters)
-        return self._awaited[1]
+            self._awaits = any(not undecided <= found.get(node, {}).keys() for node in voters)
+            self._awaits_for = progress
+        return self._awaits
 
     def _found_in(self, interval: OpenInterval) -> dict[int, dict[str, bytes]]:
         """Return the findings for an interval by node, including this node's own."""

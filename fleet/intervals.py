@@ -58,7 +58,7 @@ class IntervalKeeper:
         self._pending_index: int | None = None  # of the system command that is not applied yet
         self._opened_ms = 0.0
         self._due_ms: float | None = None  # when to open or close the next interval; None: not known yet
-        self._hold_until_ms = 0.0  # how long a new leader may wait for findings; 0: it does not wait
+        self._hold_until_ms = 0.0  # how long a new leader may wait for findings
         self._excused = False
         self._members = b""  # of the committed configuration
         self._proposed_members = b""  # what this leadership has put into the log
@@ -119,8 +119,8 @@ class IntervalKeeper:
         """Whether a former leader's interval waits for findings, which the nodes are sending again."""
         interval = self._machine.ledger.intervals.open
         if interval is None or interval.term == self._state.term or now >= self._hold_until_ms:
-            self._hold_until_ms = 0.0
-        return bool(interval and self._hold_until_ms and self._health_checks.awaits_findings(interval))
+            return False
+        return self._health_checks.awaits_findings(interval)
 
     def _propose_budget(self, rules: int) -> bool:
         """Propose this leader's maintenance limits if they differ from the ledger's."""

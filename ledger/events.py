@@ -37,7 +37,7 @@ class Events:
         self.forget_counts()
 
     def forget_counts(self) -> None:
-        """Begin to count anew."""
+        """Reset the counters."""
         self.turns_judged: Counter[str] = Counter()
         self.bans: Counter[str] = Counter()
         self.amounts: Counter[str] = Counter()

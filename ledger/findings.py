@@ -82,8 +82,8 @@ def pack(saw: Saw, number: int, after_ms: float, took_ms: float) -> bytes:
 PASSED = frozenset(each for each in Saw if Saw.STATUS <= each < Saw.WRONG_STATUS)
 FAILED = frozenset(each for each in Saw if each >= Saw.WRONG_STATUS)
 NOT_DIALED = frozenset((Saw.FORBIDDEN, Saw.UNDIALABLE))
-_SILENT = frozenset((Saw.REFUSED, Saw.TIMEOUT, Saw.NO_ROUTE, Saw.NO_ADDRESS, Saw.NO_PONG))
-_ANSWERED = (PASSED | FAILED) - _SILENT
+SILENT = frozenset((Saw.REFUSED, Saw.TIMEOUT, Saw.NO_ROUTE, Saw.NO_ADDRESS, Saw.NO_PONG))
+RESPONDED = (PASSED | FAILED) - SILENT
 _OF_SERVICES = (PASSED | FAILED) - {Saw.PONG, Saw.NO_PONG}
 _NO_SERVICE_TESTED = bytes(set(range(256)) - _OF_SERVICES)
 _NOTHING = pack(Saw.NOTHING, 0, 0, 0)
@@ -123,7 +123,7 @@ class Findings(msgspec.Struct, frozen=True, array_like=True):
             node: each[:: FINDING.size].translate(None, _NO_SERVICE_TESTED)
             for node, each in self.by_node.items()
         }
-        in_vain = [node for node, codes in tests.items() if codes and _ANSWERED.isdisjoint(codes)]
+        in_vain = [node for node, codes in tests.items() if codes and RESPONDED.isdisjoint(codes)]
         in_vain = [node for node in in_vain if not self._reached_reference(node)]
         if any(codes and node not in in_vain for node, codes in tests.items()):
             return in_vain
@@ -131,7 +131,7 @@ class Findings(msgspec.Struct, frozen=True, array_like=True):
 
     def _reached_reference(self, node: int) -> bool:
         findings = FINDING.iter_unpack(self.by_node[node])
-        return any(number == REFERENCE_ANSWERED and code in _SILENT for code, number, _, _ in findings)
+        return any(number == REFERENCE_ANSWERED and code in SILENT for code, number, _, _ in findings)
 
     def outcomes(self, cut_off: Sequence[int]) -> dict[str, int]:
         """What the nodes make of each turn."""

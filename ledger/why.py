@@ -119,8 +119,8 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return _encode(self)
 
     def seen(self, rules: int = NEWEST) -> list[dict[str, Any]]:
-        """Each node's finding for programs: node, at, code, saw (in words), ms. A member does not probe
-        itself. A reply must pass the rules version in force."""
+        """Return each node's finding as fields: node, at, code, saw (a description), ms. A member does not
+        probe itself. A reply must pass the rules version in force."""
         rows = []
         for node, finding in self.found.items():
             code, number, after_ms, took_ms = FINDING.unpack(finding)
@@ -150,7 +150,7 @@ _decode = msgspec.msgpack.Decoder(Why).decode
 
 @lru_cache(maxsize=1000)  # most findings are alike
 def _described(code: int, number: int, cut_off: bool, rules: int) -> tuple[str, str]:
-    """A finding's name for programs, and its words."""
+    """Return a finding's public code and its description under a rules version."""
     is_new = rules >= Rules.CURL_PROBES
     table = _WORDS if is_new else _WORDS_8
     saw = Saw(code) if code in table else Saw.NOTHING
@@ -165,7 +165,7 @@ def _described(code: int, number: int, cut_off: bool, rules: int) -> tuple[str, 
 
 
 def describe(code: int, number: int) -> tuple[str, str]:
-    """Return a finding's name for programs, and its description."""
+    """Return a finding's public code and its description."""
     return _described(code, number, False, NEWEST)
 
 

@@ -10,6 +10,7 @@ import asyncio
 import base64
 import json
 import math
+import re
 import ssl
 import string
 import time
@@ -39,6 +40,7 @@ _KEY_EXCHANGES = "X25519:P-256:P-384:P-521:X448:ffdhe2048:ffdhe3072:ffdhe4096"
 _REDIRECTS = (301, 302, 303, 307, 308)
 _PLAIN = (b"", b"identity", b"none")  # values of Content-Encoding
 _OTHER_NAME = 62  # X509_V_ERR_HOSTNAME_MISMATCH; libcurl compares the name itself
+_NO_CLOSE_NOTIFY = re.compile("unexpected.*eof", re.IGNORECASE)  # libcurl has no error code for it
 _FAULTS = {
     pycurl.E_GOT_NOTHING: Fault.NO_RESPONSE,
     pycurl.E_SEND_ERROR: Fault.NO_RESPONSE,
@@ -201,6 +203,8 @@ class _Exchange:
         self._curl, self._line, self._target = curl, line, target
         self._opens = self._header_lines = self._encodings = self._progress_calls = 0
         self._fault: Fault | None = None  # why a callback has ended the transfer
+        self._is_framed = False  # the response tells where its body ends
+        self._ends_at_close = False  # its headers are complete, and it does not
         self._read_at = 0.0  # when libcurl last worked on the transfer
         self.body = Body(keep)
 
@@ -227,13 +231,19 @@ class _Exchange:
         try:
             await done
         except pycurl.error as error:
-            if not self.body.full:
+            if not self.body.full and not self._is_complete(error.args[1]):
                 raise self._failure(error.args[0], check) from None
         finally:
             if done.cancelled():
                 attempt.if_late = self._unfinished(Saw.STALLED, Fault.NO_RESPONSE, check).result
                 with suppress(RuntimeError):  # the cancellation has removed the handle already
                     multi.remove_handle(self._curl)
+
+    def _is_complete(self, message: str) -> bool:
+        """Whether the error only means that a body which ends at the close lacks TLS's close_notify.
+
+        Browsers accept that, and so does curl with OpenSSL before 3.2."""
+        return self._ends_at_close and self.status() >= 200 and bool(_NO_CLOSE_NOTIFY.search(message))
 
     def _on_open(self, *_: object) -> object:
         self._opens += 1
@@ -242,8 +252,12 @@ class _Exchange:
     def _on_header(self, line: bytes) -> int | None:
         """End the transfer at nested compression, which can take minutes of CPU time without any output."""
         self._header_lines += 1
-        if line[:17].lower() == b"content-encoding:":
-            self._encodings += sum(it.strip() not in _PLAIN for it in line[17:].lower().split(b","))
+        line = line.lower()
+        if line.startswith((b"http/2", b"content-length:", b"transfer-encoding:")):
+            self._is_framed = True
+        elif line.startswith(b"content-encoding:"):
+            self._encodings += sum(it.strip() not in _PLAIN for it in line[17:].split(b","))
+        self._ends_at_close = line.isspace() and not self._is_framed
         if self._encodings > 1 or self._header_lines > MOST_HEADER_LINES:
             self._fault = Fault.ENCODING if self._encodings > 1 else Fault.HTTP
             return 0

@@ -82,6 +82,32 @@ def test_a_response(case: str) -> None:
         assert len(it.requests) == 2
 
 
+@pytest.mark.parametrize("case", [each for each in RESPONSES if each != "until the close"])
+def test_a_response_over_tls(tmp_path: Path, case: str) -> None:
+    """The service closes its connections without close_notify."""
+    (answer, expected), root = RESPONSES[case], Certificate(tmp_path / "root", None)
+    with service(answer, Certificate(tmp_path / "web", root, HOST).context()) as it:
+        compare("https", it.port, expected, ca=root.file)
+
+
+@pytest.mark.parametrize(
+    ("answer", "expected"),
+    [
+        (OK + b"\r\nwell", UP),
+        (OK + b"\r\nill", (Saw.NO_TEXT, 200)),
+        (OK + b"Server: well\r\n", (Saw.GARBLED, Fault.INCOMPLETE)),
+        (b"HTTP/1.1 103 Early Hints\r\n\r\n", (Saw.GARBLED, Fault.NO_RESPONSE)),
+    ],
+)
+def test_a_body_may_end_without_close_notify(
+    tmp_path: Path, answer: bytes, expected: tuple[Saw, int]
+) -> None:
+    """Here curl's verdict depends on its version of OpenSSL."""
+    root = Certificate(tmp_path / "root", None)
+    with service(answer, Certificate(tmp_path / "web", root, HOST).context()) as it:
+        assert seen(Check(it.url("https", HOST), text="well"), ca=root.file) == expected
+
+
 def test_a_closed_port_and_a_port_without_tls() -> None:
     compare("http", free_port(), (Saw.REFUSED, 0))
     with service() as it:

@@ -163,7 +163,7 @@ class HealthChecks:
         self._received[sender] = message.interval, found
 
     def awaits_findings(self, interval: OpenInterval) -> bool:
-        """Whether a service's turn is undecided while a voting node has not sent its finding.
+        """Whether a service's turn is undecided, and findings that have not arrived could decide it.
 
         Findings from a majority are not enough, because a node that has just restarted abstains."""
         self._take_found()
@@ -172,8 +172,10 @@ class HealthChecks:
         if progress != self._awaits_for:
             names = list(to_test(self._machine.ledger, interval))
             findings = Findings.of(names, {node: found.get(node, {}) for node in voters})
-            undecided = {name for name, it in findings.outcomes(findings.cut_off()).items() if it == EXCUSED}
-            self._awaits = any(not undecided <= found.get(node, {}).keys() for node in voters)
+            undecided = [name for name, it in findings.outcomes(findings.cut_off()).items() if it == EXCUSED]
+            self._awaits = any(
+                _may_be_decided([found.get(node, {}).get(name) for node in voters]) for name in undecided
+            )
             self._awaits_for = progress
         return self._awaits
 
@@ -194,3 +196,9 @@ class HealthChecks:
         found[state.node_id] = found.get(state.node_id, {}) | pongs
         names = [*members, *to_test(ledger, interval)]
         return Findings.of(names, {node: found.get(node, {}) for node in state.configuration.voters})
+
+
+def _may_be_decided(findings: list[bytes | None]) -> bool:
+    """Whether a voter's finding is missing (None), and fewer than half of the voters have abstained."""
+    abstained = sum(each is not None and each[0] < Saw.STATUS for each in findings)
+    return None in findings and 2 * abstained < len(findings)

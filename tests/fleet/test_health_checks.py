@@ -141,10 +141,10 @@ def test_the_leader_closes_with_what_the_voters_have_found(own: bytes, second: b
     assert outcome(bench, "web") == wanted
 
 
-def new_leader(rounds: Rounds) -> Bench:
+def new_leader(rounds: Rounds, own: bytes = UP) -> Bench:
     """Node 1 has its own finding for interval 1, and has won an election after that interval was due."""
     bench = follower(rounds)
-    rounds.found.append((1, {"web": UP}))
+    rounds.found.append((1, {"web": own}))
     bench.follow()
     bench.clock.now += INTERVAL_MS
     bench.lead()
@@ -174,6 +174,15 @@ def test_a_restarted_node_does_not_end_the_hold() -> None:
     bench.turn((2, Found(1, {"web": UP})))
     pass_time(bench, 100)
     assert outcome(bench, "web") == "hit"
+
+
+def test_a_new_leader_does_not_wait_for_a_finding_that_cannot_decide_the_turn() -> None:
+    forbidden = pack(Saw.FORBIDDEN, 0, 0, 0)
+    bench = new_leader(Rounds(), own=forbidden)
+    assert open_interval(bench) == 1
+    bench.turn((3, Found(1, {"web": forbidden})))
+    pass_time(bench, 100)
+    assert open_interval(bench) == 2
 
 
 def test_a_restarted_node_does_not_take_its_finding_back() -> None:

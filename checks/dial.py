@@ -22,6 +22,7 @@ from checks.names import NO_SUCH_NAME, Names
 from checks.result import ProbeError, Result
 from ledger.findings import Saw
 
+PRIVATE, PUBLIC = 1, 2  # scopes: a node that reaches one also reaches those below it
 MOST_ADDRESSES = 4  # of one name
 NEXT_ADDRESS_S = 0.25  # RFC 8305
 _SHORT_OF = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EAGAIN)
@@ -76,7 +77,8 @@ class Attempt:
     """The network as one probe sees it.
 
     if_late: the result if the time runs out now; a check type updates it as the probe advances.
-    name_is_unknown: the resolver has replied that the name has no address."""
+    name_is_unknown: the resolver has replied that the name has no address.
+    addresses: the allowed ones of the latest host."""
 
     def __init__(self, guard: Guard, names: Names, line: type[Line], wait_s: float, extra_s: float) -> None:
         self._guard, self._names, self._line, self._extra_s = guard, names, line, extra_s
@@ -86,6 +88,12 @@ class Attempt:
         self.if_late = Result(Saw.NO_ADDRESS)
         self.queued_s = 0.0
         self.name_is_unknown = False
+        self.addresses: list[Address] = []
+
+    @property
+    def scope(self) -> int:
+        """PRIVATE if the host has only private addresses, and otherwise PUBLIC."""
+        return PRIVATE if self.addresses and not any(each.is_global for each in self.addresses) else PUBLIC
 
     async def connect(self, host: str, port: int) -> Line:
         """Return a connection, which the caller closes. host: from ascii_host. Raises ProbeError."""
@@ -93,7 +101,7 @@ class Attempt:
             found = [address_of(host)]
         except ValueError:
             found = await self._look_up(host)
-        allowed = [each for each in found if self._guard.allows(each)]
+        self.addresses = allowed = [each for each in found if self._guard.allows(each)]
         if not allowed:
             note = f"checks.networks does not allow its address {found[0]}; add the address to probe it"
             raise ProbeError(Saw.FORBIDDEN, note=note)

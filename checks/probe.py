@@ -25,6 +25,7 @@ from runtime.program import own_module
 # A control's timeout, as a share of the probe's. It starts by half time, so it ends before the probe does.
 CONTROL_SHARE = 0.4
 LONGEST_CONTROL_S = 2.0
+_DEAD_REFERENCES = "no URL in checks.reference responds, although services do; correct that setting"
 _NO_ROUTE_HERE = (Saw.UNDIALABLE, Saw.OFFLINE)
 
 
@@ -66,6 +67,8 @@ class Prober:
         }
         self._references = [parse_check(url.encode(), []) for url in setup.settings.reference]
         self._resolver, self._network = _Control(self._resolver_works), _Control(self._reference_answers)
+        # None unless the references are silent. Then: the widest scope in which a service has responded.
+        self._scope_reached: int | None = None
 
     async def probe(self, check: Check, wait_s: float, extra_s: float = 0.0) -> Result:
         """Return what the service does within wait_s. Lookups extend that time by up to extra_s.
@@ -87,6 +90,9 @@ class Prober:
         for control in self._controls(result.saw, attempt):
             # Only a redirect can start a control so late that it ends after the probe's deadline.
             if not await asyncio.shield(answers[control]):
+                if control is self._network and attempt.scope <= (self._scope_reached or 0):
+                    result.note = result.note or _DEAD_REFERENCES
+                    break
                 fault = (
                     "resolver does not reply" if control is self._resolver else "checks.reference is silent"
                 )
@@ -96,8 +102,15 @@ class Prober:
                 result.number = REFERENCE_ANSWERED
             elif control is self._network:
                 result.saw = Saw.UNDIALABLE
+        if self._scope_reached is not None and result.saw in RESPONDED:
+            self._network.answer(wait_s).add_done_callback(lambda _: self._reached(attempt.scope))
         result.queued_s = attempt.queued_s
         return result
+
+    def _reached(self, scope: int) -> None:
+        """Note that a service has responded. If the references are still silent, the fault is theirs."""
+        if self._scope_reached is not None:
+            self._scope_reached = max(self._scope_reached, scope)
 
     def _controls(self, saw: Saw, attempt: Attempt) -> list[_Control]:
         """Return the controls that must pass before this result counts against the service."""
@@ -131,7 +144,9 @@ class Prober:
         try:
             for probe in asyncio.as_completed(probes):
                 if (await probe).saw in RESPONDED:
+                    self._scope_reached = None
                     return True
+            self._scope_reached = self._scope_reached or 0
             return False
         finally:
             for each in probes:

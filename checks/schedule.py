@@ -231,7 +231,8 @@ class Schedule:
             report.busy |= result.saw is Saw.BUSY
             if result.note and len(report.notes) < MOST_NOTES:
                 cause = job.name if result.saw in (Saw.FORBIDDEN, Saw.UNUSABLE) else result.note
-                report.notes[cause] = f"{job.name} is not probed, because {result.note}"
+                prefix = f"{job.name} is not probed, because " if result.saw < Saw.STATUS else ""
+                report.notes[cause] = prefix + result.note
         self._unreported -= len(batch.jobs)
         batch.jobs = []  # frees the jobs without the garbage collector
         if not self._unreported:

@@ -140,8 +140,8 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
         case notices.UNMEASURED:
             return f"most services were not measured in {event.of} intervals in a row", [
                 f"Interval {event.number}: {event.text} were undecided. FOLLOWER INFO has the details.",
-                "Check the nodes' network, their load and checks.networks. With checks.reference, a fleet "
-                "that is wholly silent counts as down.",
+                "Check the nodes' network, their load and checks.networks. A fleet that is wholly silent "
+                "counts as down only if checks.reference is set and responds.",
             ]
         case notices.MEASURED:
             return f"the services are measured again since interval {event.number}", []

@@ -111,6 +111,27 @@ def test_a_node_that_reaches_no_reference_abstains_unless_the_service_answers() 
     assert [each.saw for each in found] == [Saw.OFFLINE, Saw.WRONG_STATUS]
 
 
+def test_dead_references_hide_no_outage_once_another_service_responds() -> None:
+    closed = f"tcp://127.0.0.1:{free_port()}"
+    with service() as it:
+        found = results(Check(closed), Check(it.url()), Check(closed), reference=(closed,))
+    assert [(each.saw, each.number) for each in found] == [
+        (Saw.OFFLINE, 0),
+        (Saw.STATUS, 200),
+        (Saw.REFUSED, 0),
+    ]
+    assert "checks.reference" in found[2].note
+
+
+def test_a_private_service_does_not_show_that_the_uplink_works() -> None:
+    public = Check(f"tcp://8.8.8.8:{UNROUTED_PORT}")  # Faulty does not dial it
+    with service() as it:
+        reference, networks = (f"tcp://127.0.0.1:{free_port()}",), ("public", "127.0.0.1")
+        found = results(public, Check(it.url()), public, line=Faulty, reference=reference, networks=networks)
+    assert [each.saw for each in found] == [Saw.OFFLINE, Saw.STATUS, Saw.OFFLINE]
+    assert "checks.reference is silent" in found[2].note
+
+
 def test_an_invalid_reference_is_refused_at_the_start() -> None:
     with pytest.raises(ConfigError) as caught:
         ChildTester(CheckSettings(reference=("http://a.test", "tcp://a.test")), lambda: None)

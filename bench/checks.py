@@ -26,14 +26,17 @@ from tests.support.services import WELL
 from tests.support.usage import checkers_of
 
 A_MINUTE = 10_000
+# A thread waits for the prober's part of a TLS handshake. With too few, a slow prober would build up a queue
+# at the server, and the probes would time out there.
+SERVER_THREADS = 64
 
 
 class Served:
-    """A web server that costs little: one thread, which takes one connection after the other."""
+    """A web server that costs little: each of its threads takes one connection after the other."""
 
     def __init__(self, listener: socket.socket, tls: Files | None) -> None:
         self.url = f"{'https' if tls else 'http'}://{HOST}:{listener.getsockname()[1]}/"
-        self.requests = 0
+        self.requests, self._counting = 0, threading.Lock()
         self._listener, self._tls = listener, tls and ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         if tls and self._tls:
             self._tls.load_cert_chain(tls.cert, tls.key)
@@ -43,9 +46,11 @@ class Served:
         with suppress(OSError):
             while True:
                 plain, _ = self._listener.accept()
-                plain.settimeout(1)
+                plain.settimeout(10)
                 with suppress(OSError), self._tls.wrap_socket(plain, True) if self._tls else plain as sock:
-                    self.requests += bool(sock.recv(4096))
+                    if sock.recv(4096):
+                        with self._counting:
+                            self.requests += 1
                     sock.sendall(WELL)
 
 
@@ -58,7 +63,8 @@ def served(tls: Files | None = None) -> Iterator[Served]:
         )  # accept once the request is there
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         server = Served(listener, tls)
-        threading.Thread(target=server.run, daemon=True).start()
+        for _ in range(SERVER_THREADS):
+            threading.Thread(target=server.run, daemon=True).start()
         try:
             yield server
         finally:

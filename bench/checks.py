@@ -146,6 +146,7 @@ def beside_sets(run: Run) -> dict[str, Any]:
             for done, change in enumerate([*(http.url, None, "OFF") * rounds, "OFF"]):
                 run.tell(f"round {done // 3 + 1}", done, 3 * rounds + 1)
                 if change:
+                    time.sleep(interval_s / 5)  # until all nodes have scheduled this interval's probes
                     intervals.check(change)
                 marks.append(intervals.next())
                 received.append(http.requests)

@@ -25,6 +25,7 @@ from ledger.findings import Saw
 PRIVATE, PUBLIC = 1, 2  # scopes: a node that reaches one also reaches those below it
 MOST_ADDRESSES = 4  # of one name
 NEXT_ADDRESS_S = 0.25  # RFC 8305
+_ONLY_PUBLIC = Guard(["public"])
 _SHORT_OF = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EAGAIN)
 # If all of a name's addresses fail, the probe reports the failure that comes first here.
 _PRECEDENCE = (Saw.REFUSED, Saw.TIMEOUT, Saw.BUSY, Saw.NO_ROUTE, Saw.OFFLINE, Saw.UNDIALABLE)
@@ -93,7 +94,7 @@ class Attempt:
     @property
     def scope(self) -> int:
         """PRIVATE if the host has only private addresses, and otherwise PUBLIC."""
-        return PRIVATE if self.addresses and not any(each.is_global for each in self.addresses) else PUBLIC
+        return PRIVATE if self.addresses and not any(map(_ONLY_PUBLIC.allows, self.addresses)) else PUBLIC
 
     async def connect(self, host: str, port: int) -> Line:
         """Return a connection, which the caller closes. host: from ascii_host. Raises ProbeError."""

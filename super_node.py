@@ -28,6 +28,7 @@ NODE = "cli.node"  # runs where no command is given
 COMMANDS = {
     "init": ("cli.init.init", "generate the configuration, certificates and users of a new cluster"),
     "demo": ("demo.demo", "run a database, a cluster and sample followers on this machine"),
+    "fleet": ("cli.fleet.command", "apply, export and list the followers and their owners"),
     "follower": ("cli.follower", "run a follower that reports to the cluster in each of its turns"),
     "follower-access": ("cli.follower_access", "create a follower's login and the access file for its owner"),
     "status": ("cli.status", "show the state of every node and the health of the cluster"),

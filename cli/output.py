@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import signal
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import zip_longest
 from types import FrameType
 from typing import Any
 
 import msgspec
 from rich import box
+from rich.cells import cell_len
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeRemainingColumn
 from rich.table import Table
@@ -23,6 +25,8 @@ Stage = Callable[[str, int | None], None]  # what is being done now; how much th
 Advance = Callable[[int], None]  # so much more is done
 
 MANY_ROWS = 1000  # rich takes a millisecond for each
+_WIDEST_COLUMN = 40  # a longer cell shifts the rest of its own line only
+_CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
 
 
 def print_json(value: Any) -> None:
@@ -61,6 +65,25 @@ def print_table(
     for line in lines[1:-1]:
         table.add_row(*map(Text, line))
     console().print(table)
+
+
+def printable(text: str) -> str:
+    """Return a user's text with escapes for the characters that control a terminal or reorder a line."""
+    return _CONTROLS.sub(lambda found: ascii(found[0])[1:-1], text)
+
+
+def print_columns(head: Sequence[str], rows: Sequence[Sequence[str]], right: Collection[str] = ()) -> None:
+    """Print users' text in aligned columns, one line for each row. Columns that are empty are left out, and
+    those named in `right` are right-aligned."""
+    columns = []
+    for name, *cells in zip(head, *rows, strict=True):
+        if any(cells):
+            texts = [name, *map(printable, cells)]
+            widths = [len(each) if each.isascii() else cell_len(each) for each in texts]
+            widest = min(max(widths), _WIDEST_COLUMN)
+            pads = zip(texts, (" " * (widest - width) for width in widths), strict=True)
+            columns.append([pad + text if name in right else text + pad for text, pad in pads])
+    sys.stdout.writelines("  ".join(line).rstrip() + "\n" for line in zip(*columns, strict=True))
 
 
 def failed(command: str, error: object) -> int:

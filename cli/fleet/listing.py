@@ -1,0 +1,94 @@
+"""`super-node fleet list`: the followers with their health, its reason, their uptime and their owner."""
+
+from __future__ import annotations
+
+import argparse
+from collections import Counter
+from typing import Any
+
+from cli.fleet.roster import RETRY_S, Follower, Roster, read_roster
+from cli.options import add_json
+from cli.output import print_columns, print_json, progress_bar
+from remote.cluster import connect
+from remote.link import client_settings
+from runtime.formatting import counted, utc_minute
+
+_HEAD = ("name", "owner", "group", "weight", "state", "health", "since", "uptime", "reason")
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `super-node fleet list`."""
+    parser.description = (
+        "List the followers with their health, its reason, their uptime since enrollment, and their owner. "
+        "An owner's login lists only that owner's followers."
+    )
+    parser.add_argument("--down", action="store_true", help="list only the followers that are down")
+    parser.add_argument("--owner", metavar="NAME", help="list only this owner's followers (name or id)")
+    parser.add_argument("--group", metavar="NAME", help="list only this group")
+    parser.add_argument("--retired", action="store_true", help="include retired followers")
+    add_json(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print the list. Raises ClusterError and ConfigError."""
+    with connect(client_settings(options.config), RETRY_S) as cluster, progress_bar() as (stage, advance):
+        stage("reading the fleet", None)
+        roster = read_roster(cluster, advance)
+    print_list(roster, options)
+    return 0
+
+
+def print_list(roster: Roster, options: argparse.Namespace) -> None:
+    """Print the followers that the options select. Raises NotFoundError."""
+    owner = None if options.owner is None else roster.owner(options.owner).id
+    group = None if options.group is None else roster.group(options.group)
+    followers = [
+        each
+        for each in roster.followers.values()
+        if (options.retired or not each.retired)
+        and (not options.down or each.health == "down")
+        and owner in (None, each.owner)
+        and group in (None, each.group)
+    ]
+    if options.json:
+        print_json({"followers": [_as_json(roster, each) for each in followers]})
+        return
+    print_columns(_HEAD, [_as_cells(roster, each) for each in followers], right=("weight", "uptime"))
+    healths = Counter(each.health for each in followers).most_common()
+    print(counted(len(followers), "follower"), *(f"{count:,} {name}" for name, count in healths), sep=", ")
+
+
+def _as_json(roster: Roster, follower: Follower) -> dict[str, Any]:
+    owner = roster.owner_of(follower)
+    return {
+        "id": follower.id,
+        "name": follower.name,
+        "owner": owner and owner.name,
+        "owner_id": owner and owner.id,
+        "group": follower.group or None,
+        "url": follower.url or None,
+        "weight": follower.weight,
+        "state": follower.state,
+        "retired": follower.retired,
+        "removed": follower.removed,
+        "health": follower.health,
+        "health_since": follower.health_since,
+        "why": follower.why,
+        "uptime_percent": follower.uptime_percent,
+    }
+
+
+def _as_cells(roster: Roster, follower: Follower) -> tuple[str, ...]:
+    owner = roster.owner_of(follower)
+    state = "retired" if follower.retired else "removed" if follower.removed else follower.state
+    return (
+        follower.name,
+        owner.name if owner else "",
+        follower.group,
+        f"{follower.weight:,}",
+        "" if state == "active" else state,
+        follower.health,
+        utc_minute(follower.health_since) if follower.health_since and follower.health != "up" else "",
+        "" if follower.uptime_percent is None else f"{follower.uptime_percent:.2f} %",
+        follower.why or "",
+    )

@@ -1,0 +1,156 @@
+"""Reads the cluster's followers and owners (FLEET LIST, OWNER LIST), and finds them by name or id."""
+
+from __future__ import annotations
+
+import difflib
+import unicodedata
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, Protocol, TypeVar
+
+import msgspec
+
+from remote.cluster import ClusterError
+
+RETRY_S = 30.0  # for each command: enough for an election
+
+
+class Asker(Protocol):
+    """The part of ClusterClient that reading needs."""
+
+    def ask(self, *command: str) -> Any:
+        """Return the reply to a command. Raises ClusterError."""
+
+
+class NotFoundError(ClusterError):
+    """A name matches no follower, owner or group, or it matches several."""
+
+
+class Owner(msgspec.Struct, gc=False):
+    """An owner as OWNER LIST returns it. An owner without a name has its id as `name`."""
+
+    id: str
+    name: str = ""
+    email: str = ""
+    account: str = ""
+
+    def __post_init__(self) -> None:
+        self.name = self.name or self.id
+
+
+class Follower(msgspec.Struct, gc=False):
+    """A follower as FLEET LIST returns it. A follower without a name has its id as `name`."""
+
+    id: str
+    name: str = ""
+    group: str = ""
+    owner: str = ""  # the owner's id
+    weight: int = 1
+    state: str = "active"
+    retired: bool = False
+    removed: bool = False  # by an admin's LEAVE
+    health: str = "unknown"
+    health_since: int | None = None
+    why: str | None = None
+    uptime_percent: float | None = None
+    check: dict[str, Any] | None = None  # Check.shown
+    secrets: str | None = None  # Check.secrets_digest
+
+    def __post_init__(self) -> None:
+        self.name = self.name or self.id
+
+    @property
+    def url(self) -> str:
+        """The check's URL without credentials, or "" if the follower sends its own reports."""
+        return str(self.check["url"]) if self.check else ""
+
+
+class Roster(msgspec.Struct):
+    """The followers, in join order and without the cluster's members, and the owners. Both are by id."""
+
+    followers: dict[str, Follower] = {}
+    owners: dict[str, Owner] = {}
+
+    def follower(self, name: str) -> Follower:
+        """Return the follower with this id or name; an enrolled one comes first. Raises NotFoundError."""
+        return _find("follower", name, self.followers, prefer=lambda each: not each.retired)
+
+    def owner(self, name: str) -> Owner:
+        """Return the owner with this id or name. Raises NotFoundError."""
+        return _find("owner", name, self.owners, prefer=lambda _each: True)
+
+    def group(self, name: str) -> str:
+        """Return a group's name as the cluster spells it. Raises NotFoundError."""
+        groups = dict.fromkeys(each.group for each in self.followers.values() if each.group)
+        found = [name] if name in groups else [each for each in groups if folded(each) == folded(name)]
+        if len(found) != 1:
+            raise NotFoundError(f"there is no group {name!r}{did_you_mean(name, found or groups)}")
+        return found[0]
+
+    def owner_of(self, follower: Follower) -> Owner | None:
+        """Return the follower's owner, if it has one."""
+        return self.owners.get(follower.owner) or (Owner(follower.owner) if follower.owner else None)
+
+
+class _Page(msgspec.Struct):
+    cursor: int | None
+    followers: list[Follower] = []
+    owners: list[Owner] = []
+
+
+def read_roster(cluster: Asker, advance: Callable[[int], None] = lambda _count: None) -> Roster:
+    """Read all that the login may see. `advance` gets the size of each page. Raises ClusterError."""
+    roster = Roster()
+    for command in ("FLEET", "OWNER"):  # in this order, so that every follower's owner is included
+        for page in _pages(cluster, command):
+            roster.followers.update((each.id, each) for each in page.followers)
+            roster.owners.update((each.id, each) for each in page.owners)
+            advance(len(page.followers) + len(page.owners))
+    return roster
+
+
+def _pages(cluster: Asker, command: str) -> Iterator[_Page]:
+    cursor: int | None = 0
+    while cursor is not None:
+        reply = cluster.ask(command, "LIST", str(cursor))
+        try:
+            page = msgspec.json.decode(reply, type=_Page, strict=False)
+        except (msgspec.DecodeError, TypeError) as error:
+            raise ClusterError(f"invalid reply to {command} LIST: {str(reply)[:100]!r}") from error
+        if page.cursor is not None and page.cursor <= cursor:
+            raise ClusterError(f"invalid reply to {command} LIST: the cursor does not advance")
+        yield page
+        cursor = page.cursor
+
+
+def folded(name: str) -> str:
+    """Return a key that is equal for names that differ only in case, spacing or Unicode normalization."""
+    if not name.isascii():  # a compatibility caseless match: Unicode 3.13, D146
+        name = unicodedata.normalize("NFKD", unicodedata.normalize("NFD", name).casefold())
+        name = unicodedata.normalize("NFKD", name.casefold()).replace("\u200b", "").replace("\ufeff", "")
+    return "".join(name.lower().split())
+
+
+def did_you_mean(typed: str, known: Iterable[str]) -> str:
+    """Return "; did you mean 'x'?" with the closest of the known names, or "" if none is close."""
+    by_key = {folded(each): each for each in known}
+    close = difflib.get_close_matches(folded(typed), by_key, n=1, cutoff=0.7)
+    return f"; did you mean {by_key[close[0]]!r}?" if close else ""
+
+
+_Named = TypeVar("_Named", Follower, Owner)
+
+
+def _find(kind: str, name: str, by_id: dict[str, _Named], prefer: Callable[[_Named], bool]) -> _Named:
+    if name in by_id and (prefer(by_id[name]) or all(each.name != name for each in by_id.values())):
+        return by_id[name]
+    key = folded(name)
+    found = [each for each in by_id.values() if folded(each.name) == key]
+    found = [each for each in found if prefer(each)] or found
+    found = [each for each in found if each.name == name] or found
+    if not found:
+        names = (each.name for each in by_id.values())
+        raise NotFoundError(f"there is no {kind} {name!r}{did_you_mean(name, names)}")
+    if len(found) > 1:
+        ids = ", ".join(each.id for each in found[:10])
+        raise NotFoundError(f"{len(found)} {kind}s are named {name!r}: give one of the ids {ids}")
+    return found[0]

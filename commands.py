@@ -286,7 +286,7 @@ def lookup(words: Words) -> Command | Error:
     return found if found.fewest <= len(words) <= found.most else wrong_use(found)
 
 
-_NOT_IN_REDIS = (b"FOLLOWER", b"REWARD", b"INTERVAL", b"NOTICE", b"RAFT")
+_NOT_IN_REDIS = (b"FOLLOWER", b"REWARD", b"INTERVAL", b"NOTICE", b"RAFT", b"FLEET", b"OWNER")
 
 
 def wrong_use(found: Command) -> Error:

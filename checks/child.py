@@ -13,22 +13,20 @@ import signal
 import socket
 import sys
 from contextlib import suppress
-from typing import TypeVar
 
 import msgspec
 
 from checks.dial import MOST_ADDRESSES
 from checks.names import CONTROL_LOOKUPS, LOOKUPS
 from checks.probe import Prober
-from checks.rounds import LENGTH, Order, Setup, framed
+from checks.rounds import LENGTH, MOST_TRIALS, Order, Setup, Trial, framed
 from checks.schedule import Schedule
 from runtime.sockets import end_with_parent, give_way
 
-T = TypeVar("T")
-
 NICE = 10  # at 19 a busy machine would leave it nothing, and no service would be probed
 # The resolver has up to two sockets in a lookup. The constant part includes checks.reference.
-_OWN_FILES = 64 + 4 * LOOKUPS + 2 * CONTROL_LOOKUPS
+_OWN_FILES = 64 + 4 * LOOKUPS + 2 * CONTROL_LOOKUPS + MOST_TRIALS * MOST_ADDRESSES
+_decode = msgspec.msgpack.Decoder(Order | Trial).decode
 
 
 def slots_for(at_once: int) -> int:
@@ -46,14 +44,14 @@ def _set_policy(policy: int) -> None:
 
 
 async def serve(node: socket.socket) -> None:
-    """Run the node's rounds until the node closes the socket."""
+    """Run the node's rounds and trials until the node closes the socket."""
     reader, writer = await asyncio.open_connection(sock=node)
 
-    async def receive(kind: type[T]) -> T:
+    async def receive() -> bytes:
         (length,) = LENGTH.unpack(await reader.readexactly(LENGTH.size))
-        return msgspec.msgpack.decode(await reader.readexactly(length), type=kind)
+        return await reader.readexactly(length)
 
-    setup = await receive(Setup)
+    setup = msgspec.msgpack.decode(await receive(), type=Setup)
     slots = slots_for(setup.settings.at_once)
     schedule = Schedule(Prober(setup), slots, lambda report: writer.write(framed(report)))
     gc.freeze()
@@ -61,7 +59,10 @@ async def serve(node: socket.socket) -> None:
     _set_policy(os.SCHED_BATCH)  # when it wakes, it does not push a node off its core
     with suppress(asyncio.IncompleteReadError, ConnectionError):
         while True:
-            order = await receive(Order)
+            order = _decode(await receive())
+            if isinstance(order, Trial):
+                schedule.probe_now(order).add_done_callback(lambda task: writer.write(framed(task.result())))
+                continue
             if order.spare:
                 _set_policy(os.SCHED_IDLE)
             schedule.begin(order)

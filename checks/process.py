@@ -16,15 +16,17 @@ import sys
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future
 from contextlib import ExitStack, suppress
 from pathlib import Path
+from weakref import WeakValueDictionary
 
 import msgspec
 from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
 
 from checks.names import ascii_host
-from checks.rounds import LENGTH, Order, Report, Round, Setup, back_by_s, framed
+from checks.rounds import LENGTH, MOST_TRIALS, Order, Report, Round, Setup, Trial, Tried, back_by_s, framed
 from commands import RefusedError
 from ledger.check_types import parse_check
 from runtime.program import own_module
@@ -49,6 +51,7 @@ _INHERITED = (
 )
 # By default the resolver asks the second name server after 5 seconds, which is a probe's whole timeout.
 _RESOLVER = "timeout:1 attempts:4"
+_decode = msgspec.msgpack.Decoder(Report | Tried).decode
 
 
 class ChildTester:
@@ -62,6 +65,8 @@ class ChildTester:
         self._setup = Setup(settings, _read_ca(settings.ca), node)
         self._wake = wake
         self._orders: deque[Order] = deque(maxlen=1)
+        self._trials: deque[Trial] = deque(maxlen=MOST_TRIALS)  # not sent yet; older ones have been given up
+        self._awaited: WeakValueDictionary[int, Future[Tried]] = WeakValueDictionary()  # by trial
         self._poller = Poller()
         self._stopping = False
         self._child: _Child | None = None
@@ -73,6 +78,13 @@ class ChildTester:
         """See Tester. Any thread."""
         self._orders.append(Order(tests, time.monotonic() - tests.passed_ms / 1000))
         self._poller.wake()
+
+    def probe_now(self, trial: Trial) -> Future[Tried]:
+        """See Tester. Any thread."""
+        future = self._awaited[trial.number] = Future[Tried]()
+        self._trials.append(trial)
+        self._poller.wake()
+        return future
 
     def stop(self) -> None:
         """Makes run() end the child and return. Any thread."""
@@ -99,26 +111,37 @@ class ChildTester:
 
     def _serve(self) -> None:
         if self._child is None:
-            if not self._orders:
+            if not self._orders and not self._trials:
                 return
             self._child = _Child(self._setup, self._poller)
         child = self._child
-        for report in child.read():
-            for cause, text in report.notes.items():
-                self._notes.warning(cause, "checks", text)
-            if report.findings:
-                self.found.append((report.interval, report.findings))
-                self._wake()
+        for message in child.read():
+            self._take(message)
         if time.monotonic() >= child.hangs_at:
             raise TimeoutError("it hangs")
         if self._orders and child.spare and not child.kept_up:
             log.info("this machine has no processor time to spare: probing takes its share now")
             self._drop().end()
             self._poller.wake()
-        elif child.flush() and self._orders:
+            return
+        if child.flush() and self._orders:
             order = self._orders.pop()
             many = 1000 * len(order.tests.checks) >= MANY_A_SECOND * order.tests.length_ms
             child.send(replace(order, spare=many and child.kept_up and time.monotonic() >= self._spare_from))
+        while self._trials and child.flush():
+            child.send_trial(self._trials.popleft())
+
+    def _take(self, message: Report | Tried) -> None:
+        if isinstance(message, Tried):
+            if (future := self._awaited.pop(message.number, None)) is not None:
+                future.set_result(message)
+                self._wake()
+            return
+        for cause, text in message.notes.items():
+            self._notes.warning(cause, "checks", text)
+        if message.findings:
+            self.found.append((message.interval, message.findings))
+            self._wake()
 
     def _drop(self) -> _Child:
         child, self._child = self._child, None
@@ -134,6 +157,7 @@ class ChildTester:
         self._losses.warning("lost", "checks", text)
         if child is None:
             self._orders.clear()
+            self._trials.clear()
         elif self._orders:  # that interval has begun
             self._poller.wake()
 
@@ -183,19 +207,24 @@ class _Child:
         self._unsent += framed(order)
         self.flush()
 
-    def read(self) -> Iterator[Report]:
+    def send_trial(self, trial: Trial) -> None:
+        self._unsent += framed(trial)
+        self.flush()
+
+    def read(self) -> Iterator[Report | Tried]:
         self._listen()
         ended = _read_all(self._socket, self._unread)
         while len(self._unread) >= LENGTH.size:
             end = LENGTH.size + LENGTH.unpack_from(self._unread)[0]
             if len(self._unread) < end:
                 break
-            report = msgspec.msgpack.decode(self._unread[LENGTH.size : end], type=Report)
+            report = _decode(self._unread[LENGTH.size : end])
             del self._unread[:end]
-            interval, over = self._newest
-            self._started_by = 0.0
-            self._busy |= report.busy
-            self.hangs_at = math.inf if report.last and report.interval == interval else over
+            if isinstance(report, Report):
+                interval, over = self._newest
+                self._started_by = 0.0
+                self._busy |= report.busy
+                self.hangs_at = math.inf if report.last and report.interval == interval else over
             yield report
         if ended:
             raise ConnectionError("it has ended")

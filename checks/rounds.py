@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import struct
 from collections import deque
+from concurrent.futures import Future
 from typing import Protocol
 
 import msgspec
 
 from ledger.check_types import Check
 from settings import CheckSettings
+
+MOST_TRIALS = 8  # that a node runs at once
 
 
 def back_by_s(length_s: float) -> float:
@@ -33,6 +36,25 @@ class Round(msgspec.Struct, frozen=True, array_like=True):
     turn_every: int = 1
 
 
+class Trial(msgspec.Struct, frozen=True, tag=True):
+    """A probe on demand, which counts for nothing. name: the follower, or "" for a bare URL. length_ms: of an
+    interval, which limits the probe's timeout. ends: by time.monotonic(); nobody waits for longer."""
+
+    number: int
+    name: str
+    check: Check
+    length_ms: int
+    ends: float
+
+
+class Tried(msgspec.Struct, frozen=True, tag=True):
+    """The result of the trial with this number. finding: see ledger/findings.py. note: see Result."""
+
+    number: int
+    finding: bytes
+    note: str = ""
+
+
 class Tester(Protocol):
     """found: intervals with some of their findings (ledger/findings.py) by follower, for the worker to take.
     The tester wakes the worker when it appends there."""
@@ -44,9 +66,13 @@ class Tester(Protocol):
         interval ends, and cancels the unfinished probes of the round before. It may probe upcoming checks in
         this interval's tail, and reports those findings in the next round."""
 
+    def probe_now(self, trial: Trial) -> Future[Tried]:
+        """Starts a probe beside those of the round, and returns at once. The tester wakes the worker when it
+        sets the result. If the probe is lost, it never does."""
 
-# Between a node and its child, in MessagePack, each behind its LENGTH: first a Setup, then Orders; back come
-# Reports.
+
+# Between a node and its child, in MessagePack, each behind its LENGTH: first a Setup, then Orders and
+# Trials; back come Reports, and a Tried for each Trial.
 LENGTH = struct.Struct("<I")
 
 
@@ -58,7 +84,7 @@ class Setup(msgspec.Struct, frozen=True):
     node: int
 
 
-class Order(msgspec.Struct, frozen=True):
+class Order(msgspec.Struct, frozen=True, tag=True):
     """opened: when the interval opened by time.monotonic(), which is the same in all processes. spare:
     from now on the child takes only processor time that nobody else wants."""
 
@@ -67,7 +93,7 @@ class Order(msgspec.Struct, frozen=True):
     spare: bool = False
 
 
-class Report(msgspec.Struct):
+class Report(msgspec.Struct, tag=True):
     """notes: lines for the node's log, by their cause. busy: a finding is BUSY. last: the round is over."""
 
     interval: int
@@ -77,7 +103,7 @@ class Report(msgspec.Struct):
     last: bool = False
 
 
-def framed(message: Setup | Order | Report) -> bytes:
+def framed(message: Setup | Order | Report | Trial | Tried) -> bytes:
     """As it is sent."""
     body = msgspec.msgpack.encode(message)
     return LENGTH.pack(len(body)) + body

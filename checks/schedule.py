@@ -15,7 +15,7 @@ from checks.fresh import Freshness, Values
 from checks.moments import WAIT_S, in_body, in_tail, slack_s, wait_s
 from checks.probe import Prober
 from checks.result import Result
-from checks.rounds import Order, Report, Round, back_by_s
+from checks.rounds import Order, Report, Round, Trial, Tried, back_by_s
 from ledger.check_types import Check
 from ledger.findings import PASSED, Saw, pack
 
@@ -82,6 +82,7 @@ class Schedule:
         self._upcoming: list[_Job] = []  # jobs in the tail, for the next round
         self._due: list[_Job] = []  # the earliest last
         self._running: dict[_Job, asyncio.Task[None]] = {}
+        self._trials: set[asyncio.Task[Tried]] = set()  # the loop has only weak references to its tasks
         self._timer: asyncio.Handle | None = None
         # Any delay can make a response slow, but only long ones explain that none has come.
         self._delays, self._stalls = Lateness(JITTER_S), Lateness(JITTER_S)
@@ -114,6 +115,24 @@ class Schedule:
         for batch in {job.batch for job in carried.values()}:
             self._take_over(batch, carried)
         self._tick()
+
+    def probe_now(self, trial: Trial) -> asyncio.Task[Tried]:
+        """Start a probe that belongs to no round and takes none of the slots."""
+        task = asyncio.create_task(self._try(trial))
+        self._trials.add(task)
+        task.add_done_callback(self._trials.discard)
+        return task
+
+    async def _try(self, trial: Trial) -> Tried:
+        check, now = trial.check, time.monotonic()
+        job = _Job(trial.name, check, now, trial.ends, _Batch(0))
+        peers = self._freshness.known(check) if check.fresh else None
+        result = Result(Saw.BUSY) if now >= job.ends else await self._probe(job, trial.length_ms / 1000)
+        if result.saw is Saw.BUSY and result.note in ("", _TOO_LATE):
+            result.note = _DELAYED
+        if peers is not None:  # on a scratch copy: scheduled probes are not compared with a trial's number
+            Freshness().judge(0, {trial.name: (check, result)}, peers)
+        return Tried(trial.number, pack(result.saw, result.number, 0, 1000 * job.took_s), result.note)
 
     def _carried_into(self, order: Order) -> dict[str, _Job]:
         """Return the jobs of the last tail that are valid for this round."""
@@ -175,19 +194,19 @@ class Schedule:
                 self._running[job] = asyncio.create_task(self._run(job))
 
     async def _run(self, job: _Job) -> None:
-        result = await self._probe(job)
+        result = await self._probe(job, self._length_s)
         others_wait = len(self._running) >= self._slots
         if self._running.pop(job, None) is not None:
             self._found(job, result)
         if others_wait:
             self._start_due()
 
-    async def _probe(self, job: _Job) -> Result:
+    async def _probe(self, job: _Job, length_s: float) -> Result:
         check, began = job.check, time.monotonic()
         delays_s, stalls_s = self._delays.so_far_s(), self._stalls.so_far_s()
-        full_s = wait_s(check, self._length_s)
+        full_s = wait_s(check, length_s)
         given_s = min(full_s, job.ends - began)
-        extra_s = min(slack_s(self._length_s), job.ends - began - given_s)
+        extra_s = min(slack_s(length_s), job.ends - began - given_s)
         try:
             result = await self._prober.probe(check, given_s, extra_s)
         except Exception as error:  # noqa: BLE001 - a bug here is no miss. Its message could contain a secret

@@ -9,6 +9,7 @@ from fleet.health_checks import HealthChecks
 from fleet.intervals import IntervalKeeper
 from fleet.projector_feed import ProjectorFeed
 from fleet.summary import LedgerSummary
+from fleet.trials import Trials
 from raft.core.configuration import Server
 from raft.core.state import Role
 from raft.peers.messages import Found
@@ -34,6 +35,8 @@ class Fleet:
         self.feed = ProjectorFeed(parts.network.poller.wake)
         self._summary = LedgerSummary(parts.machine)
         parts.router.takers[LedgerSummary] = self._summary.take
+        self._trials = Trials(parts.machine, tester, settings.rewards.interval_ms)
+        parts.router.takers[Trials] = self._trials.take
 
     def became_leader(self, now: float, at_ms: int) -> None:
         """Propose the first entry of this leadership, before any client's command."""
@@ -84,11 +87,12 @@ class Fleet:
         """Do every node's periodic work and return whether more is waiting. Called in housekeeping, after
         committed entries have been applied."""
         self.health_checks.advance(now, at_ms)
+        self._trials.advance(now)
         return self._summary.advance()
 
     def next_deadline(self, now: float, at_ms: int) -> float:
         """Return the monotonic time at which propose() or tick() has work, if nothing arrives before."""
-        due = self.health_checks.next_deadline()
+        due = min(self.health_checks.next_deadline(), self._trials.next_deadline())
         if self._state.role is Role.LEADER and self.may_propose:
             return min(due, self.intervals.next_due_ms(now, at_ms))
         return due

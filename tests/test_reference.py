@@ -115,12 +115,13 @@ RAFT INFO / RAFT LEADER / RAFT MEMBERS / RAFT DIGEST / RAFT BACKUP OPEN / ONCE s
 FOLLOWER REPORT no 1 a / FOLLOWER LEAVE no / FOLLOWER INFO no / FOLLOWER WEIGHT no 1
 FOLLOWER BACK no / FOLLOWER PARDON no a / FOLLOWER NOTIFY no OFF / REWARD BALANCE no / REWARD HISTORY no
 FOLLOWER AWAY no now 1 a / REWARD CLAIM no 1 a / REWARD ADJUST no 1 a a
+FLEET TEST {url} / FLEET TEST no
 """
 FOLLOWERS = ("w", "web", "tls", "rpc", "gone", "banned", "spammer", "old")
 # These need a membership change, a fault or a users file, which the scenario does not have.
 NOT_PROVOKED = {
     *(f"RAFT {word}: OK" for word in ("ADD", "PROMOTE", "REMOVE", "TRANSFER")),
-    *("RAFT SNAPSHOT: ERR", "RAFT BACKUP: BUSY"),
+    *("RAFT SNAPSHOT: ERR", "RAFT BACKUP: BUSY", "FLEET TEST: BUSY"),
     "GET /api/v1/followers/{id}: address",
 }
 

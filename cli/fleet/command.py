@@ -16,6 +16,7 @@ from runtime.program import own_module
 
 SUBCOMMANDS = {
     "list": ("cli.fleet.listing", "list the followers with their health, uptime and owner"),
+    "test": ("cli.fleet.trial", "have every node probe a service now, and print what each saw"),
 }
 
 

@@ -13,6 +13,7 @@ OWN = {
     "FOLLOWER": "Follower commands",
     "REWARD": "Reward commands",
     "INTERVAL": "Interval commands",
+    "FLEET": "Fleet commands",
     "NOTICE": "Notice commands",
     "RAFT": "Raft commands",
     "ONCE": "Idempotent retries",

@@ -663,6 +663,22 @@ commands:
     reply: OK
     errors:
       ERR: The node is not a member or is the last voter, or too few of the remaining voters are reachable.
+  FLEET TEST:
+    notes: >-
+      [`super-node fleet test`](../guides/health-checks.md#probe-a-service-now) sends this command to every node. The
+      node probes a follower with its stored check, or a URL with the options of `FOLLOWER CHECK`. It needs no leader,
+      and uses its own copy of the ledger. The command never appears in the slow log.
+    reply: map
+    reply note: The reply is sent when the probe has ended, or after 15 seconds plus `WITHIN`.
+    fields:
+      code: (string) The result code, as in `seen` of `FOLLOWER INFO`
+      saw: (string) The result in words
+      ms: (integer or null) The response time in milliseconds, if the result has one
+      note: (string or null) Why the node could not probe, such as the address that `checks.networks` does not allow
+    errors:
+      BUSY: The node is already running 8 of these commands.
+      NOFOLLOWER: The follower has never joined.
+      ERR: An argument is invalid, or the follower has no health check.
   RAFT TRANSFER:
     reply: OK
     reply note: The reply is sent once another node is the leader.
@@ -1086,5 +1102,5 @@ since:
     NOTICE LEASE, NOTICE LIST, NOTICE MARK, NOTICE MARKS,
   ]
   0.9.0: [
-    FOLLOWER RETIRE,
+    FLEET HELP, FLEET TEST, FOLLOWER RETIRE,
   ]

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,7 +18,7 @@ import pytest
 
 from checks import process
 from checks.process import ChildTester
-from checks.rounds import Round
+from checks.rounds import Round, Trial
 from ledger.check_types import Check
 from ledger.findings import Saw
 from ledger.terms import MAX_CHECKS
@@ -67,6 +68,27 @@ def passes(tester: ChildTester, url: str) -> None:
             return
         assert found == {Saw.BUSY}
     pytest.fail("never tested")
+
+
+def test_a_trial_starts_the_child_and_belongs_to_no_round() -> None:
+    numbers = itertools.count(1)
+
+    def trial(check: Check, limit_s: float = 60) -> tuple[Saw, str]:
+        tried = tester.probe_now(Trial(next(numbers), "", check, 60_000, time.monotonic() + limit_s)).result(
+            60
+        )
+        return Saw(tried.finding[0]), tried.note
+
+    with running() as tester, service() as it:
+        assert trial(Check(it.url(), text="is well")) == (Saw.STATUS, "")
+        assert trial(Check(it.url(), text="is ill")) == (Saw.NO_TEXT, "")
+        saw, note = trial(Check(it.url(host="127.0.0.2")))
+        assert saw is Saw.FORBIDDEN and "127.0.0.2" in note
+        assert trial(Check(it.url()), limit_s=-1)[0] is Saw.BUSY  # nobody waits for it any more
+        assert len(it.requests) == 2 and not tester.found
+        child = checkers_of(os.getpid())
+        passes(tester, it.url("tcp"))
+        assert checkers_of(os.getpid()) == child
 
 
 def test_the_child_comes_with_the_first_round_and_has_nothing_of_the_node(

@@ -19,7 +19,7 @@ from checks import moments, names, schedule
 from checks.moments import BATCH, wait_s
 from checks.probe import Prober
 from checks.result import Result
-from checks.rounds import Order, Report, Round, back_by_s
+from checks.rounds import Order, Report, Round, Trial, back_by_s
 from checks.schedule import Schedule
 from ledger.check_types import Check
 from ledger.findings import FINDING, Fault, Saw
@@ -247,6 +247,21 @@ def test_fresh_remembers_peers_for_one_cycle_of_turns(world: World) -> None:
 
     assert [turn(n, str(n % 3)) for n in range(6)] == [[], [], ["2"]] * 2
     assert turn(8, "2") == []  # its peers have been removed
+
+
+def test_a_trial_applies_within_and_fresh_and_leaves_no_trace(world: World) -> None:
+    async def trial(name: str, check: Check) -> Saw:
+        return Saw((await world.schedule.probe_now(Trial(1, name, check, 60_000, world.now + 15))).finding[0])
+
+    checks = chain(world, [0, 1000])
+    ahead = replace(checks["0"], status=-1000)
+    trials = [("a", ahead), ("b", ahead), ("c", checks["0"]), ("0", Check("0.2", status=0, within_ms=100))]
+    found = [world.loop.run_until_complete(trial(*each)) for each in trials]
+    assert found == [Saw.STATUS, Saw.STATUS, Saw.STATUS, Saw.SLOW]  # c is not compared with a and b
+    world.run(steady(1, named([checks["0"]] * 2)))
+    reports = len(world.reports)
+    assert world.loop.run_until_complete(trial("", checks["1"])) is Saw.STALE
+    assert len(world.reports) == reports
 
 
 def test_an_answer_after_its_time_is_slow(world: World) -> None:

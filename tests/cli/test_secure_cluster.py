@@ -30,6 +30,7 @@ from security.authority import make_ca, make_certificate
 from security.tls import client_name, node_name
 from settings import ConfigError, LoginSettings, SecuritySettings, load_settings
 from tests.support.cluster import NAME, ROOT, Cluster, running
+from tests.support.services import page, service
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
@@ -38,7 +39,8 @@ pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     raft = {"election_timeout_ms": [1000, 2000]}
-    with running(tmp_path_factory.mktemp("secure"), secure=True, raft=raft) as cluster:
+    checks = {"networks": ["127.0.0.1"]}
+    with running(tmp_path_factory.mktemp("secure"), secure=True, raft=raft, checks=checks) as cluster:
         cluster.leader()
         yield cluster
 
@@ -151,6 +153,27 @@ def test_the_cashier_of_the_manual_pays(
         assert (code, told["state"]) == (0, state)
     states = [each["state"] for each in run(capsys, cluster, "payouts")[1]["payouts"]]
     assert states == ["paid", "undone"]
+
+
+def test_fleet_test_has_every_node_probe_and_keeps_secrets(
+    cluster: Cluster, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with service(page(b"private words")) as web:
+        words = ("fleet", "test", web.url(), "HEADER", "X-Key", "s3cret", "TEXT")
+        code, told = run(capsys, cluster, *words, "private")
+        assert (code, told["result"]) == (0, "passed")
+        assert [(it["node"], it["passed"], it["saw"]) for it in told["nodes"]] == [
+            (node, True, "200") for node in cluster.ids
+        ]
+        assert [b"X-Key: s3cret" in each for each in web.requests] == [True] * 3
+
+        web.answer = lambda sock: sock.recv(1)  # each probe takes long enough for the slow log
+        assert super_node.main([*words, "private", "--config", str(cluster.config)]) == 1
+        shown = capsys.readouterr().out
+        assert shown.count("no answer to the HTTP request") == 3 and "Failed" in shown
+    for node in cluster.ids:
+        slow_log = str(cluster.execute(node, "SLOWLOG", "GET", -1))
+        assert "FLEET" not in slow_log and "s3cret" not in shown + cluster.log_of(node)
 
 
 def test_a_backup(cluster: Cluster, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:

@@ -216,7 +216,7 @@ class Waiter:
         return only
 
 
-WRITES = {b"RAFT", b"ONCE", b"SET", b"DEL", b"INCR", b"APPEND", b"FLUSHALL", b"FOLLOWER"}
+WRITES = {b"RAFT", b"ONCE", b"SET", b"DEL", b"INCR", b"APPEND", b"FLUSHALL", b"FOLLOWER", b"FLEET"}
 
 
 benches: list[Bench] = []  # of the test under way: conftest.py closes them

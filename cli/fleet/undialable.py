@@ -1,0 +1,103 @@
+"""Warns of URLs that the nodes would not probe, because `checks.networks` does not allow their addresses.
+
+Names are resolved on this machine, which may get other addresses than the nodes do. `fleet test` asks the
+nodes themselves.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+
+from checks.guard import Address, Guard, address_of
+from checks.names import NO_SUCH_NAME, ascii_host, resolve
+from ledger.check_types import Check
+
+LIMIT_S = 1.5  # for all lookups together
+THREADS = 16
+SHOWN = 5  # examples in a warning
+
+Resolve = Callable[[str], list[str]]
+
+
+def address_warnings(
+    checks: Mapping[str, Check], networks: Iterable[str], resolve: Resolve = resolve, limit_s: float = LIMIT_S
+) -> list[str]:
+    """Return at most three warnings, after at most limit_s of lookups. checks: by the follower's name."""
+    hosts = {name: _host(check) for name, check in checks.items()}
+    found = _addresses(dict.fromkeys(hosts.values()), resolve, limit_s)
+    guard = Guard(networks)
+    # As in a probe, one allowed address is enough.
+    refused = {host: each[0] for host, each in found.items() if each and not any(map(guard.allows, each))}
+    forbidden = [name for name, host in hosts.items() if host in refused]
+    unknown = [name for name, host in hosts.items() if found.get(host) == []]
+    unchecked = [name for name, host in hosts.items() if host not in found]
+    warnings = []
+    if forbidden:
+        addresses = _some(list(dict.fromkeys(str(refused[hosts[name]]) for name in forbidden)))
+        warnings.append(
+            f"the nodes will not probe {_services(forbidden)}: checks.networks in this configuration does "
+            f"not allow {addresses}. Add the addresses or their network to checks.networks on every node, "
+            "and restart the nodes"
+        )
+    if unknown:
+        names = _some(list(dict.fromkeys(repr(checks[name].target.host) for name in unknown)))
+        warnings.append(
+            f"this machine finds no address for {_services(unknown)}: check the spelling of {names}"
+        )
+    if unchecked:
+        warnings.append(
+            f"checks.networks was not verified for {_services(unchecked)}, because this machine's "
+            f"resolver gave no result within {limit_s:g} s in all; `fleet test NAME` asks the nodes"
+        )
+    return warnings
+
+
+def _host(check: Check) -> str:
+    """Return the host as a probe resolves it, or "" if it is invalid."""
+    try:
+        return ascii_host(check.target.host)
+    except ValueError:
+        return ""
+
+
+def _addresses(hosts: Collection[str], resolve: Resolve, limit_s: float) -> dict[str, list[Address]]:
+    """Return each host's addresses. A host whose lookup has failed or has not ended in time is left out."""
+    found: dict[str, list[Address]] = {"": []}
+    waiting: deque[str] = deque()
+    for host in filter(None, hosts):
+        try:
+            found[host] = [address_of(host)]
+        except ValueError:
+            waiting.append(host)
+
+    def look_up() -> None:
+        with suppress(IndexError):  # no name is left
+            while host := waiting.popleft():
+                try:
+                    found[host] = [address_of(each) for each in resolve(host)]
+                except OSError as error:
+                    if error.errno in NO_SUCH_NAME:
+                        found[host] = []
+
+    # A lookup cannot be canceled. The program would wait for a ThreadPoolExecutor's threads when it exits.
+    threads = [threading.Thread(target=look_up, daemon=True) for _ in range(min(THREADS, len(waiting)))]
+    deadline = time.monotonic() + limit_s
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join(max(deadline - time.monotonic(), 0))
+    waiting.clear()
+    return found.copy()
+
+
+def _services(names: Sequence[str]) -> str:
+    listed = _some([repr(each) for each in names])
+    return listed if len(names) == 1 else f"{len(names):,} services ({listed})"
+
+
+def _some(items: Sequence[str]) -> str:
+    return ", ".join(items[:SHOWN]) + (f" and {len(items) - SHOWN:,} more" if len(items) > SHOWN else "")

@@ -122,7 +122,7 @@ def test_no_module_imports_itself_through_others() -> None:
 LAYERS = (
     ("runtime",),
     ("commands", "settings"),
-    ("status", "security"),
+    ("status", "security", "tables"),
     ("ledger",),
     ("machine", "database", "checks"),
     ("clients", "raft.core"),

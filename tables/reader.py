@@ -1,0 +1,328 @@
+"""Reads a table from a CSV, TSV or xlsx file. The content decides the format, not the file's name.
+
+The header is the row that names the most known columns, so titles may precede it, and it may be on any sheet.
+Case, spaces and punctuation in a header do not matter. Empty rows and repeated headers are skipped. Every
+cell is returned as text: numbers.py reads numbers from it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+from pathlib import Path
+from types import MappingProxyType
+from typing import NamedTuple
+
+from tables.cells import (
+    MAX_COLUMNS,
+    MB,
+    Cell,
+    Limits,
+    Line,
+    TableError,
+    Unreadable,
+    Value,
+    column_letters,
+    too_large,
+)
+from tables.delimited import Delimited, separators_of
+from tables.encodings import SAVE_AS_UTF_8, decode
+from tables.xlsx import SAVE_AS_XLSX, Workbook
+
+__all__ = [
+    "LIMITS",
+    "Limits",
+    "Row",
+    "Table",
+    "TableError",
+    "parse_table",
+    "protect",
+    "read_file",
+    "read_table",
+]
+
+LIMITS = Limits()
+_HEADER_WITHIN = 200  # filled rows
+_MAX_PROBLEMS = 100
+_OTHER_FORMATS = {
+    b"\xd0\xcf\x11\xe0": f"is an old Excel file (.xls) or has a password: {SAVE_AS_XLSX}, without a password",
+    b"%PDF": f"is a PDF file: open the table in a spreadsheet and {SAVE_AS_XLSX}",
+    b"\x1f\x8b": "is compressed with gzip: unpack it",
+}
+# What a spreadsheet would take for a formula, a number, a time or a date, unless an apostrophe precedes it.
+# The apostrophe of 's-Hertogenbosch is part of the name.
+_NEEDS_APOSTROPHE = re.compile(r"'*([=+@-]|[\d.][\d.,:/ eE+-]*\Z|[^\W\d]{3,4}\.?[- ]\d\d?\Z)")
+
+Columns = Mapping[str, Sequence[str]]  # a column's canonical name, and its synonyms
+
+
+class Row(NamedTuple):
+    """A row. `cells` has the stripped text of each known column that the file has, by canonical name."""
+
+    line: int  # in an xlsx file, the row's number
+    cells: dict[str, str]
+    values: Mapping[str, str] = MappingProxyType({})  # of xlsx cells that hold no text: the unformatted value
+    protected: tuple[str, ...] = ()  # the columns from which a leading apostrophe was removed
+
+
+class Table(NamedTuple):
+    """A table. Show its `unknown` columns and its `warnings` to the user."""
+
+    columns: dict[str, str]  # the header as typed, by canonical name
+    unknown: list[str]  # the other headers as typed; "(column C)" for a filled column without a header
+    rows: list[Row]
+    warnings: Sequence[str] = ()  # each can follow the file's name, and quotes no cell
+    separator: str = ""  # "" in an xlsx file
+    notes: Mapping[str, str] = MappingProxyType({})  # columns A and B at the top of the other sheets
+
+
+def read_table(
+    path: Path,
+    columns: Columns,
+    required: Collection[str],
+    *,
+    comments: bool = False,
+    limits: Limits = LIMITS,
+) -> Table:
+    """Reads the table in a file. Raises TableError, also if the file cannot be read."""
+    return parse_table(read_file(path, limits), columns, required, comments=comments, limits=limits)
+
+
+def read_file(path: Path, limits: Limits = LIMITS) -> bytes:
+    """Returns the content of a file or a pipe. Raises TableError if it is too large or cannot be read."""
+    content = bytearray()
+    try:
+        with path.open("rb") as file:
+            while len(content) <= limits.file_bytes and (chunk := file.read(MB)):
+                content += chunk
+    except OSError as problem:
+        raise TableError(f"cannot read it: {problem.strerror or problem}") from None
+    if len(content) > limits.file_bytes:
+        raise too_large(limits.file_bytes // MB, "MB")
+    return bytes(content)
+
+
+def parse_table(
+    content: bytes,
+    columns: Columns,
+    required: Collection[str],
+    *,
+    comments: bool = False,
+    lenient: bool = False,
+    limits: Limits = LIMITS,
+) -> Table:
+    """Returns the table in a file's content. Raises TableError with the problems of all rows.
+
+    comments: skip a row if its first filled required cell, or else its first cell, begins with #.
+    lenient: a repeated column, and text beyond the last column, count as unknown columns and not as errors.
+    """
+    for magic, problem in _OTHER_FORMATS.items():
+        if content.startswith(magic):
+            raise TableError(problem)
+    reader = _Reader(columns, required, comments, lenient, limits)
+    return reader.from_xlsx(content) if content.startswith(b"PK\x03\x04") else reader.from_text(content)
+
+
+def protect(text: str) -> str:
+    """Returns the cell to write, so that a spreadsheet keeps the text and this reader returns it."""
+    return f"'{text}" if _NEEDS_APOSTROPHE.match(text) else text
+
+
+def _key(header: Cell) -> str:
+    if not isinstance(header, str) or len(header) > 100:
+        return ""
+    return re.sub(r"[\s_.:*?'\u2010-\u2015-]", "", header.casefold())
+
+
+def _shown(cell: Cell) -> str:
+    return cell if isinstance(cell, str) else cell.shown if isinstance(cell, Value) else cell.begins
+
+
+class _Header(NamedTuple):
+    line: int
+    cells: dict[int, Cell]
+    places: dict[str, list[int]]  # of each known column
+
+
+class _Reader:
+    def __init__(
+        self, columns: Columns, required: Collection[str], comments: bool, lenient: bool, limits: Limits
+    ) -> None:
+        self._columns, self._comments, self._lenient, self._limits = columns, comments, lenient, limits
+        self._required = [name for name in columns if name in required]
+        self._names = {_key(synonym): name for name, synonyms in columns.items() for synonym in synonyms}
+        self._names |= {_key(name): name for name in columns}
+
+    def from_text(self, content: bytes) -> Table:
+        text, guess = decode(content)
+        found: list[tuple[_Header, str]] = []
+        failures: list[TableError] = []
+        for separator in separators_of(text):
+            lines: list[Line] = []
+            try:
+                lines.extend(islice(Delimited(text[:MB], separator).lines(), _HEADER_WITHIN))
+            except TableError as problem:
+                failures.append(problem)
+            header = self._header(lines)
+            if separator not in ": " or len(header.places) > 1:  # both also occur in titles
+                found.append((header, separator))
+        header, separator = max(found, key=lambda each: self._rank(each[0]))
+        if failures and not header.places:
+            raise failures[0]
+        self._check(header)
+        source = Delimited(text, separator)
+        rows = source.lines([header.places[name][0] for name in self._required])
+        next((line for line, _ in rows if line == header.line), None)
+        table = self._table(header, rows, source.width, separator)
+        if guess and not all(cell.isascii() for row in table.rows for cell in row.cells.values()):
+            return table._replace(
+                warnings=[f"is not UTF-8 and was read as {guess}: if letters look wrong, {SAVE_AS_UTF_8}"]
+            )
+        return table
+
+    def from_xlsx(self, content: bytes) -> Table:
+        book = Workbook(content, self._limits)
+        headers: list[_Header] = []
+        notes: list[dict[str, str]] = []
+        for sheet in book.sheets:
+            top = book.first_lines(sheet, _HEADER_WITHIN)
+            headers.append(self._header(top))
+            notes.append({_shown(cells[0]): _shown(cells.get(1, "")) for _, cells in top if 0 in cells})
+        fitting = [at for at, header in enumerate(headers) if self._rank(header)[0]]
+        if not fitting:
+            self._check(max(headers, key=self._rank, default=_Header(0, {}, {})))
+        header, sheet = headers[fitting[0]], book.sheets[fitting[0]]
+        self._check(header)
+        lines = book.lines(sheet, self._limits.rows + _HEADER_WITHIN)
+        if len(lines) > self._limits.rows + _HEADER_WITHIN:
+            raise too_large(self._limits.rows, "rows")
+        table = self._table(header, (each for each in lines if each[0] > header.line), None, "")
+        return table._replace(
+            warnings=[
+                f"only the sheet {sheet.name!r} was read, and not {book.sheets[at].name!r}, which has such a "
+                "table too: move its rows over if they belong to the table"
+                for at in fitting[1:]
+            ],
+            notes={
+                key: note for at, each in enumerate(notes) if at != fitting[0] for key, note in each.items()
+            },
+        )
+
+    def _header(self, lines: Iterable[Line]) -> _Header:
+        """Returns the first of the rows that name the most columns."""
+        best = _Header(0, {}, {})
+        for line, cells in lines:
+            keys = {at: _key(cell) for at, cell in islice(cells.items(), MAX_COLUMNS)}
+            places: dict[str, list[int]] = {}
+            for at, key in keys.items():
+                if key and key in self._names:
+                    places.setdefault(self._names[key], []).append(at)
+            for name, found in places.items():  # beside a column's own name, a synonym means something else
+                places[name] = [at for at in found if keys[at] == _key(name)] or found
+            best = max(best, _Header(line, cells, places), key=self._rank)
+        return best
+
+    def _rank(self, header: _Header) -> tuple[bool, int]:
+        return bool(header.places) and all(name in header.places for name in self._required), len(
+            header.places
+        )
+
+    def _check(self, header: _Header) -> None:
+        if not header.places:
+            wanted = " and ".join(self._required or list(self._columns)[:2])
+            raise TableError(f"has no row that names the columns {wanted}: add one above the data")
+        problems = [
+            f"line {header.line}: has no column {name}: add it, or give that name to the column that holds it"
+            for name in self._required
+            if name not in header.places
+        ]
+        problems += [
+            f"line {header.line}: has two columns named {name}, {' and '.join(map(column_letters, at[:2]))}: "
+            "keep one"
+            for name, at in header.places.items()
+            if len(at) > 1 and not self._lenient
+        ]
+        if problems:
+            raise TableError(*problems)
+
+    def _table(self, header: _Header, lines: Iterable[Line], width: int | None, separator: str) -> Table:
+        """Builds the table from the rows below the header. width: that of a CSV file's header."""
+        places = {name: found[0] for name, found in header.places.items()}
+        filled = set(header.cells)
+        rows: list[Row] = []
+        problems: list[str] = []
+        for line, cells in self._data(header, lines):
+            filled.update(cells)
+            try:
+                if width is not None and max(cells) >= width:
+                    self._check_surplus(line, cells, width, separator)
+                rows.append(_row(line, cells, places))
+            except TableError as problem:
+                problems += problem.problems
+                if len(problems) >= _MAX_PROBLEMS:
+                    raise TableError(*problems, f"the rows after line {line} were not checked") from None
+        if problems:
+            raise TableError(*problems)
+        if len(filled) > MAX_COLUMNS:
+            raise too_large(MAX_COLUMNS, "columns")
+        names = {at: cell for at, cell in header.cells.items() if not isinstance(cell, Unreadable)}
+        unknown = sorted(filled - set(places.values()))
+        return Table(
+            {name: _shown(names[at]) for name, at in places.items()},
+            [_shown(names.get(at, f"(column {column_letters(at)})")) for at in unknown],
+            rows,
+            separator=separator,
+        )
+
+    def _data(self, header: _Header, lines: Iterable[Line]) -> Iterator[Line]:
+        """Yields the rows that are neither comments nor repeated headers, and applies the limits."""
+        limits = self._limits
+        telling = [header.places[name][0] for name in self._required] + [0]
+        keys = {found[0]: _key(header.cells[found[0]]) for found in header.places.values()}
+        count = characters = 0
+        for number, (line, cells) in enumerate(lines, 1):
+            count += len(cells)
+            characters += sum(map(len, cells.values()))  # many xlsx cells can share one long text
+            for amount, limit, unit in (
+                (number, limits.rows, "rows"),
+                (len(cells), MAX_COLUMNS, "columns"),
+                (count, limits.cells, "cells"),
+                (characters, limits.unpacked_bytes, "characters"),
+            ):
+                if amount > limit:
+                    raise too_large(limit, unit)
+            if self._comments and _shown(next((cells[at] for at in telling if at in cells), ""))[:1] == "#":
+                continue
+            if not all(_key(cells.get(at, "")) == key for at, key in keys.items()):
+                yield line, cells
+
+    def _check_surplus(self, line: int, cells: dict[int, Cell], width: int, separator: str) -> None:
+        split_number = separator == "," and all(
+            _shown(cells.get(at, "")).isdigit() for at in (width - 1, width)
+        )
+        if split_number or not self._lenient:
+            problem = (
+                f"has more cells than there are columns: put a cell that contains {separator!r} in quotes"
+            )
+            raise TableError(f"line {line}: {problem}")
+
+
+def _row(line: int, cells: dict[int, Cell], places: dict[str, int]) -> Row:
+    texts: dict[str, str] = {}
+    values: dict[str, str] = {}
+    protected: tuple[str, ...] = ()
+    problems = []
+    for name, at in places.items():
+        cell = cells.get(at, "")
+        if isinstance(cell, str):
+            if cell[:1] == "'" and _NEEDS_APOSTROPHE.match(cell):
+                cell, protected = cell[1:], (*protected, name)
+            texts[name] = cell
+        elif isinstance(cell, Value):
+            texts[name], values[name] = cell
+        else:
+            problems.append(f"line {line}: the column {name} {cell.why}")
+    if problems:
+        raise TableError(*problems)
+    return Row(line, texts, values, protected)

@@ -85,6 +85,7 @@ class Reach(Enum):
 
     KEYS = auto()  # the keys that `keys` names
     FOLLOWER = auto()  # the follower whose id is the third word
+    FLEET = auto()  # all keys; or an owner's login, to which the ledger shows only its own followers
     CHANNELS = auto()  # the channels behind the name
     PATTERNS = auto()  # the same as patterns
     MESSAGE = auto()  # the channel behind the name, on which it publishes the next word
@@ -287,6 +288,13 @@ def lookup(words: Words) -> Command | Error:
 
 
 _NOT_IN_REDIS = (b"FOLLOWER", b"REWARD", b"INTERVAL", b"NOTICE", b"RAFT", b"FLEET", b"OWNER")
+
+
+def unwrapped(words: Words) -> Words:
+    """Return a client's command without the words in which a node has named its user."""
+    while words[0] in (b"~AS", b"~BY", b"~FOR"):
+        words = words[3:]
+    return words
 
 
 def wrong_use(found: Command) -> Error:

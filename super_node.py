@@ -53,6 +53,7 @@ OLD_COMMANDS = {
 }
 # What `import` calls the packages of requirements.txt. Any other module that is missing is a mistake of ours.
 PACKAGES = {
+    "Crypto",
     "apprise",
     "bson",
     "cryptography",
@@ -68,6 +69,8 @@ PACKAGES = {
     "pymongo",
     "redis",
     "rich",
+    "stdnum",
+    "tzdata",
     "yaml",
 }
 

@@ -23,7 +23,7 @@ from clients.mailbox import Mailbox
 from clients.request import Request
 from clients.resp import OK_BYTES, RequestParser
 from clients.subscriptions import Subscriptions
-from commands import PLAIN, Command, Error, Reply, Words, lookup
+from commands import PLAIN, Command, Error, Reply, Words, lookup, unwrapped
 from machine.script_table import UNKNOWN
 from runtime.sockets import Poller, Stream, send, send_waiting
 from security.quiet_log import QuietLog
@@ -249,6 +249,9 @@ class Backend(Protocol):
     def known_rules(self) -> int:
         """The newest version that the node and all members that are connected to it know."""
 
+    def rules_in_force(self) -> int:
+        """The version as far as the node has applied the log."""
+
     def is_member(self) -> bool:
         """Whether the cluster has this node, as far as the node knows."""
 
@@ -346,15 +349,14 @@ class ServerState:
 
     def _note_slow(self, connection: Connection, words: Words, took_s: float) -> None:
         """words: of a pipeline the first command's."""
-        if words[0] == b"~AS":
-            words = words[3:]
+        words = unwrapped(words)
         name = name_of(words)
         if name.upper() == b"ONCE":
             name = name_of(words[3:])  # what it carries out
         elif name == b"ACL SETUSER":
             words = words[:3]  # hashes are for those who may say ACL LIST
-        if name in (b"FOLLOWER NOTIFY", b"FOLLOWER CHECK"):
-            words = name.split()  # an address, a URL or a header can hold a secret
+        if name in _WITH_SECRETS:
+            words = name.split()
         if not name:  # EXEC asks for ~EXEC, with words that are for nodes only
             name = connection.last_command
             words = [name]
@@ -362,6 +364,8 @@ class ServerState:
         self.meter.slow_command(shown, words, took_s, connection.address, connection.name)
 
 
+# An address, a URL or a header can hold a secret, and an owner's account is private.
+_WITH_SECRETS = (b"FOLLOWER NOTIFY", b"FOLLOWER CHECK", b"FOLLOWER SET", b"FLEET APPLY", b"OWNER SET")
 _MINUS: Final = ord("-")
 _DOLLAR: Final = ord("$")
 _UNDERSCORE: Final = ord("_")

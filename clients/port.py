@@ -16,7 +16,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Final
 
-from clients import catching_up, health_checks, logins, pubsub, tracking
+from clients import attribution, catching_up, logins, private_fields, pubsub, tracking, validation
 from clients.acl_commands import make_fit_for_log
 from clients.catching_up import Need
 from clients.connection import (
@@ -32,7 +32,7 @@ from clients.handler import Handler, carry_out
 from clients.request import Request
 from clients.resp import NULL_ARRAY, array_items, encode_reply
 from clients.transactions import AskWorker, queue_instead, refused, unfit
-from commands import CONNECTION, LEADER, NODE, OK, PLAIN, READ, Command, Error, Reach, Reply, Words
+from commands import CONNECTION, LEADER, NODE, OK, PLAIN, READ, WRITE, Command, Error, Reach, Reply, Words
 from machine.users import CHANGED, UserTable
 from runtime.sockets import Buffer, receive_bytes
 from security.users import permitted
@@ -272,6 +272,7 @@ class _Plan:
         self._user = connection.user
         self._answers: list[bytes | AskWorker | None] = []
         self._asked: list[Words] = []
+        self._wrapped: list[int] = []  # the places in asked of the commands that name their user
         self._writes = False
         self._past_the_log = False  # asked is a command for the worker itself
         self._local: LocalCommands = {}
@@ -300,6 +301,8 @@ class _Plan:
             return None
         if self._keys_read:
             self._invalidation = tracking.invalidate(connection, self._keys_read)
+        for at in self._wrapped:
+            self._asked[at] = attribution.wrapped(self._user, self._asked[at], logged=self._writes)
         request = connection.request = Request(self._asked, self._writes, connection.protocol, self._answered)
         if self._user.mark and not self._writes:
             request.stays, request.on_done = True, self._answered_unless_changed
@@ -325,8 +328,8 @@ class _Plan:
             connection.caught_up = None
         if not isinstance(found, Error) and found.reach is Reach.MESSAGE:
             found = pubsub.why_not_published(connection, words) or found
-        elif not isinstance(found, Error) and found.name in (b"FOLLOWER CHECK", b"ONCE"):
-            found = health_checks.why_not_logged(connection, words) or found
+        elif not isinstance(found, Error) and found.kind is WRITE:
+            found = validation.why_not_logged(connection, found, words) or found
         answer: Reply
         if isinstance(found, Error):
             answer = refused(connection, found, words)
@@ -349,23 +352,26 @@ class _Plan:
             alone = found.kind is LEADER or found.kind is NODE or found.is_slow(words)
         if alone and self._asked:
             return False
+        wraps = attribution.is_wrapped(self._connection, found, words)
         if self._connection.tracking:
             self._keys_read += tracking.keys_read(self._connection, found, words)
         if found.kind is not CONNECTION:
             self._past_the_log = found.kind is LEADER or found.kind is NODE
-            writes, hides = found.kind is not READ, health_checks.must_hide(self._connection, words)
-            self._ask(words, writes, AskWorker(words, writes, health_checks.hide) if hides else None)
+            writes, hides = found.kind is not READ, private_fields.must_hide(self._connection, words)
+            self._ask(words, writes, AskWorker(words, writes, private_fields.hide) if hides else None, wraps)
         elif not found.quick:
             self._local[len(self._answers) + len(self._local)] = (found, words)
             return found.reach is Reach.MESSAGE
         elif isinstance(answer := carry_out(self._connection, found, words), AskWorker):
-            self._ask(answer.words, answer.writes, answer)
+            self._ask(answer.words, answer.writes, answer, wraps)
             return not alone and not answer.local
         else:
             self._answers.append(answer)
         return not alone
 
-    def _ask(self, words: Words, writes: bool, gap: AskWorker | None) -> None:
+    def _ask(self, words: Words, writes: bool, gap: AskWorker | None, wraps: bool) -> None:
+        if wraps:
+            self._wrapped.append(len(self._asked))
         self._asked.append(words)
         self._answers.append(gap)
         self._writes = self._writes or writes

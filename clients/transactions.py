@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from functools import partial
 
-from clients import health_checks
+from clients import private_fields
 from clients.connection import Connection, LocalCommands, Queue
 from clients.connection_commands import describe
 from clients.resp import NULL_ARRAY, NULL_BYTES, OK_BYTES, array_items, encoded_length
@@ -81,7 +81,7 @@ def _exec(connection: Connection, _words: Words) -> Reply | AskWorker:
     if not queue.length and not watched:
         return []
     words = [b"~EXEC", encode_transaction(watched.items(), queue.commands)]
-    hidden = [at for at, each in enumerate(queue.commands) if health_checks.must_hide(connection, each)]
+    hidden = [at for at, each in enumerate(queue.commands) if private_fields.must_hide(connection, each)]
     return AskWorker(words, writes=True, finish=partial(_executed, hidden), local=queue.local)
 
 
@@ -93,7 +93,7 @@ def _executed(hidden: list[int], answer: bytes) -> bytes:
         return answer
     items = array_items(answer)
     for at in hidden:
-        items[at] = health_checks.hide(items[at])
+        items[at] = private_fields.hide(items[at])
     return b"*%d\r\n" % len(items) + b"".join(items)
 
 
@@ -164,7 +164,7 @@ def unfit(user: User, found: Command, words: Words) -> Error | None:
     """Why a command with a `check` cannot go into the log. Else None, and ONCE's words say whose session it
     is: machine/sessions.py."""
     error = found.check(words) if found.check is not None else None
-    if error is not None or found.reach is not Reach.COMMAND:
+    if error is not None or found.name != b"ONCE":
         return error
     longest = MAX_NAME_BYTES - len(user.session_prefix)
     if len(words[1]) > longest:

@@ -24,8 +24,9 @@ from ledger.claims import Adjustment, AdjustmentRow, Claim, ClaimRow, PayoutClai
 from ledger.followers import Follower, FollowerRow
 from ledger.intervals import ClosedInterval
 from ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, OutageRow, Row
-from ledger.policy import Long, Time
-from ledger.terms import Terms
+from ledger.policy import Long, Spans, Time
+from ledger.records import AuditEntry, CorrectionRow, Owner
+from ledger.terms import FormerOwner, Terms, Window
 from ledger.uptime import HEALTH_NAMES, Account, Outage, Totals, Untimed
 from runtime.rules import Rules
 
@@ -75,6 +76,9 @@ _TO_BSON: dict[Any, Callable[[Any], Any]] = {
     Time | None: to_date,
     Long: Int64,
     bytes | None: to_data,
+    bytes: msgspec.json.decode,  # the values of an audit entry
+    Spans: lambda spans: [{"from": to_date(begin), "until": to_date(end)} for begin, end in spans],
+    tuple[FormerOwner, ...]: lambda owners: [_named(FormerOwner, each) for each in owners],
 }
 
 
@@ -86,7 +90,11 @@ def _fields(row: type[msgspec.Struct]) -> tuple[tuple[str, str, Callable[[Any], 
 
 def _document(key: object, kind: type[msgspec.Struct], row: msgspec.Struct) -> Document:
     """The fields of `kind` in the row, which may have more."""
-    document: Document = {"_id": key}
+    return {"_id": key, **_named(kind, row)}
+
+
+def _named(kind: type[msgspec.Struct], row: msgspec.Struct) -> Document:
+    document: Document = {}
     for field, name, convert in _fields(kind):
         value = getattr(row, field)
         document[name] = value if convert is None else convert(value)
@@ -107,6 +115,7 @@ def reward_document(row: FollowerRow) -> Document:
         "outage": account.outage and _reason_fields(account.outage),
         "passed": account.passed,
         "retired": account.retired,
+        "removed": account.removed,
         "departed": row.departed,
     }
 
@@ -123,6 +132,11 @@ def totals_of(document: Document) -> Totals | None:
     return Totals(
         up, down, maintenance, unmeasured, document["untimed"] and Untimed(**plain(document["untimed"]))
     )
+
+
+def spans_of(document: Document) -> Spans:
+    """Return the spans in a document of `windows` or `corrections`."""
+    return tuple((plain(each["from"]), plain(each["until"])) for each in document["spans"])
 
 
 def _reason_fields(outage: Outage) -> Document:
@@ -148,7 +162,16 @@ def summary_document(closed: ClosedInterval) -> Document:
 
 
 def row_document(row: Row | Terms) -> tuple[str, Document]:
-    """(collection, document) of a claim, a payout, an adjustment, a ban, an outage, a day or terms."""
+    """Return the collection and the document of a row."""
+    if isinstance(row, AuditEntry):
+        return "audit", _document(Int64(row.serial), AuditEntry, row)
+    if isinstance(row, Owner):
+        return "owners", _document(row.id, Owner, row)
+    if isinstance(row, Window):
+        return "windows", _document(row.id, Window, row)
+    if isinstance(row, CorrectionRow):
+        key = {"node": row.node, "from": to_date(row.spans[0][0])}  # a moment is excused only once
+        return "corrections", _document(key, CorrectionRow, row)
     if isinstance(row, Claim):
         claim = _document({"node": row.node, "claim": row.id}, ClaimRow, row)
         return "claims", claim | {"payout": row.payout if isinstance(row, PayoutClaim) else ""}
@@ -216,10 +239,12 @@ KEYS = {
     "outages": [("node", ASCENDING), ("from", DESCENDING)],
     "claims": [("node", ASCENDING), ("at", DESCENDING)],
     "adjustments": [("node", ASCENDING), ("at", DESCENDING)],
+    "corrections": [("node", ASCENDING), ("at", DESCENDING)],
+    "audit": [("follower", ASCENDING), ("serial", DESCENDING)],
 }
 TTL_KEY = [("closed_at", ASCENDING)]
 EXPIRING = ("intervals", "summary")  # the collections that have a TTL index on TTL_KEY
-COLLECTIONS = (*KEYS, "payouts", "terms", "summary", "rewards", "projection")
+COLLECTIONS = (*KEYS, "payouts", "terms", "owners", "windows", "summary", "rewards", "projection")
 
 _DAY_S = 86_400
 _INDEX_NOT_FOUND = 27

@@ -15,7 +15,7 @@ from pymongo.errors import PyMongoError
 from pymongo.read_preferences import Primary
 
 from database.client import DatabaseConfigError, Document, new_client
-from database.documents import FORMAT, plain, summary_document, to_date, totals_of
+from database.documents import FORMAT, plain, spans_of, summary_document, to_date, totals_of
 from database.faults import fault_of
 from ledger import versioned
 from ledger.check_types import Check
@@ -24,9 +24,10 @@ from ledger.followers import KEPT_OUTCOMES, Follower, FollowerRow, PastOutcome
 from ledger.intervals import KEPT_CLOSED, ClosedInterval
 from ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
 from ledger.policy import Policy
+from ledger.records import MAX_AUDIT_ENTRIES, AuditEntry, CorrectionRow, Owner
 from ledger.state import Ledger
 from ledger.takeover import Later
-from ledger.terms import Away, Terms
+from ledger.terms import Away, FormerOwner, Terms, Window
 from ledger.uptime import HEALTH_NAMES, Account, Totals
 from runtime.rules import FIRST
 from settings import DatabaseSettings, redact_uri
@@ -161,6 +162,7 @@ def _read(
     outages = [_row(OutageRow, each) for each in database["outages"].find(newer)]
     claims = [_claim(each) for each in database["claims"].find(newer)]
     terms = [_terms(each) for each in database["terms"].find(newer)]
+    records = _read_records(database, newer)
     summary = database["summary"].find().sort("_id", DESCENDING).limit(KEPT_CLOSED)
     closed = [_row(ClosedInterval, each) for each in summary][::-1]
     # The outcomes of an interval are written before its summary.
@@ -170,7 +172,9 @@ def _read(
         {each.id for each in (*backup.ledger.followers.in_order, *followers)} | {each.node for each in terms}
     )
     days, outcomes = _read_turns(database, backup, names, last_interval, on_followers)
-    rows: Iterable[Any] = chain(followers, adjustments, payouts, claims, bans, outages, terms, days.values())
+    rows: Iterable[Any] = chain(
+        followers, adjustments, payouts, claims, bans, outages, terms, days.values(), *records.values()
+    )
     known = [backup.last_index, projected_index, int(newest.get("applied_index", 0))]
     return Later(
         since=backup.last_index,
@@ -192,7 +196,25 @@ def _read(
         },
         departed=frozenset(each["_id"] for each in found["rewards"] if each.get("departed")),
         outages=outages,
+        **records,
     )
+
+
+def _read_records(database: Database[Document], newer: Document) -> dict[str, Any]:
+    """Return the later owners, windows, corrections and audit entries, by their fields in Later."""
+    newest_first = database["audit"].find(newer).sort("_id", DESCENDING).limit(MAX_AUDIT_ENTRIES)
+    encode = msgspec.json.encode
+    return {
+        "owners": [_row(Owner, each) for each in database["owners"].find(newer)],
+        "windows": [_row(Window, each, spans=spans_of(each)) for each in database["windows"].find(newer)],
+        "corrections": [
+            _row(CorrectionRow, each, spans=spans_of(each)) for each in database["corrections"].find(newer)
+        ],
+        "audit": [
+            _row(AuditEntry, each, old=encode(plain(each["old"])), new=encode(plain(each["new"])))
+            for each in newest_first
+        ][::-1],
+    }
 
 
 def _read_turns(
@@ -259,6 +281,7 @@ def _account(document: Document, time: Totals) -> Account:
         reason=document["outage"]["reason_id"] if document["outage"] else 0,
         passed=document["passed"],
         retired=document["retired"],
+        removed=document["removed"],
     )
 
 
@@ -272,7 +295,9 @@ def _claim(document: Document) -> Claim:
 
 def _terms(document: Document) -> Terms:
     check = document["check"] and _check(document["check"])
-    return _row(Terms, document, check=check, away=tuple(_row(Away, each) for each in document["away"]))
+    away = tuple(_row(Away, each) for each in document["away"])
+    former = tuple(_row(FormerOwner, each) for each in document.get("former_owners", ()))
+    return _row(Terms, document, check=check, away=away, former_owners=former)
 
 
 def _check(document: Document) -> Check:

@@ -1,5 +1,6 @@
 """Who earned what on which days, read from MongoDB: the collection `days` holds each follower's sums as they
-were at the end of each day (UTC), so that what a period brought is the difference of two documents.
+were at the end of each day (UTC), so that what a period brought is the difference of two documents. A correction
+that was made after such a day is applied to its document when it is read.
 """
 
 from __future__ import annotations
@@ -20,9 +21,9 @@ from pymongo.collection import Collection
 from pymongo.errors import PyMongoError
 
 from database.client import Connection, DatabaseConfigError, Document, new_client
-from database.documents import plain, totals_of
+from database.documents import plain, spans_of, totals_of
 from database.faults import brief, fault_of
-from ledger.uptime import Totals, percent
+from ledger.uptime import Totals, overlap_ms, percent
 from runtime.program import PROGRAM
 from settings import DatabaseSettings, redact_uri
 
@@ -189,8 +190,10 @@ class Records:
             # There is a document a day at most, so these reach as far back as is needed.
             newest_first = self._in("days").find({"node": name}).sort("day", DESCENDING)
             days = list(newest_first.limit(max(lengths) + 1))
-        begins = [midnight(datetime.now(UTC)) - (length - 1) * DAY for length in lengths]
+            begins = [midnight(datetime.now(UTC)) - (length - 1) * DAY for length in lengths]
+            corrections = self._corrections([name], min(begins)).get(name, [])
         before = [next((each for each in days if each["day"] < begin), _NOTHING) for begin in begins]
+        before = [_corrected(day, corrections, begin) for day, begin in zip(before, begins, strict=True)]
         return [_line(name, old, days[0]) for old in before] if days else []
 
     def newest(self, collection: str, name: str, count: int) -> list[Document]:
@@ -276,7 +279,18 @@ class Records:
     ) -> dict[str, tuple[Document, Document]]:
         """The sums of each when the period began and when it ended."""
         before, after = self._last_day(names, begin), self._last_day(names, end)
+        for name, corrections in self._corrections(names, begin).items():
+            for days, at in ((before, begin), (after, end)):
+                if name in days:
+                    days[name] = _corrected(days[name], corrections, at)
         return {name: (before.get(name, _NOTHING), after[name]) for name in names if name in after}
+
+    def _corrections(self, names: Sequence[str], since: datetime) -> dict[str, list[Document]]:
+        """Return each follower's corrections that were made from that moment on."""
+        found: dict[str, list[Document]] = {}
+        for each in self._in("corrections").find({"node": _between(names), "at": {"$gte": since}}):
+            found.setdefault(each["node"], []).append(each)
+        return found
 
     def _last_day(self, names: Sequence[str], until: datetime) -> dict[str, Document]:
         """The last document of each from before that midnight: most have one of the day before it."""
@@ -304,6 +318,15 @@ class Records:
 def _between(names: Sequence[str]) -> Document:
     """From the first name to the last. An index finds a range sooner than many single names."""
     return {"$gte": min(names, default=""), "$lte": max(names, default="")}
+
+
+def _corrected(day: Document, corrections: Iterable[Document], until: datetime) -> Document:
+    """Return the last document before a midnight, with the corrections that were made after that."""
+    if "down_s" not in day:
+        return day
+    later = (span for each in corrections if each["at"] >= until for span in spans_of(each))
+    excused_s = min(overlap_ms(later, plain(until)) / 1000, day["down_s"])
+    return day | {"down_s": day["down_s"] - excused_s, "maintenance_s": day["maintenance_s"] + excused_s}
 
 
 def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> Line:

@@ -14,10 +14,12 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Callable, Iterable
+from itertools import islice
 
 import msgspec
 
 from fleet.health_checks import HealthChecks
+from fleet.weekly import due_repeats
 from ledger.arguments import member_name
 from ledger.intervals import MOST_TURNS, OpenInterval
 from ledger.policy import Policy
@@ -30,6 +32,7 @@ from settings import Settings
 
 log = logging.getLogger(__name__)
 
+MAX_REPEATS = 10  # of weekly windows, before one interval
 MAX_HOLD_MS = 5000  # several round trips between continents, with a lost packet
 
 
@@ -166,6 +169,11 @@ class IntervalKeeper:
             ]
         if command[0] == b"~OPEN" and self._machine.rules >= Rules.CURL_PROBES:
             command.append(b"%032x" % self._rng.getrandbits(128))
+        if command[0] == b"~OPEN":
+            for repeat in islice(
+                due_repeats(self._machine.ledger.terms.windows.values(), at_ms), MAX_REPEATS
+            ):
+                self._proposals.add_system(repeat)
         self._proposals.add_system(command)
         if command[0] == b"~OPEN":
             self._opened_ms, self._due_ms = now, now + self._policy.interval_ms

@@ -75,7 +75,7 @@ def _without_report(ledger: Ledger, followers: Iterable[Follower]) -> Iterator[s
         has_turn = dealt or (each.state == ACTIVE and each.next_turn == interval.number)
         if has_turn and interval.turns.get(each.id) is None:
             its = terms.in_force(each.id)
-            if its.away_in(interval):
+            if its.excuse_in(interval):
                 yield "away"
             elif its.check is not None or each.kind == MEMBER:
                 yield "tested"

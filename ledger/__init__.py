@@ -12,6 +12,12 @@ applied the same log entries holds the same ledger, byte for byte.
     measurement.py whether a turn shows a follower up or down
     uptime.py      each follower's time, health and outages
     away.py        announced maintenance and its budget
+    times.py       moments as commands take them
+    windows.py     maintenance that an admin announces for many followers
+    corrections.py past downtime becomes maintenance
+    roster.py      FOLLOWER SET, and the commands of the fleet file
+    owners.py      owners and their accounts
+    audit.py       reads who changed what; records.py has the stored rows
     why.py         why a turn ended as it did, in words; response times
     balances.py    one balance changes: CLAIM and ADJUST
     payouts.py     all are paid out, or get it back

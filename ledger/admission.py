@@ -15,7 +15,7 @@ from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, OUTSID
 from ledger.intervals import PIECE
 from ledger.notices import BY_PROBE, BY_RETIREMENT
 from ledger.outbox import BanRow
-from ledger.state import Context, Ledger
+from ledger.state import ADMIN, Context, Ledger
 from ledger.uptime import DOWN, HAS_LEFT, UNKNOWN, Measured
 from runtime.rules import Rules
 
@@ -68,6 +68,11 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
         address = arguments.line(words[4], "address", arguments.MAX_ADDRESS_BYTES)
     policy = ledger.policy_in_force()
     follower = ledger.followers.by_id.get(follower_id)
+    is_removed = follower is not None and follower.state != ACTIVE and ledger.account_of(follower).removed
+    if is_removed and context.actor.role != ADMIN:
+        raise RefusedError(
+            f"RETIRED {follower_id} was removed by an admin; an admin can reverse that with FOLLOWER PARDON"
+        )
     if follower is not None and follower.state == BANNED:
         refuse_banned(follower, context, only_if_time_left=True)
         if context.rules >= Rules.UPTIME and ledger.is_probed(follower) and not follower.departed:
@@ -93,6 +98,8 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
     if follower.state == BANNED:
         end_ban(ledger, context, follower)
     follower.address = new_address
+    if is_removed:
+        ledger.audit(context, "enroll", "removed", ACTIVE, follower=follower_id)
     _admit_again(ledger, context, follower)
     return ledger.turn_told(follower, context)
 
@@ -106,11 +113,14 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
 def leave(ledger: Ledger, context: Context, words: Words) -> Reply:
     """No more turns. A ban stands until its end, and then leaves the follower left.
 
+    After an admin's LEAVE, only an admin can bring the follower back.
+
     A probed service's time since its last turn is downtime, or unmeasured if it leaves in a maintenance
     window. If its last health continued, LEAVE and JOIN just before a close would hide a failed probe."""
     follower = ledger.known(arguments.outside_id(words[2]))
+    before = _standing(ledger, follower)
     if ledger.is_probed(follower) and not ledger.absence(follower):
-        is_away = ledger.terms.of(follower.id).away_between(context.at_ms, context.at_ms + 1)
+        is_away = ledger.terms.away_between(follower.id, context.at_ms, context.at_ms + 1)
         ledger.count_time(follower, context, Measured(UNKNOWN) if is_away else Measured(DOWN, HAS_LEFT))
     if follower.state == BANNED and follower.seconds_left(context.at_ms):
         _set_departed(ledger, context, follower, True)
@@ -118,7 +128,19 @@ def leave(ledger: Ledger, context: Context, words: Words) -> Reply:
         if follower.state == BANNED:
             end_ban(ledger, context, follower)
         _depart(ledger, context, follower)
+    if context.actor.role == ADMIN and before not in ("removed", "retired"):
+        ledger.changed(follower, context)
+        account = ledger.account_of(follower)
+        account.removed = True
+        follower.account = account.encode()
+        ledger.audit(context, "remove", before, "removed", follower=follower.id)
     return OK
+
+
+def _standing(ledger: Ledger, follower: Follower) -> str:
+    """Return the follower's state as the audit trail names it."""
+    account = ledger.account_of(follower)
+    return "retired" if account.retired else "removed" if account.removed else follower.state
 
 
 @_follower(
@@ -133,6 +155,7 @@ def retire(ledger: Ledger, context: Context, words: Words) -> Reply:
     """A retry is OK again. FOLLOWER PARDON and FOLLOWER CHECK enroll the follower again."""
     follower = ledger.known(arguments.outside_id(words[2]))
     if not ledger.account_of(follower).retired:
+        ledger.audit(context, "retire", _standing(ledger, follower), "retired", follower=follower.id)
         if follower.state == BANNED:
             end_ban(ledger, context, follower, BY_RETIREMENT)
         _depart(ledger, context, follower, retire=True)
@@ -144,21 +167,23 @@ def retire(ledger: Ledger, context: Context, words: Words) -> Reply:
     words=4,
     reach=Reach.FOLLOWER,
     admin=True,
-    help="Lifts a ban early, or enrolls a retired follower again, and records the reason",
+    help="Lifts a ban early, or enrolls a retired or removed follower again, and records the reason",
 )
 def pardon(ledger: Ledger, context: Context, words: Words) -> Reply:
     """The follower begins again without misses."""
     reason = arguments.line(words[3], "reason", arguments.MAX_REASON_BYTES)
     follower = ledger.known(arguments.follower_id(words[2]))
+    before = _standing(ledger, follower)
     if follower.state == BANNED:
-        ledger.set_state(follower, LEFT if follower.departed else ACTIVE, context)
+        ledger.set_state(follower, LEFT if follower.departed and before != "removed" else ACTIVE, context)
         end_ban(ledger, context, follower, f"pardon: {reason}")
-    elif follower.kind == OUTSIDE and ledger.account_of(follower).retired:
+    elif follower.kind == OUTSIDE and before in ("retired", "removed"):
         follower.misses_in_row = 0
         _admit_again(ledger, context, follower)
     else:
         raise RefusedError(f"ERR follower {follower.id} is not banned")
     follower.pardon_reason = reason
+    ledger.audit(context, "pardon", before, {"state": follower.state, "reason": reason}, follower=follower.id)
     ledger.changed(follower, context)
     ledger.events.cluster(f"pardoned {follower.id} {reason}")
     return OK
@@ -320,6 +345,9 @@ def admit_checked(ledger: Ledger, context: Context, follower_id: str) -> Followe
     follower = ledger.followers.by_id.get(follower_id)
     if follower is None:
         return _admit_outside(ledger, context, follower_id, "")
+    if follower.state == LEFT or follower.departed:
+        after = ACTIVE if follower.state == LEFT else follower.state
+        ledger.audit(context, "enroll", _standing(ledger, follower), after, follower=follower_id)
     if follower.state == LEFT:
         _admit_again(ledger, context, follower)
     _set_departed(ledger, context, follower, False)

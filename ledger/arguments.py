@@ -7,6 +7,7 @@ different Pythons must agree on what is valid.
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from commands import LEAST, MOST, RefusedError
 from commands import integer as any_integer
@@ -14,10 +15,22 @@ from commands import integer as any_integer
 MEMBER_PREFIX = "node-"
 MAX_ADDRESS_BYTES = 255
 MAX_REASON_BYTES = 256
+MAX_NAME_BYTES = 256
 MAX_DATA_BYTES = 1024
 MAX_ADJUSTMENT = 10**15  # with it no sum outgrows 64 bits
 
 _FOLLOWER_ID = re.compile(rb"(?!\.\.?$)[A-Za-z0-9_.:-]{1,64}")  # /f/.. would be another page
+_OWNER_ID = re.compile(rb"(?!\.\.?$)[A-Za-z0-9_.-]{1,58}")  # it fits into a user's name
+_WHOLE = re.compile(rb"[+-]?(?:\d{1,19}|[1-9]\d{0,2}([,_' .])\d{3}(?:\1\d{3}){0,5})")
+_UNITS_MS = {
+    b"ms": 1,
+    **dict.fromkeys((b"s", b"sec", b"second", b"seconds"), 1000),
+    **dict.fromkeys((b"m", b"min", b"minute", b"minutes"), 60_000),
+    **dict.fromkeys((b"h", b"hour", b"hours"), 3_600_000),
+    **dict.fromkeys((b"d", b"day", b"days"), 86_400_000),
+    **dict.fromkeys((b"w", b"week", b"weeks"), 604_800_000),
+}
+_PART = re.compile(rb"(\d{1,12})(?:\.(\d{1,2}))? ?([a-z]+) ?")
 _CLAIM_ID = re.compile(rb"[ -~]{1,128}")
 
 
@@ -47,6 +60,13 @@ def outside_id(raw: bytes) -> str:
     return name
 
 
+def owner_id(raw: bytes) -> str:
+    """Return the id of an owner. Raises RefusedError."""
+    if _OWNER_ID.fullmatch(raw) is None:
+        raise RefusedError(f"ERR invalid owner id '{shown(raw)}': use 1 to 58 of A-Z a-z 0-9 _ . -")
+    return raw.decode("ascii")
+
+
 def claim_id(raw: bytes, kind: str = "claim") -> str:
     """The id of a claim, or of another kind. Raises RefusedError."""
     if _CLAIM_ID.fullmatch(raw) is None:
@@ -65,6 +85,68 @@ def integer(raw: bytes, name: str, low: int = LEAST, high: int = MOST) -> int:
     if value is None or not low <= value <= high:
         raise RefusedError(f"ERR {name} is not an integer or out of range")
     return value
+
+
+def whole(raw: bytes, name: str, low: int = LEAST, high: int = MOST) -> int:
+    """Return an integer as people type it: 120, +120 or 1,000. Raises RefusedError."""
+    return _within(_whole(raw), name, low, high, "a whole number such as 1000 or 1,000")
+
+
+def duration(raw: bytes, name: str, low: int, high: int, unit_ms: int = 1000) -> int:
+    """Return a duration in units of unit_ms, given as a number or as in 1h30m. Raises RefusedError."""
+    value, parts = _whole(raw), _PART.findall(raw.lower()) if len(raw) < 64 else []
+    if parts and not _PART.sub(b"", raw.lower()) and all(unit in _UNITS_MS for *_, unit in parts):
+        hundredths = sum(
+            int(number + digits.ljust(2, b"0")) * _UNITS_MS[unit] for number, digits, unit in parts
+        )
+        value = None if hundredths % (100 * unit_ms) else hundredths // (100 * unit_ms)
+    example = {1: "500ms or 2s", 1000: "90s, 30m or 1h30m"}.get(unit_ms, "14d")
+    return _within(value, name, low, high, f"a whole number, or a duration such as {example}")
+
+
+def _whole(raw: bytes) -> int | None:
+    """1.000 is left out: it means one or a thousand, depending on who types it."""
+    found = _WHOLE.fullmatch(raw)
+    return int(raw.translate(None, b",_' .")) if found and raw.count(b".") != 1 else None
+
+
+def _within(value: int | None, name: str, low: int, high: int, wanted: str) -> int:
+    if value is None or not low <= value <= high:
+        hint = f"type {wanted}" if value is None else f"give {low} to {high}"
+        raise RefusedError(f"ERR {name} is not an integer or out of range: {hint}")
+    return value
+
+
+def options(words: Sequence[bytes], values: Sequence[str], flags: Sequence[str] = ()) -> dict[str, bytes]:
+    """Return the options in these words by their names in lower case; a flag's value is empty. No error
+    repeats a word, which could be a secret. Raises RefusedError."""
+    given: dict[str, bytes] = {}
+    rest = iter(words)
+    for word in rest:
+        name = word.lower().decode("latin-1")
+        if name not in values and name not in flags:
+            known = ", ".join([*values, *flags]).upper()
+            raise RefusedError(f"ERR invalid option: use {known}, and quote a value that has spaces")
+        value = b"" if name in flags else next(rest, None)
+        if value is None or name in given:
+            raise RefusedError(f"ERR {name.upper()} {'needs a value' if value is None else 'is given twice'}")
+        given[name] = value
+    return given
+
+
+def label(raw: bytes, name: str) -> str:
+    """Return a name in any script, without surrounding spaces. Raises RefusedError."""
+    text = line(raw.strip(b" "), name, MAX_NAME_BYTES)
+    if any("\x80" <= character <= "\x9f" for character in text):
+        raise RefusedError(f"ERR {name} has control characters")
+    return text
+
+
+def reason(raw: bytes) -> str:
+    """Return a reason that is not empty. Raises RefusedError."""
+    if not raw.strip():
+        raise RefusedError("ERR the reason is empty: say why, for the record")
+    return line(raw, "reason", MAX_REASON_BYTES)
 
 
 def line(raw: bytes, name: str, max_bytes: int) -> str:

@@ -8,7 +8,6 @@ from typing import Any
 
 from commands import WRITE, Reach, RefusedError, Reply, Words, command
 from ledger import arguments
-from ledger.arguments import integer
 from ledger.claims import Adjustment, Claim, PayoutClaim, key
 from ledger.followers import Follower
 from ledger.state import Context, Ledger
@@ -34,7 +33,7 @@ def claim(ledger: Ledger, context: Context, words: Words) -> Reply:
     More than the balance: OVERCLAIM and one penalty. A follower that left or is banned keeps what it earned
     and may claim it.
     """
-    follower_id, amount = arguments.follower_id(words[2]), integer(words[3], "amount")
+    follower_id, amount = arguments.follower_id(words[2]), context.whole(words[3], "amount")
     if amount <= 0:
         raise RefusedError("ERR amount must be positive")
     claim_id = arguments.claim_id(words[4])
@@ -109,7 +108,7 @@ def make_claim(
 def adjust(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Settles a dispute: what has happened stays as it is. Asked again, the first answer again."""
     limit = arguments.MAX_ADJUSTMENT
-    follower_id, amount = arguments.follower_id(words[2]), integer(words[3], "amount", -limit, limit)
+    follower_id, amount = arguments.follower_id(words[2]), context.whole(words[3], "amount", -limit, limit)
     reason = arguments.line(words[4], "reason", arguments.MAX_REASON_BYTES)
     adjust_id = arguments.claim_id(words[5], "adjust")
     follower = ledger.known(follower_id)
@@ -134,6 +133,8 @@ def adjust(ledger: Ledger, context: Context, words: Words) -> Reply:
         applied_index=context.index,
     )
     ledger.adjustments[key(follower_id, adjust_id)] = made
+    new = {"balance": made.balance, "id": adjust_id, "reason": reason}
+    ledger.audit(context, "adjustment", {"balance": made.balance - amount}, new, follower=follower_id)
     ledger.for_mongodb(made)
     ledger.changed(follower, context)
     ledger.events.cluster(f"adjusted {follower_id} by {amount}: {reason}")

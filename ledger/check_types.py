@@ -10,6 +10,7 @@ argument: with a missing quote, any argument can be a part of a secret.
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Callable
 from functools import partial
@@ -125,6 +126,25 @@ class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
             index = before.secrets_index
         return msgspec.structs.replace(self, secrets_index=index)
 
+    def keeping_secrets(self, before: Check | None) -> Check:
+        """Return this check with the headers and credentials of `before`. Raises RefusedError."""
+        if self.headers or self.credentials is not None:
+            raise RefusedError(
+                "ERR KEEPSECRETS keeps all headers and credentials: give none, or leave it out"
+            )
+        if before is None or not before.secrets_index or not TYPES[self.target.scheme].web:
+            return self
+        kept = ("headers", "credentials", "secrets_index", "secrets_lost")
+        check = msgspec.structs.replace(self, **{name: getattr(before, name) for name in kept})
+        _refuse_large(check)
+        return check
+
+    def secrets_digest(self, follower_id: str) -> str | None:
+        """Return a hash by which a client can compare its secrets with these; None without any."""
+        if not self.headers and self.credentials is None:
+            return None
+        return hashlib.sha256(msgspec.json.encode([follower_id, self.headers, self.credentials])).hexdigest()
+
     def with_secrets_of(self, older: Check | None) -> Check:
         """Return this check, which was read from MongoDB, with a backup's secrets if they are still valid."""
         if not self.secrets_lost or older is None or older.secrets_index != self.secrets_index:
@@ -145,8 +165,13 @@ PRIVATE_FIELDS: dict[str, Callable[[str], str]] = {
 # --- The options. A parser takes the option's name and its values, and raises RefusedError ---
 
 
-def _number(name: str, raw: bytes, *, low: int, high: int) -> int:
-    return arguments.integer(raw, f"{name} ({low} to {high})", low, high)
+def _number(name: str, raw: bytes, *, low: int, high: int, unit_ms: int = 0) -> int:
+    name = f"{name} ({low} to {high})"
+    return (
+        arguments.duration(raw, name, low, high, unit_ms)
+        if unit_ms
+        else arguments.whole(raw, name, low, high)
+    )
 
 
 def _line(name: str, raw: bytes, max_bytes: int = MAX_TEXT_BYTES) -> str:
@@ -203,8 +228,8 @@ class Option(NamedTuple):
 OPTIONS = {
     "STATUS": Option(("n",), "status", partial(_number, low=200, high=599)),
     "TEXT": Option(("text",), "text", _line),
-    "WITHIN": Option(("ms",), "within_ms", partial(_number, low=1, high=30_000)),
-    "CERT": Option(("days",), "certificate_days", partial(_number, low=1, high=3650)),
+    "WITHIN": Option(("ms",), "within_ms", partial(_number, low=1, high=30_000, unit_ms=1)),
+    "CERT": Option(("days",), "certificate_days", partial(_number, low=1, high=3650, unit_ms=86_400_000)),
     "METHOD": Option(("method",), "method", partial(_one_of, choices=METHODS)),
     "BODY": Option(("text",), "body", _lines),
     "HEADER": Option(("name", "value"), "headers", _header, most=MAX_HEADERS),
@@ -226,10 +251,14 @@ def parse_check(raw_url: bytes, options: Words) -> Check:
     url, credentials = _parse_url(raw_url)
     check = Check(url, credentials=credentials, **_parse_options(Check(url).target.scheme, options))
     _refuse_contradictions(check)
+    _refuse_large(check)
+    return check
+
+
+def _refuse_large(check: Check) -> None:
     sent = [check.body or "", check.send or "", *(name + value for name, value in check.headers)]
     if len("".join(sent).encode()) > MAX_SENT_BYTES:
         raise RefusedError(f"ERR BODY and the headers together are longer than {MAX_SENT_BYTES} bytes")
-    return check
 
 
 def _parse_url(raw: bytes) -> tuple[str, str | None]:
@@ -304,6 +333,7 @@ _OPTIONS_8 = {
     "http": ("STATUS", "TEXT", "WITHIN"),
     "https": ("CERT", "STATUS", "TEXT", "WITHIN"),
 }
+_RANGES_8 = {"STATUS": (200, 599), "WITHIN": (1, 30_000), "CERT": (1, 3650)}
 MOST_WORDS_8 = 12
 USE_8 = "ERR use FOLLOWER CHECK name url [STATUS n] [TEXT text] [WITHIN ms] [CERT days]"
 
@@ -327,5 +357,9 @@ def parse_check_8(raw_url: bytes, options: Words) -> Check:
             shown, known = arguments.shown(options[at]), ", ".join(_OPTIONS_8[scheme])
             raise RefusedError(f"ERR invalid option '{shown}': {scheme} takes {known}, each with a value")
         option, value = OPTIONS[name], options[at + 1]
-        fields[option.field] = None if name == "TEXT" and not value else option.parse(name, value)
+        if name in _RANGES_8:
+            low, high = _RANGES_8[name]
+            fields[option.field] = arguments.integer(value, f"{name} ({low} to {high})", low, high)
+        else:
+            fields[option.field] = option.parse(name, value) if value else None
     return Check(url, **fields)

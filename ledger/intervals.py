@@ -40,6 +40,7 @@ class OpenInterval(msgspec.Struct, array_like=True):
     excuse: str | None = None  # why nobody is to blame for silence in it
     seed: Annotated[bytes, Rules.CURL_PROBES] = b""  # a secret from which the nodes derive when to probe
     banned: Annotated[tuple[str, ...], Rules.UPTIME] = ()  # their turns are measured, but bring no points
+    windows: Annotated[dict[str, str], Rules.OWNERS] = {}  # the excuses of groups in maintenance; "": of all
 
     def is_gone(self, follower: Follower) -> bool:
         """Whether the follower was excused `ban_threshold` times in a row because others were silent too.

@@ -8,19 +8,31 @@ from __future__ import annotations
 import re
 from functools import partial
 from itertools import islice
+from operator import attrgetter
 
-import msgspec
-
-from commands import ANY, COMMANDS, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command, wrong_use
-from ledger import arguments, versioned
+from commands import (
+    ANY,
+    COMMANDS,
+    OK,
+    READ,
+    WRITE,
+    Reach,
+    RefusedError,
+    Reply,
+    Words,
+    command,
+    up_to_url,
+    wrong_use,
+)
+from ledger import arguments
 from ledger.arguments import integer
 from ledger.followers import MEMBER
 from ledger.notices import OF_FOLLOWER, Lease, Notice
+from ledger.owners import MAIL, email_of
 from ledger.payouts import claim_of
 from ledger.state import Context, Ledger
 from runtime.rules import Rules
 
-MAIL = re.compile(r"[A-Za-z0-9._%+'=-]+@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
 _URL = re.compile(r"[A-Za-z0-9]{1,32}://[!-~]*")
 LONGEST_ADDRESS = 1024
 MOST_ADDRESSES = 100_000
@@ -38,7 +50,7 @@ _command = partial(command, on=Ledger, group="followers", admin=True, rules=Rule
     reach=Reach.FOLLOWER,
     help="Sets or removes the address at which a follower's owner is notified",
 )
-def notify(ledger: Ledger, _context: Context, words: Words) -> Reply:
+def notify(ledger: Ledger, context: Context, words: Words) -> Reply:
     address, daily, known = words[3].decode("latin-1"), len(words) == 5, ledger.notices.addresses
     off = words[3].upper() == b"OFF"
     if daily and (off or words[4].upper() != b"DAILY"):
@@ -49,13 +61,26 @@ def notify(ledger: Ledger, _context: Context, words: Words) -> Reply:
     if b"/" in words[2] or b"@" in words[2]:
         raise RefusedError("ERR invalid follower id: the name comes first, then the address")
     name = ledger.known(arguments.follower_id(words[2])).id
+    before = known.get(name)
     if off:
         known.pop(name, None)
     elif name in known or len(known) < MOST_ADDRESSES:
         known[name] = (address, daily)
     else:
         raise RefusedError(f"ERR {MOST_ADDRESSES} followers have an address: write more into notify's file")
+    if before != known.get(name):
+        ledger.audit(context, "notify", _audited(before), _audited(known.get(name)), follower=name)
     return OK
+
+
+def _audited(setting: tuple[str, bool] | None) -> dict[str, str | bool] | None:
+    """Of a URL only the scheme is recorded: the rest can hold a secret."""
+    return setting and {"address": up_to_url(setting[0].encode()).decode(), "daily": setting[1]}
+
+
+def _address_of(ledger: Ledger, follower_id: str) -> tuple[str, bool]:
+    """Return the address of FOLLOWER NOTIFY, or else the owner's, and whether it gets a daily summary."""
+    return ledger.notices.addresses.get(follower_id) or (email_of(ledger, follower_id), False)
 
 
 @_command(
@@ -70,18 +95,18 @@ def list_notices(ledger: Ledger, context: Context, words: Words) -> Reply:
     check, and what the nodes saw at its last miss."""
     after, notices = integer(words[2], "after", low=0), ledger.notices
     skipped = max(0, len(notices.kept) - max(0, notices.newest - after))
-    page = versioned.downgrade([*islice(notices.kept, skipped, skipped + NOTICES_A_PAGE)], context.rules)
-    return [
-        notices.newest,
-        [[*msgspec.structs.astuple(each), *_as_now(ledger, each, context.rules)] for each in page],
-    ]
+    page = islice(notices.kept, skipped, skipped + NOTICES_A_PAGE)
+    return [notices.newest, [[*_listed(each), *_as_now(ledger, each, context.rules)] for each in page]]
+
+
+_listed = attrgetter("serial", "at", "kind", "about", "number", "of", "text")
 
 
 def _as_now(ledger: Ledger, notice: Notice, rules: int) -> list[Reply]:
     follower = ledger.followers.by_id.get(notice.about) if notice.kind in OF_FOLLOWER else None
     if follower is None:
-        return ["", "", 0, ""]
-    address, _ = ledger.notices.addresses.get(follower.id, ("", False))
+        return [notice.to, "", 0, ""]
+    address, _ = _address_of(ledger, follower.id)
     checked, trail = follower.id in ledger.terms.checked, ledger.trails.get(follower.id)
     miss = trail.miss() if trail is not None and (checked or follower.kind == MEMBER) else None
     return [address, follower.state, int(checked), miss.sentence(rules=rules) if miss else ""]
@@ -102,7 +127,7 @@ def list_followers(ledger: Ledger, _context: Context, words: Words) -> Reply:
     end = begin + FOLLOWERS_A_PAGE
     found: list[Reply] = []
     for each in in_order[begin:end]:
-        address, daily = ledger.notices.addresses.get(each.id, ("", False))
+        address, daily = _address_of(ledger, each.id)
         claim = claim_of(ledger, each, payout)
         sums: Reply = [each.answered, each.missed, each.excused, each.balance + each.claimed]
         found.append(

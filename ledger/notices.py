@@ -14,6 +14,8 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     unmeasured -         the interval            intervals in a row   how many services were undecided
     measured   -         the interval after them
     outbox     -
+    account    an owner's name                                    from and to which account, abbreviated
+    email      an owner's name                                    to which address, abbreviated
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from __future__ import annotations
 from bisect import bisect_left, insort
 from collections import deque
 from collections.abc import Callable
-from typing import Protocol
+from typing import Annotated, Protocol
 
 import msgspec
 
@@ -35,6 +37,7 @@ EXCUSED_IN_ROW = 3  # intervals that too many have missed, or left undecided, un
 WARNING, BAN, BAN_OVER, PARDON = "warning", "ban", "ban over", "pardon"
 PAYOUT, PAID, UNDONE = "payout", "paid", "undone"
 EXCUSED, COUNTED, OUTBOX = "excused", "counted", "outbox"
+ACCOUNT, EMAIL = "account", "email"
 UNMEASURED, MEASURED = "unmeasured", "measured"
 BY_PROBE, BY_RETIREMENT = "probe", "retirement"  # what has ended a ban
 OF_FOLLOWER, OF_PAYOUT = (WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
@@ -60,10 +63,11 @@ class Notice(msgspec.Struct, frozen=True, array_like=True, gc=False):
     number: int = 0
     of: int = 0
     text: str = ""
+    to: Annotated[str, Rules.OWNERS] = ""  # the recipient of a notice about an owner
 
 
 class Lease(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Which run of `notify` may send. turn: grows whenever another one takes over."""
+    """Which run of `notify` or of `fleet apply` may work. turn: grows whenever another one takes over."""
 
     run: str
     turn: int
@@ -91,11 +95,18 @@ class Notices:
         return self.kept[-1].serial if self.kept else 0
 
     def add(
-        self, when: When, kind: str, about: str = "", number: int = 0, of: int = 0, text: str = ""
+        self,
+        when: When,
+        kind: str,
+        about: str = "",
+        number: int = 0,
+        of: int = 0,
+        text: str = "",
+        to: str = "",
     ) -> None:
         """One more."""
         if when.rules >= Rules.NOTICES:
-            self.kept.append(Notice(self.newest + 1, when.at_ms, kind, about, number, of, text))
+            self.kept.append(Notice(self.newest + 1, when.at_ms, kind, about, number, of, text, to))
 
     def warned(self, when: When, follower: Follower, threshold: int) -> None:
         """A follower is close to a ban. One miss alarms nobody."""

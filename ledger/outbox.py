@@ -4,9 +4,9 @@ Outcomes wait as one packed record per piece of an interval; claims, adjustments
 of days are rows of their own. A follower's applied_index tells whether it has changed; only the order is kept
 here. Of its terms only the latest wait.
 
-When full, the outbox drops the oldest outcomes, and does not take new days, bans, outages and refused
-claims. All of these are counted. Totals stay right: a day without a row counts for the next one.
-Accepted claims, adjustments and payouts are always kept: the ledger, too, keeps them for ever.
+When full, the outbox drops the oldest outcomes, and does not take new days, bans, outages, audit entries and
+refused claims. All of these are counted. Totals stay right: a day without a row counts for the next one.
+Accepted claims, adjustments, payouts, owners, windows and corrections are always kept.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ from ledger.claims import Adjustment, Claim, PayoutClaim, PayoutRecord
 from ledger.followers import OUTCOME_NAMES, Follower
 from ledger.intervals import ClosedInterval
 from ledger.policy import Long, Time
-from ledger.terms import Terms
+from ledger.records import AuditEntry, CorrectionRow, Owner
+from ledger.terms import Terms, Window
 from ledger.uptime import Account, Outage, Totals
 from ledger.why import Why
 from runtime.rules import Rules
@@ -129,7 +130,8 @@ class DayRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="day"):
         )
 
 
-Row = Claim | PayoutClaim | PayoutRecord | Adjustment | BanRow | DayRow | OutageRow
+_AlwaysKept = PayoutRecord | Adjustment | Owner | Window | CorrectionRow
+Row = Claim | PayoutClaim | _AlwaysKept | BanRow | DayRow | OutageRow | AuditEntry
 
 
 class IntervalRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -230,9 +232,9 @@ class Outbox:
             newest[follower.ordinal] = follower
 
     def add_row(self, row: Row) -> bool:
-        """Keep a row if there is room, or if it is an accepted claim, an adjustment or a payout. True: the
-        outbox began to drop something now."""
-        accepted = isinstance(row, Adjustment | PayoutRecord) or (isinstance(row, Claim) and row.accepted)
+        """Keep a row if there is room, or if it is of a kind that is always kept. True: the outbox
+        began to drop something now."""
+        accepted = isinstance(row, _AlwaysKept) or (isinstance(row, Claim) and row.accepted)
         if accepted or len(self.rows) < MOST_ROWS:
             self.rows.append(row)
             return False

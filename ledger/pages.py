@@ -17,7 +17,6 @@ from ledger.intervals import ClosedInterval
 from ledger.outbox import DAY_MS
 from ledger.queries import follower_info, list_followers
 from ledger.state import Context, Ledger
-from ledger.terms import Terms
 from ledger.uptime import HEALTH_NAMES
 from ledger.why import Trail
 from runtime.rules import Rules
@@ -66,7 +65,7 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     history, trail = [], ledger.trails.get(follower.id) or Trail()
     whys, terms = trail.whys(), ledger.terms.of(follower.id)
     for each in follower.latest_outcomes():
-        excuse = _excuse(terms, closed.get(each.interval)) if each.outcome == "excused" else None
+        excuse = _excuse(ledger, follower, closed.get(each.interval)) if each.outcome == "excused" else None
         told: dict[str, Any] = {"excuse": excuse, "why": None, "seen": []}
         if why := whys.get(each.interval):
             seen = why.seen(context.rules)
@@ -77,14 +76,15 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
         info["was_away"] = [each.shown() for each in terms.away if 0 <= context.at_ms - each.until < DAY_MS]
     if context.rules >= Rules.UPTIME:
         info |= _time(ledger, context, follower) | {"outages": ledger.account_of(follower).shown_outages()}
+        info["removed"] = bool(info["removed"])
     return _json(id=follower.id, **info, history=history, response_times=trail.last_day(context.at_ms))
 
 
-def _excuse(terms: Terms, interval: ClosedInterval | None) -> str | None:
+def _excuse(ledger: Ledger, follower: Follower, interval: ClosedInterval | None) -> str | None:
     """Of an excused turn whose Why is not kept."""
     if interval is None:
         return None
-    away = terms.away_between(interval.opened_at, interval.due_at)
+    away = ledger.terms.away_between(follower.id, interval.opened_at, interval.due_at)
     return interval.excuse if away is None else away.excuse
 
 

@@ -41,7 +41,7 @@ _payout = partial(command, on=Ledger, group="rewards")
 )
 def start(ledger: Ledger, context: Context, words: Words) -> Reply:
     """run: a text of the caller's, by which it sees in the description whether it has begun the payout."""
-    name, least, members = _name(words[2]), _least(words[3:4]), _members(words[4:5])
+    name, least, members = _name(words[2]), _least(context, words[3:4]), _members(words[4:5])
     run = arguments.claim_id(words[5], "run")
     if name not in ledger.payouts:
         _begin(ledger, context, name, least, members=members, run=run)
@@ -62,7 +62,7 @@ def payout(ledger: Ledger, context: Context, words: Words) -> Reply:
     name, begin = _name(words[2]), integer(words[3], "from", low=0)
     payout = ledger.payouts.get(name)
     if payout is None:
-        least = _least(words[4:])
+        least = _least(context, words[4:])
         _check_from(name, begin, 0, len(ledger.followers.in_order))
         payout = _begin(ledger, context, name, least, members=True, run="")
     _check_from(name, begin, payout.done, payout.total)
@@ -83,8 +83,13 @@ def payout(ledger: Ledger, context: Context, words: Words) -> Reply:
     slow=True,
     help="Returns what REWARD PAYOUT would claim, without changing anything",
 )
-def due(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    name, begin, least, members = _name(words[2]), integer(words[3], "from", low=0), _least(words[4:]), True
+def due(ledger: Ledger, context: Context, words: Words) -> Reply:
+    name, begin, least, members = (
+        _name(words[2]),
+        integer(words[3], "from", low=0),
+        _least(context, words[4:]),
+        True,
+    )
     payout, record = ledger.payouts.get(name), ledger.payout_records.get(name)
     if payout is None:
         payout, members = Payout(len(ledger.followers.in_order), least), _members(words[5:])
@@ -194,8 +199,8 @@ def _name(word: bytes) -> str:
     return arguments.claim_id(word, "payout")
 
 
-def _least(words: Words) -> int:
-    return integer(words[0], "min", low=1) if words else 1
+def _least(context: Context, words: Words) -> int:
+    return context.whole(words[0], "min", low=1) if words else 1
 
 
 def _members(words: Words) -> bool:
@@ -227,8 +232,20 @@ def _record(ledger: Ledger, name: str) -> PayoutRecord:
 def _keep(ledger: Ledger, context: Context, record: PayoutRecord, **changes: Any) -> None:
     """Have the record say so, here and in MongoDB."""
     record = msgspec.structs.replace(record, applied_index=context.index, **changes)
+    old, new = _audited(ledger.payout_records.get(record.name)), _audited(record)
+    if old is None or new is None or old["state"] != new["state"]:
+        ledger.audit(context, "payout", old, new)
     ledger.payout_records[record.name] = record
     ledger.for_mongodb(record)
+
+
+def _audited(record: PayoutRecord | None) -> dict[str, Any] | None:
+    if record is None:
+        return None
+    state = "paid" if record.paid_at else "complete" if record.complete_at else "begun"
+    if record.undone is not None:
+        state = "undone" if record.undone_at else "being undone"
+    return {"name": record.name, "state": state, "followers": record.followers, "points": record.points}
 
 
 def _begin(ledger: Ledger, context: Context, name: str, least: int, *, members: bool, run: str) -> Payout:

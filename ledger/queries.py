@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from commands import COMMANDS, READ, Reach, RefusedError, Reply, Words, command, wrong_use
+from commands import COMMANDS, MOST, READ, Reach, RefusedError, Reply, Words, command, wrong_use
 from ledger import away, versioned
 from ledger.arguments import follower_id, integer
 from ledger.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
@@ -51,6 +51,18 @@ def follower_info(ledger: Ledger, context: Context, words: Words) -> Reply:
         "policy": msgspec.json.decode(policy.encode()),
         **(_terms_and_why(ledger, context, follower) if context.rules >= Rules.HEALTH_CHECKS else {}),
         **(_time(ledger, follower) if context.rules >= Rules.UPTIME else {}),
+        **(_profile(ledger, context, follower) if context.rules >= Rules.OWNERS else {}),
+    }
+
+
+def _profile(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any]:
+    """windows: the maintenance that admins have announced for the follower."""
+    terms = ledger.terms.of(follower.id)
+    coming = ledger.terms.away_of(follower.id, terms, context.at_ms, MOST)
+    return {
+        **terms.profile(follower.id),
+        "removed": int(ledger.account_of(follower).removed),
+        "windows": [each.shown() for each in coming if each not in terms.away],
     }
 
 

@@ -122,6 +122,7 @@ def open_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
         policy=policy,
         turns={},
         seed=words[5] if len(words) > 5 and context.rules >= Rules.CURL_PROBES else b"",
+        windows=ledger.terms.excuses_between(context.at_ms, due_at),
     )
     if context.rules >= Rules.UPTIME:
         banned = admission.banned_to_probe(ledger, number, policy.turn_every)

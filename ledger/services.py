@@ -17,6 +17,7 @@ from ledger.why import Trail, Why
 from runtime.rules import Rules
 
 MAX_WEIGHT = 1_000_000
+_WEIGHT = f"weight (1 to {MAX_WEIGHT})"
 IN_BAN = "banned, so the turn brings no points"
 SECRETS_LOST = "a restore lost the secrets of its check; repeat FOLLOWER CHECK"
 NO_MAJORITY = "too few nodes could test it, or they were split"
@@ -42,19 +43,29 @@ def set_check(ledger: Ledger, context: Context, words: Words) -> Reply:
     is_version_8 = context.rules < Rules.CHECK_OPTIONS
     if is_version_8 and len(words) > MOST_WORDS_8:
         raise RefusedError(USE_8)
-    if not is_version_8 and b"/" in words[2]:  # the error for an invalid id would repeat a URL
-        raise RefusedError("ERR invalid follower id: give the follower's name first, and then the URL")
-    name, checked = arguments.outside_id(words[2]), ledger.terms.checked
+    name = (arguments.outside_id if is_version_8 else checked_id)(words[2])
     if len(words) == 4 and words[3].upper() == b"OFF":
         ledger.set_terms(ledger.known(name), context, check=None)
         return OK
     check = (parse_check_8 if is_version_8 else parse_check)(words[3], words[4:])
     check = check.replacing(ledger.terms.of(name).check, context.index)
     ledger.policy_in_force()
-    if name not in checked and len(checked) >= MAX_CHECKS:
-        raise RefusedError(f"ERR {MAX_CHECKS} followers have a check: end one with FOLLOWER CHECK name OFF")
+    require_room(ledger, name)
     ledger.set_terms(admission.admit_checked(ledger, context, name), context, check=check)
     return OK
+
+
+def checked_id(raw: bytes) -> str:
+    """Return the id in a command that has a URL too, which no error may repeat. Raises RefusedError."""
+    if b"/" in raw:
+        raise RefusedError("ERR invalid follower id: give the follower's name first, and then the URL")
+    return arguments.outside_id(raw)
+
+
+def require_room(ledger: Ledger, name: str) -> None:
+    """Raise RefusedError if this follower cannot get a check."""
+    if name not in ledger.terms.checked and len(ledger.terms.checked) >= MAX_CHECKS:
+        raise RefusedError(f"ERR {MAX_CHECKS} followers have a check: end one with FOLLOWER CHECK name OFF")
 
 
 @_admin(
@@ -63,15 +74,25 @@ def set_check(ledger: Ledger, context: Context, words: Words) -> Reply:
     help="Sets the factor for a follower's rewards and penalties, from the next interval on",
 )
 def set_weight(ledger: Ledger, context: Context, words: Words) -> Reply:
-    weight = arguments.integer(words[3], f"weight (1 to {MAX_WEIGHT})", 1, MAX_WEIGHT)
-    follower, policy = ledger.known(arguments.follower_id(words[2])), ledger.policy_in_force()
+    weight = context.whole(words[3], _WEIGHT, 1, MAX_WEIGHT)
+    follower = ledger.known(arguments.follower_id(words[2]))
+    ledger.set_terms(follower, context, weight=_affordable(ledger, weight))
+    return OK
+
+
+def parse_weight(ledger: Ledger, context: Context, raw: bytes) -> int:
+    """Return the weight that an argument gives. Raises RefusedError."""
+    return _affordable(ledger, context.whole(raw, _WEIGHT, 1, MAX_WEIGHT))
+
+
+def _affordable(ledger: Ledger, weight: int) -> int:
+    policy = ledger.policy_in_force()
     amount = max(policy.reward, policy.penalty)
     if weight * amount > MOST_POINTS:
         raise RefusedError(
             f"ERR a turn is worth {MOST_POINTS} points at most: the highest weight is {MOST_POINTS // amount}"
         )
-    ledger.set_terms(follower, context, weight=weight)
-    return OK
+    return weight
 
 
 def to_test(ledger: Ledger, interval: OpenInterval) -> dict[str, Check]:
@@ -97,7 +118,7 @@ def _checks(all_terms: Iterable[Terms], interval: OpenInterval) -> dict[str, Che
     return {
         terms.node: terms.check
         for terms in all_terms
-        if terms.check is not None and not terms.check.secrets_lost and not terms.away_in(interval)
+        if terms.check is not None and not terms.check.secrets_lost and not terms.excuse_in(interval)
     }
 
 
@@ -113,9 +134,11 @@ def decide(
         for name, outcome in tested.items()
         if name.startswith(arguments.MEMBER_PREFIX) and name in turns
     }
+    if "" in interval.windows:
+        outcomes |= {name: EXCUSED for name in turns if not name.startswith(arguments.MEMBER_PREFIX)}
     for terms in ledger.terms.in_force_for(turns):
         name = terms.node
-        if terms.away_in(interval):
+        if terms.excuse_in(interval):
             outcomes[name] = EXCUSED
         elif terms.check is not None:
             outcomes[name] = tested.get(name, EXCUSED)
@@ -140,7 +163,7 @@ class Explainer:
     def findings_of(self, name: str) -> dict[int, bytes] | None:
         """Return each node's finding for a follower; None if a report decides its turn."""
         place, terms = self._places.get(name), self._ledger.terms.in_force(name)
-        if terms.away_in(self._interval) or (place is None and terms.check is not None):
+        if terms.excuse_in(self._interval) or (place is None and terms.check is not None):
             return {}
         return None if place is None else self._decided.findings.at(place)
 
@@ -150,8 +173,8 @@ class Explainer:
         excuse = self._excuse if outcome == EXCUSED else None
         if found == EXCUSED:
             terms = self._ledger.terms.in_force(name)
-            away, check = terms.away_in(interval), terms.check
-            excuse = away.excuse if away else SECRETS_LOST if check and check.secrets_lost else NO_MAJORITY
+            away, check = terms.excuse_in(interval), terms.check
+            excuse = away or (SECRETS_LOST if check and check.secrets_lost else NO_MAJORITY)
             self._ledger.events.undecided += away is None
         elif name in self._decided.banned:
             excuse = IN_BAN

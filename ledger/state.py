@@ -9,8 +9,8 @@ from typing import Annotated, Any
 
 import msgspec
 
-from commands import OK, WRITE, Error, RefusedError, Reply, Simple, Words, command
-from ledger.arguments import integer
+from commands import LEAST, MOST, OK, WRITE, Error, RefusedError, Reply, Simple, Words, command
+from ledger.arguments import integer, whole
 from ledger.claims import Adjustment, Claim, Claims, Payout, PayoutClaim, PayoutRecord
 from ledger.events import Events
 from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, Follower, Followers
@@ -28,7 +28,8 @@ from ledger.outbox import (
     day_of,
 )
 from ledger.policy import Policy
-from ledger.terms import AllTerms, AwayRules, Terms
+from ledger.records import AuditEntry, AuditTrail, Correction, Owner
+from ledger.terms import AllTerms, AwayRules, Terms, Window, audited
 from ledger.uptime import (
     DOWN,
     HAS_LEFT,
@@ -37,6 +38,7 @@ from ledger.uptime import (
     UNKNOWN,
     Account,
     Measured,
+    Outage,
     Timeline,
     Untimed,
 )
@@ -83,6 +85,11 @@ REPLICATED: dict[str, Any] = {
     "trails": dict[str, Trail],
     "notices.unmeasured": Annotated[int, Rules.UPTIME],
     "timeline": Annotated[Timeline, Rules.UPTIME],
+    "owners": dict[str, Owner],
+    "audit_trail.entries": list[AuditEntry],
+    "corrections": dict[str, Correction],
+    "terms.windows": dict[str, Window],
+    "fleet_lease": Annotated[Lease | None, Rules.OWNERS],
 }
 
 MAX_DAYS_AT_ONCE = 31  # rows of one follower after a long gap; earlier time counts for the first of them
@@ -95,6 +102,24 @@ class InvariantError(Exception):
     """The ledger contradicts itself: a bug. The node must stop."""
 
 
+ADMIN, USER, OWNER = "admin", "user", "owner:"  # roles; the last one is followed by an owner's id
+
+
+class Actor(msgspec.Struct, frozen=True, gc=False):
+    """Who has sent a command: see clients/attribution.py."""
+
+    user: str = "default"
+    role: str = USER
+
+    @property
+    def owner(self) -> str:
+        """The id of the owner whose login this is; "" for any other user."""
+        return self.role.partition(OWNER)[2]
+
+
+UNNAMED = Actor()
+
+
 class Context(msgspec.Struct, frozen=True, gc=False):
     """The entry being applied: its index and term, the leader's stamp at_ms (ms since the epoch), and the
     version of the rules that judges it (runtime/rules.py).
@@ -105,6 +130,11 @@ class Context(msgspec.Struct, frozen=True, gc=False):
     term: int
     at_ms: int
     rules: int
+    actor: Actor = UNNAMED
+
+    def whole(self, raw: bytes, name: str, low: int = LEAST, high: int = MOST) -> int:
+        """Return an integer argument that people type, as this version reads it. Raises RefusedError."""
+        return (whole if self.rules >= Rules.TYPED_ARGUMENTS else integer)(raw, name, low, high)
 
 
 class Ledger:
@@ -125,6 +155,10 @@ class Ledger:
         self.payouts: dict[str, Payout] = {}  # by name, for ever
         self.payout_records: dict[str, PayoutRecord] = {}  # likewise, since Rules.PAYOUT_RECORDS
         self.terms = AllTerms()
+        self.owners: dict[str, Owner] = {}  # by id, for ever
+        self.audit_trail = AuditTrail()
+        self.corrections: dict[str, Correction] = {}  # by id, for ever
+        self.fleet_lease: Lease | None = None
         self.trails: dict[str, Trail] = {}  # by follower
         self.timeline = Timeline()
         self.notices = Notices()
@@ -294,7 +328,8 @@ class Ledger:
         """Count the follower's time up to `until`. measured: its turn's result; without one, its health
         continues."""
         account, terms = self.account_of(follower), self.terms
-        away = (terms.in_force(follower.id) if measured else terms.of(follower.id)).away
+        its_terms = terms.in_force(follower.id) if measured else terms.of(follower.id)
+        away = terms.away_of(follower.id, its_terms, account.until, until)
         absence = None if follower.state == ACTIVE else self.absence(follower)
         health, reason, probed = absence or measured or Measured(account.health, account.reason)
         account.passed |= probed
@@ -311,6 +346,7 @@ class Ledger:
             return
         account, absence = self.account_of(follower), self.absence(follower)
         retired = follower.state == LEFT and (retire or account.retired or follower.kind == MEMBER)
+        account.removed &= absence is not None and absence.reason == HAS_LEFT
         if retired != account.retired:
             self._extend(follower, context, account, account.until, UNKNOWN, 0)
             account.retired, account.until, account.lasted_ms = retired, context.at_ms, 0
@@ -323,20 +359,56 @@ class Ledger:
     ) -> None:
         if ended := account.extend(until, health, reason):
             account.keep(ended, len(self.followers.in_order))
-            self.for_mongodb(OutageRow.of(follower.id, ended, context.index))
+            self.note_outage(follower, context, ended)
 
-    # --- Terms and MongoDB ---
+    def note_outage(self, follower: Follower, context: Context, ended: Outage) -> None:
+        """Have MongoDB get an outage that has ended."""
+        self.for_mongodb(OutageRow.of(follower.id, ended, context.index))
+
+    # --- Terms, the audit trail and MongoDB ---
 
     def set_terms(self, follower: Follower, context: Context, **changes: Any) -> None:
-        """Change these fields of the follower's terms, from the next interval on."""
+        """Change these fields of the follower's terms, and record each change in the audit trail."""
+        before = self.terms.of(follower.id)
+        for field, value in changes.items():
+            if value != getattr(before, field):
+                self.audit(
+                    context, field, audited(getattr(before, field)), audited(value), follower=follower.id
+                )
+        self.put_terms(follower, context, **changes)
+
+    def put_terms(self, follower: Follower, context: Context, **changes: Any) -> None:
+        """Change these fields of the follower's terms, from the next interval on. The caller records that."""
         before = self.terms.of(follower.id)
         if any(getattr(before, field) != value for field, value in changes.items()):
             terms = msgspec.structs.replace(before, node=follower.id, applied_index=context.index, **changes)
             self.terms.put(terms)
             self.outbox.add_terms(terms)
 
+    def audit(
+        self,
+        context: Context,
+        action: str,
+        old: Any,
+        new: Any,
+        *,
+        follower: str | None = None,
+        owner: str = "",
+    ) -> None:
+        """Record who makes a change. old, new: values for JSON, without secrets."""
+        if context.rules < Rules.OWNERS:
+            return
+        entry = AuditEntry(
+            *(self.audit_trail.newest + 1, context.at_ms, context.actor.user, action),
+            *(follower, owner or self.terms.of(follower or "").owner or None),
+            *(bytes(memoryview(msgspec.json.encode(old))), bytes(memoryview(msgspec.json.encode(new)))),
+            context.index,
+        )
+        self.audit_trail.add(entry)
+        self.for_mongodb(entry)
+
     def for_mongodb(self, row: Row) -> None:
-        """Have MongoDB get a claim, an adjustment, a payout, a ban, an outage or a day."""
+        """Have MongoDB get a row."""
         if self.outbox.add_row(row):
             self.events.cluster(OUTBOX_FULL)
 
@@ -346,18 +418,21 @@ class Ledger:
         Whole entries with at most max_rows documents, but at least one entry. A follower comes as it is now,
         once, with its last change. Once written, propose ~PROJECTED upto_index.
 
-        begin: instead, max_rows followers and as many accepted claims from that place on, whatever MongoDB
-        has; never None. With the first of them comes all else that is kept for ever.
+        begin: instead, max_rows followers and as many accepted claims and audit entries from that place on,
+        whatever MongoDB has; never None. With the first of them comes all else that is kept for ever.
         """
         outbox, in_order = self.outbox, self.followers.in_order
         if begin is not None:
             end, claims = begin + max_rows, self.claims.in_order
-            some = tuple(map(copy, in_order[begin:end]))
+            some, audit = tuple(map(copy, in_order[begin:end])), self.audit_trail.entries
+            latest = audit[
+                -end : len(audit) - min(begin, len(audit))
+            ]  # from the end: the oldest may be dropped
             return ProjectionBatch(
                 outbox.projected_index,
                 some,
-                rows=(*(() if begin else self._seldom_rows()), *claims[begin:end]),
-                next_ordinal=end if end < max(len(in_order), len(claims)) else None,
+                rows=(*(() if begin else self._seldom_rows()), *claims[begin:end], *latest),
+                next_ordinal=end if end < max(len(in_order), len(claims), len(audit)) else None,
             )
         if outbox.lag() == 0:
             return None
@@ -374,9 +449,9 @@ class Ledger:
 
     def _seldom_rows(self) -> Sequence[Row | Terms]:
         """Each follower's last refused claim, which must come before an accepted one with its id; payouts,
-        adjustments and terms."""
+        adjustments, terms, owners and windows."""
         kept = self.refused_claims, self.payout_records, self.adjustments, self.terms.latest
-        return [row for rows in kept for row in rows.values()]
+        return [row for rows in (*kept, self.owners, self.terms.windows) for row in rows.values()]
 
     def restored(self) -> None:
         """Everything REPLICATED has been read from a snapshot: make the rest. Raises InvariantError."""

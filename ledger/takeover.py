@@ -18,8 +18,9 @@ from ledger.claims import Adjustment, Claim, Payout, PayoutClaim, PayoutRecord, 
 from ledger.followers import ACTIVE, BANNED, LEFT, MEMBER, Follower, FollowerRow, PastOutcome
 from ledger.intervals import KEPT_CLOSED, ClosedInterval
 from ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
+from ledger.records import AuditEntry, CorrectionRow, Owner
 from ledger.state import Context, Ledger
-from ledger.terms import Terms
+from ledger.terms import Terms, Window
 from ledger.uptime import UNKNOWN, Account, Measured, Outage
 from runtime.rules import Rules
 
@@ -44,6 +45,10 @@ class Later(NamedTuple):
     accounts: Mapping[str, Account] = {}  # of the followers above, since Rules.UPTIME; without past outages
     departed: frozenset[str] = frozenset()  # those of them that sent LEAVE during their ban
     outages: Sequence[OutageRow] = ()
+    owners: Sequence[Owner] = ()
+    windows: Sequence[Window] = ()
+    corrections: Sequence[CorrectionRow] = ()
+    audit: Sequence[AuditEntry] = ()  # in order
 
 
 class _Change(NamedTuple):
@@ -63,7 +68,9 @@ def take_over(ledger: Ledger, later: Later, context: Context) -> None:
     _take_intervals(ledger, later)
     _take_followers(ledger, later, context)
     _take_terms(ledger, later, context)
+    _take_records(ledger, later)
     _take_accounts(ledger, later, context)
+    _take_corrections(ledger, later)
     claims = sorted(later.claims, key=lambda each: each.applied_index)
     ledger.claims.update({key(each.node, each.id): each for each in claims if each.accepted})
     adjustments = sorted(later.adjustments, key=lambda each: each.applied_index)
@@ -140,11 +147,38 @@ def _take_terms(ledger: Ledger, later: Later, context: Context) -> None:
         if follower is None:
             follower = ledger.followers.add_later(terms.node, context.at_ms)
             follower.applied_index = context.index
-        if terms.check is not None and terms.check != before.check:  # FOLLOWER CHECK has admitted it
+        # Since Rules.OWNERS a check can change without admitting the follower, so its row decides if it can.
+        is_row_current = follower.id in later.accounts or bool(follower.account)
+        is_row_current &= terms.applied_index <= later.projected_index
+        if terms.check is not None and terms.check != before.check and not is_row_current:
             follower.departed = False
             if follower.state == LEFT and follower.id not in with_row:
                 follower.state, follower.applied_index = ACTIVE, context.index
         ledger.terms.put(terms)
+
+
+def _take_records(ledger: Ledger, later: Later) -> None:
+    ledger.owners.update(
+        {each.id: each for each in sorted(later.owners, key=lambda each: each.applied_index)}
+    )
+    for window in later.windows:
+        ledger.terms.put_window(window)
+    for entry in later.audit:
+        ledger.audit_trail.add(entry)
+
+
+def _take_corrections(ledger: Ledger, later: Later) -> None:
+    """The database has the outages as they were measured. A follower's row that is older than a correction
+    also has the uncorrected totals."""
+    row_indexes = {each.id: each.applied_index for each in later.followers}
+    for row in sorted(later.corrections, key=lambda each: each.applied_index):
+        follower = ledger.followers.by_id.get(row.node)
+        if follower is None or not follower.account:
+            continue
+        account = ledger.account_of(follower)
+        for begin, end in row.spans:
+            account.excuse(begin, end, totals=row.applied_index > row_indexes.get(row.node, 0))
+        follower.account = account.encode()
 
 
 def _take_accounts(ledger: Ledger, later: Later, context: Context) -> None:
@@ -162,6 +196,7 @@ def _take_accounts(ledger: Ledger, later: Later, context: Context) -> None:
         for row in outages.get(follower.id, ()):
             if kept_until <= row.begins_at and row.until <= account.since:
                 account.keep(Outage(row.begins_at, row.until, row.reason), len(ledger.followers.in_order))
+        account.removed &= follower.state == LEFT or follower.departed
         if account.retired and follower.state != LEFT:  # FOLLOWER CHECK has enrolled it again
             account.retired, account.until, account.lasted_ms = False, context.at_ms, 0
         follower.account = account.encode()

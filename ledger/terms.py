@@ -1,19 +1,24 @@
-"""The terms on which a follower is judged: its check, its weight, its announced maintenance.
+"""The terms on which a follower is judged: its check, its weight and its announced maintenance; and its name,
+group and owner.
 
-A change counts from the next interval on, so all nodes test and judge a turn by the same terms.
+A change counts from the next interval on, so all nodes probe and judge a turn by the same terms. Only a
+transfer to another owner takes effect at once.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Annotated, Literal
+from collections.abc import Iterable, Sequence
+from operator import attrgetter
+from typing import Annotated, Any, Literal
 
 import msgspec
 from msgspec import Meta
 
-from ledger.check_types import Check
+from ledger.arguments import MEMBER_PREFIX
+from ledger.check_types import PRIVATE_FIELDS, Check
 from ledger.intervals import OpenInterval
-from ledger.policy import Amount, Long, Time
+from ledger.policy import Amount, Long, Spans, Time
+from runtime.rules import Rules
 
 MAX_CHECKS = 20_000  # what all nodes find in one interval has to fit into one log entry
 MOST_POINTS = 10**9  # of one turn, as without a weight: with it no sum outgrows 64 bits
@@ -44,6 +49,37 @@ class AwayRules(msgspec.Struct, frozen=True, gc=False):
     away_notice_s: Annotated[int, Meta(ge=0, le=86_400 * 30)]
 
 
+class Window(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="window"):
+    """Maintenance that an admin has announced: a document of `windows`."""
+
+    id: str = msgspec.field(name="window")
+    group: str  # "": all followers but the cluster's members
+    reason: str
+    begins_at: Time = msgspec.field(name="from")  # the first time
+    seconds: int
+    zone: str  # in which it is repeated weekly; "": it is not repeated
+    next_week: int  # the first repetition that is not in `spans` yet, counted from begins_at
+    spans: Spans  # the recent and coming occurrences
+    applied_index: Long = 0
+
+    def is_over(self, at_ms: int) -> bool:
+        """Whether no occurrence lasts beyond this moment."""
+        return not self.zone and all(until <= at_ms for _, until in self.spans)
+
+
+class FormerOwner(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A follower's owner until a transfer ("": none), and the follower's running totals at that moment.
+    points: earned − penalties + adjusted."""
+
+    owner: str
+    until: Time
+    up_ms: Long
+    down_ms: Long
+    maintenance_ms: Long
+    unmeasured_ms: Long
+    points: Long
+
+
 class Terms(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="terms"):
     """One follower's: a document of `terms`. away: in order; what is over stays while it counts for a
     budget."""
@@ -53,14 +89,30 @@ class Terms(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="terms")
     weight: int = 1
     away: tuple[Away, ...] = ()
     applied_index: Long = 0
+    name: Annotated[str, Rules.OWNERS] = ""  # "": the id
+    group: Annotated[str, Rules.OWNERS] = ""
+    owner: Annotated[str, Rules.OWNERS] = ""  # the first owner also has the time before it was named
+    former_owners: Annotated[tuple[FormerOwner, ...], Rules.OWNERS] = ()
+
+    def profile(self, follower_id: str) -> dict[str, str]:
+        """Return the name, the group and the owner's id, as replies have them."""
+        return {"name": self.name or follower_id, "group": self.group, "owner": self.owner}
 
     def away_between(self, begin_ms: int, end_ms: int) -> Away | None:
         """The maintenance that touches this time."""
         return next((each for each in self.away if each.begins_at < end_ms and begin_ms < each.until), None)
 
     def away_in(self, interval: OpenInterval) -> Away | None:
-        """The maintenance that excuses a turn in this interval."""
+        """The follower's own maintenance that excuses a turn in this interval."""
         return self.away_between(interval.opened_at, interval.due_at) if self.away else None
+
+    def excuse_in(self, interval: OpenInterval) -> str | None:
+        """Return the excuse of a turn in this interval that its own or an admin's maintenance touches."""
+        if away := self.away_in(interval):
+            return away.excuse
+        if not interval.windows or not self.node or self.node.startswith(MEMBER_PREFIX):
+            return None
+        return interval.windows.get(self.group) or interval.windows.get("")
 
     def points(self, amount: int) -> int:
         """What a turn brings or costs this follower, where it is amount for others."""
@@ -70,17 +122,30 @@ class Terms(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="terms")
 USUAL = Terms("")
 
 
+def audited(value: Any) -> Any:
+    """Return a field of Terms as the audit trail keeps it: of a check, the options that are set, and nothing
+    that may hold a key."""
+    if not isinstance(value, Check):
+        return value or None
+    shown = {name: each for name, each in value.shown(Rules.OWNERS).items() if each}
+    hidden = {name: hide(shown[name]) for name, hide in PRIVATE_FIELDS.items() if name in shown}
+    return shown | hidden | ({"secrets_index": value.secrets_index} if value.secrets_index else {})
+
+
 class AllTerms:
     """latest: by follower, of those for which any were ever set. at_open: of those that have changed since
-    the newest interval opened, what they were then.
+    the newest interval opened, what they were then. windows: by id.
 
-    Made anew after a snapshot: checked, the followers whose latest terms have a check."""
+    Made anew after a snapshot: checked, the followers whose latest terms have a check; and the windows'
+    occurrences by group."""
 
     def __init__(self) -> None:
         self.latest: dict[str, Terms] = {}
         self.at_open: dict[str, Terms] = {}
         self.away_rules: AwayRules | None = None
+        self.windows: dict[str, Window] = {}
         self.checked: set[str] = set()
+        self._announced: dict[str, list[Away]] = {}
 
     def of(self, name: str) -> Terms:
         """A follower's latest."""
@@ -105,6 +170,48 @@ class AllTerms:
         else:
             self.checked.add(terms.node)
 
+    def away_of(self, name: str, terms: Terms, begin_ms: int, end_ms: int) -> Sequence[Away]:
+        """Return a follower's own maintenance and the admins' windows that touch this time, in order."""
+        if not self._announced or name.startswith(MEMBER_PREFIX):
+            return terms.away
+        announced = [
+            each
+            for group in dict.fromkeys(("", terms.group))
+            for each in self._announced.get(group, ())
+            if each.begins_at < end_ms and begin_ms < each.until
+        ]
+        return sorted([*terms.away, *announced], key=attrgetter("begins_at")) if announced else terms.away
+
+    def away_between(self, name: str, begin_ms: int, end_ms: int) -> Away | None:
+        """Return the first maintenance of either kind that touches this time."""
+        away = self.away_of(name, self.of(name), begin_ms, end_ms)
+        return next((each for each in away if each.begins_at < end_ms and begin_ms < each.until), None)
+
+    def excuses_between(self, begin_ms: int, end_ms: int) -> dict[str, str]:
+        """Return the excuse of each group that has a window in this time."""
+        return {
+            group: each.excuse
+            for group, announced in self._announced.items()
+            for each in announced
+            if each.begins_at < end_ms and begin_ms < each.until
+        }
+
+    def put_window(self, window: Window) -> None:
+        """Add a window, or replace the one with its id."""
+        self.windows[window.id] = window
+        self._index_windows()
+
+    def forget_windows(self, at_ms: int) -> None:
+        """Forget the windows that were over at this moment."""
+        self.windows = {name: each for name, each in self.windows.items() if not each.is_over(at_ms)}
+        self._index_windows()
+
+    def _index_windows(self) -> None:
+        self._announced = {}
+        for window in self.windows.values():
+            for begin_ms, end_ms in window.spans:
+                self._announced.setdefault(window.group, []).append(Away(begin_ms, end_ms, window.reason))
+
     def forget(self, name: str) -> None:
         """The ledger forgets a follower that has no open turn."""
         self.latest.pop(name, None)
@@ -114,3 +221,4 @@ class AllTerms:
     def restored(self) -> None:
         """Make what a snapshot leaves out."""
         self.checked = {name for name, terms in self.latest.items() if terms.check is not None}
+        self._index_windows()

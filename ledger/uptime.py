@@ -2,19 +2,20 @@
 
 A turn's measurement covers the time since the follower's previous turn. Two kinds of time are cut out of that
 span exactly: announced maintenance, and gaps in which the cluster ran no interval. Points, excuses and bans
-never change an account.
+never change an account. Only an admin's correction does (ledger/corrections.py).
 """
 
 from __future__ import annotations
 
 import struct
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from operator import itemgetter
 from typing import NamedTuple
 
 import msgspec
 
+from ledger.policy import Spans
 from ledger.terms import Away
 from ledger.why import describe
 
@@ -47,6 +48,11 @@ def percent(up: float, down: float) -> float | None:
     if not down:
         return 100.0 if up else None
     return min(round(100 * up / (up + down), 2), 99.99)
+
+
+def overlap_ms(spans: Iterable[tuple[int, int]], until: int) -> int:
+    """Return how much of these spans lies before a moment."""
+    return sum(max(0, min(end, until) - begin) for begin, end in spans)
 
 
 class Measured(NamedTuple):
@@ -124,6 +130,7 @@ class Account(msgspec.Struct, array_like=True, gc=False):
     passed: bool = False  # a health check has passed at least once
     retired: bool = False
     untimed: Untimed | None = None
+    removed: bool = False  # by an admin's LEAVE, which only an admin can reverse
 
     @staticmethod
     def decode(data: bytes) -> Account:
@@ -161,6 +168,38 @@ class Account(msgspec.Struct, array_like=True, gc=False):
         """Keep an outage that has ended. followers: how many the ledger holds."""
         most = min(max(ALL_OUTAGES // followers, MIN_OUTAGES), MAX_OUTAGES)
         self.outages = (self.outages + _OUTAGE.pack(*outage))[-most * _OUTAGE.size :]
+
+    def may_lack_outages_after(self, at_ms: int) -> bool:
+        """Whether downtime after this moment may be in outages that are no longer kept."""
+        if not self.down_ms:
+            return False
+        past = self.past_outages()
+        kept_ms = sum((each.until or 0) - each.begins_at for each in past) + self.lasted_ms * (
+            self.health == DOWN
+        )
+        return kept_ms < self.down_ms and at_ms < (past[0].begins_at if past else self.since)
+
+    def excuse(self, begin: int, end: int, *, totals: bool = True) -> tuple[Outage | None, Spans]:
+        """Remove a window from the kept outages. totals: count that downtime as maintenance.
+
+        The current outage ends with the window, and another begins there. Return the outage that has ended
+        thereby, as it was measured, and the spans that were removed."""
+        ended, end, outages = None, min(end, self.until), self.outages
+        if self.health == DOWN and max(begin, self.since) < end:
+            ended, self.lasted_ms = Outage(self.since, end, self.reason), self.until - end
+            outages += _OUTAGE.pack(*ended)
+        kept, spans = [], []
+        for first, last, reason in _OUTAGE.iter_unpack(outages):
+            is_touched = max(first, begin) < min(last, end)
+            parts = [(first, begin), (end, last)] if is_touched else [(first, last)]
+            kept += [_OUTAGE.pack(*each, reason) for each in parts if each[0] < each[1]]
+            if is_touched:
+                spans.append((max(first, begin), min(last, end)))
+        self.outages = b"".join(kept)
+        if totals:
+            self.down_ms -= overlap_ms(spans, end)
+            self.maintenance_ms += overlap_ms(spans, end)
+        return ended, tuple(spans)
 
     def extend(self, until: int, health: int, reason: int = 0) -> Outage | None:
         """Count the time up to `until` as this health. Return the outage that ends thereby."""

@@ -34,8 +34,19 @@ from commands import (
     lookup,
     size_of,
 )
-from ledger import away, notice_commands, pages, payouts, rewards, services  # noqa: F401  # describe commands
-from ledger.state import Context, Ledger
+from ledger import (  # noqa: F401  # they describe commands
+    audit,
+    away,
+    corrections,
+    notice_commands,
+    owners,
+    pages,
+    payouts,
+    rewards,
+    roster,
+    services,
+)
+from ledger.state import UNNAMED, Actor, Context, Ledger
 from ledger.state import InvariantError as InvariantError  # Machine.digest raises it
 from machine import keyspace, script_table, snapshot  # noqa: F401  # keyspace describes commands
 from machine.sessions import (
@@ -47,7 +58,7 @@ from machine.sessions import (
     session_and_number,
 )
 from machine.strings import LONGEST_VALUE, KeyValue
-from machine.users import CHANGED, UserTable
+from machine.users import CHANGED, UserTable, audited_change
 from runtime.rules import FIRST, NEWEST, OtherReleaseError, Rules
 from security.rights import mark_of
 
@@ -81,6 +92,7 @@ class Machine:
     """
 
     __slots__ = (
+        "_actor",
         "_inner",
         "_logged",
         "_reads",
@@ -106,6 +118,7 @@ class Machine:
         self.applied_term = 0
         self.rules, self.newest_rules = FIRST, NEWEST
         self.digest_due = False
+        self._actor = UNNAMED  # who has sent the command that is being carried out
         self._bind()
 
     def _bind(self) -> None:
@@ -113,15 +126,16 @@ class Machine:
         self._logged: _Rows = {}  # may stand in an entry
         self._inner: _Rows = {}  # may stand inside another command
         self._reads: _Rows = {}  # may be read
-        parts: dict[type, object] = {KeyValue: self.kv, UserTable: self.users}
         for name, each in (*COMMANDS.items(), *INTERNAL.items()):
             if each.kind is not READ and each.kind is not WRITE:
                 continue
             function: Callable[[Words], Reply]
             if each.on is Ledger:
-                function = partial(self._with_ledger, each.function)
+                function = partial(self._with_ledger, each)
+            elif each.on is UserTable:
+                function = partial(self._with_users, each)
             else:
-                function = MethodType(each.function, parts.get(each.on, self))
+                function = MethodType(each.function, self.kv if each.on is KeyValue else self)
             writes = each.kind is WRITE
             row = (function, each.fewest, each.most, writes)
             for spelling in (name, name.lower()):
@@ -132,10 +146,33 @@ class Machine:
                 if not writes:
                     self._reads[spelling] = row
 
-    def _with_ledger(self, function: Callable[[Ledger, Context, Words], Reply], words: Words) -> Reply:
-        context = Context(self.applied_index, self.applied_term, self.kv.at_ms, self.rules)
+    def _context(self) -> Context:
+        return Context(self.applied_index, self.applied_term, self.kv.at_ms, self.rules, self._actor)
+
+    def _with_ledger(self, found: Command, words: Words) -> Reply:
         self.ledger.events.worked_on += 1
-        return function(self.ledger, context, words)
+        if self._actor is not UNNAMED and self._actor.owner and found.reach is Reach.FOLLOWER:
+            owners.require_own(self.ledger, self._actor.owner, words[2])
+        reply: Reply = found.function(self.ledger, self._context(), words)
+        return reply
+
+    def _with_users(self, found: Command, words: Words) -> Reply:
+        """Carry out ACL SETUSER or ACL DELUSER, and record its changes in the audit trail."""
+        lines, names = self.users.lines, words[2:3] if found.name == b"ACL SETUSER" else words[2:]
+        before = {name: lines.get(name) for name in (each.decode("latin-1") for each in names)}
+        reply: Reply = found.function(self.users, words)
+        for name, line in before.items():
+            if line != lines.get(name):
+                self.ledger.audit(self._context(), "user", *audited_change(name, line, lines.get(name)))
+        return reply
+
+    def run_as(self, words: Words, *, logged: bool) -> Reply:
+        """Carry out the command in ~BY or ~FOR."""
+        self._actor = Actor(words[1].decode("latin-1"), words[2].decode("latin-1"))
+        try:
+            return self._carry_out(self._logged if logged else self._reads, words[3:])
+        finally:
+            self._actor = UNNAMED
 
     @property
     def at_ms(self) -> int:
@@ -367,6 +404,17 @@ def as_user(machine: Machine, words: Words) -> Reply:
     if mark_of(machine.users.lines.get(words[1].decode("latin-1"), "")) != words[2]:
         return CHANGED
     return machine.run_inside([words[3:]], forwarded=True)[0]
+
+
+@_internal("~BY user role", WRITE, words=(4, ANY), rules=Rules.OWNERS, help="Carries out a user's command")
+def by_user(machine: Machine, words: Words) -> Reply:
+    """~BY user role COMMAND ... See clients/attribution.py."""
+    return machine.run_as(words, logged=True)
+
+
+@_internal("~FOR user role", READ, words=(4, ANY), rules=Rules.OWNERS, help="Answers a user's read")
+def for_user(machine: Machine, words: Words) -> Reply:
+    return machine.run_as(words, logged=False)
 
 
 # --- Commands on the whole state ---

@@ -11,10 +11,11 @@ from __future__ import annotations
 
 import re
 from functools import partial
+from typing import Any
 
 from commands import ANY, OK, WRITE, Error, RefusedError, Reply, Words, command
 from runtime.rules import Rules
-from security.rights import NAME, rights_of
+from security.rights import NAME, Rights, rights_of
 
 MAX_USERS = 1_000_000
 MAX_USER_BYTES = 8192  # of its rules, as ACL LIST shows them
@@ -42,6 +43,18 @@ class UserTable:
 def wrong_rule(place: int, problem: object) -> Error:
     """The error for the rule that is words[place]. It shows no word: that may be a secret."""
     return Error(f"ERR Error in ACL SETUSER modifier {place - 2}: {problem}")
+
+
+def audited_change(name: str, before: str | None, after: str | None) -> tuple[Any, Any]:
+    """Return a user's old and new rules for the audit trail. Passwords are only counted."""
+    old, new = rights_of(before or ""), rights_of(after or "")
+    added = len(set(new.hashes) - set(old.hashes))
+
+    def shown(rights: Rights) -> dict[str, Any]:
+        rules = [word for word in rights.line().split(" ") if not word.startswith("#")]
+        return {"name": name, "rules": " ".join(rules), "passwords": len(rights.hashes)}
+
+    return before and shown(old), after and shown(new) | {"new_passwords": added}
 
 
 def _check_set(words: Words) -> Error | None:

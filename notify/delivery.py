@@ -14,7 +14,7 @@ from apprise import Apprise, AppriseAsset, NotifyBase, NotifyFormat, NotifyType
 from apprise.plugins import url_to_dict
 from apprise.plugins.email import NotifyEmail
 
-from ledger.notice_commands import MAIL
+from ledger.owners import MAIL
 
 SEND_S = 30  # for one message
 # Services that act on the machine that notify runs on, and parameters that name its files.

@@ -710,6 +710,10 @@ class RaftNode:
         known = map(self.parts.network.newest_rules, self.core.state.configuration.peers(self.node_id))
         return min([self.machine.newest_rules, *filter(None, known)])
 
+    def rules_in_force(self) -> int:
+        """Return the rules version as far as this node has applied the log. Worker only."""
+        return self.machine.rules
+
     def is_member(self) -> bool:
         """Return whether this node is in its own latest configuration."""
         return self.core.state.configuration.has(self.node_id)

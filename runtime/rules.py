@@ -40,6 +40,8 @@ class Rules(IntEnum):
     UPTIME = 9  # time is counted as up, down, maintenance or unmeasured; banned services are probed; RETIRE
     CHECK_OPTIONS = 9  # METHOD, BODY, HEADER, JSON, FRESH, REDIRECTS and SEND; URLs as a browser shows them
     CURL_PROBES = 9  # the nodes probe at the same moment, and report findings that version 8 does not know
+    OWNERS = 9  # owners, names and groups, the audit trail, corrections, and windows for many followers
+    TYPED_ARGUMENTS = 9  # arguments such as 1h, +120 and 1,000
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

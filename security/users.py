@@ -6,10 +6,13 @@ The users file is a subset of Redis' ACL file, one user a line, and may have com
     user app on #<sha256 of the secret> ~app:* +@read +@write +@connection
     user node-7 on #<sha256> ~follower:node-7 &turns &rewards:node-7 +@connection +@followers +subscribe
 
-A follower's id counts as the key `follower:<id>`. Rights are given and taken from left to right, the last one
-that fits a command counts. What a command needs besides is in its description: `reach` and `admin` in
-commands.py. Commands for admins are given by @admin, @dangerous, @all or their own name, by no other category
-and by no `+raft`, so that `+@write` never comes with FLUSHALL; `-@write` takes them away like all others.
+A follower's id counts as the key `follower:<id>`. A user whose only key pattern is `owner:<id>` is an owner's
+login: it passes here for any follower, and the ledger lets it reach only its own (clients/attribution.py).
+
+Rights are given and taken from left to right, the last one that fits a command counts. What a command needs
+besides is in its description: `reach` and `admin` in commands.py. Commands for admins are given by @admin,
+@dangerous, @all or their own name, by no other category and by no `+raft`, so that `+@write` never comes with
+FLUSHALL; `-@write` takes them away like all others.
 
 A node with a users file also lets the cluster's users in (machine/users.py), but for names that the file has.
 
@@ -62,6 +65,7 @@ WRONG_PASS = Error("WRONGPASS invalid username-password pair or user is disabled
 _OPEN, _KEYS = Reach.OPEN, Reach.KEYS  # to look a member up takes as long as to match a key
 _Plain = dict[bytes, tuple[int, int, bool]]
 _Item = TypeVar("_Item")
+_OWNER = re.compile(r"owner:([A-Za-z0-9_.-]+)")
 _MOST_PROBLEMS = 50  # that are told of one file
 _WORK_S, _PAUSE_S = 0.0005, 0.0001
 
@@ -106,7 +110,7 @@ _GROUPS = {"string": "string", "generic": "keyspace", "transactions": "transacti
 
 
 def _categories(each: Command) -> set[str]:
-    """As in Redis, where Redis has the command; `followers`, `rewards` and `cluster` are ours."""
+    """As in Redis, where Redis has the command; `followers`, `fleet`, `rewards` and `cluster` are ours."""
     found = {"slow" if each.slow else "fast", _GROUPS.get(each.group, each.group)}
     if each.group == "server":  # no category in Redis, which has its commands elsewhere
         found.remove("server")
@@ -142,13 +146,14 @@ class User:
     commands.PLAIN that this user may say whatever the keys, so that nothing else needs to be looked at. acl:
     the line as ACL LIST shows it. session_prefix: what its sessions' names begin with in the log, so that
     nobody can ask for another's answers. mark: of one of the cluster's users, see mark_of; else empty.
+    owner: the id of the owner whose login this is; else empty.
     revoked: by now the file or the cluster says something else, or nothing, of this user.
     """
 
     __slots__ = (
         "__weakref__", "_allowed", "_channel_matchers", "_channels", "_everything", "_flags", "_key_matchers",
-        "_keys", "_rules", "acl", "active", "hashes", "logged_in", "mark", "name", "open", "plain", "revoked",
-        "session_prefix",
+        "_keys", "_rules", "acl", "active", "hashes", "logged_in", "mark", "name", "open", "owner", "plain",
+        "revoked", "session_prefix",
     )  # fmt: skip
 
     def __init__(self, words: list[str], session_prefix: bytes = b"", *, stored: str = "") -> None:
@@ -171,6 +176,8 @@ class User:
         self.active, self.open, self.hashes = rights.active, rights.open, rights.hashes
         self._keys, self._channels, self._rules = rights.keys, rights.channels, rights.commands
         self._flags = rights.flags()
+        owner = _OWNER.fullmatch(" ".join(self._keys))
+        self.owner = owner[1] if owner else ""
         self._key_matchers: list[Matcher] | None = None  # compiled at first use, which takes long
         self._channel_matchers: dict[bytes, Matcher] | None = None  # likewise
         self._allowed: dict[bytes, bool] = {}  # by the command's name, as was found out
@@ -203,6 +210,13 @@ class User:
         self.revoked, self.logged_in = True, False
         self._everything, self.plain = False, {}
 
+    def may_run(self, found: Command) -> bool:
+        """Whether the user's rules give this command, whatever its arguments."""
+        allowed = self._allowed.get(found.name)
+        if allowed is None:
+            allowed = self._allowed[found.name] = _may_say(self._rules, found)
+        return allowed
+
     def refusal(self, found: Command, words: Words) -> Error | None:
         """Why the user may not say this command with these words, None if it may."""
         reach = found.reach
@@ -210,20 +224,19 @@ class User:
             return None
         if not self.logged_in:
             return NO_AUTH
-        allowed = self._allowed.get(found.name)
-        if allowed is None:
-            allowed = self._allowed[found.name] = _may_say(self._rules, found)
-        if not allowed:
+        if not self.may_run(found):
             return Denied(f"run the '{found.shown_name}' command", "command", found.shown_name)
         if reach is _KEYS:
             return self._refuse_keys(found.keys_in(words)) if found.keys[0] else None
+        if self.owner and reach in (Reach.FOLLOWER, Reach.FLEET) and found.kind in (READ, WRITE):
+            return None
         if reach is Reach.FOLLOWER:
             return self._refuse_keys([b"follower:" + up_to_url(words[2])])
         if reach is Reach.COMMAND:
             return self._refuse_inner(words[3:])
         if found.calls is not None:
             return self._refuse_script(*found.calls(words))
-        if reach is Reach.EVERYTHING:
+        if reach in (Reach.EVERYTHING, Reach.FLEET):
             if self._keys != ["*"]:
                 return Denied(f"reach all keys (~*), as '{found.shown_name}' does", "key", "*")
         elif reach is not Reach.NOTHING:

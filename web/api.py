@@ -51,7 +51,7 @@ def refusal(error: str, code: int = 0, *headers: tuple[str, str]) -> Page:
     return json_page({"error": str(error)}, code, *headers)
 
 
-def _ask(page: Callable[..., Page | Later], *commands: list[bytes]) -> Later:
+def ask(page: Callable[..., Page | Later], *commands: list[bytes]) -> Later:
     """Has the worker answer the commands; page(*replies) makes the page, unless one of them is an error."""
     return Later(list(commands), partial(_unless_refused, page), lambda: refusal(LATE))
 
@@ -87,7 +87,7 @@ class Api:
             return self._members()
         if path.startswith("followers/"):
             words = [b"~FOLLOWER", unquote_to_bytes(path.removeprefix("followers/"))]
-            return _ready_made(*words) if logged_in else _ask(partial(_for_anybody, addresses), words)
+            return _ready_made(*words) if logged_in else ask(partial(_for_anybody, addresses), words)
         if path.startswith("records/"):
             name = follower_id(unquote_to_bytes(path.removeprefix("records/")))
             return self._read(lambda records: _record(records, name))
@@ -114,7 +114,7 @@ class Api:
 
     def _members(self) -> Later:
         """The read proves that this node knows the latest members."""
-        return _ask(lambda _version: json_page({"members": self._overview.members()}), [b"~VERSION"])
+        return ask(lambda _version: json_page({"members": self._overview.members()}), [b"~VERSION"])
 
     def _read(self, read: Callable[[Records], Page]) -> Later:
         """The page that a thread of its own makes of what MongoDB has."""
@@ -223,7 +223,7 @@ def _day(given: dict[str, str], name: str, default: datetime) -> datetime:
 
 def _ready_made(*words: bytes) -> Later:
     """A read that answers JSON."""
-    return _ask(lambda text: Page(200, JSON, text.encode() + b"\n"), list(words))
+    return ask(lambda text: Page(200, JSON, text.encode() + b"\n"), list(words))
 
 
 def _number(given: dict[str, str], name: str, default: int, low: int = 0, high: int = _MAX) -> int:

@@ -19,6 +19,7 @@ from typing import Any
 from urllib.parse import unquote_to_bytes
 
 from clients import cluster_commands  # noqa: F401  # has commands that needed() names
+from clients.attribution import wrapped
 from commands import Error, Words
 from database.report import Records
 from ledger import queries  # noqa: F401  # likewise
@@ -91,14 +92,23 @@ class Site:
     ) -> Page | Later:
         status, has_users = self._status(), bool(self._users.digest)
         path, _, query = target.partition("?")
-        words, logged_in = needed(path), False
-        if words is not None:
-            if not has_users and not is_ours(header(b"host"), status):
-                return _NOT_OURS
-            user = self._admit(words, header(b"authorization"), address, certificate_user)
-            if isinstance(user, Page):
-                return user
-            logged_in = user is not self._users.default  # an open `default` accepts any password
+        words = needed(path)
+        if words is None:
+            return self._page(method, path, query, header, None)
+        if not has_users and not is_ours(header(b"host"), status):
+            return _NOT_OURS
+        user = self._admit(words, header(b"authorization"), address, certificate_user)
+        if isinstance(user, Page):
+            return user
+        page = partial(self._page, method, path, query, header, user)
+        if user.owner and words[:2] == [b"FOLLOWER", b"INFO"]:  # only the ledger knows whose follower it is
+            return api.ask(lambda _info: page(), wrapped(user, words, logged=False))
+        return page()
+
+    def _page(self, method: str, path: str, query: str, header: Header, user: User | None) -> Page | Later:
+        """Return the page for a client that may see it. user: None for a page that needs no login."""
+        status, has_users = self._status(), bool(self._users.digest)
+        logged_in = user not in (None, self._users.default)  # an open `default` accepts any password
         if method not in ("GET", "HEAD"):
             return ONLY_READING
         if path.startswith(api.PATH) and path not in self._files:

@@ -16,7 +16,7 @@ from database.documents import to_date
 from database.later import AwayError, Backup, InUseError, NothingLaterError, OtherLedgerError, read_later
 from ledger.claims import Claim, Payout, PayoutClaim
 from ledger.payouts import add_from_list
-from ledger.state import Context, InvariantError, Ledger
+from ledger.state import Actor, Context, InvariantError, Ledger
 from ledger.takeover import Later, take_over
 from ledger.versioned import rules_needed
 from raft.core.configuration import ConfigurationFormatError, decode_configuration
@@ -58,7 +58,7 @@ class RecoveredChanges(msgspec.Struct, frozen=True):
     adjusted: int = 0
     earned: int = 0  # less penalties
     joined: int = 0
-    terms: int = 0  # followers whose check, weight or maintenance has changed
+    terms: int = 0  # followers whose check, weight, maintenance, name or owner has changed
     secrets_lost: tuple[str, ...] = ()  # followers that are not probed until FOLLOWER CHECK is repeated
 
 
@@ -76,7 +76,9 @@ def roll_forward(
     rules = max(machine.rules, Rules.HEALTH_CHECKS if terms else Rules.PAYOUT_RECORDS, rules_needed(later))
     if later is not None and (later.accounts or later.outages):
         rules = max(rules, Rules.UPTIME)
-    context = Context(index, machine.applied_term, now_ms, rules)
+    if later is not None and (later.owners or later.windows or later.audit):
+        rules = max(rules, Rules.OWNERS)
+    context = Context(index, machine.applied_term, now_ms, rules, Actor("(restore)"))
     claims = list(later.claims) if later else []
     try:
         if later is not None:

@@ -11,6 +11,8 @@ from security.users import categories
 # The commands that Redis does not have, by their first word.
 OWN = {
     "FOLLOWER": "Follower commands",
+    "FLEET": "Fleet commands",
+    "OWNER": "Owner commands",
     "REWARD": "Reward commands",
     "INTERVAL": "Interval commands",
     "FLEET": "Fleet commands",
@@ -30,6 +32,7 @@ _REDIS_GROUPS = {
 }
 _PATTERNS = {
     Reach.FOLLOWER: "`~follower:NAME`",
+    Reach.FLEET: "`~*`; an owner's login gets its own rows",
     Reach.EVERYTHING: "`~*`",
     Reach.CHANNELS: "the channels",
     Reach.PATTERNS: "the patterns",

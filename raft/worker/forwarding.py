@@ -421,6 +421,9 @@ def may_be_logged(words: Words, rules: int = NEWEST) -> bool:
         return len(words) == 2 and _is_transaction(words[1], rules)
     if words[:1] == [b"~AS"]:
         return rules >= INTERNAL[b"~AS"].rules and words[3:4] != [b"~AS"] and may_be_logged(words[3:], rules)
+    if words[:1] == [b"~BY"]:
+        is_plain = words[3:4] not in ([b"~AS"], [b"~BY"])
+        return rules >= INTERNAL[b"~BY"].rules and is_plain and may_be_logged(words[3:], rules)
     found = lookup(words)
     if not isinstance(found, Command) or found.kind not in (READ, WRITE) or found.rules > rules:
         return False

@@ -17,7 +17,7 @@ from functools import partial
 
 from clients.request import BriefRead, ExpiryBy, Request
 from clients.resp import encode_reply
-from commands import INTERNAL, PLAIN, Command, Reply, lookup
+from commands import INTERNAL, PLAIN, Command, Reply, lookup, unwrapped
 from machine.machine import Machine
 from machine.sessions import encode_transaction
 from raft.core.core import RaftCore
@@ -35,6 +35,7 @@ def is_slow(request: Request) -> bool:
     words = request.commands[0]
     if words[0] in PLAIN or len(request.commands) != 1:
         return False
+    words = unwrapped(words)
     found = lookup(words)
     return isinstance(found, Command) and found.is_slow(words)
 

@@ -91,6 +91,9 @@ class Backend:
     def status(self) -> NodeStatus:
         return self.current
 
+    def rules_in_force(self) -> int:
+        return self.known_rules()
+
     def known_rules(self) -> int:
         return self.newest_known
 

@@ -1,0 +1,42 @@
+"""Verifies the checksum of a payment account. The libraries are loaded when the first account needs them."""
+
+from __future__ import annotations
+
+from ledger.owners import ETHEREUM, IBAN
+
+_CHECK = "compare it with the owner's own record"
+
+
+def verify(account: str) -> None:
+    """Raise ValueError for a typing error in an account that ledger.owners.parse_account has returned."""
+    if IBAN.fullmatch(account):
+        _verify_iban(account)
+    elif ETHEREUM.fullmatch(account):
+        _verify_ethereum(account[2:])
+
+
+def _verify_iban(account: str) -> None:
+    from stdnum import iban
+    from stdnum.exceptions import InvalidChecksum, ValidationError
+
+    try:
+        iban.validate(account, check_country=False)  # national checks need bank lists, which go out of date
+    except InvalidChecksum:
+        raise ValueError(f"the IBAN has a wrong checksum: {_CHECK}") from None
+    except ValidationError:
+        raise ValueError(
+            f"the IBAN does not have the format of the country {account[:2]}: {_CHECK}"
+        ) from None
+
+
+def _verify_ethereum(digits: str) -> None:
+    """EIP-55: a letter is upper case if the hash has 8 or more in its place. A single case is no checksum."""
+    from Crypto.Hash import keccak
+
+    if not digits.strip("0"):
+        raise ValueError(f"nobody can spend what is sent to the zero address: {_CHECK}")
+    if digits in (digits.lower(), digits.upper()):
+        return
+    hashed = keccak.new(digest_bits=256, data=digits.lower().encode()).hexdigest()
+    if digits != "".join(d.upper() if h >= "8" else d.lower() for d, h in zip(digits, hashed, strict=False)):
+        raise ValueError(f"the Ethereum address has a wrong EIP-55 checksum: {_CHECK}")

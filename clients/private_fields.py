@@ -1,0 +1,56 @@
+"""Hides the private parts of a check in FOLLOWER INFO from clients that have not logged in.
+
+The ledger cannot do it: its replies are replicated, and what a client may see depends on its connection.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from clients.connection import Connection
+from clients.resp import array_items, encode_reply
+from commands import Words
+from ledger.check_types import PRIVATE_FIELDS
+from security.users import Denied, permitted
+
+
+def _is_follower_info(words: Words) -> bool:
+    inner = words[3:] if words[0].upper() == b"ONCE" else words
+    return len(inner) > 2 and inner[0].upper() == b"FOLLOWER" and inner[1].upper() == b"INFO"
+
+
+def must_hide(connection: Connection, words: Words) -> bool:
+    """Whether this is FOLLOWER INFO from a client that has not logged in, and that could not read the
+    check from a backup either. On a node without users, every client can take a backup."""
+    user = connection.user
+    if user is not connection.server.users.default or not _is_follower_info(words):
+        return False
+    return isinstance(permitted(user, [b"RAFT", b"BACKUP", b"OPEN"]), Denied)
+
+
+def hide(answer: bytes) -> bytes:
+    """Return an encoded reply of FOLLOWER INFO without the private parts of the check."""
+    return _change_values(answer, {"check": lambda check: _change_values(check, _HIDERS)})
+
+
+def _hider(change: Callable[[str], str]) -> Callable[[bytes], bytes]:
+    def hide_value(value: bytes) -> bytes:
+        text = value.partition(b"\r\n")[2][:-2]  # empty for a null
+        return encode_reply(change(text.decode()), 2) if text else value
+
+    return hide_value
+
+
+_HIDERS = {field: _hider(change) for field, change in PRIVATE_FIELDS.items()}
+
+
+def _change_values(encoded: bytes, changes: dict[str, Callable[[bytes], bytes]]) -> bytes:
+    """Change the values of some fields in an encoded map, in RESP2 or RESP3. Errors and nulls stay."""
+    if not encoded.startswith((b"*", b"%")):
+        return encoded
+    items = array_items(encoded)
+    for at in range(0, len(items), 2):
+        change = changes.get(items[at].split(b"\r\n")[1].decode())
+        if change is not None:
+            items[at + 1] = change(items[at + 1])
+    return encoded[: encoded.index(b"\n") + 1] + b"".join(items)

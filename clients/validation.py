@@ -1,0 +1,93 @@
+"""What the node that receives a command verifies before the command may go into the log.
+
+The ledger cannot do it, because its replies are replicated: whether a JSONPath, an account or a time zone is
+valid depends on the release of a library. Any other fault is left to the ledger.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from checks.jsonpath import compile_path
+from clients import accounts
+from clients.connection import Connection
+from commands import Command, Error, Reach, RefusedError, Words, lookup
+from ledger import owners, roster, windows
+from ledger.check_types import MOST_WORDS_8, Check, parse_check, parse_check_8
+from runtime.rules import Rules
+
+_NOT_UPGRADED = Error(
+    "ERR this URL or option requires release 0.9.0 on every node: upgrade the nodes that run an older release"
+)
+
+
+def why_not_logged(connection: Connection, found: Command, words: Words) -> Error | None:
+    """Return the error for a fault that the ledger cannot detect or explain, also inside ONCE."""
+    if found.reach is Reach.COMMAND:
+        inner = lookup(words[3:])
+        if isinstance(inner, Error):
+            return None
+        found, words = inner, words[3:]
+    verify = _VERIFIERS.get(found.name)
+    try:
+        return None if verify is None else verify(connection, words)
+    except RefusedError as refused:
+        # The ledger replies, by the rules in force. But a leader of 0.8.0 does not take a longer check.
+        return None if found.name == b"FOLLOWER CHECK" and len(words) <= MOST_WORDS_8 else refused.error
+
+
+def _follower_check(connection: Connection, words: Words) -> Error | None:
+    if error := _paths(parse_check(words[3], words[4:])):
+        return error
+    if connection.server.backend.known_rules() < Rules.CHECK_OPTIONS and not _fits_version_8(words):
+        return _NOT_UPGRADED
+    return None
+
+
+def _fits_version_8(words: Words) -> bool:
+    try:
+        parse_check_8(words[3], words[4:])
+    except RefusedError:
+        return False
+    return len(words) <= MOST_WORDS_8
+
+
+def _follower_set(_connection: Connection, words: Words) -> Error | None:
+    check = roster.split_settings(words).check
+    return _paths(parse_check(check[0], check[1:])) if len(check) > 1 else None
+
+
+def _paths(check: Check) -> Error | None:
+    for option, values in (("JSON", check.json), ("FRESH", check.fresh)):
+        try:
+            if values is not None:
+                compile_path(values[0])
+        except ValueError as error:
+            return Error(f"ERR {option} has an {error}")
+    return None
+
+
+def _owner_set(_connection: Connection, words: Words) -> Error | None:
+    try:
+        accounts.verify(owners.parse_fields(words).get("account", ""))
+    except ValueError as error:
+        return Error(f"ERR {error}")
+    return None
+
+
+def _fleet_announce(_connection: Connection, words: Words) -> Error | None:
+    zone = windows.parse_options(words).get("weekly", b"UTC").decode()
+    try:
+        ZoneInfo(zone)
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        return Error(f"ERR unknown time zone '{zone}': give a name such as Europe/Berlin or UTC")
+    return None
+
+
+_VERIFIERS: dict[bytes, Callable[[Connection, Words], Error | None]] = {
+    b"FOLLOWER CHECK": _follower_check,
+    b"FOLLOWER SET": _follower_set,
+    b"OWNER SET": _owner_set,
+    b"FLEET ANNOUNCE": _fleet_announce,
+}

@@ -1,0 +1,45 @@
+"""Computes the occurrences of weekly maintenance windows, which the leader writes into the log."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime, timedelta
+from itertools import count
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from commands import Words
+from ledger.outbox import DAY_MS
+from ledger.terms import Window
+
+log = logging.getLogger(__name__)
+
+AHEAD_MS = 15 * DAY_MS
+_WEEK_MS = 7 * DAY_MS
+
+
+def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Words]:
+    """Yield a ~REPEAT for each occurrence that is not in the ledger, not over, and begins soon."""
+    for window in windows:
+        if not window.zone or window.begins_at + window.next_week * _WEEK_MS > now_ms + AHEAD_MS:
+            continue
+        try:
+            zone = ZoneInfo(window.zone)
+        except (ZoneInfoNotFoundError, ValueError, OSError):
+            log.error("window %s: the time zone %s is unknown here: upgrade tzdata", window.id, window.zone)
+            continue
+        for week in count(max(window.next_week, (now_ms - window.begins_at) // _WEEK_MS - 1)):
+            begin_ms = occurrence(window.begins_at, zone, week)
+            if begin_ms > now_ms + AHEAD_MS:
+                break
+            if begin_ms + window.seconds * 1000 > now_ms:
+                yield [b"~REPEAT", window.id.encode(), b"%d" % week, b"%d" % begin_ms]
+
+
+def occurrence(first_ms: int, zone: ZoneInfo, week: int) -> int:
+    """Return when the clocks of a zone show the same time as at first_ms, so many weeks later.
+
+    A time that the clocks skip is taken as if they had not changed yet. Of a time that they show twice, the
+    first counts."""
+    local = datetime.fromtimestamp(first_ms // 1000, UTC).astimezone(zone) + timedelta(weeks=week)
+    return int(local.timestamp()) * 1000 + first_ms % 1000

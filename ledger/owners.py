@@ -1,0 +1,166 @@
+"""Owners: OWNER SET and OWNER LIST, and which followers an owner's login reaches.
+
+Only the shape of an account is checked here. Its checksum needs a library, so the node that receives the
+command verifies it (clients/accounts.py).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import partial
+from itertools import islice
+
+import msgspec
+
+from commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from ledger import arguments, notices
+from ledger.outbox import DAY_MS
+from ledger.records import Owner
+from ledger.state import Context, Ledger
+from runtime.rules import Rules
+
+MAX_OWNERS = 100_000
+MAX_EMAIL_BYTES = 254  # RFC 5321, 4.5.3.1.3, without the angle brackets
+EARLIER_EMAIL_MS = 60 * DAY_MS  # longer than a month, so that it includes the next payout
+OWNERS_A_PAGE = 2000
+
+MAIL = re.compile(r"[A-Za-z0-9._%+'=-]+@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
+IBAN = re.compile(r"[A-Z]{2}[0-9]{2}[A-Z0-9]{11,30}")
+ETHEREUM = re.compile(r"0x[0-9A-Fa-f]{40}")
+
+_owner = partial(command, on=Ledger, group="fleet", admin=True, rules=Rules.OWNERS)
+
+
+def parse_email(raw: bytes) -> str:
+    """Return an e-mail address, or "" for an empty argument. Raises RefusedError."""
+    text = raw.strip().decode("latin-1")
+    if text and (len(text) > MAX_EMAIL_BYTES or MAIL.fullmatch(text) is None):
+        raise RefusedError("ERR invalid e-mail address: give one ASCII address such as ann@example.org")
+    return text
+
+
+def parse_account(raw: bytes) -> str:
+    """Return an account as it is stored, or "" for an empty argument. Raises RefusedError."""
+    text = raw.strip().decode("latin-1")
+    if not text or ETHEREUM.fullmatch(text) or (len(text) <= MAX_EMAIL_BYTES and MAIL.fullmatch(text)):
+        return text
+    compact = raw.replace(b"\xc2\xa0", b"").translate(None, b" -").upper().decode("latin-1")
+    if IBAN.fullmatch(compact) is None:
+        raise RefusedError(
+            "ERR invalid account: give an IBAN, an Ethereum address (0x and 40 hexadecimal digits), "
+            "or the e-mail address of a PayPal account"
+        )
+    return compact
+
+
+def parse_fields(words: Words) -> dict[str, str]:
+    """Return the fields that the words of OWNER SET give. Raises RefusedError."""
+    parsers: dict[str, Callable[[bytes], str]] = {
+        "name": partial(arguments.label, name="the name"),
+        "email": parse_email,
+        "account": parse_account,
+    }
+    return {name: parsers[name](raw) for name, raw in arguments.options(words[3:], tuple(parsers)).items()}
+
+
+@_owner(
+    "OWNER SET owner [NAME text] [EMAIL address] [ACCOUNT account]",
+    WRITE,
+    words=(3, ANY),
+    help="Creates an owner, or changes the given fields; an empty value clears a field",
+)
+def set_owner(ledger: Ledger, context: Context, words: Words) -> Reply:
+    owner_id, fields = arguments.owner_id(words[2]), parse_fields(words)
+    before = ledger.owners.get(owner_id)
+    if before is None and len(ledger.owners) >= MAX_OWNERS:
+        raise RefusedError(f"ERR the ledger is full: it holds {MAX_OWNERS} owners")
+    if before is None:
+        owner = msgspec.structs.replace(Owner(owner_id), applied_index=context.index, **fields)
+        ledger.audit(context, "owner.add", None, fields, owner=owner_id)
+    else:
+        changes = {name: value for name, value in fields.items() if value != getattr(before, name)}
+        if not changes:
+            return OK
+        for name, value in changes.items():
+            ledger.audit(
+                context, f"owner.{name}", getattr(before, name) or None, value or None, owner=owner_id
+            )
+        owner = msgspec.structs.replace(before, applied_index=context.index, **changes)
+        if "email" in changes and before.email and not _earlier_email(before, context):
+            owner = msgspec.structs.replace(owner, earlier_email=before.email, email_changed_at=context.at_ms)
+        _notify(ledger, context, before, owner)
+    ledger.owners[owner_id] = owner
+    ledger.for_mongodb(owner)
+    return OK
+
+
+def _earlier_email(owner: Owner, context: Context) -> str:
+    """Return the address that was replaced lately. Further changes in that time do not displace it, so nobody
+    can redirect the warning about a changed account by changing the address first."""
+    return owner.earlier_email if context.at_ms < (owner.email_changed_at or 0) + EARLIER_EMAIL_MS else ""
+
+
+def _notify(ledger: Ledger, context: Context, before: Owner, after: Owner) -> None:
+    name = before.name or before.id
+    if after.account != before.account:
+        text = f"from {_abbreviated(before.account)} to {_abbreviated(after.account)}"
+        for address in filter(
+            None, dict.fromkeys((_earlier_email(before, context), before.email, after.email))
+        ):
+            ledger.notices.add(context, notices.ACCOUNT, name, text=text, to=address)
+    if after.email != before.email and before.email:
+        text = f"to {_abbreviated(after.email)}"
+        ledger.notices.add(context, notices.EMAIL, name, text=text, to=before.email)
+
+
+def _abbreviated(value: str) -> str:
+    """Return enough of an account or address for its owner to recognize it."""
+    if "@" in value:
+        local, _, domain = value.partition("@")
+        return f"{local[:2]}...@{domain}"
+    return f"{value[:4]}...{value[-4:]}" if value else "none"
+
+
+@_owner(
+    "OWNER LIST [cursor]",
+    READ,
+    words=(2, 3),
+    reach=Reach.FLEET,
+    slow=True,
+    nested=False,
+    help="Returns up to 2000 owners as JSON",
+)
+def list_owners(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """Owners are never removed, so the cursor is a place in the order of their creation."""
+    begin = min(arguments.integer(words[2], "cursor", low=0) if len(words) > 2 else 0, len(ledger.owners))
+    end, own = begin + OWNERS_A_PAGE, context.actor.owner
+    if own:
+        page, end = [ledger.owners[own]] if own in ledger.owners else [], len(ledger.owners)
+    else:
+        page = list(islice(ledger.owners.values(), begin, end))
+    owners = [
+        {"id": each.id, "name": each.name or each.id, "email": each.email, "account": each.account}
+        for each in page
+    ]
+    return msgspec.json.encode({"cursor": end if end < len(ledger.owners) else None, "owners": owners})
+
+
+def known_owner(ledger: Ledger, raw: bytes) -> str:
+    """Return the id of an existing owner. Raises RefusedError."""
+    owner_id = arguments.owner_id(raw)
+    if owner_id not in ledger.owners:
+        raise RefusedError(f"ERR there is no owner {owner_id}: create it with OWNER SET {owner_id}")
+    return owner_id
+
+
+def require_own(ledger: Ledger, owner_id: str, raw_follower: bytes) -> None:
+    """Raise RefusedError unless the follower is this owner's. The error does not reveal whether it exists."""
+    if ledger.terms.of(raw_follower.decode("latin-1")).owner != owner_id:
+        raise RefusedError(f"NOPERM this user reaches only the followers of the owner {owner_id}")
+
+
+def email_of(ledger: Ledger, follower_id: str) -> str:
+    """Return the e-mail address of a follower's owner; "" if there is none."""
+    owner = ledger.owners.get(ledger.terms.of(follower_id).owner)
+    return owner.email if owner else ""

@@ -1,0 +1,93 @@
+"""What the ledger keeps about the fleet's administration: owners, the audit trail and corrections."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from operator import attrgetter
+
+import msgspec
+
+from ledger.policy import Long, Spans, Time
+
+MAX_AUDIT_ENTRIES = 250_000  # in the ledger; MongoDB keeps all
+_DROPPED_AT_ONCE = 1000
+
+
+class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="owner"):
+    """Who is paid for a set of followers: a document of `owners`. A field that is not set is empty."""
+
+    id: str = msgspec.field(name="owner")
+    name: str = ""
+    email: str = ""
+    account: str = ""
+    earlier_email: str = ""  # it is notified of changes for a while
+    email_changed_at: Time | None = None
+    applied_index: Long = 0
+
+
+class AuditEntry(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="audit"):
+    """One change: a document of `audit`.
+
+    follower: the id of the follower that has changed, if any. owner: the id of the owner that has changed,
+    or of the follower's owner before the change. old, new: JSON without secrets."""
+
+    serial: Long
+    at: Time
+    user: str
+    action: str
+    follower: str | None
+    owner: str | None
+    old: bytes
+    new: bytes
+    applied_index: Long
+
+
+class AuditTrail:
+    """The latest entries, in the order of their serial numbers."""
+
+    def __init__(self) -> None:
+        self.entries: list[AuditEntry] = []
+
+    @property
+    def newest(self) -> int:
+        """The last entry's serial number; 0 before the first."""
+        return self.entries[-1].serial if self.entries else 0
+
+    def add(self, entry: AuditEntry) -> None:
+        """Append an entry, and drop the oldest ones beyond the bound."""
+        self.entries.append(entry)
+        if len(self.entries) >= MAX_AUDIT_ENTRIES + _DROPPED_AT_ONCE:
+            del self.entries[:-MAX_AUDIT_ENTRIES]
+
+    def before(self, serial: int, most: int) -> list[AuditEntry]:
+        """Return up to `most` entries that precede this serial number, newest first."""
+        end = bisect_left(self.entries, serial, key=attrgetter("serial"))
+        return self.entries[max(end - most, 0) : end][::-1]
+
+
+class Correction(msgspec.Struct, array_like=True, gc=False):
+    """A past window that an admin has excused, and how far that has got. follower, group: both empty for all.
+
+    done, total: ordinals. incomplete: followers whose kept outages do not reach back to begins_at."""
+
+    begins_at: int
+    until: int
+    reason: str
+    follower: str
+    group: str
+    done: int
+    total: int
+    followers: int = 0
+    excused_ms: int = 0
+    incomplete: int = 0
+
+
+class CorrectionRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="correction"):
+    """One follower's downtime that a correction has turned into maintenance: a document of `corrections`."""
+
+    node: str
+    id: str = msgspec.field(name="correction")
+    at: Time
+    reason: str
+    spans: Spans
+    applied_index: Long

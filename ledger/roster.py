@@ -1,0 +1,219 @@
+"""The commands behind the fleet file: FOLLOWER SET, FLEET LIST, and the lease that separates two imports."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, NamedTuple
+
+import msgspec
+
+from commands import ANY, OK, READ, WRITE, Error, Reach, RefusedError, Reply, Words, command, lookup
+from ledger import admission, arguments, owners, services
+from ledger.check_types import Check, parse_check
+from ledger.followers import OUTSIDE, Follower
+from ledger.notices import Lease
+from ledger.state import Context, Ledger
+from ledger.terms import FormerOwner, Terms, audited
+from ledger.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Account
+from ledger.why import Why
+from runtime.rules import Rules
+
+MAX_TRANSFERS = 1000  # of one follower
+LONGEST_LEASE_MS = 600_000
+RENEWED_MS = 5000  # by each FLEET APPLY
+FOLLOWERS_A_PAGE, _MAX_EXAMINED = 500, 10_000
+_FLAGS, _VALUES = ("enroll", "keepsecrets"), ("name", "group", "owner", "weight")
+_APPLIED = (b"FOLLOWER SET", b"FOLLOWER RETIRE", b"OWNER SET")
+
+_admin = partial(command, on=Ledger, group="fleet", admin=True, rules=Rules.OWNERS)
+
+
+class Settings(NamedTuple):
+    """The arguments of FOLLOWER SET. check: the URL and its options; empty if CHECK is not given."""
+
+    options: dict[str, bytes]
+    check: Words
+
+
+def split_settings(words: Words) -> Settings:
+    """Separate the options of FOLLOWER SET from its check. Raises RefusedError."""
+    at = 3
+    while at < len(words) and words[at].upper() != b"CHECK":
+        at += 1 if words[at].lower().decode("latin-1") in _FLAGS else 2
+    if at == len(words) - 1:
+        raise RefusedError("ERR CHECK takes a URL and its options, or OFF")
+    return Settings(arguments.options(words[3:at], _VALUES, _FLAGS), words[at + 1 :])
+
+
+@_admin(
+    "FOLLOWER SET name [ENROLL] [NAME text] [GROUP text] [OWNER owner] [WEIGHT n] [KEEPSECRETS] "
+    "[CHECK url [option ...]]",
+    WRITE,
+    words=(3, ANY),
+    reach=Reach.FOLLOWER,
+    help="Changes a follower's display name, group, owner, weight or check in one step",
+)
+def set_follower(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """Everything is validated before anything changes."""
+    follower_id, settings = services.checked_id(words[2]), split_settings(words)
+    changes, enroll = _changes(ledger, context, follower_id, settings), "enroll" in settings.options
+    before = ledger.terms.of(follower_id)
+    is_transfer = changes.get("owner", before.owner) != before.owner and (
+        before.owner or before.former_owners
+    )
+    if is_transfer and len(before.former_owners) >= MAX_TRANSFERS:
+        raise RefusedError(f"ERR {follower_id} has been transferred {MAX_TRANSFERS} times: enroll a new id")
+    if enroll and follower_id not in ledger.followers.by_id:
+        ledger.put_terms(admission.admit_checked(ledger, context, follower_id), context, **changes)
+        shown = {field: audited(value) for field, value in changes.items() if value}
+        ledger.audit(context, "add", None, shown, follower=follower_id)
+        return OK
+    follower = admission.admit_checked(ledger, context, follower_id) if enroll else ledger.known(follower_id)
+    if is_transfer:
+        ledger.put_terms(follower, context, former_owners=_with_former(ledger, context, follower, before))
+    ledger.set_terms(follower, context, **changes)
+    return OK
+
+
+def _changes(ledger: Ledger, context: Context, follower_id: str, settings: Settings) -> dict[str, Any]:
+    """Return the fields of Terms that the settings give. Raises RefusedError."""
+    parsers: dict[str, Callable[[bytes], Any]] = {
+        "name": partial(arguments.label, name="the name"),
+        "group": partial(arguments.label, name="the group"),
+        "weight": partial(services.parse_weight, ledger, context),
+        "owner": lambda raw: owners.known_owner(ledger, raw) if raw else "",
+    }
+    ledger.policy_in_force()
+    given = settings.options
+    changes = {field: parse(given[field]) for field, parse in parsers.items() if field in given}
+    if changes.get("name") == follower_id:
+        changes["name"] = ""
+    if [word.upper() for word in settings.check] in ([b"OFF"], [b""]):
+        changes["check"] = None
+    elif settings.check:
+        check: Check = parse_check(settings.check[0], settings.check[1:])
+        before = ledger.terms.of(follower_id).check
+        services.require_room(ledger, follower_id)
+        changes["check"] = (
+            check.keeping_secrets(before)
+            if "keepsecrets" in given
+            else check.replacing(before, context.index)
+        )
+    return changes
+
+
+def _with_former(
+    ledger: Ledger, context: Context, follower: Follower, terms: Terms
+) -> tuple[FormerOwner, ...]:
+    """Count the follower's time up to this moment, and return its former owners with the current one."""
+    ledger.count_time(follower, context)
+    ledger.changed(follower, context)
+    time = ledger.account_of(follower)
+    times = time.up_ms, time.down_ms, time.maintenance_ms, time.unmeasured_ms
+    former = FormerOwner(terms.owner, context.at_ms, *times, follower.balance + follower.claimed)
+    return (*terms.former_owners, former)
+
+
+@_admin(
+    "FLEET LIST [cursor]",
+    READ,
+    words=(2, 3),
+    reach=Reach.FLEET,
+    slow=True,
+    nested=False,
+    help="Returns up to 500 followers with their settings and health as JSON",
+)
+def list_fleet(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """The cursor is a place in join order. The cluster's members are left out."""
+    cursor = arguments.integer(words[2], "cursor", low=0) if len(words) > 2 else 0
+    followers, own = ledger.followers.in_order, context.actor.owner
+    page: list[dict[str, Any]] = []
+    for follower in followers[cursor : cursor + _MAX_EXAMINED]:
+        cursor += 1
+        terms = ledger.terms.of(follower.id)
+        if follower.kind == OUTSIDE and own in ("", terms.owner):
+            page.append(_listed(ledger, context, follower, terms))
+            if len(page) == FOLLOWERS_A_PAGE:
+                break
+    return msgspec.json.encode({"cursor": cursor if cursor < len(followers) else None, "followers": page})
+
+
+def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) -> dict[str, Any]:
+    account, check = ledger.account_of(follower), terms.check
+    return {
+        "id": follower.id,
+        **terms.profile(follower.id),
+        "weight": terms.weight,
+        "state": follower.state,
+        "retired": account.retired,
+        "removed": account.removed,
+        "health": HEALTH_NAMES[account.health],
+        "health_since": account.since,
+        "why": _why(ledger, follower, account),
+        "uptime_percent": account.totals.percentages()["uptime_percent"],
+        "check": check and check.shown(context.rules),
+        "secrets": check.secrets_digest(follower.id) if check and not context.actor.owner else None,
+    }
+
+
+def _why(ledger: Ledger, follower: Follower, account: Account) -> str | None:
+    """Return why a follower is not up."""
+    if account.outage:
+        return str(account.outage.shown()["reason"])
+    if account.health == MAINTENANCE:
+        away = ledger.terms.away_between(follower.id, account.until - 1, account.until)
+        return away.reason if away else None
+    trail = ledger.trails.get(follower.id)
+    if account.health == UNKNOWN and not account.retired and trail and trail.latest:
+        return Why.decode(trail.latest[0]).sentence()
+    return None
+
+
+@_admin(
+    "FLEET LEASE run milliseconds",
+    WRITE,
+    words=4,
+    help="Acquires, renews or releases the lease for FLEET APPLY",
+)
+def lease(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """Return 0 if the run has the lease, or else for how many milliseconds another run still has it."""
+    run = arguments.claim_id(words[2], "run")
+    length_ms = arguments.integer(words[3], "milliseconds", low=0, high=LONGEST_LEASE_MS)
+    last = ledger.fleet_lease or Lease("", 0, 0)
+    if last.run != run and context.at_ms < last.until:
+        return last.until - context.at_ms
+    ledger.fleet_lease = Lease(run, last.turn + (last.run != run), context.at_ms + length_ms)
+    return 0
+
+
+def _check_apply(words: Words) -> Error | None:
+    inner = lookup(words[3:])
+    if isinstance(inner, Error):
+        return inner
+    if inner.name not in _APPLIED:
+        return Error(f"ERR FLEET APPLY takes {', '.join(each.decode() for each in _APPLIED)}")
+    return None
+
+
+@_admin(
+    "FLEET APPLY run command [arg ...]",
+    WRITE,
+    words=(4, ANY),
+    reach=Reach.COMMAND,
+    check=_check_apply,
+    nested=False,
+    help="Runs a change of the fleet unless another run has taken the lease, and renews the lease",
+)
+def apply(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """An expired lease still counts: only another run can have mixed its changes in."""
+    held, inner = ledger.fleet_lease, lookup(words[3:])
+    if error := _check_apply(words):
+        return error
+    assert not isinstance(inner, Error)
+    if held is None or held.run.encode() != words[2] or context.actor.owner:
+        raise RefusedError("LEASE this run does not have the fleet's lease: begin again with FLEET LEASE")
+    if held.until < context.at_ms + RENEWED_MS:
+        ledger.fleet_lease = Lease(held.run, held.turn, context.at_ms + RENEWED_MS)
+    reply: Reply = inner.function(ledger, context, words[3:])
+    return reply

@@ -1,0 +1,162 @@
+"""Maintenance windows that an admin announces for a group or for all followers. They use no owner's budget.
+
+The ledger knows no time zone rules. The leader writes each further occurrence of a weekly window into the log
+ahead of time (fleet/weekly.py).
+"""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from typing import Any
+
+import msgspec
+
+from commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from ledger import arguments, times
+from ledger.outbox import DAY_MS
+from ledger.state import Context, Ledger
+from ledger.terms import Window
+from runtime.rules import Rules
+
+MAX_WINDOWS = 1000
+KEPT_MS = 35 * DAY_MS  # after its end; by then every follower's time in it is counted
+MAX_WEEKLY_S = 6 * 86_400
+_ZONE = re.compile(rb"[A-Za-z][A-Za-z0-9_+/-]{0,63}")
+
+_admin = partial(command, on=Ledger, group="fleet", admin=True, rules=Rules.OWNERS)
+
+
+def parse_group(given: dict[str, bytes]) -> str:
+    """Return the group in a command's options; "" for all followers. Raises RefusedError."""
+    group = arguments.label(given.get("group", b""), "the group")
+    if "group" in given and not group:
+        raise RefusedError("ERR the group is empty: leave GROUP out to include all followers")
+    return group
+
+
+def require_group(ledger: Ledger, group: str) -> None:
+    """Raise RefusedError if no follower is in the group: a typing error would affect nobody."""
+    if group and not any(each.group == group for each in ledger.terms.latest.values()):
+        raise RefusedError("ERR no follower is in that group: give its name exactly as FLEET LIST shows it")
+
+
+def parse_options(words: Words) -> dict[str, bytes]:
+    """Return the options of FLEET ANNOUNCE. Raises RefusedError."""
+    given = arguments.options(words[6:], ("group", "weekly"))
+    if "weekly" in given and _ZONE.fullmatch(given["weekly"]) is None:
+        raise RefusedError("ERR WEEKLY takes the name of a time zone, such as Europe/Berlin or UTC")
+    return given
+
+
+@_admin(
+    "FLEET ANNOUNCE id from seconds reason [GROUP text] [WEEKLY zone]",
+    WRITE,
+    words=(6, 10),
+    help="Announces a maintenance window for a group or all followers, once or weekly",
+)
+def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """A retry is OK again. As with FOLLOWER AWAY, a turn that is open already is not excused."""
+    window_id, begins_at = arguments.claim_id(words[2], "window"), times.moment(words[3], context)
+    given = parse_options(words)
+    group, zone = parse_group(given), given.get("weekly", b"").decode()
+    seconds = arguments.duration(words[4], "seconds", 1, MAX_WEEKLY_S if zone else times.YEAR_S)
+    first = (begins_at, begins_at + seconds * 1000)
+    window = Window(window_id, group, arguments.reason(words[5]), begins_at, seconds, zone, 1, (first,))
+    before = ledger.terms.windows.get(window_id)
+    if before is not None and not before.is_over(context.at_ms):
+        is_same_time = before.begins_at == begins_at or times.is_relative(words[3])
+        if is_same_time and (before.group, before.seconds, before.zone) == (group, seconds, zone):
+            return OK
+        raise RefusedError(
+            f"ERR the window '{window_id}' exists: take another id, or end it with FLEET CANCEL"
+        )
+    if not -times.JUST_NOW_MS <= begins_at - context.at_ms <= times.YEAR_S * 1000:
+        if before is not None and before.begins_at == begins_at:
+            return OK
+        raise RefusedError("ERR a window begins between now and a year ahead: FLEET EXCUSE corrects the past")
+    require_group(ledger, group)
+    if before is not None:
+        if before.group != group and before.spans:
+            raise RefusedError(f"ERR the window '{window_id}' was for other followers: take another id")
+        window = msgspec.structs.replace(window, spans=(*before.spans, first))
+    ledger.terms.forget_windows(context.at_ms - KEPT_MS)
+    if before is None and len(ledger.terms.windows) >= MAX_WINDOWS:
+        raise RefusedError(f"ERR {MAX_WINDOWS} windows are announced or have ended lately: no more are kept")
+    _keep(ledger, context, window)
+    ledger.audit(context, "window", None, _shown(window))
+    return OK
+
+
+@_admin("FLEET CANCEL id", WRITE, words=3, help="Ends an announced window now, and cancels its repetitions")
+def cancel(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """A retry is OK again."""
+    now_ms, window = context.at_ms, ledger.terms.windows.get(arguments.claim_id(words[2], "window"))
+    if window is None:
+        raise RefusedError("ERR there is no window with that id: FLEET WINDOWS lists them")
+    if not window.is_over(now_ms):
+        spans = tuple((begin, min(end, now_ms)) for begin, end in window.spans if begin < now_ms)
+        _keep(ledger, context, msgspec.structs.replace(window, spans=spans, zone=""))
+        ledger.audit(context, "window", _shown(window), None)
+    return OK
+
+
+@command(
+    "~REPEAT id week from",
+    WRITE,
+    on=Ledger,
+    words=4,
+    rules=Rules.OWNERS,
+    group="internal",
+    help="Adds an occurrence of a weekly window",
+)
+def repeat(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """The window may have been canceled or replaced since the leader proposed this."""
+    window = ledger.terms.windows.get(words[1].decode("latin-1"))
+    week, begin = (
+        arguments.integer(words[2], "week", 1, 10**6),
+        arguments.integer(words[3], "from", 0, 10**15),
+    )
+    if window is None or not window.zone or week < window.next_week:
+        return OK
+    if abs(begin - window.begins_at - week * 7 * DAY_MS) <= DAY_MS:
+        kept = [each for each in window.spans if each[1] > context.at_ms - KEPT_MS]
+        spans = (*kept, (begin, begin + window.seconds * 1000))
+        _keep(ledger, context, msgspec.structs.replace(window, spans=spans, next_week=week + 1))
+    return OK
+
+
+@command(
+    "FLEET WINDOWS",
+    READ,
+    on=Ledger,
+    words=2,
+    reach=Reach.EVERYTHING,
+    slow=True,
+    group="fleet",
+    rules=Rules.OWNERS,
+    help="Returns the current and future windows of FLEET ANNOUNCE",
+)
+def list_windows(ledger: Ledger, context: Context, _words: Words) -> Reply:
+    return [
+        _shown(each) | {"next": next((begin for begin, end in each.spans if end > context.at_ms), None)}
+        for each in ledger.terms.windows.values()
+        if not each.is_over(context.at_ms)
+    ]
+
+
+def _shown(window: Window) -> dict[str, Any]:
+    return {
+        "id": window.id,
+        "group": window.group or None,
+        "from": window.begins_at,
+        "seconds": window.seconds,
+        "weekly": window.zone or None,
+        "reason": window.reason,
+    }
+
+
+def _keep(ledger: Ledger, context: Context, window: Window) -> None:
+    window = msgspec.structs.replace(window, applied_index=context.index)
+    ledger.terms.put_window(window)
+    ledger.for_mongodb(window)

@@ -1,6 +1,6 @@
 """Who earned what on which days, read from MongoDB: the collection `days` holds each follower's sums as they
-were at the end of each day (UTC), so that what a period brought is the difference of two documents. A correction
-that was made after such a day is applied to its document when it is read.
+were at the end of each day (UTC), so that what a period brought is the difference of two documents.
+A correction that was made after such a day is applied to its document when it is read.
 """
 
 from __future__ import annotations

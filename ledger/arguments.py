@@ -21,7 +21,7 @@ MAX_ADJUSTMENT = 10**15  # with it no sum outgrows 64 bits
 
 _FOLLOWER_ID = re.compile(rb"(?!\.\.?$)[A-Za-z0-9_.:-]{1,64}")  # /f/.. would be another page
 _OWNER_ID = re.compile(rb"(?!\.\.?$)[A-Za-z0-9_.-]{1,58}")  # it fits into a user's name
-_WHOLE = re.compile(rb"[+-]?(?:\d{1,19}|[1-9]\d{0,2}([,_' .])\d{3}(?:\1\d{3}){0,5})")
+_WHOLE = re.compile(rb"[+-]?(?:0|[1-9]\d{0,18}|[1-9]\d{0,2}([,_' .])\d{3}(?:\1\d{3}){0,5})")
 _UNITS_MS = {
     b"ms": 1,
     **dict.fromkeys((b"s", b"sec", b"second", b"seconds"), 1000),

@@ -13,6 +13,7 @@ from runtime.rules import Rules
 YEAR_S = 366 * 86_400
 JUST_NOW_MS = 2000  # a time in whole seconds is over when it arrives
 _FIRST_MS = 10**11  # a lower number is in seconds
+_OFFSET = re.compile(rb"[+-]\d.*[A-Za-z]")
 _DATE = re.compile(
     rb"(\d{4})-(0[1-9]|1[0-2])-([0-3]\d)[T ]([01]\d|2[0-3]):([0-5]\d)(?::([0-5]\d)(?:\.\d+)?)?"
     rb"(?:Z|([+-])([01]\d):?([0-5]\d))",
@@ -30,8 +31,8 @@ def moment(raw: bytes, context: Context) -> int:
         return (
             now_ms + number * 1000 if raw.startswith(b"+") else number * (1000 if number < _FIRST_MS else 1)
         )
-    if takes_units and raw.startswith((b"+", b"-")):
-        offset_ms = 1000 * arguments.duration(raw[1:], "the offset in seconds", 0, 100 * YEAR_S)
+    if takes_units and _OFFSET.fullmatch(raw):
+        offset_ms = 1000 * arguments.duration(raw[1:], "the offset", 0, 100 * YEAR_S)
         return now_ms + (offset_ms if raw.startswith(b"+") else -offset_ms)
     if parts := _DATE.fullmatch(raw):
         year, month, day, hour, minute, second = (int(each or 0) for each in parts.groups()[:6])

@@ -51,7 +51,15 @@ CONTRACT_CONTAINERS = {
     "REWARD": "BALANCE CLAIM TOP HISTORY",
     "INTERVAL": "CURRENT SHOW",
 }
-OWN = (b"FOLLOWER", b"REWARD", b"INTERVAL", b"NOTICE", b"RAFT", b"FLEET")  # Redis does not have them
+OWN = (
+    b"FOLLOWER",
+    b"REWARD",
+    b"INTERVAL",
+    b"NOTICE",
+    b"RAFT",
+    b"FLEET",
+    b"OWNER",
+)  # Redis does not have them
 
 
 def request(spec: Command, words: int) -> list[bytes]:

@@ -115,7 +115,11 @@ RAFT INFO / RAFT LEADER / RAFT MEMBERS / RAFT DIGEST / RAFT BACKUP OPEN / ONCE s
 FOLLOWER REPORT no 1 a / FOLLOWER LEAVE no / FOLLOWER INFO no / FOLLOWER WEIGHT no 1
 FOLLOWER BACK no / FOLLOWER PARDON no a / FOLLOWER NOTIFY no OFF / REWARD BALANCE no / REWARD HISTORY no
 FOLLOWER AWAY no now 1 a / REWARD CLAIM no 1 a / REWARD ADJUST no 1 a a
-FLEET TEST {url} / FLEET TEST no
+FLEET TEST {url} / FLEET TEST no / FLEET LIST / OWNER LIST / FLEET AUDIT / FOLLOWER AUDIT w / FOLLOWER AUDIT no
+OWNER SET a EMAIL a{round}@example.org / OWNER SET b / FOLLOWER SET tls OWNER a / FOLLOWER SET no GROUP g
+FLEET APPLY other OWNER SET b / FLEET LEASE run 9 / FLEET APPLY run FOLLOWER SET tls OWNER b GROUP g
+FLEET ANNOUNCE a +1d 1h a WEEKLY UTC / FLEET ANNOUNCE b +1d 1h a GROUP g / FLEET WINDOWS / FLEET CANCEL b
+FLEET EXCUSE e{round} -1s now a FOLLOWER rpc / FLEET EXCUSE no -1s now a FOLLOWER no / FLEET APPLY a GET a
 """
 FOLLOWERS = ("w", "web", "tls", "rpc", "gone", "banned", "spammer", "old")
 # These need a membership change, a fault or a users file, which the scenario does not have.
@@ -142,6 +146,8 @@ class Comparison:
         if path:
             self.seen[place].add(path)
             field, kind = self.documented[place].get(path), "null" if value is None else types[type(value)]
+            if field is not None and field.types == ("any",):
+                return
             if field is None or not {kind, f"`{value}`"} & set(field.types):
                 self.wrong.add(f"{place}: {path} is {kind}, documented as {field and field.types}")
         if isinstance(value, dict):

@@ -95,6 +95,9 @@ class Api:
             name = follower_id(unquote_to_bytes(path.removeprefix("turns/")))
             before, most = _number(given, "before", _MAX), _number(given, "count", 100, 1, MOST)
             return self._read(lambda records: _turns(records, name, before, most))
+        if path == "audit" or path.startswith("audit/"):
+            words = _audit_command(path, given)
+            return _ready_made(*words) if logged_in else ask(_audit_for_anybody, words)
         if path in ("rewards.csv", "rewards.xlsx"):
             first, last = _days(given)
             if not first <= last < midnight(datetime.now(UTC)):
@@ -150,6 +153,23 @@ def _for_anybody(address: bool, text: str) -> Page:
         del shown["address"]
     if check := shown.get("check"):
         check |= {field: hide(check[field]) for field, hide in PRIVATE_FIELDS.items() if check.get(field)}
+    return json_page(shown)
+
+
+def _audit_command(path: str, given: dict[str, str]) -> list[bytes]:
+    before = b"%d" % _number(given, "before", 0)
+    if path != "audit":
+        return [b"FOLLOWER", b"AUDIT", unquote_to_bytes(path.removeprefix("audit/")), before]
+    return [b"FLEET", b"AUDIT", before, *([given["owner"].encode()] if "owner" in given else [])]
+
+
+def _audit_for_anybody(text: str) -> Page:
+    """Return audit entries without owners' data, addresses and permissions, for a client that has not logged
+    in."""
+    shown = msgspec.json.decode(text)
+    for entry in shown["entries"]:
+        if entry["action"].startswith(("owner.", "notify", "user")):
+            entry |= {field: entry[field] and "…" for field in ("old", "new")}
     return json_page(shown)
 
 

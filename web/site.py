@@ -22,7 +22,7 @@ from clients import cluster_commands  # noqa: F401  # has commands that needed()
 from clients.attribution import wrapped
 from commands import Error, Words
 from database.report import Records
-from ledger import queries  # noqa: F401  # likewise
+from ledger import audit, queries  # noqa: F401  # likewise
 from security.users import WRONG_PASS, User, Users, permitted
 from settings import is_loopback
 from status import NodeStatus
@@ -101,9 +101,7 @@ class Site:
         if isinstance(user, Page):
             return user
         page = partial(self._page, method, path, query, header, user)
-        if user.owner and words[:2] == [b"FOLLOWER", b"INFO"]:  # only the ledger knows whose follower it is
-            return api.ask(lambda _info: page(), wrapped(user, words, logged=False))
-        return page()
+        return _for_owner(user, words, page) if user.owner else page()
 
     def _page(self, method: str, path: str, query: str, header: Header, user: User | None) -> Page | Later:
         """Return the page for a client that may see it. user: None for a page that needs no login."""
@@ -140,6 +138,16 @@ class Site:
         return api.refusal(found) if isinstance(found, Error) else user
 
 
+def _for_owner(user: User, words: Words, page: Callable[[], Page | Later]) -> Page | Later:
+    """Return the page for an owner's login. Only the ledger knows which followers are that owner's."""
+    if words[:2] == [b"FOLLOWER", b"INFO"]:
+        return api.ask(lambda _info: page(), wrapped(user, words, logged=False))
+    found = page()
+    if isinstance(found, Later):
+        return found._replace(commands=[wrapped(user, each, logged=False) for each in found.commands])
+    return found
+
+
 def needed(path: str) -> Words | None:
     """The command that a user must be allowed to say to see this path; None: everybody may.
 
@@ -151,6 +159,10 @@ def needed(path: str) -> Words | None:
     for owners in ("/f/", *(api.PATH + part for part in ("followers/", "records/", "turns/"))):
         if path.startswith(owners):
             return [b"FOLLOWER", b"INFO", unquote_to_bytes(path.removeprefix(owners))]
+    if path == api.PATH + "audit":
+        return [b"FLEET", b"AUDIT"]
+    if path.startswith(api.PATH + "audit/"):
+        return [b"FOLLOWER", b"AUDIT", unquote_to_bytes(path.removeprefix(api.PATH + "audit/"))]
     return [b"FOLLOWER", b"LIST"]
 
 

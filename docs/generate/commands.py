@@ -15,7 +15,6 @@ OWN = {
     "OWNER": "Owner commands",
     "REWARD": "Reward commands",
     "INTERVAL": "Interval commands",
-    "FLEET": "Fleet commands",
     "NOTICE": "Notice commands",
     "RAFT": "Raft commands",
     "ONCE": "Idempotent retries",

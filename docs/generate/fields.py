@@ -47,7 +47,8 @@ def resolved(part: Tree) -> Tree:
 def types_of(schema: Tree) -> tuple[str, ...]:
     if values := schema.get("enum") or ("const" in schema and [schema["const"]]):
         return tuple("null" if value is None else code(value) for value in values)
-    return (schema["type"],) if isinstance(schema["type"], str) else tuple(schema["type"])
+    kinds = schema.get("type", "any")
+    return (kinds,) if isinstance(kinds, str) else tuple(kinds)
 
 
 def of_schema(schema: Tree, prefix: str = "") -> Fields:

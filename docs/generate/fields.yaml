@@ -115,7 +115,7 @@ outputs:
       with `--all-columns`; without that option it ends with `closing`.
     like: Period
     fields:
-      follower: (string) The follower's name
+      follower: (string) The follower's id
       turns:
       answered:
       missed:
@@ -152,11 +152,21 @@ routes:
 # Text for the groups of commands: before the project's own commands, and after each table of Redis commands.
 groups:
   FOLLOWER: >-
-    A follower is a machine or service that the cluster scores once per turn. Its name has 1 to 64 characters from
-    `A-Z a-z 0-9 _ . : -`, and cannot be `.` or `..`. Names that begin with `node-` are reserved for the cluster's own
-    nodes, and `JOIN`, `REPORT`, `LEAVE`, `RETIRE` and `CHECK` reject them. A reason is one line of up to 256 bytes of
+    A follower is a machine or service that the cluster scores once per turn. The argument `name` is its id, which
+    never changes. An id has 1 to 64 characters from `A-Z a-z 0-9 _ . : -`, and cannot be `.` or `..`. Ids that begin with
+    `node-` are reserved for the cluster's own nodes, and `JOIN`, `REPORT`, `LEAVE`, `RETIRE`, `CHECK` and `SET` reject
+    them. Weights, amounts and the numbers of check options may be typed as `+120` or `1,000`, and durations as `90s`,
+    `1h30m` or `14d`, once all nodes run release 0.9.0. A reason is one line of up to 256 bytes of
     UTF-8. [Concepts](../concepts.md) explains turns, outcomes and bans, and [Measure uptime](../guides/uptime.md) how
     time is counted.
+  FLEET: >-
+    These commands act on many followers. [`super-node fleet`](cli.md#fleet) runs them for you; see
+    [Keep the fleet in a file](../guides/fleet.md). The ids of corrections and windows have 1 to 128 printable ASCII
+    characters. Times and durations are written as for `FOLLOWER AWAY`. The commands that return JSON are not allowed in
+    `MULTI` or `ONCE`.
+  OWNER: >-
+    An owner is paid for a set of followers. Its id has 1 to 58 characters from `A-Z a-z 0-9 _ . -`. Owners are never
+    deleted, and the ledger holds up to 100,000. See [Owners](../guides/owners.md).
   REWARD: >-
     For every follower, balance = earned − penalties − claimed + adjusted. Claim ids, adjustment ids and payout names
     have 1 to 128 printable ASCII characters. [`super-node payout`](cli.md#payout) runs the payout commands for you;
@@ -240,7 +250,7 @@ commands:
       wait_ms: (integer) Milliseconds until that interval opens; 0 if it is open and awaits the report
     errors:
       BANNED: The follower is banned. The message gives the seconds to wait.
-      RETIRED: An admin has retired the follower.
+      RETIRED: An admin has retired the follower. Or an admin has removed it with `LEAVE`, and this user is no admin.
       VERSION: The cluster does not accept this version.
       ERR: An argument is invalid, or the ledger is full (1,048,576 followers).
   FOLLOWER REPORT:
@@ -266,6 +276,8 @@ commands:
       retired. Leaving does not lift a ban or reset the count of consecutive misses. A banned follower is no longer
       probed, and its state becomes `left` after the cooldown. Outside a maintenance window, the downtime of a service
       with a health check begins at its last turn.
+      If the user is an admin, which here means a user who may run `FOLLOWER RETIRE`, only an admin can readmit the
+      follower: with `JOIN`, `PARDON`, `CHECK` or `SET … ENROLL`. That requires a users file.
     reply: OK
     errors: &follower_errors
       NOFOLLOWER: &unknown The follower is unknown.
@@ -277,6 +289,33 @@ commands:
       enrolls the follower again.
     reply: OK
     errors: *follower_errors
+  FOLLOWER SET:
+    notes: >-
+      The command changes only what is given, and either all of it or nothing. It is idempotent. An empty value clears
+      the name, the group or the owner. The ledger does not require unique names.
+    arguments:
+      ENROLL: >-
+        Adds an unknown follower, or readmits a follower that has left or is retired. Without it the follower's state does
+        not change.
+      NAME text: The display name, in any script, of up to 256 bytes of UTF-8.
+      GROUP text: The group, of up to 256 bytes of UTF-8.
+      OWNER owner: >-
+        The id of an existing owner. A change is a transfer: the time and the points up to this log entry are recorded
+        for the former owner. The first owner also gets the time before. A follower can be transferred 1,000 times.
+      WEIGHT n: As in `FOLLOWER WEIGHT`.
+      KEEPSECRETS: The new check keeps all headers and the credentials of the current check, and must not give any itself.
+      CHECK url …: As in `FOLLOWER CHECK`, including `OFF`. It must be the last option.
+    reply: OK
+    errors:
+      NOFOLLOWER: The follower is unknown, and `ENROLL` is not given.
+      ERR: An argument is invalid, the owner is unknown, or a limit is reached.
+  FOLLOWER AUDIT:
+    arguments:
+      before: &audit_before Returns the entries before this serial number. The default, 0, begins with the newest entry.
+    reply: page
+    fields: &audit_page
+      page: (string) JSON, as [`GET /api/v1/audit`](http-api.md#get-apiv1audit) returns it
+    errors: *follower_errors
   FOLLOWER INFO:
     reply: map
     reply note: >-
@@ -285,7 +324,7 @@ commands:
       whole enrollment, in whole seconds. Percentages are text, such as `99.95`, because RESP2 has no decimal numbers.
     like: Follower
     fields:
-      node: (string) The follower's name
+      node: (string) The follower's id
       kind:
       address:
       state:
@@ -329,6 +368,11 @@ commands:
       outages[].until:
       outages[].code:
       outages[].reason:
+      name:
+      group:
+      owner:
+      removed: (integer) 1 if an admin has removed the follower with `FOLLOWER LEAVE`; otherwise 0
+      windows:
     errors: *follower_errors
   FOLLOWER LIST:
     arguments:
@@ -338,7 +382,7 @@ commands:
     reply: "[cursor, [name, ...]]"
     fields:
       cursor: (string) The cursor of the next page; `0` after the last page
-      name: (string) A follower's name. Names are in the order in which the followers joined
+      name: (string) A follower's id. The ids are in the order in which the followers joined
     errors: &invalid
       ERR: An argument is invalid.
   FOLLOWER WEIGHT:
@@ -355,9 +399,9 @@ commands:
       absolute time.
     arguments:
       from: >-
-        `now`, `+SECONDS`, a Unix time in seconds or milliseconds, or a date with a time zone such as
+        `now`, an offset such as `+120` (seconds) or `+2h`, a Unix time in seconds or milliseconds, or a date with a time zone such as
         `2027-01-31T02:00Z`. It must be between `rewards.away_notice_s` seconds and one year ahead.
-      seconds: The length of the window.
+      seconds: The length of the window, such as `3600` or `1h`.
     reply: OK
     errors:
       NOFOLLOWER: *unknown
@@ -374,12 +418,12 @@ commands:
       ERR: An argument is invalid, or the follower has no current or future window at that time.
   FOLLOWER PARDON:
     notes: >-
-      The follower becomes active again with no misses, unless it has left during the ban. A pardon does not change the
+      The follower becomes active again with no misses, unless its own `LEAVE` came during the ban. A pardon does not change the
       time that was counted.
     reply: OK
     errors:
       NOFOLLOWER: *unknown
-      ERR: An argument is invalid, or the follower is neither banned nor retired.
+      ERR: An argument is invalid, or the follower is not banned, removed or retired.
   FOLLOWER NOTIFY:
     notes: "[`super-node notify`](cli.md#notify) sends the notifications."
     arguments:
@@ -389,6 +433,26 @@ commands:
     errors:
       NOFOLLOWER: *unknown
       ERR: An argument is invalid, or 100,000 followers already have an address.
+
+  OWNER SET:
+    notes: >-
+      The command is idempotent. [`super-node notify`](cli.md#notify) reports a changed account to the owner's current
+      and earlier e-mail addresses, and a changed address to the earlier one.
+    arguments:
+      NAME text: The name, in any script, of up to 256 bytes of UTF-8.
+      EMAIL address: Where the owner is notified about followers that have no address from `FOLLOWER NOTIFY`.
+      ACCOUNT account: >-
+        An IBAN, an Ethereum address or the e-mail address of a PayPal account. The node verifies the checksum of an IBAN,
+        and the EIP-55 checksum of an Ethereum address in mixed case.
+    reply: OK
+    errors: *invalid
+  OWNER LIST:
+    arguments:
+      cursor: *json_cursor
+    reply: page
+    fields:
+      page: (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email` and `account`
+    errors: *invalid
 
   REWARD BALANCE:
     reply: balance
@@ -407,7 +471,7 @@ commands:
       n: The number of followers. The default is 10, and at most 1,000 are returned.
     reply: "[name, balance, ...]"
     fields:
-      name: (string) A follower's name. Equal balances are in the order in which the followers joined
+      name: (string) A follower's id. Equal balances are in the order in which the followers joined
       balance: (integer) The follower's balance
     errors: *invalid
   REWARD CLAIM:
@@ -524,6 +588,7 @@ commands:
       | `unmeasured` | Most probed services were undecided in several intervals in a row | | interval | intervals in a row | how many, as in `7 of 9` |
       | `measured` | The services are measured again | | interval | | |
       | `outbox` | The queue for MongoDB overflowed | | | | |
+      | `account`, `email` | An owner's account or e-mail address changed; `address` is the recipient | the owner's name | | | the change, abbreviated |
     arguments:
       after: The serial number of the last notice that you have seen, or 0.
     reply: "[newest, [[serial, at, kind, about, number, of, text, address, state, has_check, last_miss], ...]]"
@@ -533,8 +598,8 @@ commands:
       at: (integer) When the event happened
       kind: >-
         (`warning`, `ban`, `ban over`, `pardon`, `payout`, `paid`, `undone`, `excused`, `counted`, `unmeasured`,
-        `measured` or `outbox`) The kind of event
-      about: (string) The name of the follower or payout; otherwise empty
+        `measured`, `outbox`, `account` or `email`) The kind of event
+      about: (string) The follower, payout or owner; otherwise empty
       number: (integer) Depends on the kind; otherwise 0
       of: (integer) Depends on the kind; otherwise 0
       text: (string) Depends on the kind; otherwise empty
@@ -551,7 +616,7 @@ commands:
     like: Follower
     fields:
       cursor: &next_cursor (integer) The cursor of the next page; 0 after the last page
-      name: (string) The follower's name
+      name: (string) The follower's id
       address: *address
       daily: (integer) 1 if the owner gets a daily summary, otherwise 0
       state:
@@ -663,6 +728,86 @@ commands:
     reply: OK
     errors:
       ERR: The node is not a member or is the last voter, or too few of the remaining voters are reachable.
+  FLEET LIST:
+    arguments:
+      cursor: &json_cursor 0 for the first page, then the `cursor` of the previous reply, until that is null.
+    reply: page
+    fields:
+      page: >-
+        (string) JSON with `cursor` and `followers`, without the cluster's own nodes. Each follower has `id`, `name`,
+        `group`, `owner`, `weight`, `state`, `retired`, `removed`, `health`, `health_since`, `uptime_percent` and `check`
+        as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets
+    errors: *invalid
+  FLEET AUDIT:
+    notes: The ledger keeps the last 250,000 entries. [The audit trail](../guides/audit.md) lists the actions.
+    arguments:
+      before: *audit_before
+      owner: Returns only the entries about this owner and its followers.
+    reply: page
+    fields: *audit_page
+    errors: *invalid
+  FLEET EXCUSE:
+    notes: >-
+      Downtime from `from` to `until` becomes maintenance. Points do not change. One call handles up to 2,000 followers,
+      so send the same command again until `done` equals `total`. Without an option, the correction is for all followers
+      except the cluster's own nodes.
+    arguments:
+      from: A past time. An offset such as `-2h` counts from the first call.
+      until: A later time that is not in the future.
+    reply: map
+    fields:
+      done: (integer) The place in join order that the correction has reached
+      total: (integer) The place at which it ends
+      followers: (integer) How many followers had downtime in the window
+      excused_ms: (integer) Their excused downtime together
+      incomplete: (integer) How many followers may have more downtime in the window, in outages that the ledger no longer keeps
+    errors:
+      NOFOLLOWER: *unknown
+      ERR: An argument is invalid, no follower is in the group, or the id was used for another correction.
+  FLEET ANNOUNCE:
+    notes: >-
+      The window works like one of `FOLLOWER AWAY`, but uses no budget and needs no notice. Without `GROUP` it is for all
+      followers except the cluster's own nodes. The command is idempotent. The ledger keeps 1,000 windows, including
+      those that ended in the last 35 days.
+    arguments:
+      from: When the first window begins, from now to one year ahead.
+      seconds: The length; at most 6 days for a weekly window.
+      WEEKLY zone: Repeats the window on the same weekday and at the same local time in this zone, such as `Europe/Berlin`.
+    reply: OK
+    errors:
+      ERR: An argument is invalid, no follower is in the group, or another window has this id.
+  FLEET CANCEL:
+    notes: A turn that is already excused stays excused.
+    reply: OK
+    errors:
+      ERR: There is no window with this id.
+  FLEET WINDOWS:
+    reply: "[map, ...]"
+    fields:
+      id: (string) The window's id
+      group: (string or null) The group; null for all followers
+      from: (integer) When the first window begins
+      seconds: (integer) The length
+      weekly: (string or null) The time zone of a weekly window
+      reason: (string) The announced reason
+      next: (integer or null) When the current or next occurrence begins; null until the leader has computed it
+  FLEET LEASE:
+    notes: "`fleet apply` takes this lease before it reads the fleet, so that two runs do not mix their changes."
+    arguments:
+      run: A text that identifies the caller.
+      milliseconds: For how long, up to 600,000. 0 releases the lease.
+    reply: wait_ms
+    fields:
+      wait_ms: (integer) 0 if this run has the lease; otherwise for how long another run still has it
+    errors: *invalid
+  FLEET APPLY:
+    notes: The lease is extended to at least 5 seconds.
+    arguments:
+      command: "`FOLLOWER SET`, `FOLLOWER RETIRE` or `OWNER SET`."
+    reply: OK
+    errors:
+      LEASE: Another run has taken the lease.
+      ERR: The inner command is not allowed, or has failed.
   FLEET TEST:
     notes: >-
       [`super-node fleet test`](../guides/health-checks.md#probe-a-service-now) sends this command to every node. The
@@ -732,7 +877,7 @@ commands:
       session: >-
         A name of 1 to 128 bytes that does not begin with `~`. With a users file, the limit applies to `user:session`.
       seq: A sequence number, from 1. Use a new number for each new command.
-      command: Any read or write command except `ONCE`, `ACL SETUSER`, `ACL DELUSER` and `RAFT DIGEST`.
+      command: Any read or write command except `ONCE`, `ACL SETUSER`, `ACL DELUSER`, `RAFT DIGEST`, `FLEET APPLY` and the reads that return JSON.
     reply note: The reply of the inner command.
     errors:
       ERR: A [session error](#session-errors), or the inner command is not allowed in `ONCE`.
@@ -759,8 +904,11 @@ errors:
     meaning: The follower is banned. The second word is the number of seconds to wait.
     retry: Yes. Send `FOLLOWER JOIN` after that time. A service with a health check stays banned until a probe passes.
   RETIRED:
-    meaning: An admin has ended the follower's enrollment with `FOLLOWER RETIRE`.
+    meaning: An admin has retired the follower, or removed it with `FOLLOWER LEAVE`.
     retry: Yes, but it fails until an admin enrolls the follower again.
+  LEASE:
+    meaning: "`FLEET APPLY` was not executed, because this run does not have the fleet's lease."
+    retry: After a new `FLEET LEASE`. Read the fleet again first, because another run may have changed it.
   VERSION:
     meaning: The follower's version is not in `rewards.follower_version`.
     retry: Yes, but it fails until you upgrade the follower.
@@ -829,7 +977,7 @@ collections:
       the follower, which requires release 0.9.0 on all nodes. The times are totals over the whole enrollment.
     like: Follower
     fields:
-      _id: &follower (string) The follower's name
+      _id: &follower (string) The follower's id
       node: *follower
       kind:
       address:
@@ -867,6 +1015,7 @@ collections:
       outage.reason_id: &reason_id (int32) The same as an internal number, which `restore` reads
       passed: (boolean) Whether the follower has ever passed a probe
       retired:
+      removed:
       departed:
   intervals:
     for: each turn
@@ -976,7 +1125,7 @@ collections:
         cooldown had passed. `retirement`, or `pardon: ` followed by the reason. Null until the ledger has lifted the ban
       applied_index: *index
   terms:
-    for: each follower that has been given a health check, a weight or a maintenance window
+    for: each follower that has been given a health check, a weight, a maintenance window, a name, a group or an owner
     notes: It holds these settings as they were last set.
     like: Follower
     fields:
@@ -1007,6 +1156,75 @@ collections:
       away[].from: (date)
       away[].until: (date)
       away[].reason:
+      applied_index: *index
+      name: (string) The display name; empty if it is the id. This field and the following are absent in older documents
+      group:
+      owner:
+      former_owners: (array) The transfers, in order, each with the follower's running totals at that moment
+      former_owners[].owner: (string) The id of the owner before the transfer; empty if there was none
+      former_owners[].until: (date) The moment of the transfer
+      former_owners[].up_ms: (int64) Milliseconds up
+      former_owners[].down_ms: (int64) Milliseconds down
+      former_owners[].maintenance_ms: (int64) Milliseconds in maintenance
+      former_owners[].unmeasured_ms: (int64) Milliseconds unmeasured
+      former_owners[].points: "(int64) Points: earned - penalties + adjusted"
+  owners:
+    for: each owner
+    fields:
+      _id: &owner (string) The owner's id
+      owner: *owner
+      name: (string) The name; empty if it is the id
+      email: (string) The e-mail address; may be empty
+      account: (string) The payment account; may be empty
+      earlier_email: (string) The address that is also notified of a changed account, for 60 days after it was replaced
+      email_changed_at: (date or null) When that address was replaced
+      applied_index: *index
+  audit:
+    for: each entry of the audit trail
+    notes: Times inside `old` and `new` are milliseconds since the epoch.
+    like: AuditEntry
+    fields:
+      _id: (int64) The entry's serial number
+      serial: (int64)
+      at: (date)
+      user:
+      action:
+      follower:
+      owner:
+      old:
+      new:
+      applied_index: *index
+  corrections:
+    for: each follower whose downtime a correction has excused
+    notes: >-
+      `outages` and the documents of earlier days stay as they were measured. To correct them, subtract these spans;
+      `super-node rewards` does that.
+    fields:
+      _id: (object) The follower and the start of the first span, in this order
+      _id.node: *follower
+      _id.from: (date) When the first span begins
+      node: *follower
+      correction: (string) The correction's id
+      at: (date) When the correction was made
+      reason: (string) The reason given
+      spans: (array) The downtime that became maintenance, in order
+      spans[].from: &span_from (date) When the span begins
+      spans[].until: &span_until (date) When the span ends
+      applied_index: *index
+  windows:
+    for: each window of `FLEET ANNOUNCE`
+    fields:
+      _id: &window (string) The window's id
+      window: *window
+      group: (string) The group; empty for all followers
+      reason: (string) The announced reason
+      from: (date) When the first occurrence begins
+      seconds: (int32) The length
+      zone: (string) The time zone of a weekly window; empty if the window is not repeated, or was canceled
+      next_week: (int32) The first repetition that is not in `spans` yet, in weeks since `from`
+      spans: (array) The occurrences of the last 35 days and of the next two weeks
+      spans[].from: *span_from
+      spans[].until: *span_until
       applied_index: *index
   claims:
     for: each claim
@@ -1102,5 +1320,6 @@ since:
     NOTICE LEASE, NOTICE LIST, NOTICE MARK, NOTICE MARKS,
   ]
   0.9.0: [
-    FLEET HELP, FLEET TEST, FOLLOWER RETIRE,
+    FLEET ANNOUNCE, FLEET APPLY, FLEET AUDIT, FLEET CANCEL, FLEET EXCUSE, FLEET HELP, FLEET LEASE, FLEET LIST, FLEET TEST,
+    FLEET WINDOWS, FOLLOWER AUDIT, FOLLOWER RETIRE, FOLLOWER SET, OWNER HELP, OWNER LIST, OWNER SET,
   ]

@@ -22,7 +22,7 @@ db.rewards.find()                                                   // every fol
 db.intervals.find({node: "node-1"}).sort({interval: -1}).limit(10)  // one follower's last turns
 ```
 
-Types are BSON types, and dates are UTC. The field `node` is always a follower's name, except in `seen`."""
+Types are BSON types, and dates are UTC. The field `node` is always a follower's id, except in `seen`."""
 
 
 def page() -> Blocks:

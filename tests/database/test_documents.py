@@ -94,6 +94,7 @@ def test_a_terms_document_has_the_contracts_fields() -> None:
         "_id": "w1", "node": "w1", "weight": 3, "applied_index": 12,
         "check": {"url": "tcp://a:1", "status": None, "text": None, "within_ms": 5, "certificate_days": None},
         "away": [{"from": NOON, "until": NOON, "reason": "$disks"}],
+        "name": "", "group": "", "owner": "", "former_owners": [],
     }  # fmt: skip
 
 

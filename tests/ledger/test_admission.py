@@ -61,6 +61,11 @@ def test_join_admits_an_active_follower(book: Driver) -> None:
         "unmeasured_percent": None,
         "counted_until": book.at_ms,
         "outages": [],
+        "name": "alice",
+        "group": "",
+        "owner": "",
+        "removed": 0,
+        "windows": [],
     }
     assert book.events("cluster") == ["joined alice"]
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from ledger.away import MOST_ANNOUNCED
 from ledger.services import to_test
 from tests.ledger.findings_support import check, close, judge, last
-from tests.ledger.ledger_driver import Driver
+from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_properties import few
 
 
@@ -127,6 +127,7 @@ def test_a_turn_that_stays_excused_is_paid_for_however_often_back_is_said(book: 
     assert (last(book, "a"), book.info("a")["away_left_s"]) == (("excused", 0), 3600 - 2)
 
 
+@under_rules(8)  # without the audit trail's rows
 def test_only_a_follower_s_latest_terms_wait_for_mongodb(book: Driver) -> None:
     book.join("b")
     book.ok("~PROJECTED", book.index)

@@ -179,8 +179,10 @@ def test_a_reward_row_is_the_follower_as_it_stands(book: Driver) -> None:
         info.pop(name)  # of the moment, not of the follower's document
     for name in ("check", "weight", "away", "away_left_s", "why", "seen", "last_miss"):
         info.pop(name)  # of `terms` and `intervals`
+    for name in ("name", "group", "owner", "windows"):
+        info.pop(name)  # of `terms` and `windows`
     document = plain(reward_document(row))
-    for name in ("health", "health_since", "retired", "counted_until", *Totals().seconds()):
+    for name in ("health", "health_since", "retired", "removed", "counted_until", *Totals().seconds()):
         assert info.pop(name) == document[name]
     for name in Totals().percentages():
         assert float(info.pop(name)) == document[name]
@@ -380,8 +382,11 @@ def test_with_all_followers_comes_what_is_kept_for_ever(book: Driver) -> None:
         ("adjustments", {"node": "a", "adjust": "x"}, None),
         ("adjustments", {"node": "a", "adjust": "z"}, None),
         ("claims", {"node": "a", "claim": "y"}, True),
+        ("audit", 4, None),
     ]
-    assert [claim.id for claim in pull(book, 1, 1).rows] == ["2026-11"]
+    assert [claim.id for claim in pull(book, 1, 1).claims] == ["2026-11"]
+    assert [pull(book, 1, begin).rows[-1].serial for begin in (1, 2, 3)] == [3, 2, 1]
+    assert pull(book, 1, 3).next_ordinal is None
 
 
 def test_claims_that_outnumber_the_followers_are_all_given_anew_in_parts(book: Driver) -> None:

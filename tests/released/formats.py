@@ -29,7 +29,8 @@ from ledger.followers import FollowerRow
 from ledger.intervals import ClosedInterval
 from ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, OutageRow, PackedOutcome
 from ledger.policy import Long, Policy, Time
-from ledger.terms import Away, AwayRules, Terms
+from ledger.records import AuditEntry, CorrectionRow, Owner
+from ledger.terms import Away, AwayRules, Terms, Window
 from ledger.uptime import Account
 from ledger.versioned import split, type_at
 from ledger.why import Why
@@ -122,6 +123,10 @@ def grows() -> dict[str, Fields]:
             "terms": in_mongodb(Terms),
             "terms.check": in_mongodb(Check),
             "outages": in_mongodb(OutageRow) | {"code": "str", "reason": "str"},
+            "owners": in_mongodb(Owner),
+            "audit": in_mongodb(AuditEntry),
+            "corrections": in_mongodb(CorrectionRow),
+            "windows": in_mongodb(Window),
             "terms.away": in_mongodb(Away),
             "intervals": {"excuse": "str | None", "why": "str", "seen": "list"},
             "intervals.seen": {

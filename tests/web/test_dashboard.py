@@ -427,7 +427,9 @@ def test_nobody_is_told_to_join_who_has_no_program(page: Page) -> None:
         assert not re.search("join|run version", page.locator("body").inner_text())
     book.ok("FOLLOWER LEAVE", "web")
     visit(page, book, "web")
-    expect(page.locator("#next")).to_have_text("No turns until an admin sets its health check again")
+    expect(page.locator("#next")).to_have_text(
+        "No turns until it joins again, or an admin sets its health check again"
+    )
 
 
 def test_a_banned_service_waits_for_a_probe_after_its_cooldown(page: Page) -> None:

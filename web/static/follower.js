@@ -37,6 +37,9 @@ function draw(follower) {
   show("health", sentence);
   show("seen", `${outlook} As of ${time(latestAt)}.`);
   latest = follower;
+  const name = follower.name ?? id;
+  document.title = `${name} – super node`;
+  show("place", name === id ? id : `${name} (${id})`);
   turns = joined(follower.history, turns);
   drawPoints();
   drawUptime();
@@ -172,7 +175,7 @@ function standing(follower) {
   const { state, banned_until, ban_reason, misses_in_row: misses, misses_to_ban: left } = follower;
   if (state === "left") {
     const counted = !countsTime(follower) ? "" : ` This time ${follower.retired ? "is not counted" : "counts as downtime"}.`;
-    const sentence = isRetired(follower) ? "Retired" : "Left the cluster";
+    const sentence = isRetired(follower) ? "Retired" : follower.removed ? "Removed by an admin" : "Left the cluster";
     return ["unknown", sentence, `This follower gets no turns until ${comeback(follower)}.${counted}`];
   }
   if (isProbedInBan(follower)) {
@@ -212,13 +215,13 @@ function isProbedInBan(follower) {
 
 /** What makes a follower active again. */
 function comeback(follower) {
-  if (isRetired(follower)) return "an admin enrolls it again";
+  if (isRetired(follower) || follower.removed) return "an admin enrolls it again";
   if (isProbedInBan(follower)) {
     return `a probe passes${follower.banned_until > Date.now() ? ` after ${time(follower.banned_until)}` : ""}`;
   }
   if (!isTested(follower)) return "it joins again";
   if (follower.state === "banned" && !follower.departed) return "its ban expires";
-  return follower.check ? "an admin sets its health check again" : "it is a member of the cluster again";
+  return follower.check ? "it joins again, or an admin sets its health check again" : "it is a member of the cluster again";
 }
 
 function nextTurn(follower) {

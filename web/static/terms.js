@@ -8,8 +8,8 @@ const PASSED = ["status", "connected", "pong"];
 const UNTESTED = ["nothing", "forbidden", "busy", "undialable", "offline", "unusable"];
 
 /** The maintenance that is under way, if any. */
-export function awayNow({ away = [] }) {
-  return away.find(({ from, until }) => from <= Date.now() && Date.now() < until);
+export function awayNow({ away = [], windows = [] }) {
+  return [...away, ...windows].find(({ from, until }) => from <= Date.now() && Date.now() < until);
 }
 
 export function drawTests(follower) {
@@ -84,8 +84,8 @@ function finding(seen) {
   ];
 }
 
-export function drawMaintenance({ away = [], was_away: over = [], away_left_s: left, away_rules: rules }) {
-  const lines = [...over, ...away].map(({ from, until, reason }) => {
+export function drawMaintenance({ away = [], windows = [], was_away: over = [], away_left_s: left, away_rules: rules }) {
+  const lines = [...over, ...away, ...windows].sort((one, other) => one.from - other.from).map(({ from, until, reason }) => {
     const state = until <= Date.now() ? "Completed, lasted" : from <= Date.now() ? "In progress" : "Scheduled";
     return element("li", {}, element("time", {}, time(from)), element("span", {}, `${state} until ${time(until)}: ${reason}`));
   });

@@ -211,8 +211,8 @@ MUTANTS = (
     Mutant(
         0,
         "machine/machine.py",
-        "Context(self.applied_index, self.applied_term, self.kv.at_ms, self.rules)",
-        "Context(self.applied_index, self.applied_term, self.kv.at_ms, self.newest_rules)",
+        "Context(self.applied_index, self.applied_term, self.kv.at_ms, self.rules, self._actor)",
+        "Context(self.applied_index, self.applied_term, self.kv.at_ms, self.newest_rules, self._actor)",
         "a node judges by the newest rules that it knows",
     ),
     Mutant(

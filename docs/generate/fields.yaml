@@ -448,7 +448,7 @@ commands:
     errors: *invalid
   OWNER LIST:
     arguments:
-      cursor: *json_cursor
+      cursor: &json_cursor 0 for the first page, then the `cursor` of the previous reply, until that is null.
     reply: page
     fields:
       page: (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email` and `account`
@@ -730,7 +730,7 @@ commands:
       ERR: The node is not a member or is the last voter, or too few of the remaining voters are reachable.
   FLEET LIST:
     arguments:
-      cursor: &json_cursor 0 for the first page, then the `cursor` of the previous reply, until that is null.
+      cursor: *json_cursor
     reply: page
     fields:
       page: >-

@@ -24,7 +24,7 @@ from runtime.rules import NEWEST
 from settings import DatabaseSettings
 from tests.ledger.findings_support import allow_maintenance, check, close, findings, last
 from tests.ledger.ledger_driver import execute
-from tests.ledger.test_properties import Run, steps
+from tests.ledger.test_properties import Run, administration, steps
 from tests.support.ports import free_port
 
 
@@ -116,11 +116,19 @@ terms = st.one_of(
     st.tuples(st.just("FOLLOWER AWAY"), owners, st.sampled_from(["now", "+700"]), st.just(600), st.just("x")),
     st.tuples(st.sampled_from(["FOLLOWER BACK", "FOLLOWER RETIRE"]), owners),
 )
-sequences = st.lists(steps | payouts | terms, max_size=60)
+sequences = st.lists(steps | payouts | terms | administration, max_size=60)
 
 
 @few
 @example([], [("REWARD START", 0, 1, "all", 0), ("join", "a", "1.0"), ("adjust", "a", 1, 0)])
+@example(
+    [("join", "a", "1.0"), ("OWNER SET", "ann"), ("leave", "a"), ("wait", 600_000), ("join", "a", "1.0")],
+    [
+        *[("FOLLOWER SET", "a", "OWNER", owner) for owner in ("ann", "")],
+        *[("remove", "a"), ("wait", 300_000), ("FLEET EXCUSE", 1, "-9m", "-4m", "because")],
+        *[("FOLLOWER SET", "a", "CHECK", "tcp://c:1"), ("FLEET ANNOUNCE", "w", "+60", "5m", "x")],
+    ],
+)
 @given(sequences, sequences)
 def test_a_restored_ledger_is_as_the_lost_one_was(
     server: EmbeddedServer, client: Any, before: list[tuple[Any, ...]], after: list[tuple[Any, ...]]
@@ -148,6 +156,8 @@ def test_a_restored_ledger_is_as_the_lost_one_was(
     assert restored.claims == lost.ledger.claims
     assert restored.adjustments == lost.ledger.adjustments
     assert restored.terms.latest == lost.ledger.terms.latest
+    assert (restored.owners, restored.terms.windows) == (lost.ledger.owners, lost.ledger.terms.windows)
+    assert restored.audit_trail.entries == lost.ledger.audit_trail.entries
     assert restored.outbox.lag() == 0
     again = Context(10**6, 9, run.at_ms, NEWEST)
     for name, record in lost.ledger.payout_records.items():

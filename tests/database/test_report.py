@@ -247,3 +247,22 @@ def test_an_absent_mongodb_is_named_in_time() -> None:
 def test_csv_is_exact() -> None:
     rows = [("-w1", -5), ("=1+1", None), ('a,"b"', 1.5)]
     assert "".join(to_csv(("follower", "points"), rows)) == 'follower,points\n-w1,-5\n=1+1,\n"a,""b""",1.5\n'
+
+
+def test_a_correction_counts_for_the_days_of_its_window(story: Story, records: Records) -> None:
+    book, first = story.book, TODAY - 3 * DAY
+    book.at_ms = int(first.timestamp() * 1000)
+    book.join("a")
+    book.ok("FOLLOWER LEAVE", "a")
+    for _ in range(3 * 24 + 1):  # intervals of an hour without gaps, until one o'clock today
+        book.interval += 1
+        book.ok("~OPEN", book.interval, book.at_ms + HOUR_MS, 1, book.policy)
+        book.at_ms += HOUR_MS
+        book.ok("~CLOSE", book.interval, 1, 0, "node-1")
+    midnight_ms = int((first + DAY).timestamp() * 1000)
+    book.do("FLEET EXCUSE", "storm", midnight_ms - 2 * HOUR_MS, midnight_ms + 3 * HOUR_MS, "storm")
+    story.write()
+    days = [next(records.lines(first + n * DAY, first + (n + 1) * DAY, members=False)) for n in range(4)]
+    hours = [(each.down_s / 3600, each.maintenance_s / 3600) for each in days]
+    assert hours == [(22, 2), (21, 3), (24, 0), (1, 0)]
+    assert [each.maintenance_s / 3600 for each in records.latest("a", (1, 3, 7))] == [0, 3, 5]

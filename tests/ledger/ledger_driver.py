@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
 
 from commands import INTERNAL, Error, RefusedError, Reply, lookup
 from ledger.outbox import DEFAULT_BYTES
-from ledger.state import Context, Ledger
+from ledger.state import UNNAMED, Actor, Context, Ledger
 from machine.machine import Machine
 from runtime.rules import NEWEST
 from tests.support.policy import START_MS, members_json, policy_json
@@ -34,7 +35,7 @@ def under_rules(version: int) -> pytest.MarkDecorator:
 
 
 class Driver:
-    """index, term, at_ms, rules: of the next entry. Each do() is one entry."""
+    """index, term, at_ms, rules, actor: of the next entry. Each do() is one entry."""
 
     def __init__(self, outbox_bytes: int = DEFAULT_BYTES, rules: int = NEWEST) -> None:
         self.ledger = Ledger(outbox_bytes)
@@ -42,17 +43,26 @@ class Driver:
         self.term = 1
         self.at_ms = START_MS
         self.rules = rules
+        self.actor = UNNAMED
         self.policy = policy_json()
         self.interval = 0
 
     @property
     def context(self) -> Context:
-        return Context(self.index, self.term, self.at_ms, self.rules)
+        return Context(self.index, self.term, self.at_ms, self.rules, self.actor)
 
     def do(self, *words: object) -> Reply:
         """One command, words as in redis-cli: do('FOLLOWER JOIN', 'a', '1.0')."""
         self.index += 1
         return self.raw(self.words(*words))
+
+    def by(self, user: str, role: str, *words: object) -> Reply:
+        """One command of a named user."""
+        self.actor = Actor(user, role)
+        try:
+            return self.do(*words)
+        finally:
+            self.actor = UNNAMED
 
     def raw(self, args: list[bytes]) -> Reply:
         reply = execute(self.ledger, args, self.context)
@@ -107,6 +117,16 @@ class Driver:
         reply = execute(self.ledger, self.words(*words), self.context)
         assert self.digest() == before, "a reading command changed the ledger"
         return reply
+
+    def json(self, *words: object) -> Any:
+        return json.loads(self.read(*words))
+
+    def audited(self) -> list[tuple[Any, ...]]:
+        """The audit trail, oldest first: the action, what has changed, and the old and the new value."""
+        entries = reversed(self.json("FLEET AUDIT")["entries"])
+        return [
+            (each["action"], each["follower"] or each["owner"], each["old"], each["new"]) for each in entries
+        ]
 
     def machine(self) -> Machine:
         """One with this ledger."""

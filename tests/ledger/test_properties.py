@@ -46,6 +46,18 @@ steps = st.one_of(
     st.tuples(st.just("wait"), st.integers(0, 700_000)),
     st.tuples(st.just("projected"), st.integers(0, 8)),
 )
+_owners, _groups = st.sampled_from(["ann", "bob"]), st.sampled_from(["north", "south"])
+_past = st.sampled_from(["-20m", "-9m", "-4m", "-1s", "now"])
+administration = st.one_of(
+    st.tuples(st.just("OWNER SET"), _owners, st.just("EMAIL"), st.sampled_from(["a@x.test", "b@x.test"])),
+    st.tuples(st.just("FOLLOWER SET"), names, st.just("OWNER"), _owners | st.just("")),
+    st.tuples(st.just("FOLLOWER SET"), names, st.just("ENROLL"), st.just("GROUP"), _groups),
+    st.tuples(st.just("FOLLOWER SET"), names, st.just("CHECK"), st.sampled_from(["tcp://c:1", "OFF"])),
+    st.tuples(st.just("remove"), names),
+    st.tuples(st.just("FLEET EXCUSE"), st.integers(0, 30), _past, _past, st.just("because")),
+    st.tuples(st.just("FLEET ANNOUNCE"), _groups, st.just("+60"), st.just("5m"), st.just("x")),
+    st.tuples(st.just("FLEET CANCEL"), _groups),
+)
 few = settings(max_examples=120)
 
 
@@ -64,6 +76,8 @@ class Run:
                 book.do("FOLLOWER JOIN", name, version)
             case "leave", name:
                 book.do("FOLLOWER LEAVE", name)
+            case "remove", name:
+                book.by("root", "admin", "FOLLOWER LEAVE", name)
             case "report", name, offset:
                 book.do("FOLLOWER REPORT", name, self.newest + offset, "x")
             case "claim", name, amount, number:

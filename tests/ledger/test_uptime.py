@@ -17,7 +17,7 @@ from ledger.uptime import Totals, Untimed, percent
 from runtime.rules import Rules
 from tests.ledger.findings_support import allow_maintenance, check, close, judge, last
 from tests.ledger.ledger_driver import Driver, under_rules
-from tests.ledger.test_properties import EVERYONE, Run, steps
+from tests.ledger.test_properties import EVERYONE, Run, administration, steps
 
 COOLDOWN_MS = 600_000
 
@@ -431,7 +431,7 @@ more_steps = st.one_of(
 
 
 @settings(max_examples=80)
-@given(st.lists(steps | more_steps, max_size=60))
+@given(st.lists(steps | more_steps | administration, max_size=60))
 def test_the_four_times_add_up_to_the_enrolled_time(sequence: list[tuple[Any, ...]]) -> None:
     run, enrolled_ms = Run(), dict.fromkeys(EVERYONE, 0)
     book, ledger = run.book, run.book.ledger

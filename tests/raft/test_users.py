@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import http.client
+import json
 import logging
 import socket
 from collections.abc import Iterator
@@ -292,3 +293,81 @@ def test_without_a_users_file_no_user_is_made(tmp_path: Path) -> None:
     finally:
         alone.stop()
     assert "security.users_file" in str(reply)
+
+
+# --- Who is who to the ledger ---
+
+
+def make_owner(node: RaftNode, owner: str, *followers: str) -> None:
+    rules = (
+        f"~owner:{owner}",
+        "+@followers",
+        "+@transaction",
+        "+once",
+        "+fleet|list",
+        "+fleet|audit",
+        "+owner|list",
+    )
+    assert admin(node, "ACL", "SETUSER", owner, "reset", "on", f">{SECRET}", *rules) == b"OK"
+    assert admin(node, "OWNER", "SET", owner) == b"OK"
+    for follower in followers:
+        assert admin(node, "FOLLOWER", "SET", follower, "ENROLL", "OWNER", owner) == b"OK"
+
+
+def test_an_owner_s_login_reaches_its_own_followers_and_no_others(nodes: Nodes) -> None:
+    node = nodes.others()[0]
+    make_owner(node, "ann", "ann-1", "ann-2")
+    make_owner(node, "bob", "bob-1")
+    for name, expected in (("ann-1", "ok"), ("ann-2", "ok"), ("bob-1", "NOPERM"), ("nobody", "NOPERM")):
+        read, write = ("FOLLOWER", "INFO", name), ("FOLLOWER", "JOIN", name, "1.0")
+        with logged_in(node, "ann") as sock:
+            replies = [*ask(sock, read), *ask(sock, write, read), *ask(sock, ("ONCE", name, "1", *read))]
+            replies += ask(sock, ("MULTI",), read, write, ("EXEC",))[-1]
+        assert [word(each) for each in replies] == [expected] * 6
+        for path in ("/f/", "/api/v1/followers/", "/api/v1/audit/"):
+            assert page(node, path + name, "ann") == (200 if expected == "ok" else 403)
+    assert page(node, "/api/v1/records/bob-1", "ann") == page(node, "/api/v1/followers", "ann") == 403
+    _, fleet, owners, audit = say(
+        node, "ann", ("FLEET", "LIST"), ("OWNER", "LIST"), ("FLEET", "AUDIT", "0", "bob")
+    )
+    assert [each["id"] for each in json.loads(fleet)["followers"]] == ["ann-1", "ann-2"]
+    assert [each["id"] for each in json.loads(owners)["owners"]] == ["ann"]
+    assert {each["owner"] for each in json.loads(audit)["entries"]} == {"ann"}
+    assert word(say(node, "ann", ("FOLLOWER", "SET", "ann-1", "WEIGHT", "9"))[1]) == "NOPERM"
+
+
+def test_a_node_that_is_behind_does_not_let_a_former_owner_write(nodes: Nodes) -> None:
+    leader, late = nodes.leader(), nodes.others()[0]
+    make_owner(leader, "seller", "sold")
+    make_owner(leader, "buyer")
+    with logged_in(late, "seller") as sock, behind(late):
+        assert admin(leader, "FOLLOWER", "SET", "sold", "OWNER", "buyer") == b"OK"
+        assert word(ask(sock, ("FOLLOWER", "LEAVE", "sold"))[0]) == "NOPERM"
+
+
+def test_an_admin_s_removal_lasts_and_the_audit_trail_names_the_user(nodes: Nodes) -> None:
+    node = nodes.others()[0]
+    make_owner(node, "eve", "gate")
+    join = ("FOLLOWER", "JOIN", "gate", "1.0")
+    assert [word(each) for each in say(node, "eve", ("FOLLOWER", "LEAVE", "gate"), join)] == ["ok"] * 3
+    weight = ("FOLLOWER", "WEIGHT", "gate")
+    say(node, "admin", ("ONCE", "s", "1", *weight, "2"), ("MULTI",), (*weight, "900"), ("EXEC",))
+    assert admin(node, "FOLLOWER", "LEAVE", "gate") == b"OK"
+    assert word(say(node, "eve", join)[1]) == "RETIRED"
+    assert word(admin(node, *join)) == "ok"
+    entries = json.loads(admin(node, "FLEET", "AUDIT"))["entries"][:7][::-1]
+    assert [(each["user"], each["action"]) for each in entries] == [
+        ("admin", action) for action in ("user", "owner.add", "add", "weight", "weight", "remove", "enroll")
+    ]
+    assert (entries[4]["old"], entries[4]["new"]) == (2, 900)
+    assert entries[0]["new"]["new_passwords"] == 1 and hash_of(SECRET) not in json.dumps(entries)
+
+
+def test_the_receiving_node_verifies_accounts_and_time_zones(nodes: Nodes) -> None:
+    node, wrong = nodes.others()[0], ("OWNER", "SET", "typo", "ACCOUNT", "DE89370400440532013001")
+    for command in (wrong, ("ONCE", "t", "1", *wrong), ("FLEET", "APPLY", "run", *wrong)):
+        assert "checksum" in str(admin(node, *command))
+    assert "time zone" in str(
+        admin(node, "FLEET", "ANNOUNCE", "w", "+1h", "1h", "x", "WEEKLY", "Europe/Bern")
+    )
+    assert "JSON" in str(admin(node, "FOLLOWER", "SET", "x", "CHECK", "http://a/", "JSON", "$[", "==", "1"))

@@ -8,7 +8,15 @@ A key's type decides what its value means, and not YAML: 07101 is the port 7101,
 """
 
 from settings.conflicts import is_loopback
-from settings.files import NOT_UTF_8, SERVICE_CONFIG, decode_text, is_misread, parse_yaml, shipped_file
+from settings.files import (
+    NOT_UTF_8,
+    SERVICE_CONFIG,
+    decode_text,
+    is_misread,
+    parse_yaml,
+    shipped_file,
+    yaml_problem,
+)
 from settings.keys import (
     DEMO_CLUSTER,
     PUBLIC,
@@ -72,4 +80,5 @@ __all__ = [
     "redact_uri",
     "settings_from",
     "shipped_file",
+    "yaml_problem",
 ]

@@ -109,7 +109,7 @@ def read_yaml(path: Path) -> dict[str, Any]:
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         source = f"{path}:{mark.line + 1}" if mark is not None else str(path)
-        raise ConfigError("", f"not valid YAML: {_in_words(error)}", source) from None
+        raise ConfigError("", f"not valid YAML: {yaml_problem(error)}", source) from None
     if not isinstance(tree, dict | None):
         raise ConfigError("", "wants sections such as cluster: and raft:", str(path))
     return tree or {}
@@ -125,8 +125,8 @@ _YAML_PROBLEMS = {
 }
 
 
-def _in_words(error: yaml.YAMLError) -> str:
-    """It shows no value."""
+def yaml_problem(error: yaml.YAMLError) -> str:
+    """Return the error in plain words, without any value from the file."""
     if not isinstance(error, yaml.MarkedYAMLError):
         return str(error)
     for pattern, words in _YAML_PROBLEMS.items():

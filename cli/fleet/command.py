@@ -15,6 +15,8 @@ from remote.cluster import ClusterError
 from runtime.program import own_module
 
 SUBCOMMANDS = {
+    "apply": ("cli.fleet.apply", "make the fleet equal to a CSV, xlsx or YAML file"),
+    "export": ("cli.fleet.export", "write the fleet as a file"),
     "list": ("cli.fleet.listing", "list the followers with their health, uptime and owner"),
     "test": ("cli.fleet.trial", "have every node probe a service now, and print what each saw"),
 }

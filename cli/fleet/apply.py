@@ -1,0 +1,133 @@
+"""`super-node fleet apply FILE`: validates a fleet file, prints what it changes, and applies it.
+
+sheet.py reads the file, plan.py compares it with the roster, lease.py runs the plan, and plan_text.py prints.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import sys
+from pathlib import Path
+
+from cli.fleet.lease import Lease, RejectedError
+from cli.fleet.plan import Plan, make_plan
+from cli.fleet.plan_text import as_json, print_plan, print_problems, summary
+from cli.fleet.roster import RETRY_S, read_roster
+from cli.fleet.sheet import Problem, Sheet, SheetError, read_fleet_table, validate
+from cli.options import Between, add_json
+from cli.output import ended_by_sigterm, failed, print_json, progress_bar
+from ledger.arguments import member_name
+from ledger.services import MAX_WEIGHT
+from ledger.terms import MOST_POINTS
+from remote.cluster import ClusterClient, ClusterError, connect
+from remote.link import client_settings, fields
+from runtime.formatting import counted
+from settings import Settings
+
+_RESUME = "a part of the plan may be applied: run the command again to finish it"
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `super-node fleet apply`."""
+    parser.description = (
+        "Validate a fleet file, print what it changes, and apply it. If the file has an error, "
+        "nothing is applied and the exit code is 2. Running the command again finishes an interrupted run."
+    )
+    parser.add_argument("file", type=Path, metavar="FILE", help="a CSV, xlsx or YAML file")
+    parser.add_argument("--dry-run", action="store_true", help="print the plan, and change nothing")
+    parser.add_argument("--prune", action="store_true", help="retire the followers that the file lacks")
+    parser.add_argument(
+        "--scale-weights",
+        type=Between(1, MAX_WEIGHT),
+        default=1,
+        metavar="N",
+        help="multiply the file's weights by N, so that a weight such as 2.5 becomes whole",
+    )
+    add_json(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Apply the file, and return the exit code. Raises ClusterError and ConfigError."""
+    settings = client_settings(options.config)
+    try:
+        with progress_bar() as (stage, advance):
+            stage("reading the file", None)
+            table = read_fleet_table(options.file)
+            stage("validating", len(table.rows))
+            sheet = validate(table, os.environ, options.scale_weights, advance)
+    except SheetError as error:
+        return _refuse(options, Sheet(), Plan(errors=error.problems))
+    if sheet.errors:  # the cluster can reveal more of them, but is not worth waiting for
+        plan = Plan(errors=sheet.errors, warnings=sheet.warnings)
+        with contextlib.suppress(ClusterError), connect(settings, 0) as cluster:
+            plan = _plan(options, settings, sheet, cluster, None)
+        return _refuse(options, sheet, plan)
+    with ended_by_sigterm(), connect(settings, RETRY_S) as cluster, Lease(cluster) as lease:
+        plan = _plan(options, settings, sheet, cluster, None if options.dry_run else lease)
+        return _refuse(options, sheet, plan) if plan.errors else _carry_out(options, sheet, plan, lease)
+
+
+def _plan(
+    options: argparse.Namespace, settings: Settings, sheet: Sheet, cluster: ClusterClient, lease: Lease | None
+) -> Plan:
+    def waiting() -> None:
+        print("Waiting for another `fleet apply` to finish…", file=sys.stderr, flush=True)
+
+    with progress_bar() as (stage, advance):
+        stage("reading the cluster's fleet", None)
+        max_weight = _max_weight(cluster, settings)
+        roster = lease.read(waiting, advance) if lease else read_roster(cluster, advance)
+        stage("comparing", None)
+        return make_plan(sheet, roster, prune=options.prune, max_weight=max_weight)
+
+
+def _max_weight(cluster: ClusterClient, settings: Settings) -> int:
+    """Return the highest weight under the reward policy in force, which any member's FOLLOWER INFO has."""
+    for member in settings.cluster.nodes:
+        policy = fields(fields(cluster.reply_to("FOLLOWER", "INFO", member_name(member.id))).get("policy"))
+        if policy:
+            return min(MAX_WEIGHT, MOST_POINTS // max(1, int(policy["reward"]), int(policy["penalty"])))
+    return MAX_WEIGHT
+
+
+def _refuse(options: argparse.Namespace, sheet: Sheet, plan: Plan) -> int:
+    if options.json:
+        print_json(as_json(plan, sheet.variables, applied=False))
+    else:
+        print_problems(f"warning: {options.file}", plan.warnings, sheet.headers)
+        print_problems(str(options.file), plan.errors, sheet.headers)
+    failed("fleet apply", f"{counted(len(plan.errors), 'error')} in the file; nothing was changed")
+    return 2
+
+
+def _carry_out(options: argparse.Namespace, sheet: Sheet, plan: Plan, lease: Lease) -> int:
+    if not options.json:
+        print_plan(plan, prune=options.prune)
+        if sheet.variables:
+            print(f"Environment variables used: {', '.join(sorted(sheet.variables))}", flush=True)
+        print_problems(f"warning: {options.file}", plan.warnings, sheet.headers)
+    if not options.dry_run:
+        try:
+            with progress_bar() as (stage, advance):
+                stage("applying", len(plan.changes))
+                lease.apply([each.command for each in plan.changes], advance)
+        except RejectedError as error:
+            change = plan.changes[error.position]
+            problem = Problem(change.row, None, f"the cluster rejected {change.name!r}: {error}")
+            print_problems(str(options.file), [problem], sheet.headers)
+            return failed("fleet apply", f"correct this; {_RESUME}")
+        except ClusterError as error:
+            return failed("fleet apply", f"{error}; {_RESUME}")
+        except KeyboardInterrupt:
+            failed("fleet apply", f"interrupted; {_RESUME}")
+            raise
+    if options.json:
+        print_json(as_json(plan, sheet.variables, applied=not options.dry_run))
+    else:
+        outcome = (
+            "No changes" if not plan.changes else "Dry run, not applied" if options.dry_run else "Applied"
+        )
+        print(f"{outcome}: {summary(plan, prune=options.prune)}.")
+    return 0

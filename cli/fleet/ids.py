@@ -1,0 +1,54 @@
+"""Derives the ids of new followers and owners from their names."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import unicodedata
+from collections.abc import Callable, Iterable, Sequence
+from itertools import count
+
+from commands import RefusedError
+from ledger.arguments import MEMBER_PREFIX
+
+_MAX_STEM = 48  # leaves room for the hash, also in an owner's id
+_RESERVED = ("default",)  # a follower's login has the follower's id, and this user always exists
+
+
+def new_ids(names: Sequence[str], taken: Iterable[str], parse: Callable[[bytes], str]) -> list[str]:
+    """Return an unused id that `parse` accepts for each name. A name that is such an id is its own id.
+
+    If some of the names are enrolled with these ids, a call for the other names returns the same ids again.
+    So an interrupted run ends as a complete run does."""
+    used = {*taken, *_RESERVED}
+    ids = []
+    for name in names:
+        ids.append(name if name not in used and _is_valid(name, parse) else "")
+        used.add(ids[-1])
+    used = {each.lower() for each in used}  # ids become file names, and some file systems ignore case
+    for at, name in enumerate(names):
+        if not ids[at]:
+            ids[at] = _derived(name, used, parse)
+            used.add(ids[at])
+    return ids
+
+
+def _derived(name: str, used: set[str], parse: Callable[[bytes], str]) -> str:
+    letters = unicodedata.normalize("NFKD", name.casefold())
+    letters = "".join(each for each in letters if not unicodedata.combining(each)).lower()
+    stem = "-".join(re.findall("[a-z0-9]+", letters))
+    if f"{stem}-".startswith(MEMBER_PREFIX):
+        stem = f"node_{stem[len(MEMBER_PREFIX) :]}"
+    is_complete = len(stem) <= _MAX_STEM and not any(c.isalnum() and not c.isascii() for c in letters)
+    if is_complete and stem not in used and _is_valid(stem, parse):
+        return stem
+    stem = stem[:_MAX_STEM].rstrip("-") or "id"
+    hashes = (hashlib.sha256(f"{attempt} {name}".encode()).hexdigest()[:8] for attempt in count())
+    return next(candidate for each in hashes if (candidate := f"{stem}-{each}") not in used)
+
+
+def _is_valid(text: str, parse: Callable[[bytes], str]) -> bool:
+    try:
+        return parse(text.encode()) == text != ""
+    except RefusedError:
+        return False

@@ -1,0 +1,112 @@
+"""The lease that keeps two runs of `fleet apply` apart, and the sending of a plan's commands under it."""
+
+from __future__ import annotations
+
+import contextlib
+import secrets
+import time
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any
+
+from cli.fleet.roster import Roster, read_roster
+from ledger.roster import RENEWED_MS
+from remote.cluster import ClusterClient, ClusterError, TryNextNode
+from remote.link import TRY_AGAIN, Link, LinkLost, error_text
+
+LEASE_MS = RENEWED_MS  # how long a run waits for a run that was killed
+_POLL_S = 0.2
+_BATCH = 200
+_READINGS = 5
+
+
+class RejectedError(ClusterError):
+    """The cluster rejected a command of the plan. `position` is the command's index."""
+
+    def __init__(self, position: int, error: str) -> None:
+        super().__init__(error)
+        self.position = position
+
+
+class Lease:
+    """One run's lease. Leaving the `with` block releases it. All methods raise ClusterError."""
+
+    def __init__(
+        self,
+        cluster: ClusterClient,
+        clock: Callable[[], float] = time.monotonic,
+        sleep: Callable[[float], None] = time.sleep,
+    ) -> None:
+        self._cluster, self._clock, self._sleep = cluster, clock, sleep
+        self._run = secrets.token_hex(8)
+        self._asked_at: float | None = None  # when the last successful request for the lease was sent
+        self._lapsed = False
+
+    def __enter__(self) -> Lease:
+        return self
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        if self._asked_at is None:
+            return
+
+        def release(link: Link) -> None:
+            with contextlib.suppress(LinkLost):  # the lease expires sooner than a retry would end
+                link.ask("FLEET", "LEASE", self._run, "0")
+
+        if error is not None:
+            self._cluster.close()  # replies may be outstanding
+        self._cluster.run(release)
+
+    def read(self, waiting: Callable[[], None], advance: Callable[[int], None]) -> Roster:
+        """Take the lease, and return a roster that no other run has changed since its first page.
+
+        `waiting` is called once if another run has the lease."""
+
+        def page_read(count: int) -> None:
+            advance(count)
+            self._renew()
+
+        for _ in range(_READINGS):
+            if not self._ask():
+                waiting()
+                while not self._ask():
+                    self._sleep(_POLL_S)
+            self._lapsed = False
+            roster = read_roster(self._cluster, page_read)
+            if not self._lapsed:
+                return roster
+        raise ClusterError(f"the cluster is too slow to keep a lease of {LEASE_MS} ms: run it again later")
+
+    def _renew(self) -> None:
+        """FLEET LEASE also succeeds if another run came and went, so only the clock rules it out."""
+        before = self._asked_at or 0.0
+        if self._clock() - before > LEASE_MS / 4000:
+            self._lapsed |= not self._ask() or self._clock() - before > LEASE_MS / 1000
+
+    def _ask(self) -> bool:
+        now = self._clock()
+        is_ours: bool = self._cluster.ask("FLEET", "LEASE", self._run, str(LEASE_MS)) == 0
+        if is_ours:
+            self._asked_at = now
+        return is_ours
+
+    def apply(self, commands: Sequence[Sequence[str]], advance: Callable[[int], None]) -> None:
+        """Run the commands in order. They are idempotent, so a batch is sent again after a failover."""
+        for start in range(0, len(commands), _BATCH):
+            batch = [("FLEET", "APPLY", self._run, *each) for each in commands[start : start + _BATCH]]
+            for position, reply in enumerate(self._cluster.run(partial(_send, batch)), start):
+                if (error := error_text(reply)) is None:
+                    continue
+                if error.startswith("LEASE"):
+                    self._asked_at = None
+                    raise ClusterError("this run stalled, and another `fleet apply` took over")
+                raise RejectedError(position, error)
+            advance(len(batch))
+
+
+def _send(batch: Sequence[Sequence[str]], link: Link) -> list[Any]:
+    replies = link.ask_all(batch)
+    for error in filter(None, map(error_text, replies)):
+        if error.startswith(TRY_AGAIN):
+            raise TryNextNode(error)
+    return replies

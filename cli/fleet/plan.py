@@ -1,0 +1,242 @@
+"""Works out the commands that make the cluster's fleet equal to a file. Nothing here does I/O.
+
+Each change is one atomic, idempotent command. After any prefix of them, planning again gives the rest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+
+from cli.fleet.check_change import CheckError, Fields, check_change
+from cli.fleet.matching import Kind, Known, Matching, Spelling, Wanted, grouped, likeness, similar
+from cli.fleet.roster import Follower, Owner, Roster
+from cli.fleet.sheet import Entry, Problem, Sheet
+from ledger import arguments
+from ledger.check_types import Check
+from ledger.followers import LEFT
+from ledger.owners import MAX_OWNERS
+from ledger.services import MAX_WEIGHT
+from ledger.terms import MAX_CHECKS
+
+FOLLOWER, OWNER = "follower", "owner"
+ADD, CHANGE, ENROLL, RETIRE, FREE = "add", "change", "enroll", "retire", "remove_check"
+_FOLLOWERS = Kind(FOLLOWER, "name", "id", "URL", arguments.outside_id)
+_OWNERS = Kind(OWNER, "owner", "owner id", "e-mail address", arguments.owner_id)
+
+
+class Change(msgspec.Struct, gc=False):
+    """One command and what it does. `command` and `check` have secrets; `fields` may be printed."""
+
+    kind: str
+    action: str
+    id: str
+    name: str
+    command: list[str]
+    fields: Fields = {}
+    row: int | None = None
+    check: Check | None = None  # that the command sets
+
+    def __repr__(self) -> str:
+        return f"Change({self.action} {self.kind} {self.id})"
+
+
+class Plan(msgspec.Struct):
+    """`changes` are in the order in which they must run, and must not run if there are `errors`."""
+
+    changes: list[Change] = []
+    missing: list[Follower] = []  # enrolled, but not in the file
+    unchanged: int = 0  # rows
+    errors: list[Problem] = []
+    warnings: list[Problem] = []
+
+
+def make_plan(sheet: Sheet, roster: Roster, *, prune: bool = False, max_weight: int = MAX_WEIGHT) -> Plan:
+    """Return the plan, with the sheet's own errors and warnings."""
+    plan = Plan(errors=list(sheet.errors), warnings=list(sheet.warnings))
+    entries = [each for each in sheet.entries if each.fields.get("name") or each.fields.get("id")]
+    owners = _plan_owners(plan, entries, roster)
+    wanted = [
+        Wanted(each.row, each.fields.get("id", ""), each.fields.get("name", ""), each.url) for each in entries
+    ]
+    known = (Known(each.id, each.name, each.url, each.retired) for each in roster.followers.values())
+    matching = _note(plan, Matching(_FOLLOWERS, wanted, known, prune=prune))
+    absent = [roster.followers[each] for each in matching.absent]
+    plan.missing = [each for each in absent if not each.retired]
+    if prune and plan.missing and not sheet.entries:
+        message = "has no rows, so --prune would retire every follower: list those that stay"
+        plan.errors.append(Problem(None, None, message))
+    _refuse_similar_groups(plan, zip(entries, matching.ids, strict=True), roster, prune=prune)
+    changes = {}
+    for at, (entry, follower_id) in enumerate(zip(entries, matching.ids, strict=True)):
+        current = roster.followers.get(follower_id)
+        change = _plan_follower(plan, entry, follower_id, current, owners[at], roster)
+        if "weight" in change.fields and (entry.weight or 0) > max_weight:
+            message = f"is too high for the cluster's reward and penalty: give at most {max_weight:,}"
+            plan.errors.append(Problem(entry.row, "weight", message))
+        if change.fields or change.action != CHANGE:
+            changes[at] = change
+    plan.unchanged = len(entries) - len(changes)
+    _order(plan, changes, matching.doubtful, absent, roster, prune=prune)
+    for problems in (plan.errors, plan.warnings):
+        problems.sort(key=lambda each: each.row or 0)
+    return plan
+
+
+def _note(plan: Plan, matching: Matching) -> Matching:
+    plan.errors += matching.errors
+    plan.warnings += matching.warnings
+    return matching
+
+
+def _plan_owners(plan: Plan, entries: list[Entry], roster: Roster) -> list[Owner | None]:
+    """Add the owners' changes to the plan, and return each entry's owner as it will be."""
+    with_ids = grouped((each for each in entries if each.fields.get("owner id")), _owner_name)
+    ids = {name: {each.fields["owner id"] for each in rows} for name, rows in with_ids.items()}
+    id_by_name = {name: min(found) for name, found in ids.items() if name and len(found) == 1}
+
+    def identity(entry: Entry) -> tuple[str, str]:
+        owner_id = entry.fields.get("owner id") or id_by_name.get(_owner_name(entry), "")
+        return owner_id, "" if owner_id else _owner_name(entry)
+
+    rows_of = grouped(entries, identity)
+    rows_of.pop(("", ""), None)
+    cells = [_owner_cells(plan, rows) for rows in rows_of.values()]
+    wanted = [
+        Wanted(rows[0].row, owner_id, each.get("owner", ""), each.get("email", "").lower())
+        for ((owner_id, _), rows), each in zip(rows_of.items(), cells, strict=True)
+    ]
+    known = (Known(each.id, each.name, each.email.lower()) for each in roster.owners.values())
+    matching = _note(plan, Matching(_OWNERS, wanted, known, prune=False))
+    if len(roster.owners.keys() | matching.ids) > MAX_OWNERS:
+        plan.errors.append(Problem(None, "owner", f"a cluster takes {MAX_OWNERS:,} owners: split the fleet"))
+    owners = {}
+    for key, owner_id, each, given in zip(rows_of, matching.ids, wanted, cells, strict=True):
+        old = roster.owners.get(owner_id) or Owner(owner_id)
+        new = Owner(
+            owner_id, each.name or old.name, given.get("email", old.email), given.get("account", old.account)
+        )
+        owners[key] = new
+        fields = _differences(old, {"name": new.name, "email": new.email, "account": new.account})
+        action = CHANGE if owner_id in roster.owners else ADD
+        if fields or action == ADD:
+            command = ["OWNER", "SET", owner_id, *_words(fields)]
+            plan.changes.append(Change(OWNER, action, owner_id, new.name, command, fields, each.row))
+    return [owners.get(identity(each)) for each in entries]
+
+
+def _owner_name(entry: Entry) -> str:
+    return entry.fields.get("owner", "")
+
+
+def _owner_cells(plan: Plan, rows: list[Entry]) -> dict[str, str]:
+    """Return what an owner's rows say about it. One filled cell suffices, and filled cells must agree."""
+    cells = {}
+    for column in ("owner", "email", "account"):
+        first_row = 0
+        for entry in rows:
+            value = entry.fields.get(column)
+            if value is not None and not first_row:
+                cells[column], first_row = value, entry.row if value else 0
+            elif value and value != cells[column]:
+                fix = "change the column owner id too" if column == "owner" else "an owner has only one"
+                message = f"{value!r} differs from {cells[column]!r} in row {first_row} of the same owner"
+                plan.errors.append(Problem(entry.row, column, f"{message}: make them equal; {fix}"))
+    return cells
+
+
+def _differences(old: Follower | Owner, new: dict[str, str | int | None]) -> Fields:
+    """Return the fields that change. A new value of None leaves its field unchanged."""
+    return {
+        name: (getattr(old, name) or None, value or None)
+        for name, value in new.items()
+        if value is not None and value != getattr(old, name)
+    }
+
+
+def _words(fields: Fields) -> list[str]:
+    return [word for name, (_, new) in fields.items() for word in (name.upper(), str(new or ""))]
+
+
+def _plan_follower(
+    plan: Plan, entry: Entry, follower_id: str, current: Follower | None, owner: Owner | None, roster: Roster
+) -> Change:
+    old, cells = current or Follower(follower_id), entry.fields
+    action = ADD if current is None else ENROLL if old.retired and not old.removed else CHANGE
+    name = cells.get("name") or old.name
+    owner_id = owner.id if owner else "" if "owner" in cells or "owner id" in cells else None
+    new = {"name": name, "group": cells.get("group"), "owner": owner_id, "weight": entry.weight}
+    fields = _differences(old, new)
+    command = ["FOLLOWER", "SET", follower_id, *["ENROLL"] * (action != CHANGE), *_words(fields)]
+    change = Change(FOLLOWER, action, follower_id, name, command, fields, entry.row)
+    if "owner" in fields:
+        former = roster.owner_of(old)
+        fields["owner"] = (former and former.name, owner and owner.name)
+    if action == CHANGE and (old.removed or old.state == LEFT):
+        how = "was removed by an admin" if old.removed else "has left"
+        command_name = "PARDON" if old.removed else "CHECK" if old.check else "JOIN"
+        message = f"{name!r} {how} and stays out: FOLLOWER {command_name} {follower_id} … brings it back"
+        plan.warnings.append(Problem(entry.row, None, message))
+    try:
+        if not entry.has_invalid_url:
+            check, words, check_fields = check_change(entry, old)
+            command += words
+            fields |= check_fields
+            change.check = check if words else None
+            if check and not words and old.check and old.check["secrets_lost"]:
+                message = f"a restore lost the secrets of {name!r}, so it is not probed: give them again"
+                plan.warnings.append(Problem(entry.row, None, message))
+    except CheckError as error:
+        plan.errors.append(Problem(entry.row, error.column, str(error)))
+    return change
+
+
+def _refuse_similar_groups(
+    plan: Plan, rows: Iterable[tuple[Entry, str]], roster: Roster, *, prune: bool
+) -> None:
+    spellings: dict[str, Spelling] = {}
+    others = {each.id: each.group for each in roster.followers.values() if not (prune or each.retired)}
+    for entry, follower_id in rows:
+        current = roster.followers.get(follower_id) or Follower(follower_id)
+        group = entry.fields.get("group", current.group)
+        others.pop(follower_id, None)
+        if group == current.group or group not in spellings:
+            spellings[group] = Spelling(entry.row, group, group == current.group)
+    outside = dict.fromkeys(filter(None, others.values()))
+    new = [each for each in spellings.values() if each.text and each.text not in outside]
+    for each, other in similar(new, outside):
+        where = f"in row {other.row}" if other.row else "in the cluster"
+        message = f"{each.text!r} {likeness(each, other)} {where}: use one spelling"
+        plan.errors.append(Problem(each.row, "group", message))
+
+
+def _order(
+    plan: Plan,
+    changes: dict[int, Change],
+    doubtful: set[int],
+    absent: list[Follower],
+    roster: Roster,
+    *,
+    prune: bool,
+) -> None:
+    """Add the followers' changes to the plan, so that the number of checks never exceeds its limit."""
+    checked = {each.id for each in roster.followers.values() if each.check}
+    gaining = sum(each.check is not None and each.id not in checked for each in changes.values())
+    losing = [at for at, each in changes.items() if each.check is None and "url" in each.fields]
+    excess = len(checked) + gaining - len(losing) - MAX_CHECKS
+    spare = [each for each in absent if each.check and (prune or each.retired)]
+    if excess > len(spare):
+        fix = "split the fleet" if prune else "add --prune to retire the followers that the file lacks"
+        needed = MAX_CHECKS + excess - len(spare)
+        message = f"the cluster would have {needed:,} checks, but it takes {MAX_CHECKS:,}: {fix}"
+        plan.errors.append(Problem(None, None, message))
+    # Once some followers with its URL are retired, a doubtful row could look like a rename of the last one.
+    plan.changes += [changes.pop(at) for at in sorted(doubtful)[: max(0, MAX_CHECKS - len(checked))]]
+    for each in plan.missing if prune else ():
+        plan.changes.append(Change(FOLLOWER, RETIRE, each.id, each.name, ["FOLLOWER", "RETIRE", each.id]))
+    for each in spare[: max(0, excess)]:
+        command = ["FOLLOWER", "SET", each.id, "CHECK", "OFF"]
+        plan.changes.append(Change(FOLLOWER, FREE, each.id, each.name, command))
+    plan.changes += [changes.pop(at) for at in losing]
+    plan.changes += changes.values()

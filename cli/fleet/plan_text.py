@@ -1,0 +1,126 @@
+"""Prints a plan and its problems, for people or as JSON. Users' text never controls the terminal."""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, TextIO
+
+from cli.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
+from cli.fleet.sheet import Problem
+from cli.output import printable
+from runtime.formatting import counted
+
+ON_A_TERMINAL = 20  # lines of a section
+_ACCOUNTS, _TRANSFERS = "! Changed payment accounts", "! Transfers to another owner"
+_RENAMED_OWNERS = "! Renamed owners (they keep their followers' history)"
+_RENAMED = "Renamed followers (they keep their id, history and balance)"
+_MISSING = "Missing from the file (they stay enrolled; --prune retires them)"
+_TITLES = {
+    (OWNER, ADD): "New owners",
+    (FOLLOWER, ADD): "New followers",
+    (OWNER, CHANGE): "Changed owners",
+    (FOLLOWER, CHANGE): "Changed followers",
+    (FOLLOWER, ENROLL): "Retired followers that are enrolled again",
+    (FOLLOWER, RETIRE): "Followers to retire",
+    (FOLLOWER, FREE): "Retired followers that lose their check, to make room for new checks",
+}
+_OWN_SECTIONS = {
+    (FOLLOWER, "name"): _RENAMED,
+    (OWNER, "name"): _RENAMED_OWNERS,
+    (FOLLOWER, "owner"): _TRANSFERS,
+    (OWNER, "account"): _ACCOUNTS,
+}
+_ORDER = (*_TITLES.values(), _MISSING, *_OWN_SECTIONS.values())  # what moves money is nearest to the prompt
+
+
+def print_plan(plan: Plan, *, prune: bool) -> None:
+    """Print the changes in sections. On a terminal, long sections are cut, except those marked with "!"."""
+    sections = defaultdict(list)
+    for change in plan.changes:
+        for title, line in _lines(change):
+            sections[title].append(line)
+    if not prune:
+        sections[_MISSING] = [_label(each.name, each.id) for each in plan.missing]
+    for title in filter(sections.get, _ORDER):
+        lines = [f"  {each}" for each in sections[title]]
+        print(f"{title}: {len(lines):,}")
+        _write(lines, sys.stdout, len(lines) if title.startswith("!") else ON_A_TERMINAL)
+        print()
+    sys.stdout.flush()
+
+
+def _lines(change: Change) -> Iterator[tuple[str, str]]:
+    """Yield the lines that describe a change, each with the title of its section."""
+    label, details = _label(change.name, change.id), []
+    for column, (old, new) in change.fields.items():
+        step = f"{old or '(none)'} -> {new or '(none)'}"
+        if change.action == ADD:
+            details += [f"{column} {new}"] * (column != "name")
+        elif title := _OWN_SECTIONS.get((change.kind, column)):
+            yield title, f"{step} [{change.id}]" if column == "name" else f"{label}: {step}"
+        else:
+            details.append(f"{column} changed (not shown)" if old == new else f"{column} {step}")
+    if (change.kind, change.action) == (FOLLOWER, ADD) and change.check is None:
+        details.append("self-reporting")
+    if details or change.action != CHANGE:
+        yield _TITLES[change.kind, change.action], f"{label}: {', '.join(details)}" if details else label
+
+
+def _label(name: str, its_id: str) -> str:
+    return name if name == its_id else f"{name} [{its_id}]"
+
+
+def summary(plan: Plan, *, prune: bool) -> str:
+    """Return the plan in one line, such as "3 followers added, 1 owner changed, 20 unchanged"."""
+    counts = Counter((each.kind, each.action) for each in plan.changes)
+    verbs = {ADD: "added", CHANGE: "changed", ENROLL: "enrolled again", RETIRE: "retired"}
+    parts = [
+        f"{counted(counts[kind, action], kind)} {verb}"
+        for kind in (FOLLOWER, OWNER)
+        for action, verb in verbs.items()
+        if counts[kind, action]
+    ]
+    parts.append(f"{counted(plan.unchanged, FOLLOWER)} unchanged")
+    if plan.missing and not prune:
+        parts.append(f"{len(plan.missing):,} missing from the file")
+    return ", ".join(parts)
+
+
+def print_problems(prefix: str, problems: Sequence[Problem], headers: Mapping[str, str]) -> None:
+    """Print a line for each problem on standard error. A column is named as the file names it."""
+    lines = []
+    for row, column, message in problems:
+        place = [f"row {row}"] * bool(row) + [f"column {headers.get(column or '', column)}"] * bool(column)
+        lines.append(": ".join(filter(None, (prefix, ", ".join(place), message))))
+    _write(lines, sys.stderr, 5 * ON_A_TERMINAL)
+
+
+def _write(lines: Sequence[str], file: TextIO, most: int) -> None:
+    if file.isatty() and len(lines) > most + 1:
+        lines = [*lines[:most], f"  … and {len(lines) - most:,} more; a pipe, a file or --json gets all"]
+    file.writelines(f"{printable(each)}\n" for each in lines)
+
+
+def as_json(plan: Plan, variables: Iterable[str], *, applied: bool) -> dict[str, Any]:
+    """Return what --json prints."""
+    changes = [
+        {
+            **{name: getattr(change, name) for name in ("kind", "action", "id", "name", "row")},
+            "fields": {
+                column: {"old": None if change.action == ADD else old, "new": new}
+                for column, (old, new) in change.fields.items()
+            },
+        }
+        for change in ([] if plan.errors else plan.changes)
+    ]
+    return {
+        "applied": applied,
+        "changes": changes,
+        "unchanged": plan.unchanged,
+        "missing": [{"id": each.id, "name": each.name} for each in plan.missing],
+        "variables": sorted(variables),
+        "errors": [each._asdict() for each in plan.errors],
+        "warnings": [each._asdict() for each in plan.warnings],
+    }

@@ -1,0 +1,241 @@
+"""Reads a fleet file and validates all that does not depend on the cluster.
+
+Cells are checked by the ledger's own parsers, so the cluster accepts what passes here. An invalid cell is
+recorded as a Problem and then treated as absent, so that one run reports all errors.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Callable, Mapping
+from fractions import Fraction
+from functools import cache, partial
+from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import quote
+
+import msgspec
+
+from checks.jsonpath import compile_path
+from cli.fleet import yaml_table
+from cli.fleet.cells import COLUMNS, OPTION_COLUMNS, SECRET_COLUMNS, UNCHANGED, Values, decode, split_option
+from cli.fleet.roster import did_you_mean
+from clients.accounts import verify
+from commands import RefusedError
+from ledger import arguments
+from ledger.check_types import Check, parse_check
+from ledger.owners import parse_account, parse_email
+from ledger.services import MAX_WEIGHT
+from ledger.terms import MAX_CHECKS
+from tables.numbers import number_reader
+from tables.reader import Row, Table, TableError, parse_table, read_file
+
+_USERINFO = re.compile(r"([^/]*//)([^/?\\]*)@(.*)", re.DOTALL)
+
+
+class Problem(NamedTuple):
+    """An error or a warning, with its fix. `row` is None if it concerns the whole file."""
+
+    row: int | None
+    column: str | None
+    message: str
+
+
+class SheetError(Exception):
+    """The file cannot be read as a table."""
+
+    def __init__(self, problems: list[Problem]) -> None:
+        super().__init__(problems)
+        self.problems = problems
+
+
+class Entry(msgspec.Struct, gc=False):
+    """A row of the file."""
+
+    row: int
+    fields: dict[str, str]  # the valid cells of the columns that are no check options, decoded
+    options: dict[str, list[Values]]  # the same of the check options; [] for an empty cell
+    weight: int | None = None
+    bare_check: Check | None = None  # the URL without options
+    keeps_credentials: bool = False  # the URL has ${unchanged}@, which `fields` leaves out
+    has_invalid_url: bool = False
+    secret_url: str | None = None  # the URL as typed but without credentials, if it has a variable
+
+    @property
+    def url(self) -> str:
+        """The URL as the cluster stores it; "" if the row has no valid one."""
+        return self.bare_check.url if self.bare_check else ""
+
+
+class Sheet(msgspec.Struct):
+    """A fleet file. `variables`: the names of the environment variables that it uses."""
+
+    entries: list[Entry] = []
+    headers: dict[str, str] = {}  # as typed, by column
+    errors: list[Problem] = []
+    warnings: list[Problem] = []
+    variables: set[str] = set()
+
+
+def read_fleet_table(path: Path) -> Table:
+    """Return the table in a CSV, xlsx or YAML file. Raises SheetError."""
+    try:
+        content = read_file(path)
+        is_yaml = path.suffix.lower() in yaml_table.SUFFIXES or re.match(rb"followers:\s", content)
+        return yaml_table.parse_yaml_table(content) if is_yaml else parse_table(content, COLUMNS, ["name"])
+    except TableError as error:
+        raise SheetError([Problem(None, None, each) for each in error.problems]) from None
+
+
+def validate(
+    table: Table,
+    environment: Mapping[str, str],
+    weight_factor: int = 1,
+    advance: Callable[[int], None] = lambda _count: None,
+) -> Sheet:
+    """Return the table's entries with all errors and warnings. `advance` counts rows."""
+    sheet = Sheet(headers=table.columns, warnings=[Problem(None, None, each) for each in table.warnings])
+    known = [word for column, synonyms in COLUMNS.items() for word in (column, *synonyms)]
+    for header in table.unknown:
+        hint = did_you_mean(header, [word for word in known if word not in table.columns])
+        sheet.warnings.append(Problem(None, None, f"the column {header[:80]!r} is unknown and ignored{hint}"))
+    if (urls := sum(bool(row.cells.get("url")) for row in table.rows)) > MAX_CHECKS:
+        message = f"{urls:,} rows have a URL, but a cluster takes {MAX_CHECKS:,} checks: split the fleet"
+        raise SheetError([Problem(None, None, message)])
+    has_owners = "owner" in table.columns or "owner id" in table.columns
+    for column in () if has_owners else ("email", "account"):
+        if any(row.cells.get(column) for row in table.rows):
+            sheet.errors.append(Problem(None, column, "belongs to an owner: add the column owner"))
+    reader = _RowReader(sheet, environment, has_owners)
+    for row in table.rows:
+        sheet.entries.append(reader.entry(row))
+        advance(1)
+    _read_weights(table, sheet, weight_factor)
+    return sheet
+
+
+def reason(error: RefusedError | ValueError) -> str:
+    """Return a parser's message without the error code."""
+    return str(error.error if isinstance(error, RefusedError) else error).removeprefix("ERR ")
+
+
+def as_bytes(text: str) -> bytes:
+    """Return text for a parser of the ledger, which rejects the surrogates that an environment can have."""
+    return text.encode("utf-8", "surrogatepass")
+
+
+def _account(raw: bytes) -> str:
+    account = parse_account(raw)
+    verify(account)
+    return account
+
+
+class _RowReader:
+    def __init__(self, sheet: Sheet, environment: Mapping[str, str], has_owners: bool) -> None:
+        self._sheet, self._environment, self._has_owners = sheet, environment, has_owners
+        self._parsers: dict[str, Callable[[bytes], str]] = {
+            "name": partial(arguments.label, name="the name"),
+            "id": arguments.outside_id,
+            "group": partial(arguments.label, name="the group"),
+            "owner": partial(arguments.label, name="the name"),
+            "owner id": arguments.owner_id,
+            "email": parse_email,
+            "account": cache(_account),
+        }
+        self._option = cache(self._parse_option)
+
+    def entry(self, row: Row) -> Entry:
+        entry = Entry(row.line, {}, {})
+        for column, cell in row.cells.items():
+            try:
+                if column in OPTION_COLUMNS:
+                    entry.options[column] = self._option(column, cell) if cell else []
+                elif column == "url":
+                    self._read_url(entry, cell)
+                elif column != "weight":
+                    entry.fields[column] = cell and self._parsers[column](as_bytes(decode(column, cell)))
+            except (RefusedError, ValueError) as error:
+                self._reject(entry, column, reason(error))
+                entry.has_invalid_url |= column == "url"
+        cells = row.cells
+        if not cells.get("name") and not cells.get("id"):
+            self._reject(entry, "name", "is empty: give the follower a name, or delete the row")
+        elif entry.fields.get("name") == "" and not cells.get("id"):
+            self._reject(entry, "name", "has only spaces: give the follower a name")
+        if self._has_owners and not cells.get("owner") and not cells.get("owner id"):
+            for column in filter(cells.get, ("email", "account")):
+                self._reject(entry, column, "belongs to an owner: name the row's owner, or empty this cell")
+        return entry
+
+    def _reject(self, entry: Entry, column: str, message: str) -> None:
+        self._sheet.errors.append(Problem(entry.row, column, message))
+
+    def _read_url(self, entry: Entry, cell: str) -> None:
+        scheme, userinfo, rest = found.groups() if (found := _USERINFO.fullmatch(cell)) else ("", "", cell)
+        entry.keeps_credentials = userinfo == UNCHANGED
+        if "${" in scheme + rest:
+            entry.secret_url = scheme + rest
+        if userinfo and not entry.keeps_credentials:  # a password may contain # / ? or @
+            userinfo = decode("url", userinfo, lambda name: quote(as_bytes(self._variable(name)), safe=":"))
+            userinfo += "@"
+        else:
+            userinfo = ""
+        url = decode("url", scheme, self._variable) + userinfo + decode("url", rest, self._variable)
+        entry.bare_check = parse_check(as_bytes(url), []) if url else None
+        entry.fields["url"] = url
+
+    def _parse_option(self, column: str, cell: str) -> list[Values]:
+        option, uses = OPTION_COLUMNS[column], []
+        variables = self._variable if column in SECRET_COLUMNS else _no_variable
+        for typed in split_option(column, cell):
+            is_kept = column == "header" and typed[1] == UNCHANGED
+            values = typed if is_kept else tuple(decode(column, each, variables) for each in typed)
+            option.parse(column.upper(), *map(as_bytes, values))
+            if option.values[0] == "path":
+                compile_path(values[0])
+            uses.append(values)
+        return uses
+
+    def _variable(self, name: str) -> str:
+        if f"${{{name}}}" == UNCHANGED:
+            raise ValueError(f"{UNCHANGED} stands only for a header's whole value, or for user:password")
+        if not self._environment.get(name):
+            raise ValueError(f"the environment variable {name} is not set, or is empty: set it")
+        self._sheet.variables.add(name)
+        return self._environment[name]
+
+
+def _no_variable(name: str) -> str:
+    raise ValueError(f"only {', '.join(SECRET_COLUMNS)} take variables: write $${{{name}}} for this text")
+
+
+def _read_weights(table: Table, sheet: Sheet, factor: int) -> None:
+    """Give each entry its weight, multiplied by `factor`. An empty cell is 1."""
+    if factor != 1 and "weight" not in table.columns:
+        sheet.errors.append(Problem(None, None, "has no column weight: add it, or omit --scale-weights"))
+    read, numbers = number_reader(table, "weight"), {}
+    weights: list[tuple[Entry, str, Fraction]] = []
+    for row, entry in zip(table.rows, sheet.entries, strict=True):
+        if (cell := row.cells.get("weight")) is None:
+            continue
+        try:
+            if (key := (cell, row.values.get("weight"))) not in numbers:
+                numbers[key] = factor * (read(row) if cell else Fraction(1))
+            if not 0 < numbers[key] <= MAX_WEIGHT:
+                scaled = f" after --scale-weights {factor}" if factor > 1 else ""
+                raise ValueError(f"is out of range{scaled}: give a weight from 1 to {MAX_WEIGHT:,}")
+            weights.append((entry, cell, numbers[key]))
+        except ValueError as error:
+            sheet.errors.append(Problem(row.line, "weight", f"{cell[:40]!r} {error}"))
+    distinct = {weight for _, _, weight in weights}
+    needed = math.lcm(*(each.denominator for each in distinct))
+    fix = f"multiply all weights by {needed * factor}, or add --scale-weights {needed * factor}"
+    if needed * max(distinct, default=0) > MAX_WEIGHT:
+        fix = f"use fewer decimals: the factor that makes all weights whole takes them past {MAX_WEIGHT:,}"
+    for entry, cell, weight in weights:
+        if weight.denominator == 1:
+            entry.weight = int(weight)
+        else:
+            message = f"{cell!r} is not a whole number, and weights are never rounded: {fix}"
+            sheet.errors.append(Problem(entry.row, "weight", message))

@@ -1,0 +1,273 @@
+"""`fleet apply`, `fleet export` and `fleet list`, through their command lines."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
+
+from cli.fleet.lease import LEASE_MS, Lease
+from remote.cluster import ClusterError
+from remote.link import LinkLost
+from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, Admin, LocalCluster
+
+FLEET = f"""Name,URL,Owner,E-mail,IBAN,Size,group
+north-000,HOST/0,Ann Meyer,ann@example.org,{IBAN},2,north
+0042,HOST/42,Ann Meyer,,,"1,000",north
+Town Hall roof,HOST/hall,Jörg Weiß,jo@example.org,jo@example.org,,
+"""
+
+
+@pytest.fixture
+def admin(tmp_path: Path) -> Admin:
+    return Admin(tmp_path, LocalCluster())
+
+
+def test_a_dry_run_prints_the_plan_and_writes_nothing(admin: Admin) -> None:
+    sent: list[Sequence[str]] = []
+    admin.cluster.before = sent.append
+    result = admin.run(FLEET, "--dry-run")
+    assert result.code == 0
+    assert "Town Hall roof [town-hall-roof]" in result.out
+    assert {words[1] for words in sent} == {"INFO", "LIST"}
+
+
+def test_ids_are_the_names_or_readable(admin: Admin) -> None:
+    admin.apply("name\ncafé-müller\ncafe-muller\nnode-1\ndefault\n東京 1\n東京 2\nA/b\n")
+    ids = {each.name: each.id for each in admin.cluster.roster().followers.values()}
+    assert (ids["cafe-muller"], ids["node-1"], ids["A/b"]) == ("cafe-muller", "node_1", "a-b")
+    assert ids["café-müller"].startswith("cafe-muller-")
+    assert ids["default"].startswith("default-")
+    assert len(ids) == 7
+
+
+def test_renames_transfers_and_accounts(admin: Admin) -> None:
+    admin.apply(FLEET)
+    later = FLEET.replace("north-000", "Leuchtturm").replace("Jörg Weiß", "Jörg Berg")
+    later = later.replace("42,Ann Meyer", "42,Jörg Berg").replace(IBAN, OTHER_IBAN)
+    marked = admin.run(later, "--dry-run").out.split("! ")[1:]
+    assert len(marked) == 3
+    assert f"{IBAN} -> {OTHER_IBAN}" in marked[-1]
+    assert admin.apply(later) == {
+        ("change", "ann-meyer"): {"account": (IBAN, OTHER_IBAN)},
+        ("change", "jorg-weiss"): {"name": ("Jörg Weiß", "Jörg Berg")},
+        ("change", "north-000"): {"name": ("north-000", "Leuchtturm")},
+        ("change", "0042"): {"owner": ("Ann Meyer", "Jörg Berg")},
+    }
+
+
+def test_a_shared_url_is_no_rename(admin: Admin) -> None:
+    admin.apply("name,url\na,HOST\nb,HOST\n")
+    assert "write a into the column id" in admin.run("name,url\nc,HOST\n", "--dry-run").err
+    assert [*admin.apply("name,url\nc,HOST\n")] == [("add", "c")]
+
+
+def test_an_absent_column_keeps_a_field_and_an_empty_cell_clears_it(admin: Admin) -> None:
+    admin.apply(FLEET)
+    assert admin.apply("name,status\n0042,204\n") == {("change", "0042"): {"status": (None, "204")}}
+    assert admin.apply("name,url,owner,weight\n0042,,,\n")["change", "0042"] == {
+        "url": (f"{HOST}/42", None),
+        "owner": ("Ann Meyer", None),
+        "weight": (1000, 1),
+    }
+
+
+def test_every_error_is_reported_with_its_place(admin: Admin) -> None:
+    errors = admin.errors(
+        "name,url,owner,email,account,weight,json,status,group\n"
+        f"a,ftp://x,Ann,ann@example.org,{IBAN[:-1]}1,0,$..[ == 1,,North\n"
+        "A,tcp://127.0.0.1:9,Ann,other@example.org,,x,,200,north\n"
+        ",HOST,,b@example.org,,,,,\n"
+        "c,,ann,,,,,200,\n"
+    )
+    assert {*errors} == {
+        *((2, column) for column in ("url", "account", "weight", "json")),
+        *((3, column) for column in ("name", "email", "weight", "status", "group")),
+        (4, "name"),
+        (4, "email"),
+        (5, "owner"),
+        (5, "status"),
+    }
+
+
+def test_an_unknown_column_is_named(admin: Admin) -> None:
+    result = admin.run("name,wieght\na,3\n")
+    assert result.code == 0
+    assert "'wieght'" in result.err
+    assert "'weight'" in result.err
+
+
+def test_a_fractional_weight_is_refused_with_its_factor(admin: Admin) -> None:
+    text = "name,weight\na,2.5\nb,0.25\nc,\n"
+    assert "--scale-weights 4" in admin.errors(text)[2, "weight"]
+    admin.apply(text, "--scale-weights", "4")
+    assert [each.weight for each in admin.cluster.roster().followers.values()] == [10, 1, 4]
+
+
+def test_a_weight_beyond_the_policy_is_refused(tmp_path: Path) -> None:
+    admin = Admin(tmp_path, LocalCluster(reward=10**6))
+    assert [*admin.errors("name,weight\na,1000\nb,1001\n")] == [(3, "weight")]
+
+
+@pytest.mark.parametrize(
+    ("text", "column"), [("name,url\n42,HOST/new\n", "name"), ("name,id\n42,42\n", "id")]
+)
+def test_lost_leading_zeros_make_no_new_follower(admin: Admin, text: str, column: str) -> None:
+    admin.apply(FLEET)
+    assert "0042" in admin.errors(text, "--prune")[2, column]
+
+
+def test_only_prune_retires_and_only_a_retirement_is_reversed(admin: Admin) -> None:
+    admin.apply("name\na\nb\nc\n")
+    admin.cluster.ok("FOLLOWER", "LEAVE", "a")
+    assert [each["id"] for each in json.loads(admin.run("name\na\nc\n", "--json").out)["missing"]] == ["b"]
+    assert admin.errors("name\n", "--prune")
+    assert [*admin.apply("name\na\nc\n", "--prune")] == [("retire", "b")]
+    assert [*admin.apply("name\na\nb\nc\n")] == [("enroll", "b")]
+    assert [each.state for each in admin.cluster.roster().followers.values()] == ["left", "active", "active"]
+
+
+def test_retired_followers_give_up_their_checks_for_room(
+    admin: Admin, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for module in ("cli.fleet.sheet", "cli.fleet.plan", "ledger.services"):
+        monkeypatch.setattr(f"{module}.MAX_CHECKS", 2)
+    assert admin.errors("name,url\na,HOST/a\nb,HOST/b\nc,HOST/c\n")
+    admin.apply("name,url\na,HOST/a\nb,HOST/b\n")
+    assert "--prune" in admin.errors("name,url\nc,HOST/c\n")[None, None]
+    assert [*admin.apply("name,url\nc,HOST/c\n", "--prune")] == [
+        ("retire", "a"),
+        ("retire", "b"),
+        ("remove_check", "a"),
+        ("add", "c"),
+    ]
+
+
+def test_secrets_come_from_the_environment_and_are_never_printed(
+    admin: Admin, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    text = "name,url,header,body\na,http://me:${KEY}@127.0.0.1:9/?k=${TOKEN},X-Key: ${KEY},${TOKEN}\n"
+    assert {*admin.errors(text)} == {(2, "url"), (2, "header"), (2, "body")}
+    printed = []
+    for key, token in (("hunter#/?@%41", "hunter1"), ("hunter2", "hunter1"), ("hunter2", "hunter3")):
+        monkeypatch.setenv("KEY", key)
+        monkeypatch.setenv("TOKEN", token)
+        printed += [admin.run(text, "--dry-run", "--json"), admin.run(text)]
+        check = admin.cluster.do.machine.ledger.terms.of("a").check
+        assert check is not None
+        assert (check.headers, check.body) == ((("X-Key", key),), token)
+        assert check.credentials == ("me:hunter2" if key == "hunter2" else "me:hunter%23%2F%3F%40%2541")
+    monkeypatch.setenv("KEY", "hunter\n4")
+    printed.append(admin.run(text))
+    assert [each.code for each in printed] == [0] * 6 + [2]
+    assert "hunter" not in str(printed)
+
+
+def test_an_export_keeps_secrets_without_showing_them(admin: Admin) -> None:
+    admin.apply("name,url,header\na,http://me:hunter@127.0.0.1:9/old,X-Key: hunter\n")
+    digest, exported = admin.cluster.roster().followers["a"].secrets, admin.cluster.fleet("export").out
+    assert "hunter" not in exported
+    assert [*admin.apply(exported.replace("/old", "/new"))["change", "a"]] == ["url"]
+    assert admin.cluster.roster().followers["a"].secrets == digest
+    assert [*admin.errors(exported.replace("X-Key: ${unchanged}", "X-Key: other"))] == [(2, "url")]
+    assert [*Admin(admin.folder, LocalCluster()).errors(exported)] == [(2, "header")]
+
+
+def test_an_export_has_no_formulas_and_overwrites_only_on_request(admin: Admin) -> None:
+    admin.apply("name\n=1+1\n")
+    assert admin.cluster.fleet("export").out.splitlines()[1].startswith("'=1+1,")
+    target = admin.folder / "fleet.csv"
+    assert (admin.cluster.fleet("export", target).code, target.read_text()) == (1, "name\n=1+1\n")
+    assert admin.cluster.fleet("export", target, "--force").code == 0
+
+
+def test_yaml_stays_text_and_takes_anchors(admin: Admin) -> None:
+    text = """
+x-usual: &usual {weight: 3, headers: {X-A: b}}
+followers:
+  - {name: 0042, url: "HOST", group: no, <<: *usual, json: "$.a[?@.b == 1].c >= 5"}
+  - {name: 1.10, url: "tcp://127.0.0.1:9", send: "PING\\r\\n", text: ~}
+"""
+    admin.apply(text, suffix=".yaml")
+    first, second = admin.cluster.roster().followers.values()
+    assert (first.id, first.group, first.weight, second.id) == ("0042", "no", 3, "1.10")
+    assert first.check is not None
+    assert second.check is not None
+    assert (first.check["headers"], first.check["json"]["op"]) == (["X-A"], ">=")
+    assert (second.check["send"], second.check["text"]) == ("PING\r\n", None)
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("- name: a\n- name: 'b\n", "line 2"),
+        ("- name: a\n  name: b\n", "line 2"),
+        ("- name: a\n  body: {a: b}\n", "line 2"),
+        ("[" * 1000, "line 1"),
+        ("a0: &a0 x\n" + "".join(f"a{n + 1}: &a{n + 1} [*a{n}, *a{n}]\n" for n in range(60)), "limit"),
+    ],
+    ids=["quote", "key", "mapping", "depth", "aliases"],
+)
+def test_invalid_yaml(admin: Admin, text: str, said: str) -> None:
+    assert said in admin.errors(text, suffix=".yml")[None, None]
+
+
+def test_list_filters_and_keeps_text_from_the_terminal(admin: Admin) -> None:
+    admin.apply(FLEET + "[red]\u202ex,,,,,,\nold,,,,,,\n")
+    admin.cluster.ok("FOLLOWER", "RETIRE", "old")
+    admin.cluster.ok("FOLLOWER", "LEAVE", "0042")
+
+    def listed(*options: str) -> list[tuple[str, str]]:
+        followers = json.loads(admin.cluster.fleet("list", "--json", *options).out)["followers"]
+        return [(each["name"], each["owner"]) for each in followers]
+
+    assert listed("--owner", "jörg weiss") == [("Town Hall roof", "Jörg Weiß")]
+    assert listed("--group", "North", "--down") == [("0042", "Ann Meyer")]
+    assert (len(listed()), len(listed("--retired"))) == (4, 5)
+    assert "[red]\\u202ex" in admin.cluster.fleet("list").out
+    assert "'Ann Meyer'" in admin.cluster.fleet("list", "--owner", "Ann Meier").err
+
+
+@pytest.mark.parametrize(("fault", "code"), [(LinkLost("the leader died"), 0), (KeyboardInterrupt(), 130)])
+def test_a_fault_in_mid_run(admin: Admin, fault: BaseException, code: int) -> None:
+    faults = [fault]
+
+    def fail_once(words: Sequence[str]) -> None:
+        if "0042" in words and faults:
+            raise faults.pop()
+
+    admin.cluster.before = fail_once
+    assert admin.run(FLEET).code == code
+    assert len(admin.cluster.roster().followers) == (1 if code else 3)
+    assert admin.cluster.do("FLEET", "LEASE", "next", 0) == 0
+
+
+def test_a_second_run_waits_and_a_stalled_run_is_stopped() -> None:
+    cluster, waited = LocalCluster(), []
+
+    def sleep(seconds: float) -> None:
+        cluster.do.now_ms += int(seconds * 1000)
+
+    first, second = (Lease(cluster, lambda: cluster.do.now_ms / 1000, sleep) for _ in range(2))
+    began = cluster.do.now_ms
+    first.read(lambda: waited.append("first"), print)
+    second.read(lambda: waited.append("second"), print)
+    assert (waited, cluster.do.now_ms - began) == (["second"], LEASE_MS)
+    with pytest.raises(ClusterError, match="took over"):
+        first.apply([["FOLLOWER", "SET", "a", "ENROLL"]], print)
+    assert not cluster.roster().followers
+
+
+def test_a_run_reads_again_if_another_may_have_come_and_gone() -> None:
+    cluster = LocalCluster()
+
+    def stall_once(_count: int) -> None:
+        if not cluster.roster().followers:
+            cluster.do.now_ms += LEASE_MS + 1
+            cluster.ok("FLEET", "LEASE", "other", 1000)
+            cluster.ok("FOLLOWER", "SET", "a", "ENROLL")
+            cluster.ok("FLEET", "LEASE", "other", 0)
+
+    assert [*Lease(cluster, lambda: cluster.do.now_ms / 1000).read(print, stall_once).followers] == ["a"]

@@ -1,0 +1,172 @@
+"""Properties of the fleet file, against the real state machine."""
+
+from __future__ import annotations
+
+import contextlib
+import tempfile
+from pathlib import Path
+from typing import Any
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from cli.fleet.cells import COLUMNS
+from cli.fleet.export import export
+from cli.fleet.plan import make_plan
+from cli.fleet.roster import Roster
+from cli.fleet.sheet import SheetError, read_fleet_table, validate
+from tables.reader import Row, Table
+from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, LocalCluster
+
+_PIECES = [
+    *"aA0 ,;:'\"=+-@#$\\{}é\u00a0\u200b\u200d\u2028\ufffd\uffff東😀",
+    "${",
+    "${X}",
+    "_x0041_",
+    "null",
+    "\\n",
+]
+TEXT = st.lists(st.sampled_from(_PIECES), min_size=1, max_size=4).map("".join)
+LINES = st.lists(TEXT | st.sampled_from("\r\n\t"), min_size=1, max_size=3).map("".join)
+IDS = st.sampled_from(["a", "A", "0042", "42", "-1", "default", "1.10"])
+OWNERS = st.sampled_from(["o", "O", "007"])
+
+
+def _options(**values: st.SearchStrategy[tuple[str, ...]]) -> st.SearchStrategy[list[str]]:
+    return st.fixed_dictionaries({}, optional=values).map(
+        lambda found: [word for name, each in found.items() for word in (name, *each)]
+    )
+
+
+_WEB = _options(
+    STATUS=st.just(("204",)),
+    TEXT=st.tuples(TEXT),
+    WITHIN=st.just(("1500",)),
+    METHOD=st.just(("put",)),
+    BODY=st.tuples(LINES),
+    HEADER=st.sampled_from([("X-A", "secret"), ("'+", "1", "HEADER", "B", "2")]),
+    JSON=st.tuples(st.sampled_from(["a", "$['a ${=']", "$[?@.a == 1]"]), st.sampled_from(["<", "=="]), TEXT),
+    FRESH=st.tuples(st.sampled_from(["$.a", "$['a 1']"]), st.sampled_from(["0", "5"])),
+    REDIRECTS=st.sampled_from([("0",), ("2",)]),
+)
+_URL = st.tuples(st.sampled_from([HOST, "HTTPS://me:secret@127.0.0.1"]), TEXT).map("/".join)
+COMMANDS = st.one_of(
+    st.builds(lambda *each: ["FOLLOWER", "CHECK", *each[:2], *each[2]], IDS, _URL, _WEB),
+    st.tuples(IDS, LINES).map(lambda each: ["FOLLOWER", "CHECK", each[0], "tcp://[::1]:9", "SEND", each[1]]),
+    st.builds(lambda name: ["FOLLOWER", "JOIN", name, "1.0"], IDS),
+    st.builds(lambda *each: ["FOLLOWER", *each], st.sampled_from(["LEAVE", "RETIRE"]), IDS),
+    st.builds(
+        lambda name, rest: ["FOLLOWER", "SET", name, "ENROLL", *rest],
+        IDS,
+        _options(NAME=st.tuples(TEXT | IDS), GROUP=st.tuples(TEXT | IDS), OWNER=st.tuples(OWNERS)),
+    ),
+)
+OWNER_FIELDS = _options(
+    NAME=st.tuples(TEXT | OWNERS), EMAIL=st.just(("=a@example.org",)), ACCOUNT=st.just((IBAN,))
+)
+
+
+def _read(content: bytes, suffix: str) -> Table:
+    with tempfile.NamedTemporaryFile(suffix=suffix) as file:
+        file.write(content)
+        file.flush()
+        return read_fleet_table(Path(file.name))
+
+
+@settings(max_examples=50)
+@given(st.tuples(OWNER_FIELDS, OWNER_FIELDS, OWNER_FIELDS), st.lists(COMMANDS, max_size=10))
+def test_an_export_applies_without_a_change(owners: tuple[list[str], ...], commands: list[list[str]]) -> None:
+    cluster = LocalCluster()
+    for owner, fields in zip(("o", "O", "007"), owners, strict=True):
+        cluster.ok("OWNER", "SET", owner, *fields)
+    for command in commands:
+        cluster.do(*command)
+    for suffix in (".csv", ".xlsx", ".yaml"):
+        content = export(cluster.roster(), suffix)
+        plan = cluster.plan(_read(content, suffix), prune=True)
+        assert (plan.errors, plan.changes, b"secret" in content) == ([], [], False), content
+
+
+def _table(rows: list[dict[str, str]]) -> Table:
+    columns = {column: column for row in rows for column in row}
+    return Table(columns, [], [Row(line, cells) for line, cells in enumerate(rows, 2)])
+
+
+def _sheet(rows: list[tuple[str, str, str, str, str]], emails: tuple[str, ...], account: str) -> Table:
+    """The last letter of an owner's name decides its e-mail address."""
+    return _table(
+        [
+            {"name": name, "id": its_id, "url": url, "owner": owner, "weight": weight}
+            | ({"email": emails[ord(owner[-1]) % 3], "account": account} if owner else {})
+            for name, its_id, url, owner, weight in rows
+        ]
+    )
+
+
+_ROW = st.tuples(
+    st.sampled_from(["a", "b", "c", "a-b", "a b", "a/b", "á b", "東", "node-1"]),
+    st.sampled_from([*[""] * 8, "a", "a-b"]),
+    st.sampled_from(["", f"{HOST}/1", f"{HOST}/2", f"{HOST}/3"]),
+    st.sampled_from(["", "Ann A", "Ann/B", "Ann B", "ann-c"]),
+    st.sampled_from(["1", "2"]),
+)
+SHEETS = st.builds(
+    _sheet,
+    st.lists(_ROW, min_size=1, max_size=5, unique_by=lambda row: row[0]),
+    st.tuples(*[st.sampled_from(["", "a@example.org", "b@example.org"])] * 3),
+    st.sampled_from([IBAN, OTHER_IBAN]),
+)
+
+
+@settings(max_examples=150)
+@given(st.lists(st.tuples(SHEETS, st.booleans()), min_size=2, max_size=3))
+def test_after_any_interruption_a_second_run_does_exactly_the_rest(runs: list[tuple[Table, bool]]) -> None:
+    cluster = LocalCluster()
+    for table, prune in runs:
+        plan = cluster.plan(table, prune=prune)
+        commands = [] if plan.errors else [each.command for each in plan.changes]
+        for done, command in enumerate(commands, 1):
+            cluster.ok(*command)
+            rest = cluster.plan(table, prune=prune)
+            assert rest.errors == []
+            assert sorted(each.command for each in rest.changes) == sorted(commands[done:])
+
+
+_SYNTAX = [*"\n\n ,:-[]{}&*!|>'\"#%\0\t?", "- name: ", "followers:\n", "<<", "url", "&a ", "*a", "---", "\\U"]
+CELLS = (
+    TEXT
+    | st.sampled_from(
+        [
+            "",
+            HOST,
+            "2.5",
+            "1e99",
+            "a: b",
+            "a == 1",
+            "$[ 1",
+            '${"\\ud800"}',
+            '${"\\x"}',
+            '${" "}',
+            "${unchanged}",
+        ]
+    )
+    | st.sampled_from(["http://${unchanged}@h", "a: ${unchanged}", "tcp://h:1", IBAN])
+)
+
+
+@settings(max_examples=150)
+@given(st.lists(st.sampled_from(_SYNTAX), max_size=12).map("".join), st.sampled_from([".csv", ".yaml"]))
+def test_any_file_is_read_or_refused(text: str, suffix: str) -> None:
+    with contextlib.suppress(SheetError):
+        table = _read(text.encode(), suffix)
+        assert len(validate(table, {}).entries) == len(table.rows)
+
+
+@settings(max_examples=100)
+@given(st.lists(st.dictionaries(st.sampled_from([*COLUMNS]), CELLS, max_size=3), max_size=3), CELLS)
+def test_any_cells_are_refused_or_accepted_by_the_ledger(rows: list[dict[str, Any]], url: str) -> None:
+    table = _table([{"name": f"n{at}", "url": url if at else HOST} | row for at, row in enumerate(rows)])
+    plan, cluster = make_plan(validate(table, {"X": "x\udcff"}), Roster()), LocalCluster()
+    for change in [] if plan.errors else plan.changes:
+        cluster.ok(*change.command)
+    assert plan.errors or len(cluster.roster().followers) == len(rows)

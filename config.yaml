@@ -1,5 +1,6 @@
 # super node configuration. One file serves the whole cluster; each node finds its own entry by its id.
 # Every value below is also the default.
+# A duration or size may have a unit: 500ms, 90s, 1h30m, 30d, 16MiB.
 # An environment variable overrides any key, which keeps passwords out of this file:
 # SUPER_NODE_DATABASE__URI=mongodb://… (two underscores between levels).
 
@@ -164,3 +165,10 @@ logging:
   level: INFO
   # `text` writes human-readable lines. `json` writes one JSON object per line, for log collectors.
   format: text
+
+# The daemon `super-node notify`. Nodes do not use these settings.
+notify:
+  # The server that sends email to owners, as an Apprise URL such as
+  # `mailtos://user:password@example.org?smtp=mail.example.org`. Prefer `SUPER_NODE_NOTIFY__MAIL_SERVER` to writing a
+  # password into this file. A `(mail server)` row in the daemon's address file takes precedence.
+  mail_server: null

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from cli.options import add_config, config_file
+from cli.options import add_config, config_file, whole_number
 from runtime.program import INSTALLED, PROGRAM, VERSION, how_it_runs, own_module
 
 if TYPE_CHECKING:
@@ -138,7 +138,7 @@ def build_parser(arguments: Sequence[str]) -> argparse.ArgumentParser:
         "arguments or configuration.",
     )
     parser.add_argument(
-        "--id", type=int, metavar="N", help="run node N of the configuration until SIGTERM or Ctrl-C"
+        "--id", type=whole_number, metavar="N", help="run node N of the configuration until SIGTERM or Ctrl-C"
     )
     parser.add_argument(
         "--version",
@@ -146,7 +146,7 @@ def build_parser(arguments: Sequence[str]) -> argparse.ArgumentParser:
         action="store_true",
         help="print the version, and whether the program is compiled",
     )
-    parser.add_argument("--die-with-parent", type=int, metavar="PID", help=argparse.SUPPRESS)
+    parser.add_argument("--die-with-parent", type=whole_number, metavar="PID", help=argparse.SUPPRESS)
     add_config(parser)
     parser.set_defaults(config=config_file())
     commands = parser.add_subparsers(dest="command", title="commands", metavar="COMMAND")

@@ -11,7 +11,7 @@ import re
 from pathlib import Path
 
 from cli.deployment import give_to_node
-from cli.options import add_config, command_line
+from cli.options import add_config, command_line, whole_number
 from cli.output import failed
 from runtime.program import PROGRAM
 from security.authority import make_ca, make_certificate
@@ -33,7 +33,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     ):
         each = what.add_parser(name, help=text, description=f"{text[0].upper()}{text[1:]}.")
         if name == "node":
-            each.add_argument("node_id", type=int, metavar="N", help="node id, as in cluster.nodes")
+            each.add_argument("node_id", type=whole_number, metavar="N", help="node id, as in cluster.nodes")
         if name == "client":
             each.add_argument("user", type=_user, metavar="NAME", help="user name, as in security.users_file")
         each.add_argument(

@@ -10,14 +10,15 @@ from typing import Any
 
 from cli.options import Between, add_config
 from cli.output import failed
-from notify.addresses import OPERATOR, Addresses
+from notify.addresses import OPERATOR, Addresses, check_mail_server
 from notify.daemon import RETRY_S, AddressFile, serve
 from notify.delivery import AddressError, Message, send
 from notify.marks import converted, pages
 from notify.messages import FollowerState
 from remote.cluster import ClusterError, connect
 from remote.link import client_settings
-from settings import Settings
+from runtime.program import PROGRAM
+from settings import ConfigError, Settings
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -33,8 +34,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         type=Path,
         nargs="?",
         metavar="FILE",
-        help="CSV file with the columns follower, address and (optionally) daily; without it, only addresses "
-        "set with FOLLOWER NOTIFY are used",
+        help="CSV or xlsx file with the columns follower, address and (optionally) daily; without it, only "
+        "the owners' email addresses and those set with FOLLOWER NOTIFY are used",
     )
     parser.add_argument(
         "--test",
@@ -44,7 +45,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--trouble-after",
-        type=Between(1, 86400),
+        type=Between(1, 86400, "s"),
         default=60,
         metavar="SECONDS",
         help="how long a problem must persist before the operator is alerted, and be gone before it is "
@@ -55,8 +56,14 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Sends until SIGTERM or Ctrl-C, and returns 0; 2 for a wrong file. Raises ConfigError."""
     settings = client_settings(options.config)
+    mail_server = settings.notify.mail_server
     try:
-        file = AddressFile(options.file)
+        if mail_server is not None:
+            check_mail_server(mail_server)
+    except AddressError as error:
+        raise ConfigError("notify.mail_server", str(error), str(options.config)) from None
+    try:
+        file = AddressFile(options.file, mail_server)
     except AddressError as error:
         failed("notify", error)
         return 2
@@ -81,8 +88,8 @@ def _test(settings: Settings, addresses: Addresses, who: str) -> int:
         except ClusterError as error:
             return failed("notify", error)
         if own is None:
-            return failed("notify", f"{who} has never joined")
-        found |= {own: "FOLLOWER NOTIFY"} if own else {}
+            return failed("notify", f"no follower has the id {who}: `{PROGRAM} fleet list` shows the ids")
+        found |= {own: "the address in the cluster (FOLLOWER NOTIFY or the owner's)"} if own else {}
     if not found:
         return failed("notify", f"there is no address for {whose}")
     message = Message(f"{settings.cluster.name}: a trial message", f"This address hears of {whose}.")
@@ -97,7 +104,7 @@ def _test(settings: Settings, addresses: Addresses, who: str) -> int:
 
 
 def _address_in_cluster(settings: Settings, follower: str) -> str | None:
-    """As FOLLOWER NOTIFY has given it, or "". None: there is no such follower. Raises ClusterError."""
+    """Returns that of FOLLOWER NOTIFY, the owner's or "". None: no such follower. Raises ClusterError."""
     with connect(settings, RETRY_S) as cluster:
 
         def read(kind: Any, *words: str) -> Any:

@@ -7,6 +7,7 @@ import os
 import shlex
 from pathlib import Path
 
+from runtime.numbers import UNITS, parse_whole
 from runtime.program import PROGRAM
 
 
@@ -54,18 +55,24 @@ def add_no_members(parser: argparse.ArgumentParser) -> None:
 
 
 class Between:
-    """An argparse type: a whole number from low to high."""
+    """An argparse type: a whole number from low to high. With a unit such as "s", 1h30m is taken too."""
 
-    def __init__(self, low: int, high: int) -> None:
-        self._low, self._high = low, high
+    def __init__(self, low: int, high: int, unit: str = "") -> None:
+        self._low, self._high, self._unit = low, high, unit
 
     def __call__(self, text: str) -> int:
-        try:
-            value = int(text)
-        except ValueError:
-            value = self._low - 1
+        value = whole_number(text, self._unit)
         if not self._low <= value <= self._high:
+            unit = f" of {UNITS[self._unit][0]}" if self._unit else ""
             raise argparse.ArgumentTypeError(
-                f"wants a whole number from {self._low} to {self._high}, got {text!r}"
+                f"wants a whole number{unit} from {self._low} to {self._high}, got {text!r}"
             )
         return value
+
+
+def whole_number(text: str, unit: str = "") -> int:
+    """An argparse type: a whole number as people type it, such as +120 or 1,000."""
+    try:
+        return parse_whole(text, unit)
+    except ValueError as problem:
+        raise argparse.ArgumentTypeError(f"{text!r} {problem}") from None

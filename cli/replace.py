@@ -23,7 +23,7 @@ import msgspec
 
 from cli.deployment import give_to_node, service_of, start_line
 from cli.node import check_address, check_data_dir
-from cli.options import add_config, add_json
+from cli.options import add_config, add_json, whole_number
 from cli.output import ended_by_sigterm, failed, print_json, tell_step
 from raft.core.configuration import Server
 from raft.peers.members import SET_BACK
@@ -253,7 +253,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     add_config(parser)
     parser.add_argument(
-        "--id", dest="node_id", type=int, required=True, metavar="N", help="id of the stopped node"
+        "--id", dest="node_id", type=whole_number, required=True, metavar="N", help="id of the stopped node"
     )
     add_json(parser)
 

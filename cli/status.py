@@ -214,7 +214,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add_json(parser)
     parser.add_argument(
         "--watch",
-        type=Between(1, 3600),
+        type=Between(1, 3600, "s"),
         nargs="?",
         const=2,
         metavar="SECONDS",

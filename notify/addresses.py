@@ -1,4 +1,4 @@
-"""Reads the address file, a CSV file that maps followers to notification addresses.
+"""Reads the address file, a table that maps followers to notification addresses.
 
     follower,address,daily
     (operator),ops@example.org,
@@ -10,20 +10,24 @@ Error messages never quote a cell, because any cell might hold a misplaced addre
 
 from __future__ import annotations
 
-import csv
-import io
 import re
 from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NamedTuple
 
+from ledger.owners import MAIL
 from notify.delivery import AddressError, service_for
-from settings import decode_text
+from tables.reader import WHOLE_LEDGER, Table, TableError, read_table
 
 OPERATOR, MAIL_SERVER = "(operator)", "(mail server)"
-_COLUMNS = ("follower", "address")
-_SEPARATORS = ",;\t|"
+# Not `url`: in the fleet's file, that column holds the health checks.
+_COLUMNS = {
+    "follower": ("followers", "id", "follower id"),
+    "address": ("addresses", "email", "email address", "mail", "webhook", "recipient"),
+    "daily": ("daily summary", "daily report"),
+}
+_BEFORE_URL = re.compile(r"(?<![\s,;|])[\s,;|]+(?=[A-Za-z][A-Za-z0-9]{1,31}://)")
 _NAMES = re.compile(r"[A-Za-z0-9_.:*?-]{1,64}")
 _DAILY = {
     **dict.fromkeys(("yes", "y", "true", "1", "x", "daily", "on"), True),
@@ -41,13 +45,17 @@ class Row(NamedTuple):
 
 
 class Addresses:
-    """The file's content: the `operators`' addresses, the owners' `rows`, and `skipped` line numbers."""
+    """The file's content: the `operators`' addresses, the owners' `rows`, and `warnings` for the log.
 
-    def __init__(self, rows: Sequence[Row] = ()) -> None:
-        self.skipped = [row.line for row in rows if not row.address]
+    mail_server: the one to use if no row names one.
+    """
+
+    def __init__(self, rows: Sequence[Row] = (), mail_server: str | None = None) -> None:
+        skipped = ", ".join(str(row.line) for row in rows if not row.address)
+        self.warnings = [f"no address in line {skipped}: skipped"] if skipped else []
         rows = [row for row in rows if row.address]
         self.operators = list(dict.fromkeys(row.address for row in rows if row.followers == OPERATOR))
-        self.mail_server = next((row.address for row in rows if row.followers == MAIL_SERVER), None)
+        self.mail_server = next((row.address for row in rows if row.followers == MAIL_SERVER), mail_server)
         self.rows = [row for row in rows if row.followers not in (OPERATOR, MAIL_SERVER)]
         self._named: dict[str, list[Row]] = {}
         self._patterns: list[Row] = []
@@ -70,24 +78,29 @@ class Addresses:
         return found
 
 
-def read_addresses(path: Path) -> Addresses:
-    """Raises AddressError, which names the file and the line."""
+def read_addresses(path: Path, mail_server: str | None = None) -> Addresses:
+    """Raises AddressError, which names the file and the line. mail_server: that of the settings."""
     try:
-        content = path.read_bytes()
-        if content.startswith(b"PK"):
-            raise AddressError("is a spreadsheet's own format: save it as CSV")
-        rows = list(_rows(decode_text(content)))
-        found = Addresses(rows)
+        table = read_table(path, _COLUMNS, ("follower", "address"), comments=True, limits=WHOLE_LEDGER)
+        warnings = [*table.warnings, *_unknown_columns(table)]
+        rows = list(_rows(table, warnings))
+        found = Addresses(rows, mail_server)
+        found.warnings += warnings
         for row in sorted(rows, key=lambda row: row.followers != MAIL_SERVER):
             if row.address:
                 _check(row, found.mail_server)
-    except OSError as problem:
-        raise AddressError(f"{path}: cannot read it: {problem.strerror}") from None
-    except csv.Error as problem:
-        raise AddressError(f"{path}: is no CSV file: {problem}") from None
+    except TableError as problem:
+        raise AddressError(f"{path}: {'; '.join(problem.problems[:5])}") from None
     except AddressError as problem:
         raise AddressError(f"{path}: {problem}") from None
     return found
+
+
+def check_mail_server(url: str) -> None:
+    """Raises AddressError unless email can be sent through this URL. Opens no connection."""
+    if not url.lower().startswith(("mailto://", "mailtos://")):
+        raise AddressError("the mail server wants a URL such as mailtos://user:secret@example.org")
+    service_for("somebody@example.org", url)
 
 
 def _check(row: Row, mail_server: str | None) -> None:
@@ -96,59 +109,45 @@ def _check(row: Row, mail_server: str | None) -> None:
             service_for(row.address, mail_server)
         elif row.address != mail_server:
             raise AddressError("there can be one mail server only")
-        elif not row.address.lower().startswith(("mailto://", "mailtos://")):
-            raise AddressError("the mail server wants a URL such as mailtos://user:secret@example.org")
         else:
-            service_for("somebody@example.org", mail_server)
+            check_mail_server(row.address)
     except AddressError as problem:
         raise AddressError(f"line {row.line}: {problem}") from None
 
 
-def _rows(text: str) -> Iterator[Row]:
-    for separator in _SEPARATORS:
-        reader = csv.reader(io.StringIO(text, newline=""), delimiter=separator, skipinitialspace=True)
-        head = next(
-            filter(set(_COLUMNS).issubset, ([cell.strip().lower() for cell in row] for row in reader)), []
-        )
-        if head:
-            break
-    else:
-        raise AddressError(f"has no row that names the columns {' and '.join(_COLUMNS)}")
-    if twice := [name for name in (*_COLUMNS, "daily") if head.count(name) > 1]:
-        raise AddressError(f"has two columns named {twice[0]}: keep one. A second address takes a second row")
-    last = reader.line_num
-    for cells in reader:
-        line, last = last + 1, reader.line_num
-        if any(_holds_a_row(cell, separator, head.index("address")) for cell in cells):
-            raise AddressError(f"line {line}: a quote is not closed, and hides the rows after it")
-        cells = [cell.strip() for cell in cells]
-        named = dict(zip(head, cells, strict=False))
-        if not any(cells) or [cell.lower() for cell in cells] == head:
-            continue
-        if (named.get("follower") or named.get("address") or cells[0]).startswith("#"):
-            continue
-        if any(cells[len(head) :]):
-            problem = f"has more cells than there are columns: put an address with {separator!r} in quotes"
-            raise AddressError(f"line {line}: {problem}")
-        yield _row(line, named)
+def _unknown_columns(table: Table) -> Iterator[str]:
+    """Names a column only if its header consists of words, and so is no misplaced address."""
+    for header in table.unknown:
+        named = f" {header!r}" if re.fullmatch(r"[\w ()-]{1,30}", header) else ""
+        yield f"an unknown column{named} is ignored: the columns are {', '.join(_COLUMNS)}"
 
 
-def _holds_a_row(cell: str, separator: str, column: int) -> bool:
-    """Whether a later line of the cell has an address where rows have theirs."""
-    lines = (line.split(separator) for line in cell.splitlines()[1:])
-    return any(re.search("@|://", each[column]) for each in lines if len(each) > max(column, 1))
+def _rows(table: Table, warnings: list[str]) -> Iterator[Row]:
+    for row in table.rows:
+        followers = row.cells["follower"].removeprefix("'")
+        if followers.lower() in (OPERATOR, MAIL_SERVER):
+            followers = followers.lower()
+        elif not _NAMES.fullmatch(followers):
+            wanted = f"a follower's id, a pattern with * and ?, {OPERATOR} or {MAIL_SERVER}"
+            raise AddressError(f"line {row.line}: the column follower wants {wanted}")
+        daily, problem = _DAILY.get(row.cells.get("daily", "").lower()), ""
+        if daily is None:
+            problem = f"line {row.line}: the column daily wants yes, no or nothing"
+        elif daily and followers in (OPERATOR, MAIL_SERVER):
+            problem = f"line {row.line}: a daily summary is of followers: add a row with the pattern *"
+        if problem and table.columns["daily"].lower() == "daily":
+            raise AddressError(problem)
+        warnings += [problem] if problem else []  # release 0.8.0 accepts anything below another header
+        for address in _split(row.cells["address"]):
+            yield Row(row.line, followers, address, bool(daily) and not problem)
 
 
-def _row(line: int, cells: dict[str, str]) -> Row:
-    followers = cells.get("follower", "").removeprefix("'")  # as in spreadsheets: this is no number
-    daily = _DAILY.get(cells.get("daily", "").lower())
-    if followers.lower() in (OPERATOR, MAIL_SERVER):
-        followers = followers.lower()
-    elif not _NAMES.fullmatch(followers):
-        wanted = f"a follower's name, a pattern with * and ?, {OPERATOR} or {MAIL_SERVER}"
-        raise AddressError(f"line {line}: the column follower wants {wanted}")
-    if daily is None:
-        raise AddressError(f"line {line}: the column daily wants yes, no or nothing")
-    if daily and followers in (OPERATOR, MAIL_SERVER):
-        raise AddressError(f"line {line}: a daily summary is of followers: add a row with the pattern *")
-    return Row(line, followers, cells.get("address", ""), daily)
+def _split(cell: str) -> Iterator[str]:
+    """Yields the addresses in a cell. A URL can contain commas and email addresses of its own."""
+    for piece in _BEFORE_URL.split(cell):
+        first, *others = re.split(r"[\s,;|]+", piece.rstrip(",;| "))
+        is_webhook = re.fullmatch(r"(?i)https?://[^/?]*/[^?]*", first)
+        if (is_webhook or MAIL.fullmatch(first)) and all(map(MAIL.fullmatch, others)):
+            yield from (first, *others)
+        else:
+            yield piece

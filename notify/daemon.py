@@ -26,7 +26,9 @@ RETRY_S = 3.0  # longer than an election, but short: no alert is raised while a 
 def serve(settings: Settings, file: AddressFile, alert_after_s: float, ending: threading.Event) -> None:
     """Send notifications until `ending` is set. Raises ConfigError."""
     if not file.addresses.operators:
-        _say(f"nobody is told of the cluster's troubles: that takes a row {OPERATOR} in the file")
+        _say(f"alerts are not sent: add a row {OPERATOR} to an address file")
+    if file.addresses.mail_server is None:
+        _say("no email can be sent to owners: set SUPER_NODE_NOTIFY__MAIL_SERVER")
     with connect(settings, RETRY_S) as cluster, ThreadPoolExecutor(AT_ONCE + 1) as pool:
         marks, alerts, poll_at = Marks(cluster.ask, time.monotonic), AlertTracker(alert_after_s), 0.0
         notifier = Notifier(settings.cluster.name, marks, alerts, pool, send, _say)
@@ -49,24 +51,23 @@ def _say(line: str) -> None:
     print(time.strftime("%Y-%m-%d %H:%M:%S"), line, file=sys.stderr, flush=True)
 
 
-def _read(path: Path) -> Addresses:
-    found = read_addresses(path)
-    if found.skipped:
-        _say(f"{path}: no address in line {', '.join(map(str, found.skipped))}: skipped")
-    return found
-
-
 class AddressFile:
     """The address file, which is read again when it changes. Raises AddressError if it is invalid at first.
 
     `addresses` is its last valid content, and `problem` its current error.
     """
 
-    def __init__(self, path: Path | None) -> None:
-        self._path = path
+    def __init__(self, path: Path | None, mail_server: str | None = None) -> None:
+        self._path, self._mail_server = path, mail_server
         self._read = self._seen = self._stamp()
-        self.addresses = Addresses() if path is None else _read(path)
+        self.addresses = Addresses((), mail_server) if path is None else self._load(path)
         self.problem: str | None = None
+
+    def _load(self, path: Path) -> Addresses:
+        found = read_addresses(path, self._mail_server)
+        for warning in found.warnings:
+            _say(f"{path}: {warning}")
+        return found
 
     def _stamp(self) -> tuple[int, int] | None:
         try:
@@ -82,7 +83,7 @@ class AddressFile:
             return False
         self._read = self._seen
         try:
-            self.addresses, self.problem = _read(self._path), None
+            self.addresses, self.problem = self._load(self._path), None
         except AddressError as error:
             self.problem = f"{error}. The addresses from before go on"
         _say(self.problem or f"{self._path}: read again")

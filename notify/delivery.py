@@ -46,7 +46,10 @@ def service_for(address: str, mail_server: str | None) -> NotifyBase:
     by_mail = MAIL.fullmatch(address) is not None
     url = mail_server if by_mail else address
     if url is None:
-        raise AddressError("a mail address needs the row (mail server) in notify's file")
+        raise AddressError(
+            "an email address needs a mail server: set SUPER_NODE_NOTIFY__MAIL_SERVER, or add the row "
+            "(mail server) to notify's file"
+        )
     if url.partition(":")[0].lower() in _LOCAL:
         raise AddressError("this kind of address acts on notify's own machine: take mail, chat or a webhook")
     parts = _parts(url)

@@ -16,7 +16,16 @@ from runtime.formatting import counted, utc_minute
 DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how many
 IN_FULL, LISTED = 10, 200  # different events of one message that get advice and a link; events in all
 Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
-_ALARMING = (notices.WARNING, notices.BAN, notices.EXCUSED, notices.UNMEASURED, notices.OUTBOX, DROPPED)
+OF_OWNER = (notices.ACCOUNT, notices.EMAIL)  # `about` is an owner's name, and `address` the recipient
+_ALARMING = (
+    notices.WARNING,
+    notices.BAN,
+    notices.EXCUSED,
+    notices.UNMEASURED,
+    notices.OUTBOX,
+    DROPPED,
+    *OF_OWNER,
+)
 _MARKUP = re.compile(r"[@<\[*~`|\\#&$]|\b_|:\w+:")
 _CALL = re.compile(r"(?<![^\W_])@|@(?=everyone|here)|<(?=[!@#])")
 
@@ -52,6 +61,8 @@ class FollowerState(NamedTuple):
 
 def of_events(cluster: str, pages: str, events: Sequence[Event]) -> Message:
     """One message for all. pages: what stands before a follower's name in the address of its page."""
+    # A changed account comes first, so that no number of other events can hide it.
+    events = sorted(events, key=lambda each: (each.kind != notices.ACCOUNT, each.kind != notices.EMAIL))
     listed = events[:LISTED]
     latest = {(each.about, each.kind): each for each in listed}.values()
     lines = (
@@ -60,11 +71,13 @@ def of_events(cluster: str, pages: str, events: Sequence[Event]) -> Message:
     for event in listed:
         what, more = _told(event)
         lines.append(f"{utc_minute(event.at)}: {what}.")
-        if len(latest) <= IN_FULL and event in latest:
+        if event.kind in OF_OWNER:
+            lines += [*more, ""]
+        elif len(latest) <= IN_FULL and event in latest:
             lines += [*filter(None, (*more, event.about and pages + event.about)), ""]
     if len(events) > LISTED:
         lines.append(f"And {len(events) - LISTED:,} more.")
-    worst = next((each for each in events if each.kind == notices.BAN), events[0])
+    worst = next((each for each in events if each.kind in (*OF_OWNER, notices.BAN)), events[0])
     title = _title(cluster, _told(worst)[0], len(events) - 1)
     return Message(title, "\n".join(lines).strip(), any(each.kind in _ALARMING for each in events))
 
@@ -73,7 +86,7 @@ def _title(cluster: str, what: str, others: int) -> str:
     return f"{cluster}: {what}" + (f" (+{others:,} more)" if others else "")
 
 
-def _as_text(text: str) -> str:
+def as_text(text: str) -> str:
     """What people wrote, safe in a chat: markup stands in a code span, and a space without width breaks each
     mention. apprise escapes neither for a service that it takes for plain text, such as Mattermost."""
     if not _MARKUP.search(text):
@@ -83,8 +96,8 @@ def _as_text(text: str) -> str:
 
 def _told(event: Event) -> tuple[str, list[str]]:
     """What has happened; why, and what to do."""
-    name, text, points = _as_text(event.about), _as_text(event.text), counted(event.number, "point")
-    why = f"What the nodes saw: {_as_text(event.why)}." if event.why else ""
+    name, text, points = as_text(event.about), as_text(event.text), counted(event.number, "point")
+    why = f"What the nodes saw: {as_text(event.why)}." if event.why else ""
     member = event.about.startswith(MEMBER_PREFIX)
     if event.checked:
         cure = "See that its service runs, and that the nodes reach it."
@@ -123,7 +136,16 @@ def _told(event: Event) -> tuple[str, list[str]]:
         case notices.UNDONE:
             what = f"payout {text} was undone: {name} has {points} back"
             return what, ["A later payout will pay them."]
-    return _told_to_operator(event)
+    return _told_about_owner(event) if event.kind in OF_OWNER else _told_to_operator(event)
+
+
+def _told_about_owner(event: Event) -> tuple[str, list[str]]:
+    name, change = as_text(event.about), as_text(event.text)
+    advice = "If you did not ask for this change, contact the fleet's operator now, before the next payout."
+    if event.kind == notices.ACCOUNT:
+        return f"the payment account of {name} was changed", [f"It was changed {change}.", advice]
+    effect = "Notifications for this owner no longer go to this address."
+    return f"the email address of {name} was changed", [f"It was changed {change}. {effect}", advice]
 
 
 def _told_to_operator(event: Event) -> tuple[str, list[str]]:
@@ -182,7 +204,7 @@ def of_day(
         turns = f"{counted(answered, 'turn')} answered, {missed:,} missed, {excused:,} excused"
         ever = " since it joined" if since_ms and each.name not in before else ""
         state = "" if each.state == ACTIVE else f"; {each.state}"
-        line = f"{_as_text(each.name)}: {turns}, {points:+,} points{ever}; balance {each.balance:,}{state}"
+        line = f"{as_text(each.name)}: {turns}, {points:+,} points{ever}; balance {each.balance:,}{state}"
         rows.append((-missed, line))
     banned = sum(each.state == BANNED for each in followers)
     title = f"daily summary of {counted(len(followers), 'follower')}" + f", {banned:,} banned" * bool(banned)

@@ -119,7 +119,7 @@ class Notifier:
             each for each in self._failures if each in self._queues and each not in self.addresses.operators
         )
         for address in islice(owners, MOST_FAILING):
-            cure = f"They are tried for a day. `{PROGRAM} notify FILE --test NAME` tries each address"
+            cure = f"They are tried for a day. `{PROGRAM} notify [FILE] --test NAME` tries each address"
             yield Alert(
                 f"Messages wait for {self._queues[address].whose}", f"{self._failures[address].why}. {cure}"
             )
@@ -200,7 +200,7 @@ class Notifier:
                 marks.put(f"waits {key}", "")
         for address, events in found.items():
             if events:
-                self._queue(address, events[0].about).events += events
+                self._queue(address, _whose(events[0])).events += events
                 if (name := f"waits {key_of(address)}") not in marks.values:
                     marks.put(name, str(place))
         marks.put("place", str(newest))  # last: until then the addresses without a mark wait too
@@ -248,6 +248,8 @@ class Notifier:
             for each in self._marks.pages(FollowerState, "FOLLOWERS", notice.about):
                 for address in self.addresses.of(each.name, each.address) if each.claimed else ():
                     yield address, notice._replace(about=each.name, number=each.claimed, text=notice.about)
+        elif notice.kind in messages.OF_OWNER:
+            yield notice.address, notice
         else:
             yield from ((address, notice) for address in self.addresses.operators)
 
@@ -273,13 +275,12 @@ class Notifier:
                 self._drop_if_empty(address)
         for address, followers in wanted.items():
             if self._last_summary(address).at // DAY_MS < today:
-                self._queue(address, followers[0].name).day = followers
+                self._queue(address, f"the owner of {followers[0].name}").day = followers
 
     def _last_summary(self, address: str) -> _Summary:
         return _summary(self._marks.values.get(f"daily {key_of(address)}", "[0,{}]"))
 
-    def _queue(self, address: str, follower: str) -> _Queue:
-        whose = f"the owner of {follower}" if follower else "the operator"
+    def _queue(self, address: str, whose: str) -> _Queue:
         return self._queues.setdefault(address, _Queue(whose, self._clock() + GATHER_S))
 
     def _drop_if_empty(self, address: str) -> None:
@@ -372,6 +373,13 @@ class Notifier:
         if old and pause_s == LAST_RETRY_S:
             self._say(f"gave up telling {whose} of {counted(len(old), 'event')}")
             self._events_sent(address, old[-1].serial)
+
+
+def _whose(event: Event) -> str:
+    """Names the recipient of an event, for the log and for alerts."""
+    if event.kind in messages.OF_OWNER:
+        return f"the owner {messages.as_text(event.about)}"
+    return f"the owner of {event.about}" if event.about else "the operator"
 
 
 def _summary(value: str) -> _Summary:

@@ -26,6 +26,7 @@ Version = Annotated[
 ]
 Host = Annotated[str, Meta(pattern=r"^[A-Za-z0-9._:-]{1,253}\Z", description="a host name or an IP address")]
 Network = Annotated[str, Meta(pattern=rf"^((?i:{PUBLIC})|[0-9A-Fa-f:./]{{2,49}})\Z", description=A_NETWORK)]
+MailServer = Annotated[str, Meta(pattern=r"^(?i:mailtos?)://", description="a mailtos:// or mailto:// URL")]
 # checks/process.py checks the rest of the URL when a node starts.
 Reference = Annotated[
     str,
@@ -192,6 +193,16 @@ class LimitSettings(Section, frozen=True):
     max_pending_requests: Positive = 20_000
 
 
+class NotifySettings(Section, frozen=True):
+    """`notify`: settings of the notification daemon. Nodes do not use them."""
+
+    # notify/addresses.py checks the rest of the URL when the daemon starts.
+    mail_server: MailServer | None = None
+
+    def __repr__(self) -> str:
+        return f"NotifySettings(mail_server={self.mail_server and '***'!r})"
+
+
 class LoggingSettings(Section, frozen=True):
     """`logging`: how much is logged, and as text or JSON lines."""
 
@@ -211,6 +222,7 @@ class Settings(Section, frozen=True):
     security: SecuritySettings = SecuritySettings()
     limits: LimitSettings = LimitSettings()
     logging: LoggingSettings = LoggingSettings()
+    notify: NotifySettings = NotifySettings()
 
     def member(self, node_id: int, source: str = "settings") -> Member:
         """The founding member `node_id`. Raises ConfigError, naming `source` and the ids, for any other."""

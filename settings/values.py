@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 from msgspec import inspect
 
+from runtime.numbers import UNITS, parse_whole
 from settings.files import NOT_UTF_8, ODD_SPACE, is_misread
 from settings.keys import ConfigError, Settings
 
@@ -23,7 +24,7 @@ logger = logging.getLogger(__name__)
 
 
 WRONG: Any = msgspec.UNSET  # in place of a value that does not fit
-_SECRETS = ("database.uri", "security.login.secret")
+_SECRETS = ("database.uri", "security.login.secret", "notify.mail_server")
 _PATHS = (
     "storage.data_dir",
     "checks.ca",
@@ -33,7 +34,7 @@ _PATHS = (
     "security.tls.ca",
 )
 _TRUTH = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(("false", "no", "off", "0"), False)
-_UNITS = {"ms": " of milliseconds", "s": " of seconds", "days": " of days", "bytes": " of bytes"}
+_MINUTES_AND_SECONDS = re.compile("([0-9]{1,20}):([0-5]?[0-9])")
 _LISTS = (inspect.TupleType, inspect.VarTupleType)
 
 
@@ -84,8 +85,15 @@ class Reading:
                     items = [self.value(item, kinds[n], f"{key}[{n}]") for n, item in enumerate(given)]
                     return WRONG if WRONG in items else items
             elif (found := scalar(given, each, key)) is not WRONG:
-                return self._text(found, key) if isinstance(found, str) else found
-        return self.refuse(key, f"wants {_wanted(kind, key)}, got {shown(given, key)}")
+                return self._text(found, key) if isinstance(found, str) else self._number(found, given, key)
+        return self.refuse(
+            key, f"wants {_wanted(kind, key)}, got {shown(given, key)}{_fix(given, kind, key)}"
+        )
+
+    def _number(self, number: Any, given: Any, key: str) -> Any:
+        if isinstance(given, str) and _MINUTES_AND_SECONDS.fullmatch(text := _trimmed(given)):
+            self.warn(key, f"{text} counts as minutes and seconds ({number} s){_fix(text, None, key)}")
+        return number
 
     def _section(self, given: Mapping[str, Any], kind: inspect.StructType, key: str) -> Any:
         kinds, prefix, found = {field.name: field.type for field in kind.fields}, key and f"{key}.", {}
@@ -202,10 +210,26 @@ def _is_word(given: Any) -> bool:
 
 def _whole_number(text: str, key: str) -> int | None:
     with suppress(ValueError):
-        if key.endswith("_s") and re.fullmatch("[0-9]+(:[0-5]?[0-9]){1,2}", text):  # [hours:]minutes:seconds
-            return functools.reduce(lambda total, part: total * 60 + part, map(int, text.split(":")))
-        return int(text.replace("_", ""), 0 if re.match("[+-]?0[xb]", text) else 10)
+        if _unit(key) == "s" and (clock := _MINUTES_AND_SECONDS.fullmatch(text)):  # as in YAML 1.1
+            return 60 * int(clock[1]) + int(clock[2])
+        with suppress(ValueError):
+            return int(text.replace("_", ""), 0 if re.match("[+-]?0[xb]", text) else 10)
+        return parse_whole(text, _unit(key))
     return None
+
+
+def _unit(key: str) -> str:
+    return key.rpartition("_")[2].partition("[")[0]
+
+
+def _fix(given: Any, kind: inspect.Type | None, key: str) -> str:
+    """Returns what to type in place of a text that is no clear number, as the end of a message."""
+    if isinstance(given, str) and (kind is None or isinstance(bare(kind), inspect.IntType)):
+        try:
+            parse_whole(_trimmed(given), _unit(key))
+        except ValueError as problem:
+            return f"; it {problem}"
+    return ""
 
 
 def _wanted(kind: inspect.Type, key: str) -> str:
@@ -217,8 +241,8 @@ def _wanted(kind: inspect.Type, key: str) -> str:
         case inspect.BoolType():
             return "true or false"
         case inspect.IntType():
-            unit = _UNITS.get(key.rpartition("_")[2].partition("[")[0], "")
-            return f"a whole number{unit} from {kind.ge} to {kind.le}, in digits alone"
+            unit = f" of {UNITS[_unit(key)][0]}" if _unit(key) in UNITS else ""
+            return f"a whole number{unit} from {kind.ge} to {kind.le}"
         case inspect.LiteralType():
             return " or ".join(map(str, kind.values))
         case inspect.TupleType():

@@ -24,6 +24,7 @@ BUILT_IN = {
     **dict.fromkeys((*range(18, 22), *range(32, 36), 45, 46, 47), "h:mm:ss"),
 }
 _TOKEN = re.compile(r'"[^"]*"|\[[^\]]*\]|[\\_*].|general|.', re.IGNORECASE | re.DOTALL)
+_SHORT = re.compile(r"[0-9]{1,8}\.[0-9]{0,6}[1-9]")
 _DIGITS = ("0", "#", "?")
 
 
@@ -48,6 +49,8 @@ def formatted(stored: str, code: str, from_1904: bool) -> Value:
 
 def _without_noise(stored: str) -> str:
     """Spreadsheets store 17 digits of a binary fraction, and show 15."""
+    if _SHORT.fullmatch(stored):
+        return stored
     number = float(stored)
     if not math.isfinite(number):
         raise ValueError("not a finite number")
@@ -59,12 +62,13 @@ def _parsed(code: str) -> tuple[str, tuple[str, ...]]:
     """Returns the kind of a format, and the tokens of its section for positive numbers."""
     tokens = _TOKEN.findall(code[:255])  # Excel allows no longer format
     tokens = tokens[: tokens.index(";")] if ";" in tokens else tokens
+    tokens = ["0" if token.lower() == "general" else token for token in tokens]
     letters = {token.lower().strip("[]")[:1] for token in tokens if re.fullmatch(r"(?i)\w|\[[hms]+\]", token)}
     if letters & {"y", "d"} or letters & {"h", "m", "s"} == {"m"}:
         return "date", ()
     if letters & {"h", "s"}:
         return "time", ()
-    if "e" in letters or "/" in tokens or not any(token in _DIGITS for token in tokens):
+    if tokens == ["0"] or "e" in letters or "/" in tokens or not any(token in _DIGITS for token in tokens):
         return "plain", ()
     shown = tuple(token for token in tokens if token[0] not in "[_*,")
     return "percent" if "%" in tokens else "digits", shown

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from fractions import Fraction
 
-from settings.numbers import decimal_mark, parse_number
+from runtime.numbers import decimal_mark, parse_number
 from tables.reader import Row, Table
 
 __all__ = ["number_reader", "parse_number"]
@@ -24,7 +24,8 @@ def number_reader(table: Table, column: str, *, whole: bool = False) -> Callable
         exact = row.values.get(column, "")
         if not re.fullmatch(r"-?[0-9]{1,40}(\.[0-9]{1,40})?", exact):
             return parse_number(exact or row.cells.get(column, ""), whole=whole, thousands=thousands)
-        return parse_number(f"{exact}e0", whole=whole)  # the exponent rules out a thousands separator
+        # With four decimals, the point cannot be taken for a thousands separator.
+        return parse_number(f"{exact}000" if "." in exact else exact, whole=whole)
 
     return read
 

@@ -32,6 +32,7 @@ from tables.xlsx import SAVE_AS_XLSX, Workbook
 
 __all__ = [
     "LIMITS",
+    "WHOLE_LEDGER",
     "Limits",
     "Row",
     "Table",
@@ -43,6 +44,9 @@ __all__ = [
 ]
 
 LIMITS = Limits()
+# For a table with a row for each follower, of which a cluster can have a million.
+WHOLE_LEDGER = Limits(rows=2_000_000, cells=10_000_000, file_bytes=256 * MB, unpacked_bytes=512 * MB)
+_NO_VALUES: Mapping[str, str] = MappingProxyType({})
 _HEADER_WITHIN = 200  # filled rows
 _MAX_PROBLEMS = 100
 _OTHER_FORMATS = {
@@ -62,7 +66,7 @@ class Row(NamedTuple):
 
     line: int  # in an xlsx file, the row's number
     cells: dict[str, str]
-    values: Mapping[str, str] = MappingProxyType({})  # of xlsx cells that hold no text: the unformatted value
+    values: Mapping[str, str] = _NO_VALUES  # of xlsx cells that hold no text: the unformatted value
     protected: tuple[str, ...] = ()  # the columns from which a leading apostrophe was removed
 
 
@@ -150,6 +154,7 @@ class _Reader:
         self, columns: Columns, required: Collection[str], comments: bool, lenient: bool, limits: Limits
     ) -> None:
         self._columns, self._comments, self._lenient, self._limits = columns, comments, lenient, limits
+        self._most_characters = limits.file_bytes
         self._required = [name for name in columns if name in required]
         self._names = {_key(synonym): name for name, synonyms in columns.items() for synonym in synonyms}
         self._names |= {_key(name): name for name in columns}
@@ -197,7 +202,10 @@ class _Reader:
         lines = book.lines(sheet, self._limits.rows + _HEADER_WITHIN)
         if len(lines) > self._limits.rows + _HEADER_WITHIN:
             raise too_large(self._limits.rows, "rows")
-        table = self._table(header, (each for each in lines if each[0] > header.line), None, "")
+        lines.reverse()
+        taken = (lines.pop() for _ in range(len(lines)))  # each is freed once it has become a Row
+        self._most_characters = book.most_bytes  # many cells can share one long text
+        table = self._table(header, (each for each in taken if each[0] > header.line), None, "")
         return table._replace(
             warnings=[
                 f"only the sheet {sheet.name!r} was read, and not {book.sheets[at].name!r}, which has such a "
@@ -283,12 +291,12 @@ class _Reader:
         count = characters = 0
         for number, (line, cells) in enumerate(lines, 1):
             count += len(cells)
-            characters += sum(map(len, cells.values()))  # many xlsx cells can share one long text
+            characters += sum(map(len, cells.values()))
             for amount, limit, unit in (
                 (number, limits.rows, "rows"),
                 (len(cells), MAX_COLUMNS, "columns"),
                 (count, limits.cells, "cells"),
-                (characters, limits.unpacked_bytes, "characters"),
+                (characters, self._most_characters, "characters"),
             ):
                 if amount > limit:
                     raise too_large(limit, unit)
@@ -325,4 +333,4 @@ def _row(line: int, cells: dict[int, Cell], places: dict[str, int]) -> Row:
             problems.append(f"line {line}: the column {name} {cell.why}")
     if problems:
         raise TableError(*problems)
-    return Row(line, texts, values, protected)
+    return Row(line, texts, values or _NO_VALUES, protected)

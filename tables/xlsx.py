@@ -28,6 +28,7 @@ _MAX_DEPTH = 64
 _MAX_TAG_BYTES = MB
 _MAX_DEFINITIONS = 200_000  # Excel allows 65,490 cell formats
 _MAX_SHEETS = 256
+_MAX_RATIO = 200  # of the unpacked size to the file's; real sheets stay below 100
 _NOT_CALCULATED = Unreadable("has a formula without a result: open the file in a spreadsheet and save it")
 _FAILED = Unreadable("has an error in place of a value: correct its formula")
 _ESCAPE = re.compile(r"_x(00[01][0-9A-Fa-f]|005[Ff])_")  # control characters, and the underscore itself
@@ -60,6 +61,7 @@ class Workbook:
     def __init__(self, content: bytes, limits: Limits) -> None:
         self._limits = limits
         self._unpacked = 0
+        self.most_bytes = min(limits.unpacked_bytes, MB + _MAX_RATIO * len(content))
         with _reading():
             self._archive = zipfile.ZipFile(io.BytesIO(content))
             self._parts = {part.filename.replace("\\", "/").lower(): part for part in self._archive.filelist}
@@ -70,8 +72,8 @@ class Workbook:
                 raise TableError(f"is a ZIP archive, but no xlsx file: {SAVE_AS_XLSX}")
             related = self._related(books[0])
             used = {part for kind, part in related.values() if kind in ("worksheet", "sharedStrings")}
-            if sum(self._parts[part].file_size for part in used & self._parts.keys()) > limits.unpacked_bytes:
-                raise too_large(limits.unpacked_bytes // MB, "MB when it is unpacked")
+            if sum(self._parts[part].file_size for part in used & self._parts.keys()) > self.most_bytes:
+                raise self._too_large()
             self._read_book(books[0], related)
             by_kind = dict(related.values())
             self.formats = self._formats(by_kind["styles"]) if by_kind.get("styles") in self._parts else {}
@@ -118,11 +120,15 @@ class Workbook:
                 self._unpacked += len(chunk)
                 if handler.depth > _MAX_DEPTH or fed - parser.CurrentByteIndex > _MAX_TAG_BYTES:
                     raise ValueError("no spreadsheet writes such XML")
-                if self._unpacked > 2 * self._limits.unpacked_bytes:  # a sheet's beginning is read twice
-                    raise too_large(self._limits.unpacked_bytes // MB, "MB when it is unpacked")
+                if self._unpacked > 2 * self.most_bytes:  # a sheet's beginning is read twice
+                    raise self._too_large()
                 yield
         parser.Parse(b"", True)
         yield
+
+    def _too_large(self) -> TableError:
+        limit = f"{self._limits.unpacked_bytes // MB} MB or {_MAX_RATIO} times its own size"
+        return TableError(f"unpacks to more than {limit}, which is the limit: save the table as CSV")
 
     def _elements(self, part: str, *tags: str) -> list[tuple[str, Attributes]]:
         """Returns the elements with these tags, in order."""

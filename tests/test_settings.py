@@ -125,7 +125,10 @@ BAD = [
     ("logging: {level: LOUD}", "logging.level", "or WARNING"),
     ("rewards: {interval_ms: 10:00}", "rewards.interval_ms", "got '10:00'"),
     ("rewards: {interval_ms: 60.000}", "rewards.interval_ms", "got '60.000'"),
-    ("rewards: {interval_ms: 60s}", "rewards.interval_ms", "milliseconds"),
+    ("rewards: {interval_ms: 1 month}", "rewards.interval_ms", "500ms or 2s"),
+    ("database: {intervals_ttl_days: 8:00}", "database.intervals_ttl_days", "8h or 8m"),
+    ("rewards: {reward: 1:30}", "rewards.reward", "type digits"),
+    ("notify: {mail_server: 'smtp://a:b@c'}", "notify.mail_server", "may hold a password"),
     ("rewards: {reward: true}", "rewards.reward", "got true"),
     ("rewards: {reward:5}", "rewards.reward", "a colon and a space"),
     ("cluster: {name: Zähler}", "cluster.name", "English letters, digits and . _ -, got 'Zähler'"),
@@ -380,6 +383,9 @@ def test_an_old_key_that_would_change_something_is_refused_with_the_new_one(tmp_
         ("rewards: {reward: '7', penalty: 08}", "rewards: {reward: 7, penalty: 8}"),
         ("rewards: {reward: 0x10, penalty: +1_000}", "rewards: {reward: 16, penalty: 1000}"),
         ("rewards: {ban_cooldown_s: 1:30:00}", "rewards: {ban_cooldown_s: 5400}"),
+        ("rewards: {interval_ms: 1m, away_budget_s: 8h}", "rewards: {interval_ms: 60000}"),
+        ("rewards:\n  reward: 1,000\n  excuse_above_percent: 30%", "rewards: {reward: 1000}"),
+        ("storage: {segment_bytes: 16MiB}\nraft: {election_timeout_ms: [0.3s, 600ms]}", ""),
         ("rewards: {follower_version: [1.10, 2]}", "rewards: {follower_version: ['1.10', '2']}"),
         ("rewards: {follower_version: „1.1“}", "rewards: {follower_version: '1.1'}"),
         ("raft:\n  # lease_reads: true\nsecurity:\n  tls:\n", ""),
@@ -398,6 +404,17 @@ def test_what_people_type_has_its_obvious_meaning(tmp_path: Path, typed: str, me
     assert load(tmp_path, typed) == load(tmp_path, meant)
 
 
+def test_minutes_and_seconds_keep_their_value_with_a_warning(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    typed = "rewards: {away_budget_s: 8:00, ban_cooldown_s: 8:00:00, follower_version: 8:00}"
+    rewards = load(tmp_path, typed, SUPER_NODE_REWARDS__AWAY_NOTICE_S="1:30").rewards
+    assert (rewards.away_budget_s, rewards.ban_cooldown_s, rewards.away_notice_s) == (480, 28_800, 90)
+    budget, notice = caplog.messages
+    assert "away_budget_s" in budget and "8h or 8m" in budget
+    assert "AWAY_NOTICE_S" in notice and "1h30m or 1m30s" in notice
+
+
 @pytest.mark.parametrize("saved", SAVED)
 def test_the_file_means_the_same_however_it_is_saved(tmp_path: Path, saved: str) -> None:
     text = SHIPPED.read_text(encoding="utf-8").replace("reward: 10", "reward: 11  # für alle")
@@ -408,7 +425,7 @@ def test_the_file_means_the_same_however_it_is_saved(tmp_path: Path, saved: str)
 def test_all_mistakes_are_told_at_once_and_none_that_follows_from_another(tmp_path: Path) -> None:
     text = """
     colour: red
-    raft: {election_timeout_ms: [3s, 6000], heartbeat_interval_ms: 500}
+    raft: {election_timeout_ms: [3x, 6000], heartbeat_interval_ms: 500}
     rewards: {reward: x}
     security: {client_tls: true}
     """

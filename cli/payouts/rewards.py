@@ -25,23 +25,22 @@ from database.report import (
 )
 from remote.link import client_settings
 from remote.reports import ask_cluster
+from runtime.numbers import parse_whole
 from settings import DEMO_CLUSTER, ConfigError, Settings
-
-_UNITS = {"h": timedelta(hours=1), "d": DAY, "w": 7 * DAY}
 
 
 def since(text: str) -> datetime:
     """An argparse type: 24h, 7d, 4w or 2026-11-01 as the midnight (UTC) with which that day begins."""
-    age = re.fullmatch(r"([1-9][0-9]{0,3})([hdw])", text)
     try:
-        if age is not None:
-            return midnight(datetime.now(UTC) - int(age[1]) * _UNITS[age[2]])
-        begin = datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC)
-    except ValueError:
+        # An age needs a unit. 1m is refused, because it would be typed for a month.
+        if re.search(r"(?i)[a-z]", text) and not re.fullmatch(r"(?i)[^a-z]*m\s*", text):
+            return midnight(datetime.now(UTC) - timedelta(seconds=parse_whole(text, "s")))
+        begin = datetime.strptime(text.strip(), "%Y-%m-%d").replace(tzinfo=UTC)
+    except (ValueError, OverflowError):
         begin = datetime.max.replace(tzinfo=UTC)
     if begin > datetime.now(UTC):
         raise argparse.ArgumentTypeError(
-            f"wants a past day or an age, such as 2026-11-01 or 24h, got {text!r}"
+            f"wants a past day or an age, such as 2026-11-01, 24h or 30d, got {text!r}"
         )
     return begin
 

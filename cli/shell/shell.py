@@ -16,7 +16,7 @@ from contextlib import closing, suppress
 from importlib import import_module
 from typing import Any
 
-from cli.options import add_config, add_json, command_line
+from cli.options import add_config, add_json, command_line, whole_number
 from cli.output import failed
 from cli.shell.session import Session
 from cli.shell.text import escape_unprintable, in_one_line, split_line, to_json, to_text
@@ -107,7 +107,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add_config(parser)
     add_json(parser)
     parser.add_argument(
-        "--node", type=int, metavar="N", help="connect to node N (default: the first available node)"
+        "--node", type=whole_number, metavar="N", help="connect to node N (default: the first available node)"
     )
     parser.add_argument(
         "words",

@@ -428,3 +428,28 @@ def test_the_operator_hears_once_that_there_is_no_quorum(world: World, started: 
     world.quorum, world.troubles = True, []
     world.wait(130)
     assert world.take() == {"ops": ["Over: No quorum"]}
+
+
+def test_an_owner_is_notified_without_a_file(world: World) -> None:
+    world.rows = []
+    world.ask("OWNER", "SET", "o", "NAME", "Ann", "EMAIL", "ann@example.org")
+    world.ask("FOLLOWER", "SET", "b", "OWNER", "o")
+    world.start()
+    world.miss(2)
+    world.wait()
+    assert world.take() == {"ann@example.org": WARNED["bob"]}
+
+
+def test_a_changed_account_reaches_the_earlier_address_and_not_the_operator(world: World) -> None:
+    world.ask(
+        "OWNER", "SET", "o", "NAME", "Ann", "EMAIL", "ann@example.org", "ACCOUNT", "DE89370400440532013000"
+    )
+    world.start()
+    world.ask("OWNER", "SET", "o", "EMAIL", "new@example.org")
+    world.ask("OWNER", "SET", "o", "ACCOUNT", "GB82WEST12345698765432")
+    world.wait()
+    changed = "the payment account of Ann was changed"
+    assert world.take() == {"ann@example.org": [f"{changed} (+1 more)"], "new@example.org": [changed]}
+    body = world.bodies["ann@example.org"]
+    assert "DE89...3000" in body and "GB82...5432" in body and "to this address" in body
+    assert "http" not in body

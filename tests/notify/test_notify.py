@@ -102,6 +102,40 @@ def test_notes_hide_no_row_and_one_without_an_address_is_named(
     assert "no address in line 5" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize(
+    "addresses",
+    [
+        ["https://h/ann", "https://h/bob?a=1,2"],
+        ["ann@example.org", "bob@example.org", "json://h.org/a"],
+        ["json://u:a,b@h.org/a"],
+        ["https://h/ann", "bob@example.org"],
+        ["mailto://h.org?from=a@example.org&to=b@example.org,c@example.org"],
+    ],
+)
+@pytest.mark.parametrize("between", [",", "; ", "\n"])
+def test_a_cell_can_hold_several_addresses(tmp_path: Path, addresses: list[str], between: str) -> None:
+    (tmp_path / "f").write_text(f'follower,address\n(operator),"{between.join(addresses)}"\n')
+    assert read_addresses(tmp_path / "f", "mailto://h.org?from=a@h.org").operators == addresses
+
+
+def test_other_columns_only_cause_warnings(tmp_path: Path) -> None:
+    head = f"Follower,Address,Daily summary,Email,json://h/{SECRET}"
+    (tmp_path / "f").write_text(f"{head}\na,json://h/a,yes\nb,json://h/b,weekly\n")
+    found = read_addresses(tmp_path / "f")
+    assert [row.daily for row in found.rows] == [True, False]
+    email, other, daily = found.warnings
+    assert "'Email'" in email and SECRET not in other and "line 3" in daily
+
+
+def test_a_wrong_mail_server_is_named_and_not_repeated(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SUPER_NODE_NOTIFY__MAIL_SERVER", f"mailto://h.org?from=a@h.org&template={SECRET}")
+    assert super_node.main(["notify", "--config", str(Cluster(tmp_path, 1).config)]) == 2
+    error = capsys.readouterr().err
+    assert "notify.mail_server" in error and SECRET not in error
+
+
 def test_a_changed_file_counts_once_it_is_written_and_a_wrong_one_never(tmp_path: Path) -> None:
     path = tmp_path / "f"
     path.write_text(FILE)

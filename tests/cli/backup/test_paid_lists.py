@@ -107,6 +107,29 @@ def test_a_long_file_that_is_no_table_is_refused(keep: Keep) -> None:
         read_paid_list(keep("x" * 200_000), KNOWN)
 
 
+def test_a_thousands_separator_is_taken_unless_it_splits_the_cell(keep: Keep) -> None:
+    assert read_paid_list(keep('follower,points\nw-1,"5,000"\n'), KNOWN).claims == [("w-1", 5000)]
+    with pytest.raises(PaidListError, match="line 2: has more cells"):
+        read_paid_list(keep("follower,points\nw-1,5,000\n"), KNOWN)
+
+
+def test_other_columns_only_cause_a_warning(keep: Keep, caplog: pytest.LogCaptureFixture) -> None:
+    found = read_paid_list(keep("follower,points,IBAN,points\nw-1,5,DE,x,paid\n"), KNOWN)
+    assert found.claims == [("w-1", 5)] and "IBAN, points, (column E)" in caplog.text
+
+
+def test_a_name_that_became_a_number_in_an_xlsx_file_is_refused(tmp_path: Path) -> None:
+    write_xlsx(tmp_path / "b", "x", ("follower", "points"), [(42, 5)], [("payout", "x")])
+    with pytest.raises(PaidListError, match="made 42 of 0042"):
+        read_paid_list(str(tmp_path / "b"), KNOWN)
+
+
+@pytest.mark.parametrize("content", ['{"x":' + "[" * 100_000, "follower,points\nw-1," + "9" * 5000], ids=len)
+def test_an_absurd_list_gets_a_short_error(keep: Keep, content: str) -> None:
+    with pytest.raises(PaidListError, match=r"list: .{,200}$"):
+        read_paid_list(keep(content), KNOWN)
+
+
 def test_who_got_as_much_as_all_others_is_no_sum(keep: Keep) -> None:
     found = read_paid_list(keep("follower,points\nw-1,10\nlate,10\n"), KNOWN)
     assert found.claims == [("w-1", 10), ("late", 10)]

@@ -8,6 +8,7 @@ from tests.proof.fuzz import (
     machine_targets,
     port_targets,
     storage_targets,
+    table_targets,
     tool_targets,
     web_targets,
     wire_targets,
@@ -23,6 +24,7 @@ TARGETS: dict[str, Target] = {
         storage_targets,
         machine_targets,
         config_targets,
+        table_targets,
         tool_targets,
         web_targets,
     )

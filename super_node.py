@@ -31,6 +31,8 @@ COMMANDS = {
     "fleet": ("cli.fleet.command", "apply, export and list the followers and their owners"),
     "follower": ("cli.follower", "run a follower that reports to the cluster in each of its turns"),
     "follower-access": ("cli.follower_access", "create a follower's login and the access file for its owner"),
+    "owner-access": ("cli.owner_access", "create an owner's login for all of its followers"),
+    "audit": ("cli.audit", "show who changed what, and when"),
     "status": ("cli.status", "show the state of every node and the health of the cluster"),
     "cli": ("cli.shell.shell", "send a command to the cluster, or open an interactive shell"),
     "rewards": ("cli.payouts.rewards", "report each follower's turns, points and uptime from MongoDB"),

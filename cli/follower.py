@@ -26,7 +26,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         type=Path,
         metavar="FILE",
-        help="access file from `follower-access`; it replaces config.yaml, --id and --connect",
+        help="access file from `follower-access`, or with --id from `owner-access`; it replaces config.yaml "
+        "and --connect",
     )
     parser.add_argument("--id", dest="follower_id", metavar="NAME", help="follower id")
     parser.add_argument(
@@ -52,8 +53,16 @@ def run(options: argparse.Namespace) -> int:
 
     Raises ConfigError."""
     name, version, nodes, shut_out = options.follower_id, "1.0", options.connect, ""
+    listens = True
     if options.access is not None:
         its_name, version, its_nodes, security = access_file.read(options.access)
+        listens = its_name != access_file.ANY_OWN  # an owner's login has no channels
+        if not listens:
+            if name is None:
+                raise ConfigError(
+                    "--id", f"is missing: {options.access} is for several followers", "follower"
+                )
+            its_name = name
         if name not in (None, its_name):
             problem = f"is {name}, but {options.access} is for {its_name} alone: leave --id out"
             raise ConfigError("--id", problem, "follower")
@@ -69,7 +78,7 @@ def run(options: argparse.Namespace) -> int:
     signals = StopSignal()
     end_with_any_thread()
     follower = Follower(name, version if options.version is None else options.version, options.address)
-    pool = FollowerPool([follower], nodes, security, leave=options.leave, shut_out=shut_out)
+    pool = FollowerPool([follower], nodes, security, leave=options.leave, shut_out=shut_out, listens=listens)
     pool.start()
     while not pool.refused and not signals.wait(0.2):
         pass

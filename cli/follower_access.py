@@ -13,22 +13,22 @@ import secrets
 import ssl
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
 
 from cli.certs import follower_user
 from cli.options import add_config, add_json, command_line
-from cli.output import failed, print_json
+from cli.output import failed, print_json, printable
 from clients.connection import shown_address
 from commands import RefusedError
 from follower.access_file import Access, file_name, to_text
 from ledger.arguments import outside_id
-from remote.cluster import REPLY_TIMEOUT_S, ClusterClient, TryNextNode, UnavailableError
+from remote.cluster import REPLY_TIMEOUT_S, ClusterClient, ClusterError, TryNextNode, UnavailableError
 from remote.link import (
     TRY_AGAIN,
     Link,
@@ -54,6 +54,15 @@ class AccessError(Exception):
     """The command cannot go on; the text says why."""
 
 
+class Login(NamedTuple):
+    """A user to create. name: whose it is, for messages. access: without its secret. rules: begin with `on`
+    and the key pattern."""
+
+    name: str
+    access: Access
+    rules: list[str]
+
+
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node follower-access`."""
     parser.description = (
@@ -62,10 +71,15 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     add_config(parser)
     parser.add_argument("names", nargs="+", type=_names, metavar="NAME", help="follower ids")
+    add_output_options(parser)
+
+
+def add_output_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options that `owner-access` has too."""
     parser.add_argument(
         "--dir",
         type=Path,
-        help="write a file NAME.access for each follower to this directory instead of printing it",
+        help="write a file USER.access for each user to this directory instead of printing it",
     )
     parser.add_argument(
         "--new-secret",
@@ -81,6 +95,8 @@ def _names(text: str) -> list[str]:
         names = [outside_id(os.fsencode(name)) for name in text.replace(",", " ").split()]
     except RefusedError as refused:
         raise argparse.ArgumentTypeError(refused.error.removeprefix("ERR ")) from None
+    if not names:
+        raise argparse.ArgumentTypeError("give a follower's id")
     if "default" in names:
         raise argparse.ArgumentTypeError("`default` is the user of clients without a login: take another id")
     return names
@@ -113,7 +129,7 @@ def _definite(replies: list[Any]) -> list[Any]:
     return replies
 
 
-def _for_all(cluster: ClusterClient, settings: Settings) -> Access:
+def _for_all(command: str, cluster: ClusterClient, settings: Settings) -> Access:
     """What is the same for all followers; `page` lacks the name. Raises AccessError, UnavailableError,
     OSError."""
     members, default = _ask_all(cluster, [["RAFT", "MEMBERS"], ["ACL", "GETUSER", "default"]])
@@ -124,11 +140,11 @@ def _for_all(cluster: ClusterClient, settings: Settings) -> Access:
     if {"on", "nopass"} <= set(fields(default).get("flags", ())):
         if settings.security.users_file is None:
             raise AccessError(
-                "this cluster has no users (security.users_file), so a follower needs none: "
-                f"{PROGRAM} follower --id NAME --connect {','.join(connect)}"
+                "this cluster has no users (security.users_file), so nobody needs a login. A self-reporting "
+                f"follower runs as: {PROGRAM} follower --id NAME --connect {','.join(connect)}"
             )
         warning = "clients without a login get in too, until the users file says `user default off`"
-        failed(_COMMAND, f"warning: {warning}")
+        failed(command, f"warning: {warning}")
     asked = next((each for each in nodes if (each["host"], each["client_port"]) == cluster.address), nodes[0])
     ca, fingerprint, security = "", "", settings.security
     if security.client_tls:
@@ -144,38 +160,59 @@ def _for_all(cluster: ClusterClient, settings: Settings) -> Access:
     return Access(settings.cluster.name, "", "", "", connect, version, page, fingerprint, ca)
 
 
+def _logins(names: list[str], cluster: ClusterClient, shared: Access) -> Iterator[Login]:
+    """Raises UnavailableError."""
+    for first in range(0, len(names), AT_ONCE):
+        some = names[first : first + AT_ONCE]
+        infos = _ask_all(cluster, [["FOLLOWER", "INFO", name] for name in some])
+        for name, info in zip(some, infos, strict=True):
+            checked = not error_text(info) and fields(info).get("check") is not None
+            access = replace(
+                shared, follower=name, user=user_of(name), page=shared.page + name, checked=checked
+            )
+            yield Login(name, access, follower_user(name).split()[2:])
+
+
 def _give(
-    cluster: ClusterClient, shared: Access, names: list[str], options: argparse.Namespace
-) -> Iterator[Access]:
-    """Create the users, and report each follower that gets none. Raises AccessError, UnavailableError."""
-    wanted: list[tuple[Access, list[str]]] = []
-    known = _ask_all(cluster, [["ACL", "GETUSER", user_of(name)] for name in names])
-    for name, described in zip(names, known, strict=True):
-        user, secret = user_of(name), secrets.token_hex(24)
-        if problem := error_text(described) or _why_not(name, described, options):
-            failed(_COMMAND, f"{name}: {problem}")
+    cluster: ClusterClient, logins: list[Login], options: argparse.Namespace, skip_existing: bool
+) -> Iterator[Access | str]:
+    """Create the users. Yield each access, or why there is none. Raises AccessError, UnavailableError."""
+    wanted: list[tuple[str, Access, list[str]]] = []
+    known = _ask_all(cluster, [["ACL", "GETUSER", each.access.user] for each in logins])
+    for login, described in zip(logins, known, strict=True):
+        user, secret = login.access.user, secrets.token_hex(24)
+        if skip_existing and not options.new_secret and _is_own_user(login, described):
             continue
-        rules = follower_user(name).split()[2:] if described is None else ["on"]
+        if problem := error_text(described) or _why_not(login, described, options):
+            yield f"{login.name}: {problem}"
+            continue
+        rules = [*login.rules] if described is None else ["on"]
         if options.new_secret:  # else not: should two operators make it at once, neither locks the other out
             rules.append("resetpass")
-        own = {"follower": name, "user": user, "secret": secret, "page": shared.page + name}
-        wanted.append((replace(shared, **own), ["ACL", "SETUSER", user, *rules, f"#{hash_of(secret)}"]))
+        words = ["ACL", "SETUSER", user, *rules, f"#{hash_of(secret)}"]
+        wanted.append((login.name, replace(login.access, secret=secret), words))
     try:
-        answers = _ask_all(cluster, [words for _, words in wanted]) if wanted else []
+        answers = _ask_all(cluster, [words for *_, words in wanted]) if wanted else []
     except UnavailableError as error:
         raise AccessError(f"{error}. Should a user have been made all the same, use --new-secret") from None
-    for (access, _), answer in zip(wanted, answers, strict=True):
-        if problem := error_text(answer):
-            failed(_COMMAND, f"{access.follower}: {problem}")
-        else:
-            yield access
+    for (name, access, _), answer in zip(wanted, answers, strict=True):
+        yield f"{name}: {problem}" if (problem := error_text(answer)) else access
 
 
-def _why_not(name: str, described: Any, options: argparse.Namespace) -> str | None:
-    """Why the follower gets no secret. described: what ACL GETUSER says of its user."""
-    user = user_of(name)
-    if described is not None and fields(described).get("keys") != f"~follower:{name}":
-        return f"the user {user} is there already, and has other rights than this follower's: take another id"
+def _is_own_user(login: Login, described: Any) -> bool:
+    """Whether the user that ACL GETUSER has described exists, and is this login's."""
+    return (
+        described is not None
+        and not error_text(described)
+        and fields(described).get("keys") == login.rules[1]
+    )
+
+
+def _why_not(login: Login, described: Any, options: argparse.Namespace) -> str | None:
+    """Why the login gets no secret. described: what ACL GETUSER says of its user."""
+    user = login.access.user
+    if described is not None and not _is_own_user(login, described):
+        return f"the user {user} is there already, and has other rights than this login's: take another id"
     if options.new_secret:
         return None
     if described is not None:
@@ -194,32 +231,48 @@ def _write(directory: Path, access: Access) -> None:
             opened.write(to_text(access))
     except OSError as error:
         raise AccessError(
-            f"{file}: {error.strerror}. From {access.follower} on, users may have been made whose secrets "
+            f"{file}: {error.strerror}. From {access.user} on, users may have been made whose secrets "
             "nobody has: use --new-secret for them"
         ) from None
 
 
 def run(options: argparse.Namespace) -> int:
     """Prints or writes each follower's text; 0, or 1 if any has got none. Raises ConfigError."""
+    names = list(dict.fromkeys(name for each in options.names for name in each))
+    return give_access(_COMMAND, partial(_logins, names), options)
+
+
+def give_access(
+    command: str,
+    logins_of: Callable[[ClusterClient, Access], Iterable[Login]],
+    options: argparse.Namespace,
+    *,
+    skip_existing: bool = False,
+) -> int:
+    """Create the users, print or write their access files, and return the exit code. logins_of gets what is
+    the same for all. skip_existing: a user that exists is no failure. Raises ConfigError."""
     settings = client_settings(options.config)
     made: list[Access] = []
-    names = list(dict.fromkeys(name for each in options.names for name in each))
+    exit_code = 0
     cluster = ClusterClient(map(client_address, settings.cluster.nodes), settings.security, RETRY_S)
     directory = options.dir
     try:
-        shared = _for_all(cluster, settings)
+        logins = list(logins_of(cluster, _for_all(command, cluster, settings)))
         if directory is not None:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             tempfile.TemporaryFile(dir=directory).close()  # before any secret depends on it
-        for first in range(0, len(names), AT_ONCE):
-            for access in _give(cluster, shared, names[first : first + AT_ONCE], options):
+        for first in range(0, len(logins), AT_ONCE):
+            for access in _give(cluster, logins[first : first + AT_ONCE], options, skip_existing):
+                if isinstance(access, str):
+                    exit_code = failed(command, printable(access))
+                    continue
                 if directory is not None:
                     _write(directory, access)
                 elif not options.json:
                     print("\n" * bool(made) + to_text(access), end="")
                 made.append(access)
-    except (AccessError, UnavailableError, OSError) as error:
-        failed(_COMMAND, error)
+    except (AccessError, ClusterError, OSError) as error:
+        exit_code = failed(command, error)
     finally:
         cluster.close()
     if options.json:
@@ -228,8 +281,9 @@ def run(options: argparse.Namespace) -> int:
         where = "Send each text" if directory is None else f"Wrote {len(made)} in {directory}: send each file"
         revoke = command_line(options.config, "cli", "ACL", "DELUSER", made[0].user)
         print(
-            f"{where} to its follower's owner alone; the cluster cannot show a secret again.\n"
-            f"To revoke one: {revoke}",
+            f"{where} to its owner alone; the cluster cannot show a secret again.\nTo revoke one: {revoke}",
             file=sys.stderr,
         )
-    return 0 if made and len(made) == len(names) else 1
+    elif not exit_code:
+        print("Nobody needs a new login.", file=sys.stderr)
+    return exit_code

@@ -1,4 +1,5 @@
-"""The access file for a follower's owner: `follower-access` writes it, and `follower FILE` reads it.
+"""The access file for a follower's owner: `follower-access` or `owner-access` writes it, and `follower FILE`
+reads it.
 
 It has lines of `key: value`, comments after #, and finally the cluster's CA as PEM. OpenSSL skips everything
 before a certificate, so curl and redis-py can use the same file as their CA file. Nothing is indented and
@@ -21,6 +22,7 @@ from settings import ConfigError, SecuritySettings, decode_text
 from settings.keys import LoginSettings, TlsSettings
 
 _KEYS = ("follower", "user", "secret", "connect", "version")
+ANY_OWN = "*"  # in place of a follower's id, in an owner's file
 _LINE = re.compile(rf"({'|'.join(_KEYS)}|page|fingerprint|tls)\s*:\s*(.*)", re.IGNORECASE)
 _NOTE = re.compile(r"\s#.*")
 _QUOTES = "\"'`\u201c\u201d\u201e\u2018\u2019"
@@ -43,6 +45,9 @@ class Access(msgspec.Struct, frozen=True):
     page: str
     fingerprint: str
     ca: str
+    checked: bool = False  # the nodes probe the follower, so it needs no program
+    owner: str = ""  # the name of an owner whose login this is; `follower` is then empty
+    pages: list[str] = []  # of that owner's followers
 
 
 def file_name(user: str) -> str:
@@ -60,19 +65,39 @@ def to_text(access: Access) -> str:
         f"fingerprint: {access.fingerprint}",
     ]
     lines = [
-        f"# Access for the follower {access.follower} to the cluster {access.cluster}. Keep it secret.",
-        f"# Save all of this text as {file}, and type:",
-        f"#   super-node follower {file}",
-        f"follower: {access.follower}",
+        *_introduction(access, file),
         f"user: {access.user}",
         f"secret: {access.secret}",
         *(f"connect: {node}" for node in access.connect),
         f"version: {access.version}",
-        "# Your turns and points; log in there with the user and the secret above.",
+        "# Your uptime and points; log in there with the user and the secret above.",
+        *(f"page: {page}" for page in access.pages),
+        *(["# Who changed what, for all of your followers."] if access.owner else []),
         f"page: {access.page}",
         *(browser if access.ca else ["tls: no"]),
     ]
     return "\n".join([*lines, access.ca])
+
+
+def _introduction(access: Access, file: str) -> list[str]:
+    """Return the first lines, which say whose access this is and what to do with it."""
+    if access.owner:
+        owner = " ".join(access.owner.split())  # on one line
+        return [
+            f"# Access for {owner} to the cluster {access.cluster}. Keep it secret.",
+            "# Open the pages below in a browser. A service that the cluster checks needs nothing else.",
+            f"follower: {ANY_OWN}",
+        ]
+    steps = [f"# Save all of this text as {file}, and type:", f"#   super-node follower {file}"]
+    return [
+        f"# Access for the follower {access.follower} to the cluster {access.cluster}. Keep it secret.",
+        *(
+            ["# The cluster checks your service, so there is nothing to run. Open the page below."]
+            if access.checked
+            else steps
+        ),
+        f"follower: {access.follower}",
+    ]
 
 
 def read(path: Path) -> tuple[str, str, list[Address], SecuritySettings]:

@@ -122,17 +122,20 @@ class FollowerPool:
         *,
         leave: bool = False,
         shut_out: str = "",
+        listens: bool = True,
         time_of_day: Callable[[], float] = time.time,
     ) -> None:
         """nodes: their client ports. security: as whom all of them log in. leave: the followers leave the
         cluster when the pool is stopped. shut_out: what to say as it gives up, once every node refuses its
-        secret or its user's rights; "": it tries for ever. time_of_day: in seconds. Raises ConfigError."""
+        secret or its user's rights; "": it tries for ever. listens: it subscribes to the followers' outcomes
+        and logs them. time_of_day: in seconds. Raises ConfigError."""
         login_options(security)  # raises here, not on the thread
         self.followers = followers
         self._security = security
         self._nodes = itertools.cycle(nodes)
         self._leave = leave
         self._shut_out = shut_out
+        self._listens = listens and len(followers) <= MOST_LOGGED
         self._node_count = len(set(nodes))
         self._refused_by: set[Address] = set()  # since it last got in
         self._stopping = threading.Event()
@@ -190,10 +193,12 @@ class FollowerPool:
 
     def _serve(self, link: Link) -> None:
         """Works through this node until the pool is stopped. Raises LinkLost, NodeUnfitError."""
-        logged = self.followers if len(self.followers) <= MOST_LOGGED else []
+        logged = self.followers if self._listens else []
         if logged:
             link.subscribe([f"rewards:{follower.name}" for follower in logged])
-            self._refused_by.clear()
+        elif self._shut_out:
+            link.ask("PING")  # fails if the node refuses the login
+        self._refused_by.clear()
         log.info("connected to node %s:%d", *link.address)
         while not self._stopping.is_set() and not self.refused:
             now = time.monotonic()

@@ -48,8 +48,9 @@ def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:
             if changed == _MAX_CHANGED:
                 break
     ledger.events.worked_on += changed
-    return {
-        name: getattr(correction, name) for name in ("done", "total", "followers", "excused_ms", "incomplete")
+    counts = ("done", "total", "followers", "excused_ms", "incomplete")
+    return {"from": correction.begins_at, "until": correction.until} | {
+        name: getattr(correction, name) for name in counts
     }
 
 
@@ -72,7 +73,7 @@ def _parse(ledger: Ledger, context: Context, words: Words) -> Correction:
 
 def _is_retry(first: Correction, wanted: Correction, words: Words) -> bool:
     return (
-        (first.follower, first.group) == (wanted.follower, wanted.group)
+        (first.follower, first.group, first.reason) == (wanted.follower, wanted.group, wanted.reason)
         and (first.begins_at == wanted.begins_at or times.is_relative(words[3]))
         and (abs(first.until - wanted.until) <= times.JUST_NOW_MS or times.is_relative(words[4]))
     )

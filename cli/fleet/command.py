@@ -19,6 +19,8 @@ SUBCOMMANDS = {
     "export": ("cli.fleet.export", "write the fleet as a file"),
     "list": ("cli.fleet.listing", "list the followers with their health, uptime and owner"),
     "test": ("cli.fleet.trial", "have every node probe a service now, and print what each saw"),
+    "window": ("cli.fleet.windows", "announce, cancel or list maintenance windows for a group or all"),
+    "excuse": ("cli.fleet.excuse", "turn the downtime in a past window into maintenance"),
 }
 
 

@@ -756,6 +756,8 @@ commands:
       until: A later time that is not in the future.
     reply: map
     fields:
+      from: (integer) When the window begins, as the first call has set it
+      until: (integer) When the window ends
       done: (integer) The place in join order that the correction has reached
       total: (integer) The place at which it ends
       followers: (integer) How many followers had downtime in the window

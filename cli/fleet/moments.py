@@ -1,0 +1,72 @@
+"""Turns the times that people type into the arguments of FLEET EXCUSE and FLEET ANNOUNCE."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from datetime import datetime, time, timedelta
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from settings import ConfigError
+
+EXAMPLES = "'2027-01-31 02:00' with --timezone, 2027-01-31T02:00Z, now"
+_WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_WEEKDAY = re.compile(r"([a-z]{3,9}),? +([01]?\d|2[0-3]):([0-5]\d)")
+
+
+def add_timezone(parser: argparse.ArgumentParser) -> None:
+    """Add --timezone ZONE: options.timezone is a ZoneInfo or None."""
+    text = "time zone of times that name none, such as Europe/Berlin or UTC"
+    parser.add_argument("--timezone", type=_zone, metavar="ZONE", help=text)
+
+
+def _zone(name: str) -> ZoneInfo:
+    try:
+        return ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        raise argparse.ArgumentTypeError(
+            f"unknown time zone {name!r}: type a name such as Europe/Berlin"
+        ) from None
+
+
+def moment(option: str, typed: str, zone: ZoneInfo | None, now: datetime) -> str:
+    """Return a date or a weekday as Unix milliseconds, and "2h ago" as "-2h". The ledger reads the rest.
+    Raises ConfigError."""
+    text = typed.strip()
+    if text.lower().endswith(" ago"):
+        return "-" + text[:-4].strip()
+    found = _date(text) or _next_weekday(text, now.astimezone(zone))
+    if found is None:
+        return text
+    if found.tzinfo is None:
+        if zone is None:
+            raise ConfigError(
+                option, f"{typed!r} names no time zone: add --timezone, such as --timezone UTC", "fleet"
+            )
+        if found.replace(tzinfo=zone).utcoffset() != found.replace(tzinfo=zone, fold=1).utcoffset():
+            problem = f"the clocks of {zone} skip or repeat {typed!r}: add its offset, as in 02:30+01:00"
+            raise ConfigError(option, problem, "fleet")
+        found = found.replace(tzinfo=zone)
+    return str(round(found.timestamp() * 1000))
+
+
+def _date(text: str) -> datetime | None:
+    try:
+        return (
+            datetime.fromisoformat(re.sub(r"(?i) ?(utc|z)$", "Z", text))
+            if re.match(r"\d{4}-", text)
+            else None
+        )
+    except ValueError:
+        return None
+
+
+def _next_weekday(text: str, now: datetime) -> datetime | None:
+    """Return the next local time that text such as "sun 04:00" names, without a zone."""
+    found = _WEEKDAY.fullmatch(text.lower())
+    days = [number for number, name in enumerate(_WEEKDAYS) if found and name.startswith(found[1])]
+    if not found or not days:
+        return None
+    day = now.date() + timedelta(days=(days[0] - now.weekday()) % 7)
+    local = datetime.combine(day, time(int(found[2]), int(found[3])))
+    return local if local > now.replace(tzinfo=None) else local + timedelta(weeks=1)

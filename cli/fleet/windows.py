@@ -1,0 +1,89 @@
+"""`super-node fleet window [ID]`: announces, cancels and lists maintenance windows for many followers."""
+
+from __future__ import annotations
+
+import argparse
+from datetime import UTC, datetime
+from typing import Any
+from zoneinfo import ZoneInfo
+
+from cli.fleet.moments import EXAMPLES, add_timezone, moment
+from cli.fleet.roster import RETRY_S, read_roster
+from cli.options import add_json
+from cli.output import print_columns, print_json
+from remote.cluster import ClusterClient, connect
+from remote.link import client_settings, fields
+from runtime.formatting import counted, duration, utc_minute
+from settings import ConfigError
+
+_HEAD = ("id", "for", "next", "length", "repeats", "reason")
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `super-node fleet window`."""
+    parser.description = (
+        "Announce a maintenance window for a group or for all followers, once or weekly, or cancel one. It "
+        "uses no owner's budget. Without ID, list the current and future windows."
+    )
+    parser.add_argument("window", nargs="?", metavar="ID", help="a name for the window")
+    parser.add_argument("--from", dest="begin", metavar="TIME", help=f"{EXAMPLES}, +2h, or 'sunday 04:00'")
+    parser.add_argument("--for", dest="length", metavar="DURATION", help="the length, such as 30m or 2h")
+    parser.add_argument("--reason", metavar="TEXT", help="why; the owners see it")
+    parser.add_argument("--weekly", action="store_true", help="repeat at the same local time in --timezone")
+    scope = parser.add_mutually_exclusive_group()
+    scope.add_argument("--group", metavar="NAME", help="the followers of this group")
+    scope.add_argument("--all", action="store_true", help="all followers except the cluster's own nodes")
+    scope.add_argument("--cancel", action="store_true", help="end the window now, and cancel its repetitions")
+    add_timezone(parser)
+    add_json(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Make the change, if any, and print all windows. Raises ClusterError and ConfigError."""
+    _check(options)
+    with connect(client_settings(options.config), RETRY_S) as cluster:
+        if options.cancel:
+            cluster.ask("FLEET", "CANCEL", options.window)
+        elif options.window is not None:
+            _announce(cluster, options)
+        windows = [fields(each) for each in cluster.ask("FLEET", "WINDOWS")]
+    if options.json:
+        print_json({"windows": windows})
+    else:
+        print_columns(_HEAD, [_cells(each) for each in windows])
+        print(counted(len(windows), "window"))
+    return 0
+
+
+def _check(options: argparse.Namespace) -> None:
+    given = {"--from": options.begin, "--for": options.length, "--reason": options.reason}
+    given |= {"--group or --all": options.group or options.all}
+    if options.window is None:
+        missing = ["an ID"] if options.cancel or any(given.values()) else []
+    else:
+        given |= {"--timezone": options.timezone} if options.weekly else {}
+        missing = [] if options.cancel else [name for name, value in given.items() if not value]
+    if missing:
+        raise ConfigError("", f"add {', and '.join(missing)}", "fleet window")
+
+
+def _announce(cluster: ClusterClient, options: argparse.Namespace) -> None:
+    begin = moment("--from", options.begin, options.timezone, datetime.now(UTC))
+    group = [] if options.all else ["GROUP", read_roster(cluster).group(options.group)]
+    weekly = ["WEEKLY", options.timezone.key] if options.weekly else []
+    cluster.ask("FLEET", "ANNOUNCE", options.window, begin, options.length, options.reason, *group, *weekly)
+
+
+def _cells(window: dict[str, Any]) -> tuple[str, ...]:
+    repeats = ""
+    if zone := window["weekly"]:
+        repeats = f"{datetime.fromtimestamp(window['from'] / 1000, ZoneInfo(zone)):%A %H:%M} {zone}"
+    length = duration(str(window["seconds"]))
+    return (
+        window["id"],
+        window["group"] or "all",
+        utc_minute(window["next"]),
+        length,
+        repeats,
+        window["reason"],
+    )

@@ -1,0 +1,54 @@
+"""`super-node owner-access NAME …`: creates one user for all of an owner's followers, and its access file."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterator
+from functools import partial
+
+from msgspec.structs import replace
+
+from cli.fleet.roster import read_roster
+from cli.follower_access import Login, add_output_options, give_access
+from cli.options import add_config
+from follower.access_file import Access
+from remote.cluster import ClusterClient
+from settings import ConfigError
+
+_COMMAND = "owner-access"
+# No channels: a pattern cannot name an owner's followers.
+_RULES = ("+@connection", "+@followers", "+@rewards", "+once", "+fleet|list", "+fleet|audit", "+owner|list")
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `super-node owner-access`."""
+    parser.description = (
+        "Create a user for each owner, and print its access file. The user reaches all followers that the "
+        "owner has at any time, and no others. The password is shown only once."
+    )
+    add_config(parser)
+    parser.add_argument("names", nargs="*", metavar="NAME", help="names or ids of owners")
+    parser.add_argument("--all", action="store_true", help="every owner that has no user yet")
+    add_output_options(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print or write each owner's access file. Raises ConfigError."""
+    if options.all == bool(options.names):
+        raise ConfigError("", "give either the names of owners or --all", _COMMAND)
+    return give_access(_COMMAND, partial(_logins, options), options, skip_existing=options.all)
+
+
+def _logins(options: argparse.Namespace, cluster: ClusterClient, shared: Access) -> Iterator[Login]:
+    """Raises ClusterError."""
+    roster = read_roster(cluster)
+    owners = roster.owners if options.all else {each.id: each for each in map(roster.owner, options.names)}
+    followers: dict[str, list[str]] = {}
+    for follower in roster.followers.values():
+        if not follower.retired:
+            followers.setdefault(follower.owner, []).append(follower.id)
+    for owner in owners.values():
+        user, pages = f"owner.{owner.id}", [shared.page + each for each in followers.get(owner.id, ())]
+        audit = shared.page.removesuffix("f/") + "api/v1/audit"
+        access = replace(shared, user=user, owner=owner.name, page=audit, pages=pages)
+        yield Login(owner.name, access, ["on", f"~owner:{owner.id}", *_RULES])

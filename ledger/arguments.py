@@ -31,6 +31,7 @@ _UNITS_MS = {
     **dict.fromkeys((b"w", b"week", b"weeks"), 604_800_000),
 }
 _PART = re.compile(rb"(\d{1,12})(?:\.(\d{1,2}))? ?([a-z]+) ?")
+_CONTROL, _HIGH_CONTROL = re.compile(r"[\x00-\x1f\x7f]"), re.compile(r"[\x80-\x9f]")
 _CLAIM_ID = re.compile(rb"[ -~]{1,128}")
 
 
@@ -137,7 +138,7 @@ def options(words: Sequence[bytes], values: Sequence[str], flags: Sequence[str] 
 def label(raw: bytes, name: str) -> str:
     """Return a name in any script, without surrounding spaces. Raises RefusedError."""
     text = line(raw.strip(b" "), name, MAX_NAME_BYTES)
-    if any("\x80" <= character <= "\x9f" for character in text):
+    if _HIGH_CONTROL.search(text):
         raise RefusedError(f"ERR {name} has control characters")
     return text
 
@@ -157,6 +158,6 @@ def line(raw: bytes, name: str, max_bytes: int) -> str:
         text = raw.decode("utf-8")
     except UnicodeDecodeError:
         raise RefusedError(f"ERR {name} is not UTF-8 text") from None
-    if any(character < " " or character == "\x7f" for character in text):
+    if _CONTROL.search(text):
         raise RefusedError(f"ERR {name} has control characters")
     return text

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import csv
 import io
 import sys
 from collections import Counter
@@ -14,7 +15,6 @@ import yaml
 from cli.fleet.cells import COLUMNS, OPTION_COLUMNS, UNCHANGED, encode, join_option, options_of
 from cli.fleet.roster import RETRY_S, Follower, Owner, Roster, folded, read_roster
 from cli.output import failed, progress_bar
-from database.report import to_csv
 from database.xlsx import to_xlsx
 from remote.cluster import connect
 from remote.link import client_settings
@@ -111,7 +111,9 @@ def _cells(follower: Follower, owner: Owner, owner_id: str) -> Cells:
 
 def _csv(head: list[str], rows: list[list[str | int]]) -> bytes:
     protected = ([protect(each) if isinstance(each, str) else each for each in row] for row in rows)
-    return "".join(to_csv(head, protected)).encode()
+    text = io.StringIO()
+    csv.writer(text, lineterminator="\n").writerows([head, *protected])
+    return text.getvalue().encode()
 
 
 def _xlsx(head: list[str], rows: list[list[str | int]]) -> bytes:

@@ -34,13 +34,15 @@ def new_ids(names: Sequence[str], taken: Iterable[str], parse: Callable[[bytes],
 
 
 def _derived(name: str, used: set[str], parse: Callable[[bytes], str]) -> str:
-    letters = unicodedata.normalize("NFKD", name.casefold())
-    letters = "".join(each for each in letters if not unicodedata.combining(each)).lower()
+    letters, loses_letters = name.casefold(), False
+    if not letters.isascii():
+        letters = unicodedata.normalize("NFKD", letters)
+        letters = "".join(each for each in letters if not unicodedata.combining(each)).lower()
+        loses_letters = any(each.isalnum() and not each.isascii() for each in letters)
     stem = "-".join(re.findall("[a-z0-9]+", letters))
     if f"{stem}-".startswith(MEMBER_PREFIX):
         stem = f"node_{stem[len(MEMBER_PREFIX) :]}"
-    is_complete = len(stem) <= _MAX_STEM and not any(c.isalnum() and not c.isascii() for c in letters)
-    if is_complete and stem not in used and _is_valid(stem, parse):
+    if len(stem) <= _MAX_STEM and not loses_letters and stem not in used and _is_valid(stem, parse):
         return stem
     stem = stem[:_MAX_STEM].rstrip("-") or "id"
     hashes = (hashlib.sha256(f"{attempt} {name}".encode()).hexdigest()[:8] for attempt in count())

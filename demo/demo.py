@@ -193,8 +193,9 @@ class Demo:
         self.say("data of the last demo kept" if self._keep else f"begins afresh in {self._data_dir}/")
         self.say(self._database.start())
         settings, followers = self._write_settings()
-        cli = f"redis-cli{self._login(ADMIN)} -p {self._members[0].client_port}"
-        self._services = Services(settings, self.say, cli, self._dashboard(self._members[0]))
+        file = self._data_dir / "fleet.csv"
+        apply = f"{_program()} fleet apply {_shown(file)} --config {_shown(self._config)}"
+        self._services = Services(settings, self.say, file, apply, self._dashboard(self._members[0]))
         for member in self._members:
             self._nodes.append(self._start_node(member))
         self._wait_for_leader()
@@ -404,7 +405,7 @@ class Demo:
     def _show_where_to_look(self, settings: Settings) -> None:
         """The lines to copy; in a frame only where the frame would not cut them."""
         port, other = self._members[0].client_port, self._members[-1].client_port
-        program = PROGRAM if INSTALLED else " ".join(_shown(Path(word)) for word in START)
+        program = _program()
         missing = "" if shutil.which("redis-cli") else "    # sudo apt install redis-tools"
         as_admin, as_flaky = self._login(ADMIN), self._login("flaky-01")
         page, not_allowed = self._dashboard(self._members[0]), []
@@ -451,6 +452,11 @@ def readable_news(line: str) -> str:
 
 def _how_to_restart() -> str:
     return f"to start it again: kill -USR1 {os.getpid()}"
+
+
+def _program() -> str:
+    """The program as one would type it here."""
+    return PROGRAM if INSTALLED else " ".join(_shown(Path(word)) for word in START)
 
 
 def _shown(path: Path) -> str:

@@ -7,23 +7,35 @@ All nodes come from one address, so a service tells them apart by their User-Age
 from __future__ import annotations
 
 import re
+import shlex
 import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler
+from pathlib import Path
 from socketserver import ThreadingTCPServer
 from typing import Any, NamedTuple
 
+from cli.fleet.lease import Lease
+from cli.fleet.plan import make_plan
+from cli.fleet.sheet import read_fleet_table, validate
+from database.report import to_csv
 from demo.plan import services_address
 from ledger.findings import FAILED, PASSED, Saw
 from ledger.services import NO_MAJORITY
-from remote.link import TRY_AGAIN, Link, LinkLost, client_address, error_text, fields
+from remote.cluster import ClusterClient, ClusterError
+from remote.link import TRY_AGAIN, Address, Link, LinkLost, client_address, error_text, fields
 from settings import Settings
 
 HEALTHY, BAD_LINK, ONE_PLACE = "web-healthy", "web-bad-link", "web-one-place"
 SLOW, BROKEN, AWAY = "web-slow", "web-broken", "web-away"
 WEIGHT, AWAY_S, REASON = 3, 600, "a new disk"
+_COLUMNS = ("name", "url", "owner", "email", "account", "group", "weight", "within")
+_OWNERS = (
+    ("Ann Meyer", "ann@example.org", "DE89370400440532013000", "north"),
+    ("Bob Novak", "bob@example.org", "bob@example.org", "south"),
+)
 PATIENCE = 10  # intervals, after which the services are shown with whatever turn they have
 _TESTED = {Saw(each).name.lower() for each in PASSED | FAILED}
 
@@ -76,14 +88,17 @@ class Turn(NamedTuple):
 
 
 class Services:
-    """Serves from now on; all else belongs to the demo's main thread. say(text) prints. cli: the words before
-    a command that people type. dashboard: its URL. Raises OSError."""
+    """Serves from now on; all else belongs to the demo's main thread. say(text) prints. file: where to write
+    the fleet file. apply: the command line that applies it. dashboard: its URL. Raises OSError."""
 
-    def __init__(self, settings: Settings, say: Callable[[str], None], cli: str, dashboard: str) -> None:
-        self._settings, self._say, self._cli, self._dashboard = settings, say, cli, dashboard
+    def __init__(
+        self, settings: Settings, say: Callable[[str], None], file: Path, apply: str, dashboard: str
+    ) -> None:
+        self._settings, self._say, self._dashboard = settings, say, dashboard
+        self._file, self._apply = file, apply
         self._within_ms = min(200, settings.rewards.interval_ms // 10)
         self._does = {
-            HEALTHY: f"works, and has FOLLOWER WEIGHT {WEIGHT}",
+            HEALTHY: f"works, and has the weight {WEIGHT}",
             BAD_LINK: "answers all but node 2",
             ONE_PLACE: "answers node 1 only",
             SLOW: f"takes {2 * self._within_ms} ms, and may take {self._within_ms}",
@@ -97,8 +112,14 @@ class Services:
         self._turns: dict[str, Turn] = {}
         self._shown = False
         self._address = services_address(settings.cluster.nodes)
+        file.write_text("".join(to_csv(_COLUMNS, map(self._row, self._does))), encoding="utf-8")
         self._server = Server(self._address, 2 * self._within_ms / 1000)
         threading.Thread(target=self._server.serve_forever, args=[0.1], name="services", daemon=True).start()
+
+    def _row(self, name: str) -> tuple[str | int, ...]:
+        (host, port), owner = self._address, _OWNERS[name not in (HEALTHY, BAD_LINK, SLOW)]
+        weight, within = WEIGHT if name == HEALTHY else 1, self._within_ms if name == SLOW else ""
+        return name, f"http://{host}:{port}/{name}", *owner, weight, within
 
     def stop(self) -> None:
         """Frees the port."""
@@ -111,34 +132,37 @@ class Services:
         member = next((each for each in self._settings.cluster.nodes if each.id == leader), None)
         if member is None:
             return
-        with suppress(LinkLost), Link(client_address(member), 1.0, self._settings.security) as link:
+        with (
+            suppress(LinkLost, ClusterError),
+            Link(client_address(member), 1.0, self._settings.security) as link,
+        ):
             if self._show_by is None:
+                self._apply_file(client_address(member))
                 self._enrol(link)
             else:
                 self._tell(link, overdue=time.monotonic() > self._show_by)
 
+    def _apply_file(self, leader: Address) -> None:
+        """Do what `fleet apply` does. Raises ClusterError, also while the leader is taking office."""
+        sheet = validate(read_fleet_table(self._file), {})
+        with ClusterClient([leader], self._settings.security) as cluster, Lease(cluster) as lease:
+            plan = make_plan(sheet, lease.read(lambda: None, lambda _count: None))
+            lease.apply([each.command for each in plan.changes], lambda _count: None)
+
     def _enrol(self, link: Link) -> None:
         """Kept data may have a ban, which ends now, and a maintenance, which goes on."""
-        host, port = self._address
-        limits = {SLOW: ("WITHIN", str(self._within_ms))}
-        checks = [
-            ("FOLLOWER", "CHECK", name, f"http://{host}:{port}/{name}", *limits.get(name, ()))
-            for name in self._does
-        ]
-        *answers, info = link.ask_all([*checks, ("FOLLOWER", "INFO", AWAY)])
-        if any(map(error_text, [*answers, info])):  # the leader is still taking office
+        info = link.ask("FOLLOWER", "INFO", AWAY)
+        if error_text(info):
             return
-        terms: list[tuple[str, ...]] = [("FOLLOWER", "WEIGHT", HEALTHY, str(WEIGHT))]
         if announced := fields(info)["away"]:
             self._server.down_until = fields(announced[0])["until"] / 1000
         else:
             self._server.down_until = time.time() + AWAY_S
-            terms.append(("FOLLOWER", "AWAY", AWAY, "now", str(AWAY_S), REASON))
-        for words, problem in zip(terms, map(error_text, link.ask_all(terms)), strict=True):
+            problem = error_text(link.ask("FOLLOWER", "AWAY", AWAY, "now", str(AWAY_S), REASON))
             if problem is not None and problem.startswith(TRY_AGAIN):
                 return
             if problem is not None:
-                self._say(f"{' '.join(words[:3])} is refused: {problem}")
+                self._say(f"FOLLOWER AWAY {AWAY} is refused: {problem}")
         link.ask_all([("FOLLOWER", "PARDON", name, "the demo begins again") for name in self._does])
         self._show_by = time.monotonic() + PATIENCE * self._settings.rewards.interval_ms / 1000
 
@@ -161,8 +185,9 @@ class Services:
             lines += [f"  {name:<14} {does:<33} {self._dashboard}f/{name}", f"    {self._turns[name].words}"]
         lines += [
             "",
-            "  With a service of your own (your URL in the place of this one):",
-            f"    {self._cli} FOLLOWER CHECK mine http://127.0.0.1:8000/",
+            f"  They come from {self._file}. Add a row for a service of your own, and apply the file:",
+            f"    echo mine,http://127.0.0.1:8000/ >>{shlex.quote(str(self._file))}",
+            f"    {self._apply}",
             f"    and see {self._dashboard}f/mine",
             "",
         ]

@@ -1,7 +1,8 @@
 """Writes the files of `init`. It writes all of them or none, and never overwrites a file.
 
 config.yaml  users.acl  certs/     for the operator, including ca.key and the keys of all nodes
-machine-N/                         the same files with only the keys of node N and of the operator,
+dashboard-login.txt  fleet.csv     for the operator: a password for the browser, and a sample fleet file
+machine-N/                         the first three, with only the keys of node N and of the operator,
                                    plus install.sh and super-node@.service
 """
 
@@ -10,6 +11,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import secrets
 import shutil
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -25,9 +27,11 @@ from cli.init.answers import ADMIN
 from remote.tls_problems import client_files
 from runtime.program import ROOT
 from security.authority import is_for_host, make_ca
+from security.users import hash_of
 from settings import Member, Settings, load_settings, redact_uri, shipped_file
 
-CONFIG = "config.yaml"
+CONFIG, FLEET, LOGIN = "config.yaml", "fleet.csv", "dashboard-login.txt"
+VIEWER = "viewer"
 _ALL_DEFAULTS = "# Every value below is also the default.\n"
 _BY_INIT = "# `super-node init` has set cluster, database and security; the other values are the defaults.\n"
 _USERS = f"""\
@@ -39,6 +43,13 @@ _USERS = f"""\
 user default off
 # May do everything. It has no secret: certs/client-{ADMIN}.pem and its key log it in.
 {operator_user(ADMIN)}
+# May read the dashboard and the followers' pages. Its password is in {LOGIN}.
+user {VIEWER} on #{{viewer_hash}} ~* +info +follower|list +follower|info +follower|audit
+"""
+_SAMPLE_FLEET = """\
+name,url,owner,email,account,weight,group,text
+shop,http://127.0.0.1:8000/,Ann Meyer,ann@example.org,DE89 3704 0044 0532 0130 00,2,web,Welcome
+Café Müller,tcp://127.0.0.1:8000,Bob Novak,bob@example.org,bob@example.org,1,gateways,
 """
 
 
@@ -100,19 +111,23 @@ def check_unused(directory: Path) -> None:
         for each in ("machine-[0-9]*", "data/node-*")
         for path in directory.glob(each)
     ]
-    check_free(directory, [CONFIG, "users.acl", "certs", *sorted(map(str, found))])
+    check_free(directory, [CONFIG, "users.acl", "certs", LOGIN, *sorted(map(str, found))])
 
 
 def write_cluster(directory: Path, settings: Settings, *, machines: bool) -> list[str]:
-    """Writes a new cluster's files; returns their names. machines: with a folder for each. Raises OSError."""
-    nodes = settings.cluster.nodes
+    """Writes a new cluster's files; returns their names. machines: with a folder for each. A fleet file that
+    is there already stays. Raises OSError."""
+    nodes, password = settings.cluster.nodes, secrets.token_hex(16)
+    extras = [LOGIN] if os.path.lexists(directory / FLEET) else [LOGIN, FLEET]
     folders = [machine_folder(each.id) for each in nodes if machines]
-    with _all_or_none(directory, ["certs", "users.acl", *folders, CONFIG]) as draft:
+    with _all_or_none(directory, ["certs", "users.acl", *extras, *folders, CONFIG]) as draft:
         make_ca(draft / "certs", settings.cluster.name)
         certify_client(draft / "certs", settings.cluster.name, ADMIN)
         for name, text, mode in (
             (CONFIG, config_text(settings), 0o600 if has_secret(settings.database.uri) else 0o644),
-            ("users.acl", _USERS, 0o600),  # somebody may write a secret into it
+            ("users.acl", _USERS.format(viewer_hash=hash_of(password)), 0o600),  # somebody may add a secret
+            (LOGIN, f"user: {VIEWER}\npassword: {password}\n", 0o600),
+            (FLEET, "\ufeff" + _SAMPLE_FLEET, 0o644),  # by the mark, Excel recognizes UTF-8
         ):
             (draft / name).touch(mode)
             (draft / name).write_text(text, encoding="utf-8")
@@ -122,7 +137,7 @@ def write_cluster(directory: Path, settings: Settings, *, machines: bool) -> lis
             certify_node(draft / "certs", settings.cluster.name, member.id, member.host)
             if machines:
                 _fill(draft / machine_folder(member.id), draft, _files_of(settings, member.id))
-    return [CONFIG, "users.acl", "certs", *folders]
+    return [CONFIG, "users.acl", "certs", *extras, *folders]
 
 
 def write_machine(directory: Path, settings: Settings, member: Member) -> None:

@@ -28,7 +28,16 @@ from cli.init.answers import (
     members,
     new_settings,
 )
-from cli.init.files import CONFIG, check_unused, has_secret, write_cluster, write_machine
+from cli.init.files import (
+    CONFIG,
+    FLEET,
+    LOGIN,
+    VIEWER,
+    check_unused,
+    has_secret,
+    write_cluster,
+    write_machine,
+)
 from cli.options import Between, add_json, config_file
 from cli.output import ended_by_sigterm, failed, print_json
 from runtime.program import INSTALLED, PROGRAM, START
@@ -136,12 +145,17 @@ def _new_cluster(options: argparse.Namespace, directory: Path) -> None:
         print(*(f"  {_ANYWHERE} --id {each.id}" for each in nodes), sep="\n")
     print(
         f"\nThen, here:\n  {_ANYWHERE} status      # says what is still missing\n"
-        f"  {_ANYWHERE} cli PING    # any command, as the user {ADMIN}\n"
-        f"The dashboard is https://{_in_url(nodes[0].host)}:{nodes[0].http_port}/. Have your browser trust "
-        f"certs/ca.pem,\nand import certs/client-{ADMIN}.p12 with the password {ADMIN}."
+        f"  {_ANYWHERE} cli PING    # any command, as the user {ADMIN}"
     )
     for note in notes:
         print(f"\nNote: {note}.")
+    fleet = "is a sample: replace its rows with your services" if FLEET in written else "is your fleet file"
+    print(
+        f"\n{FLEET} {fleet}. Then:\n"
+        f"  {_ANYWHERE} fleet apply {FLEET}\n"
+        f"The dashboard is https://{_in_url(nodes[0].host)}:{nodes[0].http_port}/. Log in as {VIEWER}; "
+        f"{LOGIN} has the password.\nYour browser warns of the certificate unless it trusts certs/ca.pem."
+    )
 
 
 def _answers(options: argparse.Namespace) -> tuple[Settings, bool]:

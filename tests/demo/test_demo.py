@@ -184,7 +184,7 @@ def test_it_shows_the_rules_at_work(demo: RunningDemo) -> None:
 
 
 def test_web_services_are_judged_by_the_majority(demo: RunningDemo) -> None:
-    eventually(lambda: "FOLLOWER CHECK mine" in demo.output(), "the lines about the services", 30)
+    eventually(lambda: "/f/mine" in demo.output(), "the lines about the services", 30)
     for name, told in {
         "web-healthy": r"paid \+30 \(.*200 in",
         "web-bad-link": r"paid \+10 \(.*200 in",
@@ -294,10 +294,10 @@ def test_a_secure_demo_in_a_terminal(
         assert "NOPERM" in type_in("not allowed")
         assert "leader: node" in type_in("status")
         eventually(lambda: "/f/mine" in demo.output(), "the lines about the services", 30)
-        offered = re.search(r"redis-cli .* FOLLOWER CHECK mine", demo.output())
+        offered = re.search(r"echo mine.*\n.* fleet apply .*", demo.output())
         assert offered
-        own = [*shlex.split(offered[0]), f"http://127.0.0.1:{demo.ports + 200}/"]
-        assert subprocess.run(own, cwd=ROOT, capture_output=True, timeout=30).stdout == b"OK\n"
+        script = offered[0].replace(":8000/", f":{demo.ports + 200}/")
+        subprocess.run(["sh", "-ec", script], cwd=ROOT, check=True, timeout=30)
         eventually(lambda: re.search(r"mine\n[1-9]", type_in("balances")), "points for one's own service", 30)
         below = re.compile(rf"warned .*https://127.0.0.1:{demo.ports + 201}/", re.DOTALL)
         eventually(lambda: below.search(demo.output()), "the dashboard's address below the news", 30)

@@ -15,12 +15,17 @@ import pytest
 import yaml
 
 import super_node
+from cli.fleet.plan import make_plan
+from cli.fleet.roster import Roster
+from cli.fleet.sheet import read_fleet_table, validate
 from cli.init.answers import members
 from cli.replace import ReplaceError, replace
+from commands import Error
 from remote.reports import NodeReport
 from security.authority import is_for_host
-from security.users import Users
+from security.users import Users, permitted
 from settings import Settings, load_settings, shipped_file
+from web.site import needed
 
 Init = Callable[..., tuple[int, str]]
 
@@ -50,11 +55,30 @@ def files(folder: str = ".") -> dict[str, bytes | None]:
 def test_alone_it_needs_no_answers(init: Init) -> None:
     code, told = init()
     assert code == 0 and "--id 3" in told
-    assert sorted(each.name for each in Path().iterdir()) == ["certs", "config.yaml", "users.acl"]
+    names = ["certs", "config.yaml", "dashboard-login.txt", "fleet.csv", "users.acl"]
+    assert sorted(each.name for each in Path().iterdir()) == names
     settings = written()
     assert (settings.cluster, settings.database) == (Settings().cluster, Settings().database)
     assert settings.security.client_tls and settings.security.login.user == "admin"
     assert Users("users.acl").named("admin") is not None
+
+
+def test_it_ends_with_a_valid_fleet_file_and_a_login_that_only_reads(init: Init) -> None:
+    told, login = init()[1], yaml.load(Path("dashboard-login.txt").read_text(), yaml.BaseLoader)
+    assert "fleet apply fleet.csv" in told and "dashboard-login.txt" in told and login["password"] not in told
+    plan = make_plan(validate(read_fleet_table(Path("fleet.csv")), {}), Roster())
+    assert (len(plan.changes), plan.errors, plan.warnings) == (4, [], [])
+    viewer = Users("users.acl").login(login["user"], login["password"])
+    assert viewer is not None and stat.S_IMODE(Path("dashboard-login.txt").stat().st_mode) == 0o600
+    for words in map(needed, ("/", "/f/shop", "/api/v1/overview")):
+        assert not isinstance(permitted(viewer, words), Error)
+    for words in ([b"FOLLOWER", b"LEAVE", b"shop"], [b"OWNER", b"LIST"], [b"GET", b"a"]):
+        assert permitted(viewer, words).startswith("NOPERM")
+
+
+def test_a_fleet_file_that_is_there_already_stays(init: Init) -> None:
+    Path("fleet.csv").write_text("mine")
+    assert init()[0] == 0 and Path("fleet.csv").read_text() == "mine"
 
 
 def test_what_it_says_to_type_works_in_the_new_folder(init: Init) -> None:

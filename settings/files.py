@@ -121,7 +121,7 @@ _YAML_PROBLEMS = {
     "quoted scalar": "the quote in line {line} is not closed",
     "simple key": "line {line} wants the form `key: value`, with a space behind the colon",
     "flow": "the bracket in line {line} is not closed, a comma is missing, or a text in it wants quotes",
-    "block|not allowed here": "this line or one above is wrongly indented, or lacks the form `key: value`",
+    "block|not allowed": "this line or one above is wrongly indented, or lacks the form `key: value`",
 }
 
 

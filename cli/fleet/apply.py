@@ -9,6 +9,8 @@ import argparse
 import contextlib
 import os
 import sys
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from cli.fleet.lease import Lease, RejectedError
@@ -16,6 +18,7 @@ from cli.fleet.plan import Plan, make_plan
 from cli.fleet.plan_text import as_json, print_plan, print_problems, summary
 from cli.fleet.roster import RETRY_S, read_roster
 from cli.fleet.sheet import Problem, Sheet, SheetError, read_fleet_table, validate
+from cli.fleet.undialable import address_warnings
 from cli.options import Between, add_json
 from cli.output import ended_by_sigterm, failed, print_json, progress_bar
 from ledger.arguments import member_name
@@ -62,25 +65,40 @@ def run(options: argparse.Namespace) -> int:
     if sheet.errors:  # the cluster can reveal more of them, but is not worth waiting for
         plan = Plan(errors=sheet.errors, warnings=sheet.warnings)
         with contextlib.suppress(ClusterError), connect(settings, 0) as cluster:
-            plan = _plan(options, settings, sheet, cluster, None)
+            plan = _plan(options, settings, sheet, cluster, lambda: None)
         return _refuse(options, sheet, plan)
     with ended_by_sigterm(), connect(settings, RETRY_S) as cluster, Lease(cluster) as lease:
-        plan = _plan(options, settings, sheet, cluster, None if options.dry_run else lease)
-        return _refuse(options, sheet, plan) if plan.errors else _carry_out(options, sheet, plan, lease)
+        planning = partial(_plan, options, settings, sheet, cluster, lease.renew)
+        plan = planning() if options.dry_run else lease.hold(planning, _tell_waiting)
+        if plan.errors:
+            return _refuse(options, sheet, plan)
+        checks = {each.name: each.check for each in plan.changes if each.check}
+        plan.warnings += [
+            Problem(None, None, each) for each in address_warnings(checks, settings.checks.networks)
+        ]
+        return _carry_out(options, sheet, plan, lease)
+
+
+def _tell_waiting() -> None:
+    print("Waiting for another `fleet apply` to finish…", file=sys.stderr, flush=True)
 
 
 def _plan(
-    options: argparse.Namespace, settings: Settings, sheet: Sheet, cluster: ClusterClient, lease: Lease | None
+    options: argparse.Namespace,
+    settings: Settings,
+    sheet: Sheet,
+    cluster: ClusterClient,
+    renew: Callable[[], None],
 ) -> Plan:
-    def waiting() -> None:
-        print("Waiting for another `fleet apply` to finish…", file=sys.stderr, flush=True)
+    def step(count: int) -> None:
+        advance(count)
+        renew()
 
     with progress_bar() as (stage, advance):
         stage("reading the cluster's fleet", None)
-        max_weight = _max_weight(cluster, settings)
-        roster = lease.read(waiting, advance) if lease else read_roster(cluster, advance)
-        stage("comparing", None)
-        return make_plan(sheet, roster, prune=options.prune, max_weight=max_weight)
+        max_weight, roster = _max_weight(cluster, settings), read_roster(cluster, step)
+        stage("comparing", len(sheet.entries))
+        return make_plan(sheet, roster, prune=options.prune, max_weight=max_weight, advance=step)
 
 
 def _max_weight(cluster: ClusterClient, settings: Settings) -> int:

@@ -7,9 +7,8 @@ import secrets
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
-from cli.fleet.roster import Roster, read_roster
 from ledger.roster import RENEWED_MS
 from remote.cluster import ClusterClient, ClusterError, TryNextNode
 from remote.link import TRY_AGAIN, Link, LinkLost, error_text
@@ -17,7 +16,9 @@ from remote.link import TRY_AGAIN, Link, LinkLost, error_text
 LEASE_MS = RENEWED_MS  # how long a run waits for a run that was killed
 _POLL_S = 0.2
 _BATCH = 200
-_READINGS = 5
+_ATTEMPTS = 5
+
+_Result = TypeVar("_Result")
 
 
 class RejectedError(ClusterError):
@@ -57,31 +58,28 @@ class Lease:
             self._cluster.close()  # replies may be outstanding
         self._cluster.run(release)
 
-    def read(self, waiting: Callable[[], None], advance: Callable[[int], None]) -> Roster:
-        """Take the lease, and return a roster that no other run has changed since its first page.
+    def hold(self, work: Callable[[], _Result], waiting: Callable[[], None]) -> _Result:
+        """Take the lease, and return the result of `work`, during which no other run has changed the fleet.
 
-        `waiting` is called once if another run has the lease."""
-
-        def page_read(count: int) -> None:
-            advance(count)
-            self._renew()
-
-        for _ in range(_READINGS):
+        `work` must call `renew` often, and is repeated if the lease may have lapsed. `waiting` is called when
+        another run has the lease."""
+        for _ in range(_ATTEMPTS):
             if not self._ask():
                 waiting()
                 while not self._ask():
                     self._sleep(_POLL_S)
             self._lapsed = False
-            roster = read_roster(self._cluster, page_read)
+            result = work()
             if not self._lapsed:
-                return roster
+                return result
         raise ClusterError(f"the cluster is too slow to keep a lease of {LEASE_MS} ms: run it again later")
 
-    def _renew(self) -> None:
-        """FLEET LEASE also succeeds if another run came and went, so only the clock rules it out."""
-        before = self._asked_at or 0.0
-        if self._clock() - before > LEASE_MS / 4000:
-            self._lapsed |= not self._ask() or self._clock() - before > LEASE_MS / 1000
+    def renew(self) -> None:
+        """Renew the lease, if this run has taken it and a quarter of it has passed."""
+        before = self._asked_at
+        if before is not None and not self._lapsed and self._clock() - before > LEASE_MS / 4000:
+            # FLEET LEASE also succeeds if another run came and went, so only the clock rules that out.
+            self._lapsed = not self._ask() or self._clock() - before > LEASE_MS / 1000
 
     def _ask(self) -> bool:
         now = self._clock()

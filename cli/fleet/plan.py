@@ -5,14 +5,14 @@ Each change is one atomic, idempotent command. After any prefix of them, plannin
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 import msgspec
 
 from cli.fleet.check_change import CheckError, Fields, check_change
 from cli.fleet.matching import Kind, Known, Matching, Spelling, Wanted, grouped, likeness, similar
 from cli.fleet.roster import Follower, Owner, Roster
-from cli.fleet.sheet import Entry, Problem, Sheet
+from cli.fleet.sheet import STEP, Entry, Problem, Sheet
 from ledger import arguments
 from ledger.check_types import Check
 from ledger.followers import LEFT
@@ -52,11 +52,19 @@ class Plan(msgspec.Struct):
     warnings: list[Problem] = []
 
 
-def make_plan(sheet: Sheet, roster: Roster, *, prune: bool = False, max_weight: int = MAX_WEIGHT) -> Plan:
-    """Return the plan, with the sheet's own errors and warnings."""
+def make_plan(
+    sheet: Sheet,
+    roster: Roster,
+    *,
+    prune: bool = False,
+    max_weight: int = MAX_WEIGHT,
+    advance: Callable[[int], None] = lambda _count: None,
+) -> Plan:
+    """Return the plan, with the sheet's own errors and warnings. `advance` counts rows."""
     plan = Plan(errors=list(sheet.errors), warnings=list(sheet.warnings))
     entries = [each for each in sheet.entries if each.fields.get("name") or each.fields.get("id")]
     owners = _plan_owners(plan, entries, roster)
+    advance(0)
     wanted = [
         Wanted(each.row, each.fields.get("id", ""), each.fields.get("name", ""), each.url) for each in entries
     ]
@@ -77,11 +85,25 @@ def make_plan(sheet: Sheet, roster: Roster, *, prune: bool = False, max_weight: 
             plan.errors.append(Problem(entry.row, "weight", message))
         if change.fields or change.action != CHANGE:
             changes[at] = change
+        if at % STEP == STEP - 1:
+            advance(STEP)
+    if "url" in sheet.headers:
+        _warn_of_missing_urls(
+            plan, [each for each in changes.values() if each.action == ADD and not each.check]
+        )
     plan.unchanged = len(entries) - len(changes)
     _order(plan, changes, matching.doubtful, absent, roster, prune=prune)
     for problems in (plan.errors, plan.warnings):
         problems.sort(key=lambda each: each.row or 0)
     return plan
+
+
+def _warn_of_missing_urls(plan: Plan, added: list[Change]) -> None:
+    """A note below the table looks like such a row."""
+    if added and not plan.errors:
+        others = f", like {len(added) - 1:,} more," if len(added) > 1 else ""
+        message = f"{added[0].name!r}{others} is new and has no URL, so it must send its own reports"
+        plan.warnings.append(Problem(added[0].row, None, message))
 
 
 def _note(plan: Plan, matching: Matching) -> Matching:

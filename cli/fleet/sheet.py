@@ -10,7 +10,7 @@ import math
 import re
 from collections.abc import Callable, Mapping
 from fractions import Fraction
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote
@@ -31,6 +31,8 @@ from ledger.terms import MAX_CHECKS
 from tables.numbers import number_reader
 from tables.reader import Row, Table, TableError, parse_table, read_file
 
+STEP = 100  # rows between two reports of progress
+_TOTAL = re.compile(r"(grand |sub)?totals?:?|sum:?|summe:?|gesamt:?", re.IGNORECASE)
 _USERINFO = re.compile(r"([^/]*//)([^/?\\]*)@(.*)", re.DOTALL)
 
 
@@ -110,7 +112,8 @@ def validate(
     reader = _RowReader(sheet, environment, has_owners)
     for row in table.rows:
         sheet.entries.append(reader.entry(row))
-        advance(1)
+        if len(sheet.entries) % STEP == 0:
+            advance(STEP)
     _read_weights(table, sheet, weight_factor)
     return sheet
 
@@ -125,6 +128,14 @@ def as_bytes(text: str) -> bytes:
     return text.encode("utf-8", "surrogatepass")
 
 
+def _label(raw: bytes) -> str:
+    try:
+        return arguments.label(raw, "the name")
+    except RefusedError as error:
+        fix = f"give one line of at most {arguments.MAX_NAME_BYTES} bytes, without tabs"
+        raise ValueError(f"{reason(error)}: {fix}") from None
+
+
 def _account(raw: bytes) -> str:
     account = parse_account(raw)
     verify(account)
@@ -135,10 +146,10 @@ class _RowReader:
     def __init__(self, sheet: Sheet, environment: Mapping[str, str], has_owners: bool) -> None:
         self._sheet, self._environment, self._has_owners = sheet, environment, has_owners
         self._parsers: dict[str, Callable[[bytes], str]] = {
-            "name": partial(arguments.label, name="the name"),
+            "name": _label,
             "id": arguments.outside_id,
-            "group": partial(arguments.label, name="the group"),
-            "owner": partial(arguments.label, name="the name"),
+            "group": _label,
+            "owner": _label,
             "owner id": arguments.owner_id,
             "email": parse_email,
             "account": cache(_account),
@@ -163,6 +174,8 @@ class _RowReader:
             self._reject(entry, "name", "is empty: give the follower a name, or delete the row")
         elif entry.fields.get("name") == "" and not cells.get("id"):
             self._reject(entry, "name", "has only spaces: give the follower a name")
+        elif _TOTAL.fullmatch(cells.get("name", "")) and not cells.get("url") and not cells.get("id"):
+            self._reject(entry, "name", "looks like a row of totals: delete the row, or give it an id")
         if self._has_owners and not cells.get("owner") and not cells.get("owner id"):
             for column in filter(cells.get, ("email", "account")):
                 self._reject(entry, column, "belongs to an owner: name the row's owner, or empty this cell")

@@ -44,7 +44,9 @@ def parse_yaml_table(content: bytes) -> Table:
         raise TableError(f"line {line}: has a control character: remove it") from None
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 1
-        raise TableError(f"line {line}: is not valid YAML: {yaml_problem(error)}") from None
+        has_tab = re.match(" *\t", "".join(text.split("\n")[line - 1 : line]))
+        problem = "indent with spaces, not tabs" if has_tab else yaml_problem(error)
+        raise TableError(f"line {line}: is not valid YAML: {problem}") from None
     others = []
     if isinstance(root.value, dict) and "followers" in root.value:
         others = [key for key in root.value if key != "followers" and not key.startswith("x-")]

@@ -136,7 +136,40 @@ outputs:
       uptime_basis:
       points:
 
-# The routes outside web/openapi.json.
+# The routes outside web/openapi.json.  fleet apply:
+    notes: "`--json` prints an object with these fields, also if the file has errors."
+    fields:
+      applied: (boolean) False after `--dry-run`, and if the file has errors
+      changes: (array) The changes in the order of their commands
+      changes[].kind: (`follower` or `owner`) What changes
+      changes[].action: (`add`, `change`, `enroll`, `retire` or `remove_check`) `enroll` reverses a retirement. `remove_check` frees a retired follower's check for a new one
+      changes[].id: (string) The follower's or owner's id
+      changes[].name: (string) Its name after the change
+      changes[].row: (integer or null) Its row in the file
+      changes[].fields: (object) The `old` and `new` for each field that changes. Secrets are replaced by `(not shown)`
+      unchanged: (integer) The number of followers in the file that do not change
+      missing: (array) The `id` and `name` of each enrolled follower that the file lacks
+      variables: (array) The names of the environment variables that the file uses
+      errors: (array) The `row`, `column` and `message` of each error. The row and the column can be null
+      warnings: (array) The same for each warning
+  fleet list:
+    notes: "`--json` prints an object with `followers`. Each follower has these fields."
+    fields:
+      id: (string) The follower's id
+      name: (string) Its display name, or else its id
+      owner: (string or null) The owner's name
+      owner_id: (string or null) The owner's id
+      group: (string or null) Its group
+      url: (string or null) The check's URL without credentials; null for a self-reporting follower
+      weight: (integer) The factor for its rewards and penalties
+      state: (`active`, `banned` or `left`) Its state
+      retired: (boolean) Whether it is retired
+      removed: (boolean) Whether an admin has removed it with `FOLLOWER LEAVE`
+      health: (`up`, `down`, `maintenance` or `unknown`) Its health
+      health_since: (integer or null) When this health began, in milliseconds since the epoch
+      why: (string or null) The reason for a health other than `up`
+      uptime_percent: (number or null) Its uptime since enrollment
+
 routes:
   /: The dashboard.
   /f/{id}: The page for a follower's owner.

@@ -176,6 +176,20 @@ def test_fleet_test_has_every_node_probe_and_keeps_secrets(
         assert "FLEET" not in slow_log and "s3cret" not in shown + cluster.log_of(node)
 
 
+def test_a_fleet_file_is_applied_listed_and_exported(
+    cluster: Cluster, capsys: pytest.CaptureFixture[str], tmp_path: Path
+) -> None:
+    sheet, exported = tmp_path / "fleet.csv", tmp_path / "fleet.xlsx"
+    sheet.write_text("name;owner;size\ncafé-müller;Jörg Weiß;2\n", encoding="utf-8")
+    assert run(capsys, cluster, "fleet", "apply", str(sheet))[1]["applied"]
+    (listed,) = run(capsys, cluster, "fleet", "list", "--owner", "Jörg Weiß")[1]["followers"]
+    assert (listed["name"], listed["weight"]) == ("café-müller", 2)
+    assert super_node.main(["fleet", "export", str(exported), "--config", str(cluster.config)]) == 0
+    capsys.readouterr()
+    code, plan = run(capsys, cluster, "fleet", "apply", str(exported), "--prune")
+    assert (code, plan["changes"]) == (0, [])
+
+
 def test_a_backup(cluster: Cluster, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     assert run(capsys, cluster, "backup", str(tmp_path / "file"))[0] == 0
     assert super_node.main(["verify", str(tmp_path / "file")]) == 0

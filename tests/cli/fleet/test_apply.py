@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from cli.fleet.lease import LEASE_MS, Lease
+from cli.fleet.roster import read_roster
 from remote.cluster import ClusterError
 from remote.link import LinkLost
 from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, Admin, LocalCluster
@@ -81,6 +82,7 @@ def test_every_error_is_reported_with_its_place(admin: Admin) -> None:
         "A,tcp://127.0.0.1:9,Ann,other@example.org,,x,,200,north\n"
         ",HOST,,b@example.org,,,,,\n"
         "c,,ann,,,,,200,\n"
+        "Total,,,,,9,,,\n"
     )
     assert {*errors} == {
         *((2, column) for column in ("url", "account", "weight", "json")),
@@ -89,6 +91,7 @@ def test_every_error_is_reported_with_its_place(admin: Admin) -> None:
         (4, "email"),
         (5, "owner"),
         (5, "status"),
+        (6, "name"),
     }
 
 
@@ -97,6 +100,12 @@ def test_an_unknown_column_is_named(admin: Admin) -> None:
     assert result.code == 0
     assert "'wieght'" in result.err
     assert "'weight'" in result.err
+
+
+def test_warnings_of_a_forbidden_address_and_of_a_missing_url(admin: Admin) -> None:
+    warnings = json.loads(admin.run("name,url\na,HOST\nas of May,\n", "--json").out)["warnings"]
+    assert [each["row"] for each in warnings] == [3, None]
+    assert "checks.networks" in warnings[1]["message"]
 
 
 def test_a_fractional_weight_is_refused_with_its_factor(admin: Admin) -> None:
@@ -252,8 +261,8 @@ def test_a_second_run_waits_and_a_stalled_run_is_stopped() -> None:
 
     first, second = (Lease(cluster, lambda: cluster.do.now_ms / 1000, sleep) for _ in range(2))
     began = cluster.do.now_ms
-    first.read(lambda: waited.append("first"), print)
-    second.read(lambda: waited.append("second"), print)
+    first.hold(list, lambda: waited.append("first"))
+    second.hold(list, lambda: waited.append("second"))
     assert (waited, cluster.do.now_ms - began) == (["second"], LEASE_MS)
     with pytest.raises(ClusterError, match="took over"):
         first.apply([["FOLLOWER", "SET", "a", "ENROLL"]], print)
@@ -269,5 +278,7 @@ def test_a_run_reads_again_if_another_may_have_come_and_gone() -> None:
             cluster.ok("FLEET", "LEASE", "other", 1000)
             cluster.ok("FOLLOWER", "SET", "a", "ENROLL")
             cluster.ok("FLEET", "LEASE", "other", 0)
+        lease.renew()
 
-    assert [*Lease(cluster, lambda: cluster.do.now_ms / 1000).read(print, stall_once).followers] == ["a"]
+    lease = Lease(cluster, lambda: cluster.do.now_ms / 1000)
+    assert [*lease.hold(lambda: read_roster(cluster, stall_once), print).followers] == ["a"]

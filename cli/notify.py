@@ -89,7 +89,7 @@ def _test(settings: Settings, addresses: Addresses, who: str) -> int:
             return failed("notify", error)
         if own is None:
             return failed("notify", f"no follower has the id {who}: `{PROGRAM} fleet list` shows the ids")
-        found |= {own: "the address in the cluster (FOLLOWER NOTIFY or the owner's)"} if own else {}
+        found |= {own: "FOLLOWER NOTIFY or the owner's email"} if own else {}
     if not found:
         return failed("notify", f"there is no address for {whose}")
     message = Message(f"{settings.cluster.name}: a trial message", f"This address hears of {whose}.")

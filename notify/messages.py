@@ -140,7 +140,7 @@ def _told(event: Event) -> tuple[str, list[str]]:
 
 
 def _told_about_owner(event: Event) -> tuple[str, list[str]]:
-    name, change = as_text(event.about), as_text(event.text)
+    name, change = as_text(event.about), " ".join(map(as_text, event.text.split()))
     advice = "If you did not ask for this change, contact the fleet's operator now, before the next payout."
     if event.kind == notices.ACCOUNT:
         return f"the payment account of {name} was changed", [f"It was changed {change}.", advice]

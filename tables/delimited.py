@@ -8,10 +8,11 @@ import re
 from collections.abc import Collection, Iterator
 
 from settings import is_misread
-from tables.cells import Cell, Line, TableError, Unreadable
+from tables.cells import MB, Cell, Line, TableError, Unreadable, too_large
 from tables.encodings import SAVE_AS_UTF_8
 
 SEPARATORS = ",;\t|: "  # LibreOffice also offers the last two
+_MAX_LINES = 3_000_000  # with the empty ones, of which a spreadsheet may write a million
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*[\r\n]', re.IGNORECASE)  # Excel's first line
 _MISREAD = Unreadable(f"has characters in an unknown encoding: {SAVE_AS_UTF_8}")
 _OPEN_QUOTE = 'a quote is not closed, and hides the rows after it: remove it, or type it twice ("")'
@@ -29,10 +30,13 @@ class Delimited:
     """The filled rows of a text, read with one separator."""
 
     def __init__(self, text: str, separator: str) -> None:
+        if max(text.count("\n"), text.count("\r")) > _MAX_LINES:
+            raise too_large(_MAX_LINES, "lines")
         self.separator = separator
         self.width = 0  # of the latest row, with its empty cells
         self._text = text
         self._ended = False
+        self._taken = 0  # characters of the row that is being read
 
     def lines(self, telling: Collection[int] = ()) -> Iterator[Line]:
         """Yields the rows. telling: the columns by which a row that is hidden inside a cell is recognized."""
@@ -42,7 +46,9 @@ class Delimited:
         above: list[str] = []
         try:
             for row in reader:
-                line, last = last + 1, reader.line_num
+                line, last, self._taken = last + 1, reader.line_num, 0
+                if not any(row):
+                    continue
                 if last > line and self._hides_rows(row, above, telling):
                     raise TableError(f"line {line}: {_OPEN_QUOTE}")
                 cells: dict[int, Cell] = {at: text for at, cell in enumerate(row) if (text := trimmed(cell))}
@@ -58,7 +64,11 @@ class Delimited:
 
     def _source(self) -> Iterator[str]:
         self._ended = False
-        yield from io.StringIO(self._text, newline="")
+        for line in io.StringIO(self._text, newline=""):
+            self._taken += len(line)
+            if self._taken > MB:  # csv.reader limits a cell, but not a row
+                raise too_large(MB, "characters in one row")
+            yield line
         self._ended = True  # csv.reader asks for more before it returns a row only inside quotes
 
     def _hides_rows(self, row: list[str], above: list[str], telling: Collection[int]) -> bool:

@@ -6,7 +6,7 @@ which Excel saves Western European text are accepted if all words look right, an
 
 from __future__ import annotations
 
-import codecs
+import io
 import json
 import re
 
@@ -32,17 +32,22 @@ _MISREAD = re.compile(
 def decode(content: bytes) -> tuple[str, str]:
     """Returns the text, and the name of its encoding if that is a guess.
 
-    If no guess fits, the text has U+FFFD in place of the unknown characters.
+    If no guess is convincing, the text has U+FFFD in place of the unknown characters.
     """
     text = decode_text(content)
     if "\ufffd" not in text or json.detect_encoding(content) != "utf-8" or _is_partly_utf_8(content):
         return text, ""
-    old_mac = b"\r" in content and b"\n" not in content
-    for encoding in sorted(_GUESSES, key=lambda name: not (old_mac and name == "mac_roman")):
-        guess = codecs.decode(content, encoding, "replace").removesuffix("\x1a")
-        if not any(_MISREAD.search(word) for word in set(guess.split()) if not word.isascii()):
-            return guess, _GUESSES[encoding]
-    return text, ""
+    guesses = {name: content.decode(name, "replace").removesuffix("\x1a") for name in _GUESSES}
+    fitting = [name for name, guess in guesses.items() if _looks_right(guess)]
+    likely = "mac_roman" if b"\r" in content and b"\n" not in content else "cp1252"
+    if likely not in fitting and len(fitting) != 1:
+        return text, ""
+    encoding = likely if likely in fitting else fitting[0]
+    return guesses[encoding], _GUESSES[encoding]
+
+
+def _looks_right(text: str) -> bool:
+    return not any(_MISREAD.search(line) for line in io.StringIO(text, newline="") if not line.isascii())
 
 
 def _is_partly_utf_8(content: bytes) -> bool:

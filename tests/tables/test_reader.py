@@ -114,6 +114,9 @@ def test_other_columns_are_named() -> None:
             zipped({"mimetype": b"application/vnd.oasis.opendocument.spreadsheet"}),
             r"\.ods\).*save it as xlsx",
         ),
+        ("name,url\r\nJörg,u\r\n".encode("cp850"), "line 2: .*unknown encoding"),  # or Jîrg on a Mac
+        pytest.param("name,url\n" + "a," * 600_000, "characters in one row", id="long row"),
+        pytest.param("name,url" + "\n" * 3_000_001, "3,000,000 lines", id="many lines"),
         (zipped({"a.csv": b""}), "no xlsx file"),
     ],
 )

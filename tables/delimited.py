@@ -12,7 +12,6 @@ from tables.cells import MB, Cell, Line, TableError, Unreadable, too_large
 from tables.encodings import SAVE_AS_UTF_8
 
 SEPARATORS = ",;\t|: "  # LibreOffice also offers the last two
-_MAX_LINES = 3_000_000  # with the empty ones, of which a spreadsheet may write a million
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*[\r\n]', re.IGNORECASE)  # Excel's first line
 _MISREAD = Unreadable(f"has characters in an unknown encoding: {SAVE_AS_UTF_8}")
 _OPEN_QUOTE = 'a quote is not closed, and hides the rows after it: remove it, or type it twice ("")'
@@ -30,8 +29,6 @@ class Delimited:
     """The filled rows of a text, read with one separator."""
 
     def __init__(self, text: str, separator: str) -> None:
-        if max(text.count("\n"), text.count("\r")) > _MAX_LINES:
-            raise too_large(_MAX_LINES, "lines")
         self.separator = separator
         self.width = 0  # of the latest row, with its empty cells
         self._text = text
@@ -74,7 +71,7 @@ class Delimited:
     def _hides_rows(self, row: list[str], above: list[str], telling: Collection[int]) -> bool:
         """Whether a row of several lines comes from a stray quote, and not from a cell with line breaks."""
         if self._ended:
-            return len(row[-1].strip().splitlines()) > 1 or not row[-1].splitlines()[0].strip()
+            return len(row[-1].rstrip().splitlines()) > 1
         kinds = {(at, _kind(each[at])) for each in (row, above) for at in telling if at < len(each)}
         for column, cell in enumerate(row):
             parts = cell.splitlines()

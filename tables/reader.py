@@ -48,6 +48,7 @@ LIMITS = Limits()
 WHOLE_LEDGER = Limits(rows=2_000_000, cells=10_000_000, file_bytes=256 * MB, unpacked_bytes=512 * MB)
 _NO_VALUES: Mapping[str, str] = MappingProxyType({})
 _HEADER_WITHIN = 200  # filled rows
+_MAX_LINES = 3_000_000  # with the empty ones, of which a spreadsheet may write a million
 _MAX_PROBLEMS = 100
 _OTHER_FORMATS = {
     b"\xd0\xcf\x11\xe0": f"is an old Excel file (.xls) or has a password: {SAVE_AS_XLSX}, without a password",
@@ -161,6 +162,8 @@ class _Reader:
 
     def from_text(self, content: bytes) -> Table:
         text, guess = decode(content)
+        if max(text.count("\n"), text.count("\r")) > _MAX_LINES:
+            raise too_large(_MAX_LINES, "lines")
         found: list[tuple[_Header, str]] = []
         failures: list[TableError] = []
         for separator in separators_of(text):

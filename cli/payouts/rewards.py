@@ -33,8 +33,9 @@ def since(text: str) -> datetime:
     """An argparse type: 24h, 7d, 4w or 2026-11-01 as the midnight (UTC) with which that day begins."""
     try:
         # An age needs a unit. 1m is refused, because it would be typed for a month.
-        if re.search(r"(?i)[a-z]", text) and not re.fullmatch(r"(?i)[^a-z]*m\s*", text):
-            return midnight(datetime.now(UTC) - timedelta(seconds=parse_whole(text, "s")))
+        is_age = re.search(r"(?i)[a-z]", text) and not re.fullmatch(r"(?i)[^a-z]*m\s*", text)
+        if is_age and (seconds := parse_whole(text, "s")):
+            return midnight(datetime.now(UTC) - timedelta(seconds=seconds))
         begin = datetime.strptime(text.strip(), "%Y-%m-%d").replace(tzinfo=UTC)
     except (ValueError, OverflowError):
         begin = datetime.max.replace(tzinfo=UTC)

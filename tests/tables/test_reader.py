@@ -129,6 +129,10 @@ def test_lines_are_counted_as_in_an_editor() -> None:
     assert [row.line for row in read('\nname,url\n"a,\nb",u\n\nc,u').rows] == [3, 6]
 
 
+def test_a_quote_at_the_end_of_the_file_hides_nothing() -> None:
+    assert [row.cells["url"] for row in read('name,url,note\n"a\nb",u,"').rows] == ["u"]
+
+
 def test_an_apostrophe_is_removed_only_where_it_protects() -> None:
     names = [row.cells["name"] for row in read("name,url\n'0042,u\n'=1+1,u\n's-Hertogenbosch,u").rows]
     assert names == ["0042", "=1+1", "'s-Hertogenbosch"]

@@ -121,7 +121,8 @@ def test_without_mongodb_one_line_says_so(tmp_path: Path, capsys: pytest.Capture
 def test_a_period_begins_at_midnight() -> None:
     now = datetime.now(UTC)
     assert (since("24h"), since("1d"), since("1w")) == (TODAY - DAY, TODAY - DAY, TODAY - 7 * DAY)
+    assert since("30 Days") == TODAY - 30 * DAY
     assert since("2026-11-01") == datetime(2026, 11, 1, tzinfo=UTC)
-    for wrong in ("", "0h", "h", "24", "-1d", "2026-13-01", f"{now + DAY:%Y-%m-%d}"):
+    for wrong in ("", "0h", "h", "24", "1m", "-1d", "2026-13-01", f"{now + DAY:%Y-%m-%d}"):
         with pytest.raises(argparse.ArgumentTypeError):
             since(wrong)

@@ -20,6 +20,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 INSTRUMENTED = ["raft", "clients", "machine", "ledger", "settings", "security", "remote", "cli", "web"]
+INSTRUMENTED += ["tables", "runtime"]
 MEASURED_EVERY = 2000  # inputs whose memory is measured
 
 

@@ -167,6 +167,13 @@ def test_fleet_test_has_every_node_probe_and_keeps_secrets(
         ]
         assert [b"X-Key: s3cret" in each for each in web.requests] == [True] * 3
 
+        check = ("CHECK", web.url(path="/named"), "HEADER", "X-Key", "s3cret")
+        cluster.execute(1, "FOLLOWER", "SET", "roof", "ENROLL", "NAME", "Town Hall roof", *check)
+        code, told = run(capsys, cluster, "fleet", "test", "town hall roof")
+        cluster.execute(1, "FOLLOWER", "RETIRE", "roof")
+        assert (code, told["follower"], [it["passed"] for it in told["nodes"]]) == (0, "roof", [True] * 3)
+        assert sum(b"/named" in each and b"X-Key: s3cret" in each for each in web.requests) >= 3
+
         web.answer = lambda sock: sock.recv(1)  # each probe takes long enough for the slow log
         assert super_node.main([*words, "private", "--config", str(cluster.config)]) == 1
         shown = capsys.readouterr().out

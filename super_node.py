@@ -9,9 +9,11 @@ Installed, this is the package's __init__.py. Programs import the names in __all
 from __future__ import annotations
 
 import argparse
+import gc
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, nullcontext
 from importlib import import_module
 from typing import TYPE_CHECKING
 
@@ -88,7 +90,7 @@ def __getattr__(name: str) -> object:
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command line with these arguments (default: sys.argv), and return the exit code."""
     try:
-        exit_code = _run(sys.argv[1:] if arguments is None else arguments)
+        exit_code = _run(arguments)
         sys.stdout.flush()
         return exit_code
     except ModuleNotFoundError as error:
@@ -104,12 +106,26 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 130
 
 
-def _run(arguments: Sequence[str]) -> int:
+@contextmanager
+def _without_collections() -> Iterator[None]:
+    """Imports create many objects and little garbage, so the garbage collector skips them, also at exit."""
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+def _run(given: Sequence[str] | None) -> int:
+    arguments = sys.argv[1:] if given is None else given
+    importing = _without_collections if given is None else nullcontext  # not in another program
     if arguments and arguments[0] in OLD_COMMANDS:
         code, instead = OLD_COMMANDS[arguments[0]]
         print(f"{PROGRAM}: there is no command {arguments[0]} any more: {instead}", file=sys.stderr)
         return code
-    parser = build_parser(arguments)
+    with importing():
+        parser = build_parser(arguments)
     options = parser.parse_args(arguments)
     if options.say_version:
         print(f"super-node {VERSION}, {how_it_runs()}")
@@ -118,7 +134,8 @@ def _run(arguments: Sequence[str]) -> int:
         parser.error("say which node to run (--id N) or give a command; --help lists them")
     if options.command is not None and options.id is not None:
         parser.error(f"--id N runs a node; it does not go with {options.command}")
-    module = import_module(own_module(COMMANDS[options.command][0] if options.command else NODE))
+    with importing():
+        module = import_module(own_module(COMMANDS[options.command][0] if options.command else NODE))
     from settings import ConfigError  # here, as it needs a package
 
     try:

@@ -36,10 +36,11 @@ run: setup  ## the demo: database, three nodes and a fleet of followers on this 
 test: setup  ## everything that a change can break
 	$(BIN)/python -m pytest -n 4 --dist loadfile --ignore tests/proof
 
+# OTHER_VENV: an environment of that Python to reuse.
 test-python:  ## setup, the demo and what differs most between Pythons, with another one: PYTHON=python3.14
-	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
-	PIP_QUIET=1 PIP_COMPILE=0 $(MAKE) setup VENV="$$directory" && \
-	"$$directory/bin/python" -m pytest -n 2 --dist loadfile tests/demo/test_demo.py::test_a_secure_demo_in_a_terminal \
+	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && venv="$(or $(OTHER_VENV),$$directory)" && \
+	PIP_QUIET=1 PIP_COMPILE=0 $(MAKE) setup VENV="$$venv" && \
+	"$$venv/bin/python" -m pytest -n 2 --dist loadfile tests/demo/test_demo.py::test_a_secure_demo_in_a_terminal \
 	  tests/security/test_pem.py tests/raft/storage/test_faults.py tests/raft/worker/test_child.py \
 	  tests/checks/test_probe.py tests/ledger/test_versioned.py
 
@@ -73,7 +74,7 @@ reference: setup  ## regenerate docs/reference/ from the code
 # The source package, and the wheel that pip builds from it, as it does for a user: compiled if there is a C compiler.
 dist: $(STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' -o -name '*.pth' \) ! -path 'tests/*' ! -path 'bench/*') \
       pyproject.toml requirements.txt config.yaml web/openapi.json $(wildcard web/static/* deploy/*)
-	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
+	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && export PIP_COMPILE=0 && \
 	$(BIN)/python -m build --quiet --sdist --outdir "$$directory/dist" && \
 	$(BIN)/pip wheel --quiet --disable-pip-version-check --no-cache-dir --no-deps --wheel-dir "$$directory/dist" "$$directory"/dist/*.tar.gz && \
 	rm -rf dist *.egg-info && mv "$$directory/dist" dist

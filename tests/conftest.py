@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING
 import hypothesis
 import pytest
 
-from demo.mongodb import MONGOD, NoServerError
 from tests.support.ports import free_port
 
 if TYPE_CHECKING:
@@ -62,8 +61,11 @@ def skipped_without_mongodb() -> Iterator[None]:
     """From Python 3.14 on, pip brings no stand-in for MongoDB: then mongod is a tool like the others."""
     try:
         yield
-    except NoServerError:
-        require_tool(MONGOD)
+    except Exception as error:
+        from demo.mongodb import MONGOD, NoServerError  # here, so that a run for one mutant loads no pymongo
+
+        if isinstance(error, NoServerError):
+            require_tool(MONGOD)
         raise
 
 

@@ -50,7 +50,8 @@ class Kept:
         self.cluster = Cluster(directory, 1, cluster={"name": CLUSTER}, rewards=rewards, security=security)
         self.data = self.cluster.data(1)
         with tarfile.open(archive_of(release)) as archive:
-            archive.extractall(self.data.parent, filter="data")
+            archive.extraction_filter = getattr(tarfile, "data_filter", None)  # not before Python 3.11.4
+            archive.extractall(self.data.parent)
         noted = json.loads((self.data.parent / "answers.json").read_text())
         self.at_ms: int = noted["at_ms"]
         self.answers: list[tuple[list[Any], Any]] = noted["answers"]

@@ -48,7 +48,8 @@ def checkout(release: str, place: Path) -> Path:
     except (OSError, subprocess.CalledProcessError):
         pytest.skip(f"release {release} (commit {commit}) is not here: this needs the whole history of git")
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        archive.extractall(place, filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # not before Python 3.11.4
+        archive.extractall(place)
     return place
 
 

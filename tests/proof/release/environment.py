@@ -28,6 +28,7 @@ class Environment:
         self.site_packages = next(self.prefix.glob("lib/python*/site-packages"))
         self.variables = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
         self.variables["PATH"] = f"{self.prefix / 'bin'}{os.pathsep}{os.environ['PATH']}"
+        self.variables["PIP_COMPILE"] = "0"  # unlike --no-compile, it also applies to the build tools
 
     def pip(self, *words: str) -> None:
         self.says(sys.executable, "-m", "pip", "--python", str(self.prefix), "--quiet", *words)

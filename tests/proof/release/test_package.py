@@ -97,7 +97,7 @@ def both_work(environment: Environment) -> None:
 
 def test_it_takes_one_name_and_leaves_nothing_behind(empty: Environment) -> None:
     before = names(empty)
-    empty.install(built("*.whl"))
+    empty.install("--compile", built("*.whl"))
     empty.python(OURS)
     new = names(empty) - before
     assert new == {"super_node", "super_node.pth", f"super_node-{VERSION}.dist-info"}

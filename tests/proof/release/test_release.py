@@ -36,7 +36,7 @@ def test_three_nodes_pay_a_follower(tmp_path: Path, file: str) -> None:
     compiler here."""
     new = Environment(tmp_path)
     new.variables["CC"] = "false"
-    new.install("--no-cache-dir", "--no-compile", built(file))
+    new.install("--no-cache-dir", built(file))
     version = new.says("super-node", "--version")
     if file == "*.whl":
         assert version == f"super-node {VERSION}, compiled\n"

@@ -162,7 +162,8 @@ def _print(seen: Sequence[Seen], result: str) -> None:
         without_probe = each.code if each.code in (UNREACHABLE, ERROR) else "not probed"
         outcome = {True: "passed", False: "failed", None: without_probe}[each.passed]
         node = f"{each.node}{'' if each.voter else ' (no vote)'}"
-        saw = f"{each.saw} ({each.note})" if each.note else each.saw
+        # Without a probe, the note is the same reason in more detail.
+        saw = "; ".join(filter(None, (None if each.note and each.passed is None else each.saw, each.note)))
         table.add_row(node, outcome, "" if each.ms is None else f"{each.ms:,} ms", Text(saw))
     console().print(table)
     print(_VERDICTS[result])

@@ -15,6 +15,7 @@ from ledger.intervals import ClosedInterval
 from ledger.policy import Policy
 from machine.machine import Machine
 from tests.proof.simulation.checker import violated
+from tests.proof.simulation.office import Office
 from tests.proof.simulation.process import Happenings
 from tests.proof.simulation.roster import Roster, Standing
 from tests.proof.simulation.terms import Agreements
@@ -64,6 +65,7 @@ class Books:
     terms: Agreements = field(init=False)
     roster: Roster = field(init=False)
     times: Times = field(init=False)
+    office: Office = field(init=False)
     verdicts: Verdicts = field(default_factory=Verdicts)
     before: dict[str, Standing] = field(default_factory=dict)  # the banned and gone ones, before the entry
     absent: set[str] = field(default_factory=set)  # those of them that can have no turns
@@ -72,6 +74,7 @@ class Books:
         self.terms = Agreements(self.policy.interval_ms, self.policy.turn_every)
         self.roster = Roster(self.verdicts.cases)
         self.times = Times(self.roster, self.terms)
+        self.office = Office(self.terms, self.roster, self.times)
 
     def take(
         self, machine: Machine, commands: list[list[bytes]], at_ms: int, voters: tuple[int, ...]
@@ -79,7 +82,7 @@ class Books:
         """An entry has carried out these commands. voters: of the configuration before it."""
         last = len(self.opened)
         self.roster.begin_entry(unclear=not self.exact and any(each[0] == b"~ONCE" for each in commands))
-        for words in commands:
+        for words in filter(None, (self.office.take(each, at_ms) for each in commands)):
             self.pieces += words[0] == b"~PIECE"
             if words[0] == b"~CLOSE":
                 self._close(machine, int(words[1]), no_quorum=words[3] == b"1")
@@ -91,8 +94,9 @@ class Books:
             self.terms.take(words, at_ms)
             self.roster.take(words, at_ms, self.terms.rules)
             self.times.take(words, at_ms, machine.ledger.timeline.began)
-        if any(words[0] == b"FOLLOWER" for words in commands):
+        if any(words[0] in (b"FOLLOWER", b"~BY") for words in commands):
             self.terms.compare(machine)
+        self.office.compare(machine.ledger, machine.applied_index)
 
     def write(self, index: int, machine: Machine, events: Happenings, at_ms: int) -> None:
         """The entry at index was applied, and its commands are taken."""
@@ -138,7 +142,7 @@ class Books:
         for follower in touched:
             name = follower.id
             # A check that is set or removed in this entry decides whether a banned follower is absent.
-            unclear = not {b"CHECK", b"OFF"}.isdisjoint(roster.named.get(name, ()))
+            unclear = not {b"CHECK", b"OFF", b"SET"}.isdisjoint(roster.named.get(name, ()))
             absent = name in self.absent and (self.before[name].gone or not unclear)
             if measured := self.times.count(follower, at_ms, absent=absent, judged=name in judged):
                 self.measured[name] = measured

@@ -217,6 +217,7 @@ def print_of(machine: Machine) -> Print:
         len(ledger.intervals.closed),
         (len(ledger.claims), len(ledger.refused_claims), len(ledger.adjustments)),
         (len(ledger.terms.latest), len(ledger.terms.at_open), len(ledger.terms.checked)),
+        (ledger.audit_trail.newest, ledger.fleet_lease),
         ledger.outbox.projected_index,
         ledger.outbox.bytes,
         tuple(

@@ -30,7 +30,7 @@ from tests.proof.simulation.stored import CLUSTER
 
 TABLES = (
     "rewards", "intervals", "summary", "days", "claims", "adjustments", "bans", "outages", "terms",
-    "projection",
+    "projection", "owners", "audit", "corrections", "windows",
 )  # fmt: skip
 FAILS = 0.03  # share of writes at which MongoDB goes away: half of them before, half after they are done
 
@@ -147,6 +147,10 @@ class Mongo:
 
     def check_rows(self, ledger: Ledger) -> None:
         """At the end: no follower's row is from another life than the ledger's, nor behind the checkpoint."""
+        for entry in ledger.audit_trail.entries:
+            stored = self.tables["audit"].documents.get(entry.serial, {})
+            if entry.applied_index <= self.checkpoint and stored.get("applied_index") != entry.applied_index:
+                violated(f"MongoDB has everything to {self.checkpoint}, but {stored} for {entry}")
         for follower in ledger.followers.by_id.values():
             row = self.tables["rewards"].documents.get(follower.id)
             if row is None:
@@ -160,12 +164,12 @@ class Mongo:
     def check_times(self) -> None:
         """At the end: the time in `rewards`, `days` and `outages` adds up."""
         for name, reward in self.tables["rewards"].documents.items():
-            days, outages = (
+            days, outages, corrections = (
                 [each for each in self.tables[table].documents.values() if each["node"] == name]
-                for table in ("days", "outages")
+                for table in ("days", "outages", "corrections")
             )
             if reward["applied_index"] <= self.checkpoint:
-                self.books.times.check_documents(reward, days, outages)
+                self.books.times.check_documents(reward, days, outages, corrections)
 
 
 class Projector:

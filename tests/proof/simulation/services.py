@@ -6,11 +6,13 @@ from __future__ import annotations
 import random
 from collections import deque
 from functools import partial
+from itertools import count
 from typing import TYPE_CHECKING
 
 from checks.rounds import Round
 from ledger.findings import REFERENCE_ANSWERED, Saw, pack
 from tests.proof.simulation.checker import violated
+from tests.proof.simulation.office import typed
 from tests.proof.simulation.process import SimulatedNode
 from tests.proof.simulation.roster import Standing
 from tests.proof.simulation.terms import Agreed
@@ -41,6 +43,7 @@ class Services:
         self.interval_ms = simulation.scenario.service.policy.interval_ms
         self.names = [f"s{number}" for number in range(simulation.scenario.services)]
         self.faults: dict[int, tuple[str, float]] = {}
+        self._numbers = count()
         self.has_reference = simulation.plan.stream("reference").random() < 0.5
 
     def is_dark(self, number: int) -> bool:
@@ -93,6 +96,22 @@ class Services:
         node = simulation.any_node(rng)
         if node is not None and lines:
             commands = [[b"FOLLOWER", *line.encode().split()] for line in lines]
+            simulation.workload.ask(node, commands, True, lambda _replies: None, lambda: None)
+
+    def manage(self, rng: random.Random) -> None:
+        """Import, correct and announce, as named users. Once the faults are over, end all windows."""
+        simulation, books = self.simulation, self.books
+        simulation.at(simulation.now + rng.uniform(0.3, 1.2) * self.interval_ms, partial(self.manage, rng))
+        names = sorted(
+            name for name in books.roster.standings if name != STEADY and not name.startswith("node-")
+        )
+        node, at_ms, commands = simulation.any_node(rng), simulation.machines.model.at_ms, []
+        if simulation.calm:
+            lasting = [name for name, (_, span) in books.terms.windows.items() if span[1] > at_ms]
+            commands = [[b"FLEET", b"CANCEL", name] for name in lasting]
+        elif names:
+            commands = typed(rng, names, URLS, at_ms, next(self._numbers))
+        if node is not None and commands:
             simulation.workload.ask(node, commands, True, lambda _replies: None, lambda: None)
 
     def _come_or_go(self, rng: random.Random) -> list[str]:

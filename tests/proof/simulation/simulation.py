@@ -133,6 +133,7 @@ class Simulation(FaultEvents, Aftermath):
             self._begin(self._project, self.plan.stream("projectors"), 0, 50)
         if self.scenario.services:
             self._begin(self.services.administer, self.plan.stream("admin"), 150, 300)
+            self._begin(self.services.manage, self.plan.stream("office"), 300, 600)
             self._begin(self.services.strike, self.plan.schedule("t"), 100, 600)
         if self.scenario.load_every_ms:
             self._begin(self._load, self.plan.stream("load"), 0, 50)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
+from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
 from machine.machine import Machine
@@ -19,6 +20,12 @@ class Agreed:
     url: str | None = None
     weight: int = 1
     away: tuple[Span, ...] = ()
+    group: str = ""
+    owner: str = ""
+
+    def is_in(self, name: str, group: str) -> bool:
+        """Whether a window or a correction for this group, or for all (""), is for the follower."""
+        return not name.startswith("node-") and group in ("", self.group)
 
     def touching(self, begin: int, end: int) -> Span | None:
         """The first maintenance that has a moment in this time."""
@@ -31,13 +38,19 @@ class Opened:
 
     span: Span
     terms: dict[str, Agreed]
+    windows: tuple[tuple[str, Span], ...]  # the admins', each with its group
 
     def of(self, name: str) -> Agreed:
         return self.terms.get(name, Agreed())
 
     def away(self, name: str) -> Span | None:
         """The maintenance that excuses the follower's turn."""
-        return self.of(name).touching(*self.span)
+        return Agreed(away=self.spans_of(name, self.windows)).touching(*self.span)
+
+    def spans_of(self, name: str, windows: Iterable[tuple[str, Span]]) -> tuple[Span, ...]:
+        """The follower's own maintenance, and those of these windows that are for it."""
+        terms = self.of(name)
+        return (*terms.away, *(span for group, span in windows if terms.is_in(name, group)))
 
     def tested(self, name: str) -> str | None:
         """The URL that decides the follower's turn."""
@@ -56,6 +69,8 @@ class Agreements:
     opened: dict[int, Opened] = field(default_factory=dict)
     open: Opened | None = None
     announced: defaultdict[str, set[Span]] = field(default_factory=lambda: defaultdict(set))
+    windows: dict[bytes, tuple[str, Span]] = field(default_factory=dict)  # the admins', by id
+    announced_to_many: set[Span] = field(default_factory=set)
     rules: int = 1
     budget_ms: int = 0
     over_budget: int = 0  # announcements that were refused for it
@@ -77,7 +92,11 @@ class Agreements:
         elif words[0] == b"~BUDGET":
             self.budget_ms = json.loads(words[1])["away_budget_s"] * 1000
         elif words[0] == b"~OPEN":
-            self.open = self.opened[int(words[1])] = Opened((at_ms, int(words[2])), dict(self.latest))
+            self.open = self.opened[int(words[1])] = Opened(
+                (at_ms, int(words[2])), dict(self.latest), tuple(self.windows.values())
+            )
+        elif words[0] == b"FLEET":
+            self._window(words, at_ms)
         elif words[0] == b"FOLLOWER" and self.in_force:
             name = words[2].decode()
             before = self.latest.get(name, Agreed())
@@ -85,7 +104,29 @@ class Agreements:
                 self.latest[name] = after
                 self.announced[name].update(after.away)
 
+    def has_group(self, group: str) -> bool:
+        return not group or any(each.group == group for each in self.latest.values())
+
+    @staticmethod
+    def options(words: list[bytes]) -> dict[str, bytes]:
+        """Those of FOLLOWER SET."""
+        return {key.decode().lower(): value for key, value in zip(words[3::2], words[4::2], strict=True)}
+
+    def _window(self, words: list[bytes], at_ms: int) -> None:
+        """No schedule lasts until a weekly window is repeated, and no id is announced twice."""
+        group = words[-1].decode() if words[-2] == b"GROUP" else ""
+        if words[1] == b"ANNOUNCE" and self.has_group(group):
+            self.windows[words[2]] = group, (at_ms, at_ms + int(words[4]) * 1000)
+            self.announced_to_many.add(self.windows[words[2]][1])
+        elif words[1] == b"CANCEL" and words[2] in self.windows:
+            group, (begin, until) = self.windows[words[2]]
+            self.windows[words[2]] = group, (begin, min(until, at_ms))
+
     def _changed(self, name: str, terms: Agreed, words: list[bytes], at_ms: int) -> Agreed:
+        if words[1] == b"SET":
+            given = {key: value.decode() for key, value in self.options(words).items()}
+            url, weight = given.get("check", terms.url), int(given["weight"])
+            return replace(terms, url=url, weight=weight, group=given["group"], owner=given["owner"])
         if words[1] == b"CHECK":
             return replace(terms, url=None if words[3] == b"OFF" else words[3].decode())
         if words[1] == b"WEIGHT":
@@ -112,7 +153,8 @@ class Agreements:
         span = terms.touching(meant_ms, meant_ms + 1)
         if span is None:
             return terms
-        if self.open is not None and (excusing := self.open.away(name)) and excusing[0] == span[0]:
+        excusing = self.open and self.open.of(name).touching(*self.open.span)
+        if self.open is not None and excusing and excusing[0] == span[0]:
             at_ms = max(at_ms, self.open.span[1])
         self.ended_early += at_ms < span[1]
         away = ((span[0], min(span[1], at_ms)) if each == span else each for each in terms.away)
@@ -125,7 +167,7 @@ class Agreements:
             its, kept = theirs.get(name), Agreed()
             if its is not None:
                 away = tuple((each.begins_at, each.until) for each in its.away)
-                kept = Agreed(its.check and its.check.url, its.weight, away)
+                kept = Agreed(its.check and its.check.url, its.weight, away, its.group, its.owner)
             if kept != (agreed := self.latest.get(name, Agreed())):
                 violated(f"after {machine.applied_index} the terms of {name} are {kept}, not {agreed}")
 

@@ -48,6 +48,7 @@ class Times:
     closed_at: list[int] = field(default_factory=list)
     accounts: dict[str, Account] = field(default_factory=dict)
     first_seen: dict[str, int] = field(default_factory=dict)
+    excused_ms: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))  # by the newest entry
     rescheduled: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))
 
     def take(self, words: list[bytes], at_ms: int, began: int) -> None:
@@ -58,7 +59,7 @@ class Times:
             self.gaps = self._gaps(at_ms)
             self.due = int(words[2]) if words[0] == b"~OPEN" else at_ms
             self.closed_at += [at_ms] * (words[0] == b"~CLOSE")
-        elif words[:2] == [b"FOLLOWER", b"CHECK"]:
+        elif words[:2] in ([b"FOLLOWER", b"CHECK"], [b"FOLLOWER", b"SET"]):
             self.reschedule(words[2].decode())
         if self.raised_at is not None and not self.began:
             if began != at_ms and (began or words[0] in (b"~OPEN", b"~CLOSE", b"~PIECE")):
@@ -94,8 +95,9 @@ class Times:
         self._check_sums(name, new, at_ms)
         begin, end = old.until, new.until
         up, down, rest = new.up_ms - old.up_ms, new.down_ms - old.down_ms, new.maintenance_ms
-        rest -= old.maintenance_ms
-        windows, gaps = self.terms.announced[name], self._gaps(at_ms)
+        excused_ms = self.excused_ms.pop(name, 0)
+        down, rest = down + excused_ms, rest - old.maintenance_ms - excused_ms
+        windows, gaps = self.terms.announced[name] | self.terms.announced_to_many, self._gaps(at_ms)
         told = f"{name} gets {up} ms up, {down} down and {rest} of maintenance from {begin} to {end}"
         if min(up, down, rest, new.unmeasured_ms - old.unmeasured_ms, end - begin) < 0:
             violated(f"{told}: counted time is taken back")
@@ -120,7 +122,8 @@ class Times:
 
     def _measured(self, name: str, told: str, begin: int, up: int, down: int, rest: int) -> str | None:
         """A turn decides all time since the last count, except for maintenance and gaps."""
-        end, windows = self.closed_at[-1], self.terms.opened[len(self.closed_at)].of(name).away
+        end, opened = self.closed_at[-1], self.terms.opened[len(self.closed_at)]
+        windows = opened.spans_of(name, self.terms.windows.values())
         if rest < covered(windows, begin, end):
             violated(f"{told}, but it was in maintenance in {windows}")
         wanted = end - begin - covered([*self.gaps, *windows], begin, end)
@@ -155,8 +158,10 @@ class Times:
                 if until < self.closed_at[earlier - 1]:
                     violated(f"after interval {number} the time of {name} is counted only until {until}")
 
-    def check_documents(self, reward: Mapping[str, Any], days: list[Any], outages: list[Any]) -> None:
-        """MongoDB has everything up to this document of `rewards`. days, outages: the follower's."""
+    def check_documents(
+        self, reward: Mapping[str, Any], days: list[Any], outages: list[Any], corrections: list[Any]
+    ) -> None:
+        """MongoDB has everything up to this document of `rewards`. The lists are the follower's."""
         if "up_s" not in reward:
             if reward["applied_index"] >= self.first_seen.get(reward["_id"], FOREVER):
                 violated(f"MongoDB has no time in {reward}")
@@ -175,6 +180,8 @@ class Times:
         ended = [each for each in outages if each["applied_index"] <= reward["applied_index"]]
         down_ms = sum(_ms(each["until"]) - _ms(each["from"]) for each in ended)
         down_ms += (until - _ms(reward["health_since"])) * (reward["health"] == "down")
+        made = [each for each in corrections if each["applied_index"] <= reward["applied_index"]]
+        down_ms -= sum(_ms(span["until"]) - _ms(span["from"]) for each in made for span in each["spans"])
         if down_ms != round(1000 * reward["down_s"]):
             violated(f"the outages of {name} in MongoDB last {down_ms} ms, but it has {reward}")
         self.roster.cases["outages in MongoDB"] += len(ended)

@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 from cli.fleet.lease import Lease
 from cli.fleet.plan import make_plan
+from cli.fleet.roster import read_roster
 from cli.fleet.sheet import read_fleet_table, validate
 from database.report import to_csv
 from demo.plan import services_address
@@ -146,7 +147,7 @@ class Services:
         """Do what `fleet apply` does. Raises ClusterError, also while the leader is taking office."""
         sheet = validate(read_fleet_table(self._file), {})
         with ClusterClient([leader], self._settings.security) as cluster, Lease(cluster) as lease:
-            plan = make_plan(sheet, lease.read(lambda: None, lambda _count: None))
+            plan = lease.hold(lambda: make_plan(sheet, read_roster(cluster)), lambda: None)
             lease.apply([each.command for each in plan.changes], lambda _count: None)
 
     def _enrol(self, link: Link) -> None:

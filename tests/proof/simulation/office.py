@@ -21,8 +21,8 @@ _AUDITED = ("weight", "group", "owner", "owner.account", "remove")
 
 @dataclass(slots=True)
 class Office:
-    """accounts: by owner. lease: the run and its end. removed: by an admin's LEAVE. expected: the audit entries
-    of the newest log entry, as (user, action, about, new value). corrections: of that entry, with the
+    """accounts: by owner. lease: the run and its end. removed: by an admin's LEAVE. expected: the audit
+    entries of the newest log entry, as (user, action, about, new value). corrections: of that entry, with the
     followers that each one is for."""
 
     terms: Agreements

@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from cli.fleet.cells import COLUMNS
@@ -118,7 +118,13 @@ SHEETS = st.builds(
 )
 
 
+def _sharing_a_url(*names: str) -> tuple[Table, bool]:
+    return _table([{"name": name, "url": HOST} for name in names]), True
+
+
 @settings(max_examples=150)
+@example([_sharing_a_url("a", "b"), _sharing_a_url("c")])
+@example([_sharing_a_url("a"), _sharing_a_url("b", "c")])
 @given(st.lists(st.tuples(SHEETS, st.booleans()), min_size=2, max_size=3))
 def test_after_any_interruption_a_second_run_does_exactly_the_rest(runs: list[tuple[Table, bool]]) -> None:
     cluster = LocalCluster()

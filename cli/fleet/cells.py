@@ -123,12 +123,11 @@ def join_option(column: str, uses: list[Values]) -> str:
     return " ".join(encode(column, value) for values in uses for value in values)
 
 
-def options_of(shown: Mapping[str, Any] | None) -> dict[str, list[Values]]:
+def options_of(shown: Mapping[str, Any]) -> dict[str, list[Values]]:
     """Return, by column, the options that a check has. `shown` is the result of Check.shown."""
     options: dict[str, list[Values]] = {}
-    for column, option in OPTION_COLUMNS.items():
-        value = shown and shown.get(option.field)
-        if not value:
+    for column, option in OPTION_COLUMNS.items() if shown else ():
+        if not (value := shown.get(option.field)):
             continue
         if column == "header":
             options[column] = [(name, UNCHANGED) for name in value]

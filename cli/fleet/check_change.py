@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from cli.fleet.cells import OPTION_COLUMNS, SECRET_COLUMNS, UNCHANGED, Values, join_option, options_of
+from cli.fleet.cells import SECRET_COLUMNS, UNCHANGED, Values, join_option, options_of
 from cli.fleet.roster import Follower
 from cli.fleet.sheet import Entry, as_bytes, reason
 from commands import RefusedError
@@ -119,7 +119,7 @@ def _shown_changes(entry: Entry, before: dict[str, Any], after: dict[str, Any]) 
     if before.get("credentials", 0) != after["credentials"]:
         fields["credentials"] = (None, HIDDEN) if after["credentials"] else (HIDDEN, None)
     old_options, new_options = options_of(before), options_of(after)
-    for column in OPTION_COLUMNS:
+    for column in old_options | new_options:
         if (old_uses := old_options.get(column)) != (new_uses := new_options.get(column)):
             fields[column] = (_shown_option(column, old_uses), _shown_option(column, new_uses))
     return fields

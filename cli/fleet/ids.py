@@ -51,6 +51,6 @@ def _derived(name: str, used: set[str], parse: Callable[[bytes], str]) -> str:
 
 def _is_valid(text: str, parse: Callable[[bytes], str]) -> bool:
     try:
-        return parse(text.encode()) == text != ""
+        return " " not in text and parse(text.encode()) == text  # raising is slow, and spaces are common
     except RefusedError:
         return False

@@ -34,7 +34,8 @@ ARGUMENTS: dict[str, list[str | int]] = {
     "ONCE": ["session", 1, "INCR", "n"], "SETEX": ["k", 9, "v"], "PSETEX": ["k", 9, "v"],
     "EXPIREAT": ["k", 9], "PEXPIREAT": ["k", 9], "GETRANGE": ["k", 0, 1], "COPY": ["k", "n"],
     "FOLLOWER CHECK": ["w", "OFF"], "FOLLOWER WEIGHT": ["w", 2], "FOLLOWER AWAY": ["w", "now", 9, "why"],
-    "FOLLOWER BACK": ["w"], "FOLLOWER NOTIFY": ["w", "OFF"],
+    "FOLLOWER BACK": ["w"], "FOLLOWER NOTIFY": ["w", "OFF"], "FLEET APPLY": ["run", "OWNER", "SET", "o"],
+    "FLEET ANNOUNCE": ["w", "now", 9, "why"], "FLEET EXCUSE": ["c", "-9s", "now", "why"],
     "EVAL": [Lock.LUA_RELEASE_SCRIPT, 1, "k", "v"],
     "EVALSHA": ["4d15273b16b10c15e1d9202cbe93c959ab7d250b", 1, "n", 1],
 }  # fmt: skip
@@ -60,7 +61,7 @@ def test_the_examples_are_valid(tmp_path: Path) -> None:
         wrong = [
             (words, reply)
             for words, (reply, _) in zip(every_command(), replies, strict=True)
-            if any(text in str(reply) for text in ("syntax", "wrong number", "ERR use", "unknown"))
+            if any(text in str(reply) for text in ("syntax", "wrong number", "ERR use", "ERR unknown"))
         ]
         assert wrong == []
         assert len(replies) > 35

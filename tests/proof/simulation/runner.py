@@ -35,7 +35,9 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "turns in a ban": 50, "bans ended by a probe": 3, "LEAVE during a ban": 0.3, "retirements": 6,
     "retirements reversed": 4, "downtime without a penalty": 40, "downtime of a dark fleet": 1.5,
     "downtime at an address that is not dialed": 0.7, "spans of absence": 100, "spans with a gap": 60,
-    "days split at midnight": 25, "outages in MongoDB": 12,
+    "days split at midnight": 25, "outages in MongoDB": 12, "transfers": 10,
+    "JOINs after an admin's removal": 3, "commands of another owner": 6,
+    "followers with excused downtime": 6, "imports that another run locked out": 10,
 }  # fmt: skip
 
 

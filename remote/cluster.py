@@ -146,6 +146,9 @@ class ClusterClient:
             self._link = None
 
 
-def connect(settings: Settings, retry_s: float) -> ClusterClient:
-    """Return a client for the configured nodes that waits up to `retry_s` for them. Raises ConfigError."""
-    return ClusterClient(client_addresses(settings), settings.security, retry_s, wait_for_nodes=True)
+def connect(settings: Settings, retry_s: float, *, leader_first: bool = False) -> ClusterClient:
+    """Return a client for the configured nodes that waits up to `retry_s` for them. Raises ConfigError.
+
+    leader_first: for bulk writes, which are slower if another node forwards them."""
+    nodes = client_addresses(settings, leader_first=leader_first)
+    return ClusterClient(nodes, settings.security, retry_s, wait_for_nodes=True)

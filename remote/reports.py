@@ -149,10 +149,13 @@ def ask_cluster(
     return judge(reports)
 
 
-def client_addresses(settings: Settings) -> list[Address]:
-    """Where clients reach the nodes, followers first: the leader has enough to do."""
+def client_addresses(settings: Settings, *, leader_first: bool = False) -> list[Address]:
+    """Where clients reach the nodes, by default followers first: the leader has enough to do."""
     reports = ask_cluster(settings.cluster.nodes, settings.security).nodes
-    best = sorted(reports, key=lambda each: (each.problem is not None, each.info.get("role") == "leader"))
+    best = sorted(
+        reports,
+        key=lambda each: (each.problem is not None, (each.info.get("role") == "leader") != leader_first),
+    )
     return [client_address(each.member) for each in best]
 
 

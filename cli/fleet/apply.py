@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import gc
 import os
 import sys
 from collections.abc import Callable
@@ -53,6 +54,14 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Apply the file, and return the exit code. Raises ClusterError and ConfigError."""
+    gc.disable()  # a large file makes a million objects that all stay in use
+    try:
+        return _run(options)
+    finally:
+        gc.enable()
+
+
+def _run(options: argparse.Namespace) -> int:
     settings = client_settings(options.config)
     try:
         with progress_bar() as (stage, advance):
@@ -67,7 +76,11 @@ def run(options: argparse.Namespace) -> int:
         with contextlib.suppress(ClusterError), connect(settings, 0) as cluster:
             plan = _plan(options, settings, sheet, cluster, lambda: None)
         return _refuse(options, sheet, plan)
-    with ended_by_sigterm(), connect(settings, RETRY_S) as cluster, Lease(cluster) as lease:
+    with (
+        ended_by_sigterm(),
+        connect(settings, RETRY_S, leader_first=True) as cluster,
+        Lease(cluster) as lease,
+    ):
         planning = partial(_plan, options, settings, sheet, cluster, lease.renew)
         plan = planning() if options.dry_run else lease.hold(planning, _tell_waiting)
         if plan.errors:

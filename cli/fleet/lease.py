@@ -15,7 +15,7 @@ from remote.link import TRY_AGAIN, Link, LinkLost, error_text
 
 LEASE_MS = RENEWED_MS  # how long a run waits for a run that was killed
 _POLL_S = 0.2
-_BATCH = 200
+_BATCH = 500
 _ATTEMPTS = 5
 
 _Result = TypeVar("_Result")

@@ -96,9 +96,9 @@ def _entries(cluster: ClusterClient, head: list[str], tail: list[str]) -> Iterat
     while page["before"] is not None:
         page = json.loads(cluster.ask(*head, str(page["before"]), *tail))
         yield from page["entries"]
-    if page["oldest"] > 1:
-        earlier = counted(page["oldest"] - 1, "change")
-        print(f"The first {earlier} of the trail are only in MongoDB's collection audit.", file=sys.stderr)
+    if page["dropped"]:
+        earlier = counted(page["dropped"], "earlier change")
+        print(f"The ledger no longer keeps {earlier}: see MongoDB's collection audit.", file=sys.stderr)
 
 
 def _cells(roster: Roster, entry: Entry) -> tuple[str, ...]:

@@ -7,7 +7,6 @@ valid depends on the release of a library. Any other fault is left to the ledger
 from __future__ import annotations
 
 from collections.abc import Callable
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from checks.jsonpath import compile_path
 from clients import accounts
@@ -16,6 +15,7 @@ from commands import Command, Error, Reach, RefusedError, Words, lookup
 from ledger import owners, roster, windows
 from ledger.check_types import MOST_WORDS_8, Check, parse_check, parse_check_8
 from runtime.rules import Rules
+from runtime.zones import zone_named
 
 _NOT_UPGRADED = Error(
     "ERR this URL or option requires release 0.9.0 on every node: upgrade the nodes that run an older release"
@@ -79,9 +79,9 @@ def _owner_set(_connection: Connection, words: Words) -> Error | None:
 def _fleet_announce(_connection: Connection, words: Words) -> Error | None:
     zone = windows.parse_options(words).get("weekly", b"UTC").decode()
     try:
-        ZoneInfo(zone)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
-        return Error(f"ERR unknown time zone '{zone}': give a name such as Europe/Berlin or UTC")
+        zone_named(zone)
+    except ValueError as error:
+        return Error(f"ERR {error}")
     return None
 
 

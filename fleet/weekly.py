@@ -6,11 +6,12 @@ import logging
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 from itertools import count
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+from zoneinfo import ZoneInfo
 
 from commands import Words
 from ledger.outbox import DAY_MS
 from ledger.terms import Window
+from runtime.zones import zone_named
 
 log = logging.getLogger(__name__)
 
@@ -24,8 +25,8 @@ def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Words]:
         if not window.zone or window.begins_at + window.next_week * _WEEK_MS > now_ms + AHEAD_MS:
             continue
         try:
-            zone = ZoneInfo(window.zone)
-        except (ZoneInfoNotFoundError, ValueError, OSError):
+            zone = zone_named(window.zone)
+        except ValueError:
             log.error("window %s: the time zone %s is unknown here: upgrade tzdata", window.id, window.zone)
             continue
         for week in count(max(window.next_week, (now_ms - window.begins_at) // _WEEK_MS - 1)):

@@ -57,7 +57,8 @@ def _page(ledger: Ledger, before: Words, fits: Callable[[AuditEntry], bool]) -> 
     examined = ledger.audit_trail.before(serial or MOST, _MAX_EXAMINED)
     found = list(islice(filter(fits, examined), ENTRIES_A_PAGE))
     reached = (found if len(found) == ENTRIES_A_PAGE else examined)[-1].serial if examined else 0
-    oldest = ledger.audit_trail.entries[0].serial if ledger.audit_trail.entries else 1
+    kept = ledger.audit_trail.entries
+    has_more = bool(examined) and reached > kept[0].serial
     entries = [
         {
             **{name: getattr(each, name) for name in ("serial", "at", "user", "action", "follower", "owner")},
@@ -67,5 +68,9 @@ def _page(ledger: Ledger, before: Words, fits: Callable[[AuditEntry], bool]) -> 
         for each in found
     ]
     return msgspec.json.encode(
-        {"before": reached if reached > oldest else None, "oldest": oldest, "entries": entries}
+        {
+            "before": reached if has_more else None,
+            "dropped": ledger.audit_trail.newest - len(kept),
+            "entries": entries,
+        }
     )

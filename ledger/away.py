@@ -9,6 +9,7 @@ import msgspec
 
 from commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
 from ledger import arguments
+from ledger.records import BY_OWNERS
 from ledger.state import Context, Ledger
 from ledger.terms import Away, AwayRules
 from ledger.times import JUST_NOW_MS, YEAR_S, moment, month_begins
@@ -81,7 +82,7 @@ def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
                 f"left in that {rules.away_budget_per}, and wants {wanted_s}"
             )
     ledger.put_terms(follower, context, away=tuple(sorted([*kept, new], key=lambda each: each.begins_at)))
-    ledger.audit(context, "maintenance", None, new.shown(), follower=follower.id)
+    ledger.audit(context, BY_OWNERS, None, new.shown(), follower=follower.id)
     return OK
 
 
@@ -105,7 +106,7 @@ def come_back(ledger: Ledger, context: Context, words: Words) -> Reply:
     ledger.put_terms(follower, context, away=tuple(cut if each == ended else each for each in kept))
     if cut != ended:
         left = cut.shown() if ended in kept else None
-        ledger.audit(context, "maintenance", ended.shown(), left, follower=follower.id)
+        ledger.audit(context, BY_OWNERS, ended.shown(), left, follower=follower.id)
     return OK
 
 

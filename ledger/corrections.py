@@ -6,6 +6,8 @@ how far it got, so it does not matter who repeats the command.
 
 from __future__ import annotations
 
+from operator import attrgetter
+
 import msgspec
 
 from commands import WRITE, RefusedError, Reply, Words, command
@@ -19,7 +21,8 @@ from ledger.uptime import DOWN, overlap_ms
 from runtime.rules import Rules
 
 MAX_CORRECTIONS = 100_000
-_MAX_EXAMINED, _MAX_CHANGED = 2000, 200  # followers, in one piece
+# The work of one piece. A follower counts 1, more for its kept outages, and _CHANGE more if it changes.
+_PIECE, _CHANGE, _ACCOUNT_BYTES = 2000, 20, 150
 
 
 @command(
@@ -37,17 +40,18 @@ def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:
     correction = ledger.corrections.get(correction_id)
     if correction is None:
         correction = _begin(ledger, context, correction_id, wanted)
-    elif not _is_retry(correction, wanted, words):
+    elif _request(correction) != _request(wanted):
         raise RefusedError(f"ERR the id '{correction_id}' was used for another correction: take a new id")
-    changed, end = 0, min(correction.done + _MAX_EXAMINED, correction.total)
+    work, end = 0, min(correction.done + _PIECE, correction.total)
     for follower in ledger.followers.in_order[correction.done : end]:
         correction.done += 1
         in_group = follower.kind == OUTSIDE and correction.group in ("", ledger.terms.of(follower.id).group)
         if follower.id == correction.follower or (in_group and not correction.follower):
-            changed += _correct(ledger, context, follower, correction_id, correction)
-            if changed == _MAX_CHANGED:
+            work += 1 + len(follower.account) // _ACCOUNT_BYTES
+            work += _CHANGE * _correct(ledger, context, follower, correction_id, correction)
+            if work >= _PIECE:
                 break
-    ledger.events.worked_on += changed
+    ledger.events.worked_on += work // _CHANGE
     counts = ("done", "total", "followers", "excused_ms", "incomplete")
     return {"from": correction.begins_at, "until": correction.until} | {
         name: getattr(correction, name) for name in counts
@@ -58,25 +62,33 @@ def _parse(ledger: Ledger, context: Context, words: Words) -> Correction:
     begins_at, until = times.moment(words[3], context), times.moment(words[4], context)
     reason = arguments.reason(words[5])
     given = arguments.options(words[6:], ("follower", "group"))
-    if not 0 <= begins_at < until <= context.at_ms + times.JUST_NOW_MS:
+    if not 0 <= begins_at < min(until, context.at_ms) or until > context.at_ms + times.JUST_NOW_MS:
         raise RefusedError(
             "ERR a correction begins before it ends, and ends now at the latest: "
             "FLEET ANNOUNCE sets a future window"
         )
-    until = min(until, context.at_ms)
-    if "follower" in given:
-        follower = ledger.known(arguments.follower_id(given["follower"]))
-        return Correction(begins_at, until, reason, follower.id, "", follower.ordinal, follower.ordinal + 1)
-    group = windows.parse_group(given)
-    return Correction(begins_at, until, reason, "", group, 0, len(ledger.followers.in_order))
-
-
-def _is_retry(first: Correction, wanted: Correction, words: Words) -> bool:
-    return (
-        (first.follower, first.group, first.reason) == (wanted.follower, wanted.group, wanted.reason)
-        and (first.begins_at == wanted.begins_at or times.is_relative(words[3]))
-        and (abs(first.until - wanted.until) <= times.JUST_NOW_MS or times.is_relative(words[4]))
+    name = ledger.known(arguments.follower_id(given["follower"])).id if "follower" in given else ""
+    typed = [
+        word if times.is_relative(word) else b"%d" % at
+        for word, at in zip(words[3:5], (begins_at, until), strict=True)
+    ]
+    group = "" if name else windows.parse_group(given)
+    return new_correction(
+        ledger, (begins_at, min(until, context.at_ms)), b" ".join(typed), reason, name, group
     )
+
+
+def new_correction(
+    ledger: Ledger, window: tuple[int, int], typed: bytes, reason: str, name: str, group: str
+) -> Correction:
+    """Return a correction that has not begun. name: of a known follower, or empty."""
+    first = ledger.followers.by_id[name].ordinal if name else 0
+    return Correction(
+        *window, typed, reason, name, group, first, first + 1 if name else len(ledger.followers.in_order)
+    )
+
+
+_request = attrgetter("typed", "reason", "follower", "group")  # the same for a retry
 
 
 def _begin(ledger: Ledger, context: Context, correction_id: str, correction: Correction) -> Correction:
@@ -95,15 +107,15 @@ def _correct(
 ) -> bool:
     """Excuse one follower's downtime in the window. Return whether its row has changed."""
     begin, end, account = correction.begins_at, correction.until, ledger.account_of(follower)
-    correction.incomplete += account.may_lack_outages_after(begin)
+    past = account.past_spans()
+    correction.incomplete += account.may_lack_outages_after(begin, past)
     is_down = account.health == DOWN and not account.retired and account.since < end
-    if not is_down and not any(
-        each.begins_at < end and begin < (each.until or 0) for each in account.past_outages()
-    ):
+    if not is_down and not any(first < end and begin < last for first, last in past):
         return False
     ledger.begin_day(follower, context)
     if is_down and account.until < end:
-        ledger.count_time(follower, context)
+        ledger.note_gap(context)
+        ledger.count_until(follower, context, end)
     account = ledger.account_of(follower)
     old = {"down_s": account.down_ms / 1000}
     ended, spans = account.excuse(begin, end)

@@ -28,7 +28,7 @@ from ledger import arguments
 from ledger.arguments import integer
 from ledger.followers import MEMBER
 from ledger.notices import OF_FOLLOWER, Lease, Notice
-from ledger.owners import MAIL, email_of
+from ledger.owners import MAIL, abbreviated, email_of
 from ledger.payouts import claim_of
 from ledger.state import Context, Ledger
 from runtime.rules import Rules
@@ -74,8 +74,13 @@ def notify(ledger: Ledger, context: Context, words: Words) -> Reply:
 
 
 def _audited(setting: tuple[str, bool] | None) -> dict[str, str | bool] | None:
-    """Of a URL only the scheme is recorded: the rest can hold a secret."""
-    return setting and {"address": up_to_url(setting[0].encode()).decode(), "daily": setting[1]}
+    """The follower's next owner can read the entry, and a URL can hold a secret after its scheme."""
+    if setting is None:
+        return None
+    address = (
+        abbreviated(setting[0]) if MAIL.fullmatch(setting[0]) else up_to_url(setting[0].encode()).decode()
+    )
+    return {"address": address, "daily": setting[1]}
 
 
 def _address_of(ledger: Ledger, follower_id: str) -> tuple[str, bool]:

@@ -104,17 +104,17 @@ def _earlier_email(owner: Owner, context: Context) -> str:
 def _notify(ledger: Ledger, context: Context, before: Owner, after: Owner) -> None:
     name = before.name or before.id
     if after.account != before.account:
-        text = f"from {_abbreviated(before.account)} to {_abbreviated(after.account)}"
+        text = f"from {abbreviated(before.account)} to {abbreviated(after.account)}"
         for address in filter(
             None, dict.fromkeys((_earlier_email(before, context), before.email, after.email))
         ):
             ledger.notices.add(context, notices.ACCOUNT, name, text=text, to=address)
     if after.email != before.email and before.email:
-        text = f"to {_abbreviated(after.email)}"
+        text = f"to {abbreviated(after.email)}"
         ledger.notices.add(context, notices.EMAIL, name, text=text, to=before.email)
 
 
-def _abbreviated(value: str) -> str:
+def abbreviated(value: str) -> str:
     """Return enough of an account or address for its owner to recognize it."""
     if "@" in value:
         local, _, domain = value.partition("@")

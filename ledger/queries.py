@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from itertools import pairwise
 from typing import Any, Final
 
 import msgspec
@@ -13,6 +14,7 @@ from ledger.arguments import follower_id, integer
 from ledger.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
 from ledger.intervals import ClosedInterval, OpenInterval
 from ledger.state import Context, Ledger
+from ledger.terms import FormerOwner
 from ledger.uptime import HEALTH_NAMES
 from ledger.why import Trail
 from runtime.rules import Rules
@@ -24,7 +26,8 @@ _STATES: Final = {state.encode(): state for state in (ACTIVE, BANNED, LEFT)}
 _LIST_COUNT, _MAX_LIST_COUNT = 100, 10_000
 _TOP_COUNT, _MAX_TOP_COUNT = 10, 1000
 _HISTORY_COUNT = 10
-_INFO_OUTCOMES = 5
+_INFO_OUTCOMES, _INFO_OWNERS = 5, 10
+_NOBODY = FormerOwner("", 0, 0, 0, 0, 0, 0)
 _MAX_EXAMINED = 10_000  # followers looked at in one FOLLOWER LIST, however few of them match
 
 
@@ -63,7 +66,19 @@ def _profile(ledger: Ledger, context: Context, follower: Follower) -> dict[str, 
         **terms.profile(follower.id),
         "removed": int(ledger.account_of(follower).removed),
         "windows": [each.shown() for each in coming if each not in terms.away],
+        "former_owners": [
+            _share(*pair) for pair in pairwise((_NOBODY, *terms.former_owners)[-_INFO_OWNERS - 1 :])
+        ],
     }
+
+
+def _share(before: FormerOwner, former: FormerOwner) -> dict[str, int | str]:
+    """Return what a former owner's time has added to the follower's totals."""
+    seconds = {
+        f"{kind}_s": round((getattr(former, f"{kind}_ms") - getattr(before, f"{kind}_ms")) / 1000)
+        for kind in ("up", "down", "maintenance", "unmeasured")
+    }
+    return {"owner": former.owner, "until": former.until, **seconds, "points": former.points - before.points}
 
 
 def _time(ledger: Ledger, follower: Follower) -> dict[str, Any]:

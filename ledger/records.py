@@ -10,7 +10,8 @@ import msgspec
 from ledger.policy import Long, Spans, Time
 
 MAX_AUDIT_ENTRIES = 250_000  # in the ledger; MongoDB keeps all
-_DROPPED_AT_ONCE = 1000
+_DROPPED_AT_ONCE = 5000
+BY_OWNERS = "maintenance"  # the action of FOLLOWER AWAY and BACK
 
 
 class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="owner"):
@@ -54,10 +55,17 @@ class AuditTrail:
         return self.entries[-1].serial if self.entries else 0
 
     def add(self, entry: AuditEntry) -> None:
-        """Append an entry, and drop the oldest ones beyond the bound."""
+        """Append an entry, and drop the oldest ones beyond the bound. Any owner can cause entries about
+        maintenance, so those never displace the others from their half."""
         self.entries.append(entry)
-        if len(self.entries) >= MAX_AUDIT_ENTRIES + _DROPPED_AT_ONCE:
-            del self.entries[:-MAX_AUDIT_ENTRIES]
+        if len(self.entries) < MAX_AUDIT_ENTRIES + _DROPPED_AT_ONCE:
+            return
+        places = [at for at, each in enumerate(self.entries) if each.action == BY_OWNERS]
+        if len(places) <= MAX_AUDIT_ENTRIES // 2:
+            del self.entries[:_DROPPED_AT_ONCE]
+        else:
+            end = places[_DROPPED_AT_ONCE]
+            self.entries[:end] = [each for each in self.entries[:end] if each.action != BY_OWNERS]
 
     def before(self, serial: int, most: int) -> list[AuditEntry]:
         """Return up to `most` entries that precede this serial number, newest first."""
@@ -72,6 +80,7 @@ class Correction(msgspec.Struct, array_like=True, gc=False):
 
     begins_at: int
     until: int
+    typed: bytes  # both times as a retry has them: relative as they were typed, or else in milliseconds
     reason: str
     follower: str
     group: str

@@ -72,6 +72,8 @@ def set_follower(ledger: Ledger, context: Context, words: Words) -> Reply:
     follower = admission.admit_checked(ledger, context, follower_id) if enroll else ledger.known(follower_id)
     if is_transfer:
         ledger.put_terms(follower, context, former_owners=_with_former(ledger, context, follower, before))
+    # The owner comes first: the former owner may read the audit entries up to the transfer.
+    ledger.set_terms(follower, context, owner=changes.pop("owner", before.owner))
     ledger.set_terms(follower, context, **changes)
     return OK
 

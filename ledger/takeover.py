@@ -15,6 +15,7 @@ from typing import NamedTuple
 import msgspec
 
 from ledger.claims import Adjustment, Claim, Payout, PayoutClaim, PayoutRecord, key
+from ledger.corrections import new_correction
 from ledger.followers import ACTIVE, BANNED, LEFT, MEMBER, Follower, FollowerRow, PastOutcome
 from ledger.intervals import KEPT_CLOSED, ClosedInterval
 from ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
@@ -165,6 +166,14 @@ def _take_records(ledger: Ledger, later: Later) -> None:
         ledger.terms.put_window(window)
     for entry in later.audit:
         ledger.audit_trail.add(entry)
+        name = entry.follower or ""
+        if entry.action == "correction" and (not name or name in ledger.followers.by_id):
+            # The id stays taken. A retry begins again, and finds only what is not excused yet.
+            new = msgspec.json.decode(entry.new)
+            span, group = (new["from"], new["until"]), new["group"] or ""
+            ledger.corrections[new["id"]] = new_correction(
+                ledger, span, b"%d %d" % span, new["reason"], name, group
+            )
 
 
 def _take_corrections(ledger: Ledger, later: Later) -> None:
@@ -196,6 +205,7 @@ def _take_accounts(ledger: Ledger, later: Later, context: Context) -> None:
         for row in outages.get(follower.id, ()):
             if kept_until <= row.begins_at and row.until <= account.since:
                 account.keep(Outage(row.begins_at, row.until, row.reason), len(ledger.followers.in_order))
+                kept_until = row.until  # a rewritten database also has what a correction left of an outage
         account.removed &= follower.state == LEFT or follower.departed
         if account.retired and follower.state != LEFT:  # FOLLOWER CHECK has enrolled it again
             account.retired, account.until, account.lasted_ms = False, context.at_ms, 0

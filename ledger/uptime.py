@@ -33,7 +33,7 @@ _REASONS = {
 MAX_OUTAGES, MIN_OUTAGES = 100, 2  # kept for each follower
 ALL_OUTAGES = 2_000_000  # shared by all followers, within those two bounds
 MAX_GAPS = 1000
-_OUTAGE = struct.Struct("<qqI")
+_OUTAGE, _SPAN = struct.Struct("<qqI"), struct.Struct("<qq4x")
 _gap_end = itemgetter(1)
 
 
@@ -169,15 +169,17 @@ class Account(msgspec.Struct, array_like=True, gc=False):
         most = min(max(ALL_OUTAGES // followers, MIN_OUTAGES), MAX_OUTAGES)
         self.outages = (self.outages + _OUTAGE.pack(*outage))[-most * _OUTAGE.size :]
 
-    def may_lack_outages_after(self, at_ms: int) -> bool:
-        """Whether downtime after this moment may be in outages that are no longer kept."""
-        if not self.down_ms:
+    def past_spans(self) -> list[tuple[int, int]]:
+        """Return when the kept outages that have ended began and ended, oldest first."""
+        return list(_SPAN.iter_unpack(self.outages))
+
+    def may_lack_outages_after(self, at_ms: int, past: Sequence[tuple[int, int]]) -> bool:
+        """Whether outages after this moment may have been dropped. past: past_spans()."""
+        if not self.down_ms or at_ms >= (past[0][0] if past else self.since):
             return False
-        past = self.past_outages()
-        kept_ms = sum((each.until or 0) - each.begins_at for each in past) + self.lasted_ms * (
-            self.health == DOWN
+        return (
+            sum(last - first for first, last in past) + self.lasted_ms * (self.health == DOWN) < self.down_ms
         )
-        return kept_ms < self.down_ms and at_ms < (past[0].begins_at if past else self.since)
 
     def excuse(self, begin: int, end: int, *, totals: bool = True) -> tuple[Outage | None, Spans]:
         """Remove a window from the kept outages. totals: count that downtime as maintenance.

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from functools import partial
+from operator import attrgetter
 from typing import Any
 
 import msgspec
@@ -19,11 +20,13 @@ from ledger.state import Context, Ledger
 from ledger.terms import Window
 from runtime.rules import Rules
 
-MAX_WINDOWS = 1000
+MAX_WINDOWS = 200  # each follower's count looks at the occurrences for its group
 KEPT_MS = 35 * DAY_MS  # after its end; by then every follower's time in it is counted
+RETRY_MS = 60_000  # for so long, a relative time may be that of a retry
 MAX_WEEKLY_S = 6 * 86_400
 _ZONE = re.compile(rb"[A-Za-z][A-Za-z0-9_+/-]{0,63}")
 
+_request = attrgetter("group", "seconds", "zone", "reason")  # the same for a retry
 _admin = partial(command, on=Ledger, group="fleet", admin=True, rules=Rules.OWNERS)
 
 
@@ -65,8 +68,8 @@ def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
     window = Window(window_id, group, arguments.reason(words[5]), begins_at, seconds, zone, 1, (first,))
     before = ledger.terms.windows.get(window_id)
     if before is not None and not before.is_over(context.at_ms):
-        is_same_time = before.begins_at == begins_at or times.is_relative(words[3])
-        if is_same_time and (before.group, before.seconds, before.zone) == (group, seconds, zone):
+        is_same_time = 0 <= begins_at - before.begins_at <= RETRY_MS * times.is_relative(words[3])
+        if is_same_time and _request(before) == _request(window):
             return OK
         raise RefusedError(
             f"ERR the window '{window_id}' exists: take another id, or end it with FLEET CANCEL"
@@ -79,7 +82,7 @@ def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
     if before is not None:
         if before.group != group and before.spans:
             raise RefusedError(f"ERR the window '{window_id}' was for other followers: take another id")
-        window = msgspec.structs.replace(window, spans=(*before.spans, first))
+        window = msgspec.structs.replace(window, spans=(*_recent(before, context), first))
     ledger.terms.forget_windows(context.at_ms - KEPT_MS)
     if before is None and len(ledger.terms.windows) >= MAX_WINDOWS:
         raise RefusedError(f"ERR {MAX_WINDOWS} windows are announced or have ended lately: no more are kept")
@@ -120,8 +123,7 @@ def repeat(ledger: Ledger, context: Context, words: Words) -> Reply:
     if window is None or not window.zone or week < window.next_week:
         return OK
     if abs(begin - window.begins_at - week * 7 * DAY_MS) <= DAY_MS:
-        kept = [each for each in window.spans if each[1] > context.at_ms - KEPT_MS]
-        spans = (*kept, (begin, begin + window.seconds * 1000))
+        spans = (*_recent(window, context), (begin, begin + window.seconds * 1000))
         _keep(ledger, context, msgspec.structs.replace(window, spans=spans, next_week=week + 1))
     return OK
 
@@ -143,6 +145,10 @@ def list_windows(ledger: Ledger, context: Context, _words: Words) -> Reply:
         for each in ledger.terms.windows.values()
         if not each.is_over(context.at_ms)
     ]
+
+
+def _recent(window: Window, context: Context) -> list[tuple[int, int]]:
+    return [each for each in window.spans if each[1] > context.at_ms - KEPT_MS]
 
 
 def _shown(window: Window) -> dict[str, Any]:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import argparse
 import re
 from datetime import datetime, time, timedelta
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+from zoneinfo import ZoneInfo
 
+from runtime.zones import zone_named
 from settings import ConfigError
 
 EXAMPLES = "'2027-01-31 02:00' with --timezone, 2027-01-31T02:00Z, now"
@@ -22,11 +23,9 @@ def add_timezone(parser: argparse.ArgumentParser) -> None:
 
 def _zone(name: str) -> ZoneInfo:
     try:
-        return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
-        raise argparse.ArgumentTypeError(
-            f"unknown time zone {name!r}: type a name such as Europe/Berlin"
-        ) from None
+        return zone_named(name)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
 
 
 def moment(option: str, typed: str, zone: ZoneInfo | None, now: datetime) -> str:

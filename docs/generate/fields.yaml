@@ -135,8 +135,7 @@ outputs:
       unmeasured_percent:
       uptime_basis:
       points:
-
-# The routes outside web/openapi.json.  fleet apply:
+  fleet apply:
     notes: "`--json` prints an object with these fields, also if the file has errors."
     fields:
       applied: (boolean) False after `--dry-run`, and if the file has errors
@@ -169,7 +168,12 @@ outputs:
       health_since: (integer or null) When this health began, in milliseconds since the epoch
       why: (string or null) The reason for a health other than `up`
       uptime_percent: (number or null) Its uptime since enrollment
+  audit:
+    notes: "`--json` prints an object with `entries`, oldest first. Each entry has these fields. Times are milliseconds since the epoch."
+    like: AuditEntry
+    fields: {serial: null, at: null, user: null, action: null, follower: null, owner: null, old: null, new: null}
 
+# The routes outside web/openapi.json.
 routes:
   /: The dashboard.
   /f/{id}: The page for a follower's owner.
@@ -406,6 +410,7 @@ commands:
       owner:
       removed: (integer) 1 if an admin has removed the follower with `FOLLOWER LEAVE`; otherwise 0
       windows:
+      former_owners:
     errors: *follower_errors
   FOLLOWER LIST:
     arguments:
@@ -772,7 +777,7 @@ commands:
         as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets
     errors: *invalid
   FLEET AUDIT:
-    notes: The ledger keeps the last 250,000 entries. [The audit trail](../guides/audit.md) lists the actions.
+    notes: The ledger keeps 250,000 entries. [The audit trail](../guides/audit.md) lists the actions.
     arguments:
       before: *audit_before
       owner: Returns only the entries about this owner and its followers.
@@ -781,7 +786,7 @@ commands:
     errors: *invalid
   FLEET EXCUSE:
     notes: >-
-      Downtime from `from` to `until` becomes maintenance. Points do not change. One call handles up to 2,000 followers,
+      Downtime from `from` to `until` becomes maintenance. Points do not change. One call handles a part of the followers,
       so send the same command again until `done` equals `total`. Without an option, the correction is for all followers
       except the cluster's own nodes.
     arguments:
@@ -802,7 +807,7 @@ commands:
   FLEET ANNOUNCE:
     notes: >-
       The window works like one of `FOLLOWER AWAY`, but uses no budget and needs no notice. Without `GROUP` it is for all
-      followers except the cluster's own nodes. The command is idempotent. The ledger keeps 1,000 windows, including
+      followers except the cluster's own nodes. The command is idempotent. The ledger keeps 200 windows, including
       those that ended in the last 35 days.
     arguments:
       from: When the first window begins, from now to one year ahead.

@@ -157,6 +157,7 @@ def test_a_restored_ledger_is_as_the_lost_one_was(
     assert restored.adjustments == lost.ledger.adjustments
     assert restored.terms.latest == lost.ledger.terms.latest
     assert (restored.owners, restored.terms.windows) == (lost.ledger.owners, lost.ledger.terms.windows)
+    assert restored.corrections.keys() == lost.ledger.corrections.keys()
     assert restored.audit_trail.entries == lost.ledger.audit_trail.entries
     assert restored.outbox.lag() == 0
     again = Context(10**6, 9, run.at_ms, NEWEST)
@@ -424,3 +425,19 @@ def test_a_mongodb_that_is_away_is_named(lost: Projected) -> None:
     with pytest.raises(AwayError, match="is away") as raised:
         read_later(DatabaseSettings(uri), lost.backup())
     assert "secret" not in str(raised.value)
+
+
+def test_what_a_correction_left_of_an_outage_is_restored_once(server: EmbeddedServer, client: Any) -> None:
+    lost = Projected(server.uri, client)
+    lost.do([("join", "a", "1.0")])
+    backup, book = lost.backup(), lost.run.book
+    book.ok("FOLLOWER LEAVE", "a")
+    for _ in range(5):
+        book.round()
+    book.join("a")
+    book.round("a")
+    book.do("FLEET EXCUSE", "x", "-1h", "-8s", "storm")
+    lost.project()
+    everything = lost.ledger.pull(10**6, 0)
+    lost.writer.write_anew(everything.rewards, everything.rows)
+    assert lost.restore(backup).known("a").account == lost.ledger.known("a").account

@@ -66,6 +66,7 @@ def test_join_admits_an_active_follower(book: Driver) -> None:
         "owner": "",
         "removed": 0,
         "windows": [],
+        "former_owners": [],
     }
     assert book.events("cluster") == ["joined alice"]
 

@@ -32,6 +32,7 @@ def test_each_kind_of_change_is_recorded_once_and_without_secrets(book: Driver) 
         ("owner", "FOLLOWER SET", "a", "OWNER", "ann"),
         ("name", "FOLLOWER SET", "a", "NAME", "Roof"),
         ("notify", "FOLLOWER NOTIFY", "a", "jsons://x.test/t0ken"),
+        ("notify", "FOLLOWER NOTIFY", "a", "private@x.test"),
         ("maintenance", "FOLLOWER AWAY", "a", begin, "1m", "disks"),
         ("maintenance", "FOLLOWER BACK", "a", begin),
         ("window", "FLEET ANNOUNCE", "w", begin, "1m", "power"),
@@ -51,7 +52,7 @@ def test_each_kind_of_change_is_recorded_once_and_without_secrets(book: Driver) 
     assert [each[0] for each in entries] == [each[0] for each in changes]
     assert all(old != new for _, _, old, new in entries)
     assert entries[-1][3] == {"name": "dec", "state": "paid", "followers": 1, "points": 120}
-    assert not any(secret in str(entries) for secret in ("hunter2", "k3y", "t0ken"))
+    assert not any(secret in str(entries) for secret in ("hunter2", "k3y", "t0ken", "private"))
 
 
 def test_an_owner_sees_its_followers_and_its_former_ones_until_the_transfer(book: Driver) -> None:
@@ -59,8 +60,7 @@ def test_an_owner_sees_its_followers_and_its_former_ones_until_the_transfer(book
         book.ok("OWNER SET", owner)
     book.ok("FOLLOWER SET", "other", "ENROLL")
     book.ok("FOLLOWER SET", "a", "ENROLL", "OWNER", "ann")
-    book.ok("FOLLOWER SET", "a", "OWNER", "bob")
-    book.ok("FOLLOWER WEIGHT", "a", 2)
+    book.ok("FOLLOWER SET", "a", "WEIGHT", 2, "OWNER", "bob")
     seen = {
         owner: [(each["serial"], each["action"]) for each in book.json("FLEET AUDIT", 0, owner)["entries"]]
         for owner in ("ann", "bob")
@@ -69,7 +69,7 @@ def test_an_owner_sees_its_followers_and_its_former_ones_until_the_transfer(book
     assert seen["bob"] == [(6, "weight"), (5, "owner"), (4, "add"), (2, "owner.add")]
 
 
-def test_pages_reach_every_kept_entry_and_say_where_the_ledger_s_copy_begins(
+def test_pages_reach_every_kept_entry_and_say_how_many_were_dropped(
     book: Driver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for module, name, value in (
@@ -84,7 +84,19 @@ def test_pages_reach_every_kept_entry_and_say_where_the_ledger_s_copy_begins(
     while page["before"] is not None:
         page = book.json("FOLLOWER AUDIT", "a", page["before"])
         serials += [each["serial"] for each in page["entries"]]
-    assert (serials, page["oldest"]) == ([30, 13, 12, 11], 11)
+    assert (serials, page["dropped"]) == ([30, 13, 12, 11], 10)
+
+
+def test_an_owner_cannot_push_an_admin_s_change_out(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(records, "MAX_AUDIT_ENTRIES", 20)
+    monkeypatch.setattr(records, "_DROPPED_AT_ONCE", 5)
+    allow_maintenance(book)
+    book.join("a")
+    book.ok("FOLLOWER WEIGHT", "a", 900)
+    for _ in range(50):
+        book.ok("FOLLOWER AWAY", "a", "+1h", 60, "noise")
+        book.ok("FOLLOWER BACK", "a", "+1h")
+    assert book.audited()[0] == ("weight", "a", 1, 900) and len(book.audited()) < 25
 
 
 @under_rules(8)

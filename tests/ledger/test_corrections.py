@@ -39,7 +39,7 @@ def test_downtime_in_the_window_becomes_maintenance_once_and_points_stay(book: D
 def test_a_group_or_all_are_excused_in_pieces(
     book: Driver, monkeypatch: pytest.MonkeyPatch, scope: tuple[str, ...], expected: str
 ) -> None:
-    monkeypatch.setattr(corrections, "_MAX_CHANGED", 2)
+    monkeypatch.setattr(corrections, "_PIECE", 30)
     book.take_office("node-1")
     check(book, *"abcd")
     for name in "acd":
@@ -51,6 +51,28 @@ def test_a_group_or_all_are_excused_in_pieces(
     assert first["done"] < first["total"] == second["done"]
     assert "".join(name for name in "abcd" if times(book, name) == (0, 0, 2, 0)) == expected
     assert times(book, "node-1") == (0, 2, 0, 0)
+
+
+def test_a_correction_adds_no_downtime_after_its_window(book: Driver) -> None:
+    check(book, "a")
+    judge(book, a="rrr")
+    book.open()
+    book.at_ms += 1000
+    book.do("FLEET EXCUSE", "x", "-1h", "-1s", "storm")
+    book.do("FLEET EXCUSE", "y", "-1h", book.at_ms - 999, "storm")
+    book.at_ms -= 1000
+    close(book, {"a": "+++"})
+    assert times(book, "a") == (2, 0, 2, 0)
+
+
+def test_an_id_with_other_relative_times_is_no_retry(book: Driver) -> None:
+    for words, other in (
+        (("FLEET EXCUSE", "e", "-2h", "-1h", "why"), ("FLEET EXCUSE", "e", "-9d", "-8d", "why")),
+        (("FLEET ANNOUNCE", "w", "+2h", "1h", "why"), ("FLEET ANNOUNCE", "w", "+3d", "1h", "why")),
+    ):
+        first = book.do(*words)
+        book.at_ms += 3000
+        assert book.do(*words) == first and str(book.do(*other)).startswith("ERR the ")
 
 
 def test_outages_that_are_no_longer_kept_are_reported(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -67,6 +89,7 @@ def test_outages_that_are_no_longer_kept_are_reported(book: Driver, monkeypatch:
     "words",
     [
         ("FLEET EXCUSE", "x", "-1h", "+1h", "future"),
+        ("FLEET EXCUSE", "x", "+1", "+2", "future"),
         ("FLEET EXCUSE", "x", "-1h", "-2h", "backwards"),
         ("FLEET EXCUSE", "x", "-1h", "now", " "),
         ("FLEET EXCUSE", "x", "-1h", "now", "why", "GROUP", "typo"),

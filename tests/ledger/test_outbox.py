@@ -179,7 +179,7 @@ def test_a_reward_row_is_the_follower_as_it_stands(book: Driver) -> None:
         info.pop(name)  # of the moment, not of the follower's document
     for name in ("check", "weight", "away", "away_left_s", "why", "seen", "last_miss"):
         info.pop(name)  # of `terms` and `intervals`
-    for name in ("name", "group", "owner", "windows"):
+    for name in ("name", "group", "owner", "windows", "former_owners"):
         info.pop(name)  # of `terms` and `windows`
     document = plain(reward_document(row))
     for name in ("health", "health_since", "retired", "removed", "counted_until", *Totals().seconds()):

@@ -103,6 +103,19 @@ def test_the_time_before_a_transfer_belongs_to_the_former_owner(book: Driver) ->
     )
 
 
+def test_each_former_owner_has_its_own_share(book: Driver) -> None:
+    check(book, "a")
+    for owner, seen in (("ann", "+++"), ("bob", "rrr"), ("eve", "+++")):
+        book.ok("OWNER SET", owner)
+        book.ok("FOLLOWER SET", "a", "OWNER", owner)
+        judge(book, a=seen)
+    shares = [
+        (each["owner"], each["up_s"], each["down_s"], each["points"])
+        for each in book.info("a")["former_owners"]
+    ]
+    assert shares == [("ann", 2, 0, 10), ("bob", 0, 2, -5)]
+
+
 def recipients(book: Driver) -> list[tuple[str, str]]:
     return [(each[2], each[7]) for each in book.read("NOTICE LIST", 0)[1]]
 

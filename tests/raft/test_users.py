@@ -370,4 +370,6 @@ def test_the_receiving_node_verifies_accounts_and_time_zones(nodes: Nodes) -> No
     assert "time zone" in str(
         admin(node, "FLEET", "ANNOUNCE", "w", "+1h", "1h", "x", "WEEKLY", "Europe/Bern")
     )
+    for zone in ("localtime", "Europe/__init__/x"):
+        assert "time zone" in str(admin(node, "FLEET", "ANNOUNCE", "w", "+1h", "1h", "x", "WEEKLY", zone))
     assert "JSON" in str(admin(node, "FOLLOWER", "SET", "x", "CHECK", "http://a/", "JSON", "$[", "==", "1"))

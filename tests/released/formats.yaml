@@ -2028,6 +2028,7 @@ state in a snapshot 11:
   Correction:
   - begins_at int
   - until int
+  - typed bytes
   - reason str
   - follower str
   - group str

@@ -68,10 +68,11 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
     leader = next((report.member for report in running if report.member.id == cluster.leader), None)
     if leader is not None and _has_no_follower(leader, settings):
         address = f"{leader.host}:{leader.client_port}"
-        words, does = ["follower", "--id", "NAME", "--connect", address], "runs one"
+        words, does = ["follower", "--id", "NAME", "--connect", address], "runs a self-reporting one"
         if settings.security.users_file:
-            words, does = ["follower-access", "NAME"], "lets one in"
-        found.append(f"no follower yet: `{command_line(config, *words)}` {does}")
+            words, does = ["follower-access", "NAME"], "lets a self-reporting one in"
+        many = f"`{command_line(config, 'fleet', 'apply', 'FILE')}` adds services"
+        found.append(f"no follower yet: {many}; `{command_line(config, *words)}` {does}")
     return found
 
 

@@ -54,6 +54,8 @@ def _fits_version_8(words: Words) -> bool:
 
 
 def _follower_set(_connection: Connection, words: Words) -> Error | None:
+    if {b"JSON", b"FRESH"}.isdisjoint(map(bytes.upper, words)):
+        return None
     check = roster.split_settings(words).check
     return _paths(parse_check(check[0], check[1:])) if len(check) > 1 else None
 

@@ -74,6 +74,7 @@ class Fleet:
             parts.machine.ledger,
             parts.machine.applied_index if has_quorum else None,
             self._state.committed_configuration.cluster_id,
+            now,
         )
         if projected is not None:
             parts.router.proposals.add_system([b"~PROJECTED", b"%d" % projected])

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import Callable
 
+from ledger.notices import Lease
 from ledger.outbox import ProjectionBatch
 from ledger.state import Ledger
 
 ROWS_PER_BATCH = 1200  # what the worker copies per iteration; one batch of an interval fits
+IMPORT_GAP_MS, MAX_IMPORT_WAIT_MS = 500, 20_000
 
 
 class ProjectorFeed:
@@ -30,6 +33,8 @@ class ProjectorFeed:
         self._projected = 0
         self._cluster_id = ""
         self._closed = False
+        self._lease: Lease | None = None  # of `fleet apply`, as last seen
+        self._import_began = self._import_until = -math.inf
 
     # --- the projector --------------------------------------------------------------------------------
 
@@ -66,7 +71,9 @@ class ProjectorFeed:
 
     # --- the worker -----------------------------------------------------------------------------------
 
-    def serve(self, ledger: Ledger, applied_index: int | None, cluster_id: str) -> int | None:
+    def serve(
+        self, ledger: Ledger, applied_index: int | None, cluster_id: str, now: float = 0.0
+    ) -> int | None:
         """Give the waiting projector a batch if there is one. Call while leading and established.
 
         applied_index: None while the quorum does not answer. Returns an index for ~PROJECTED if the
@@ -75,7 +82,7 @@ class ProjectorFeed:
         """
         self._applied, self._projected = applied_index, ledger.outbox.projected_index
         self._cluster_id = cluster_id
-        if not self._wanted and self._to_acknowledge is None:
+        if self._is_importing(ledger, now) or (not self._wanted and self._to_acknowledge is None):
             return None
         with self._changed:
             report, self._to_acknowledge = self._to_acknowledge, None
@@ -86,6 +93,15 @@ class ProjectorFeed:
                 if self._batch is not None:
                     self._changed.notify_all()
             return report
+
+    def _is_importing(self, ledger: Ledger, now: float) -> bool:
+        """Whether `fleet apply` is sending changes, each of which renews its lease. The projector would take
+        processor time from them, so it waits for a bounded time."""
+        if ledger.fleet_lease is not self._lease:
+            if now >= self._import_until:
+                self._import_began = now
+            self._lease, self._import_until = ledger.fleet_lease, now + IMPORT_GAP_MS
+        return now < min(self._import_until, self._import_began + MAX_IMPORT_WAIT_MS)
 
     def reset(self) -> None:
         """Discard what the projector reported during the leadership that has ended."""

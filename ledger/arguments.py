@@ -7,7 +7,7 @@ different Pythons must agree on what is valid.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from commands import LEAST, MOST, RefusedError
 from commands import integer as any_integer
@@ -107,6 +107,8 @@ def duration(raw: bytes, name: str, low: int, high: int, unit_ms: int = 1000) ->
 
 def _whole(raw: bytes) -> int | None:
     """1.000 is left out: it means one or a thousand, depending on who types it."""
+    if raw.isdigit() and len(raw) < 20 and not raw.startswith(b"0"):  # nearly always
+        return int(raw)
     found = _WHOLE.fullmatch(raw)
     return int(raw.translate(None, b",_' .")) if found and raw.count(b".") != 1 else None
 
@@ -118,7 +120,7 @@ def _within(value: int | None, name: str, low: int, high: int, wanted: str) -> i
     return value
 
 
-def options(words: Sequence[bytes], values: Sequence[str], flags: Sequence[str] = ()) -> dict[str, bytes]:
+def options(words: Sequence[bytes], values: Collection[str], flags: Sequence[str] = ()) -> dict[str, bytes]:
     """Return the options in these words by their names in lower case; a flag's value is empty. No error
     repeats a word, which could be a secret. Raises RefusedError."""
     given: dict[str, bytes] = {}

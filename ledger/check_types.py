@@ -69,6 +69,12 @@ class Target(NamedTuple):
     path: str
 
 
+def _target(parts: re.Match[str]) -> Target:
+    scheme, path = parts["scheme"].lower(), parts["path"] or ""
+    host = (parts["host"] or parts["ipv6"]).encode().lower().decode()  # of ASCII letters only
+    return Target(scheme, host, int(parts["port"] or TYPES[scheme].port), "/" + path.removeprefix("/"))
+
+
 class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A health check. An option that was not given is None; without `status`, 200 to 299 pass."""
 
@@ -97,9 +103,7 @@ class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """The parts of the URL."""
         parts = _URL.fullmatch(self.url)
         assert parts is not None
-        scheme, path = parts["scheme"].lower(), parts["path"] or ""
-        host = (parts["host"] or parts["ipv6"]).encode().lower().decode()  # of ASCII letters only
-        return Target(scheme, host, int(parts["port"] or TYPES[scheme].port), "/" + path.removeprefix("/"))
+        return _target(parts)
 
     def shown(self, rules: int) -> dict[str, Any]:
         """Return the check without its secrets, as FOLLOWER INFO has it under a rules version."""
@@ -134,10 +138,18 @@ class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
             )
         if before is None or not before.secrets_index or not TYPES[self.target.scheme].web:
             return self
+        if not self.has_origin_of(before.url):
+            raise RefusedError(
+                "ERR KEEPSECRETS does not send secrets to another scheme, host or port: give them"
+            )
         kept = ("headers", "credentials", "secrets_index", "secrets_lost")
         check = msgspec.structs.replace(self, **{name: getattr(before, name) for name in kept})
         _refuse_large(check)
         return check
+
+    def has_origin_of(self, url: str) -> bool:
+        """Whether another check's URL has the same scheme, host and port."""
+        return self.target[:3] == Check(url).target[:3]
 
     def secrets_digest(self, follower_id: str) -> str | None:
         """Return a hash by which a client can compare its secrets with these; None without any."""
@@ -249,6 +261,8 @@ SYNTAX = " ".join(
 def parse_check(raw_url: bytes, options: Words) -> Check:
     """Return the check that FOLLOWER CHECK's arguments describe. Raises RefusedError."""
     url, credentials = _parse_url(raw_url)
+    if not options:
+        return Check(url, credentials=credentials)
     check = Check(url, credentials=credentials, **_parse_options(Check(url).target.scheme, options))
     _refuse_contradictions(check)
     _refuse_large(check)
@@ -270,7 +284,7 @@ def _parse_url(raw: bytes) -> tuple[str, str | None]:
     if parts is None or parts["scheme"].lower() not in TYPES:
         forms = (f"{scheme}://host{'/path' if each.web else ':port'}" for scheme, each in TYPES.items())
         raise RefusedError(f"ERR invalid URL: use {' or '.join(forms)}")
-    scheme, _, port, path = Check(url).target
+    scheme, _, port, path = _target(parts)
     if not 1 <= port <= 65535:
         raise RefusedError("ERR invalid URL: give a port from 1 to 65535")
     if not TYPES[scheme].web and (path != "/" or credentials is not None):

@@ -42,6 +42,7 @@ def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:
         correction = _begin(ledger, context, correction_id, wanted)
     elif _request(correction) != _request(wanted):
         raise RefusedError(f"ERR the id '{correction_id}' was used for another correction: take a new id")
+    was_complete = correction.done == correction.total
     work, end = 0, min(correction.done + _PIECE, correction.total)
     for follower in ledger.followers.in_order[correction.done : end]:
         correction.done += 1
@@ -53,7 +54,7 @@ def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:
                 break
     ledger.events.worked_on += work // _CHANGE
     counts = ("done", "total", "followers", "excused_ms", "incomplete")
-    return {"from": correction.begins_at, "until": correction.until} | {
+    return {"from": correction.begins_at, "until": correction.until, "repeated": int(was_complete)} | {
         name: getattr(correction, name) for name in counts
     }
 
@@ -65,7 +66,7 @@ def _parse(ledger: Ledger, context: Context, words: Words) -> Correction:
     if not 0 <= begins_at < min(until, context.at_ms) or until > context.at_ms + times.JUST_NOW_MS:
         raise RefusedError(
             "ERR a correction begins before it ends, and ends now at the latest: "
-            "FLEET ANNOUNCE sets a future window"
+            "`fleet window` and FLEET ANNOUNCE set a future window"
         )
     name = ledger.known(arguments.follower_id(given["follower"])).id if "follower" in given else ""
     typed = [

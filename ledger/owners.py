@@ -54,14 +54,16 @@ def parse_account(raw: bytes) -> str:
     return compact
 
 
+_PARSERS: dict[str, Callable[[bytes], str]] = {
+    "name": partial(arguments.label, name="the name"),
+    "email": parse_email,
+    "account": parse_account,
+}
+
+
 def parse_fields(words: Words) -> dict[str, str]:
     """Return the fields that the words of OWNER SET give. Raises RefusedError."""
-    parsers: dict[str, Callable[[bytes], str]] = {
-        "name": partial(arguments.label, name="the name"),
-        "email": parse_email,
-        "account": parse_account,
-    }
-    return {name: parsers[name](raw) for name, raw in arguments.options(words[3:], tuple(parsers)).items()}
+    return {name: _PARSERS[name](raw) for name, raw in arguments.options(words[3:], _PARSERS).items()}
 
 
 @_owner(
@@ -118,7 +120,7 @@ def abbreviated(value: str) -> str:
     """Return enough of an account or address for its owner to recognize it."""
     if "@" in value:
         local, _, domain = value.partition("@")
-        return f"{local[:2]}...@{domain}"
+        return f"{local[:2]}... at {domain}"
     return f"{value[:4]}...{value[-4:]}" if value else "none"
 
 

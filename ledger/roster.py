@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -39,8 +38,8 @@ class Settings(NamedTuple):
 def split_settings(words: Words) -> Settings:
     """Separate the options of FOLLOWER SET from its check. Raises RefusedError."""
     at = 3
-    while at < len(words) and words[at].upper() != b"CHECK":
-        at += 1 if words[at].lower().decode("latin-1") in _FLAGS else 2
+    while at < len(words) and (word := words[at].lower().decode("latin-1")) != "check":
+        at += 1 if word in _FLAGS else 2
     if at == len(words) - 1:
         raise RefusedError("ERR CHECK takes a URL and its options, or OFF")
     return Settings(arguments.options(words[3:at], _VALUES, _FLAGS), words[at + 1 :])
@@ -80,18 +79,19 @@ def set_follower(ledger: Ledger, context: Context, words: Words) -> Reply:
 
 def _changes(ledger: Ledger, context: Context, follower_id: str, settings: Settings) -> dict[str, Any]:
     """Return the fields of Terms that the settings give. Raises RefusedError."""
-    parsers: dict[str, Callable[[bytes], Any]] = {
-        "name": partial(arguments.label, name="the name"),
-        "group": partial(arguments.label, name="the group"),
-        "weight": partial(services.parse_weight, ledger, context),
-        "owner": lambda raw: owners.known_owner(ledger, raw) if raw else "",
-    }
     ledger.policy_in_force()
     given = settings.options
-    changes = {field: parse(given[field]) for field, parse in parsers.items() if field in given}
-    if changes.get("name") == follower_id:
-        changes["name"] = ""
-    if [word.upper() for word in settings.check] in ([b"OFF"], [b""]):
+    changes: dict[str, Any] = {}
+    if "name" in given:
+        name = arguments.label(given["name"], "the name")
+        changes["name"] = "" if name == follower_id else name
+    if "group" in given:
+        changes["group"] = arguments.label(given["group"], "the group")
+    if "weight" in given:
+        changes["weight"] = services.parse_weight(ledger, context, given["weight"])
+    if "owner" in given:
+        changes["owner"] = owners.known_owner(ledger, given["owner"]) if given["owner"] else ""
+    if len(settings.check) == 1 and settings.check[0].upper() in (b"OFF", b""):
         changes["check"] = None
     elif settings.check:
         check: Check = parse_check(settings.check[0], settings.check[1:])
@@ -161,6 +161,8 @@ def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) 
 
 def _why(ledger: Ledger, follower: Follower, account: Account) -> str | None:
     """Return why a follower is not up."""
+    if account.removed and account.outage:
+        return "an admin removed it"
     if account.outage:
         return str(account.outage.shown()["reason"])
     if account.health == MAINTENANCE:
@@ -210,9 +212,8 @@ def _check_apply(words: Words) -> Error | None:
 def apply(ledger: Ledger, context: Context, words: Words) -> Reply:
     """An expired lease still counts: only another run can have mixed its changes in."""
     held, inner = ledger.fleet_lease, lookup(words[3:])
-    if error := _check_apply(words):
-        return error
-    assert not isinstance(inner, Error)
+    if isinstance(inner, Error) or inner.name not in _APPLIED:
+        return _check_apply(words)
     if held is None or held.run.encode() != words[2] or context.actor.owner:
         raise RefusedError("LEASE this run does not have the fleet's lease: begin again with FLEET LEASE")
     if held.until < context.at_ms + RENEWED_MS:

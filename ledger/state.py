@@ -372,9 +372,9 @@ class Ledger:
         before = self.terms.of(follower.id)
         for field, value in changes.items():
             if value != getattr(before, field):
-                self.audit(
-                    context, field, audited(getattr(before, field)), audited(value), follower=follower.id
-                )
+                unset = follower.id if field == "name" else None
+                old, new = audited(getattr(before, field)) or unset, audited(value) or unset
+                self.audit(context, field, old, new, follower=follower.id)
         self.put_terms(follower, context, **changes)
 
     def put_terms(self, follower: Follower, context: Context, **changes: Any) -> None:

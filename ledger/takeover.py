@@ -22,7 +22,7 @@ from ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
 from ledger.records import AuditEntry, CorrectionRow, Owner
 from ledger.state import Context, Ledger
 from ledger.terms import Terms, Window
-from ledger.uptime import UNKNOWN, Account, Measured, Outage
+from ledger.uptime import UNKNOWN, Account, Measured, Outage, overlap_ms
 from runtime.rules import Rules
 
 
@@ -182,6 +182,9 @@ def _take_corrections(ledger: Ledger, later: Later) -> None:
     row_indexes = {each.id: each.applied_index for each in later.followers}
     for row in sorted(later.corrections, key=lambda each: each.applied_index):
         follower = ledger.followers.by_id.get(row.node)
+        if correction := ledger.corrections.get(row.id):
+            correction.followers += 1
+            correction.excused_ms += overlap_ms(row.spans, row.at)
         if follower is None or not follower.account:
             continue
         account = ledger.account_of(follower)

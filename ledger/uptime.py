@@ -26,7 +26,7 @@ HEALTH_NAMES = ("unknown", "up", "down", "maintenance")
 NO_REPORT, HAS_LEFT, IS_BANNED = 1, 2, 3
 _REASONS = {
     NO_REPORT: ("no_report", "it did not report"),
-    HAS_LEFT: ("left", "it sent FOLLOWER LEAVE"),
+    HAS_LEFT: ("left", "it left, or an admin removed it"),
     IS_BANNED: ("banned", "it cannot report while it is banned"),
 }
 

@@ -346,7 +346,8 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
         users = escape(command_line(config, "cli", "ACL", "USERS"))
         lines.append(
             f"5. The cluster's {restored.users:,} users are as in the backup: a user that was deleted "
-            "since, or got another secret, gets in with the old one. Repeat those changes. "
+            "since, or got another secret, gets in with the old one, and a newer user is gone. Repeat those "
+            "changes; `audit` lists them. "
             f"The names:\n   {users}"
         )
     if restored.addresses:

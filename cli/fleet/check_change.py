@@ -94,6 +94,12 @@ def _keeps_secrets(entry: Entry, bare: Check, headers: list[Values], before: dic
     column = "header" if kept else "url"
     if not had_credentials and not before.get("headers"):
         raise CheckError(column, f"the cluster has no secret for {UNCHANGED}: name a variable, as ${{TOKEN}}")
+    if TYPES[bare.target.scheme].web and not bare.has_origin_of(before["url"]):
+        raise CheckError(
+            "url",
+            "has another scheme, host or port, to which the check's stored secrets are not sent: give them "
+            "again, as in ${TOKEN}, or remove them with an empty cell in the column header",
+        )
     if (
         len(kept) < len(headers)
         or bare.credentials is not None

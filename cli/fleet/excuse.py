@@ -67,6 +67,8 @@ def run(options: argparse.Namespace) -> int:
         print(f"{duration(str(seconds))} in all, of {counted(state['followers'], 'follower')}.")
     else:
         print(f"There is no downtime {window}, so no uptime has changed.")
+    if state["repeated"] and not options.json:
+        print(f"The correction {options.correction} was already complete, so this run has changed nothing.")
     if incomplete:
         return failed(
             "fleet excuse",

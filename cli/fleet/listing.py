@@ -13,7 +13,7 @@ from remote.cluster import connect
 from remote.link import client_settings
 from runtime.formatting import counted, utc_minute
 
-_HEAD = ("name", "owner", "group", "weight", "state", "health", "since", "uptime", "reason")
+_HEAD = ("name", "id", "owner", "group", "weight", "state", "health", "since", "uptime", "reason")
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -83,6 +83,7 @@ def _as_cells(roster: Roster, follower: Follower) -> tuple[str, ...]:
     state = "retired" if follower.retired else "removed" if follower.removed else follower.state
     return (
         follower.name,
+        "" if follower.id == follower.name else follower.id,
         owner.name if owner else "",
         follower.group,
         f"{follower.weight:,}",

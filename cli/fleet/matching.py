@@ -53,6 +53,7 @@ class Matching:
     """`ids` has the id of each wanted one, old or new. `absent`: the known ones that the file lacks.
 
     `doubtful`: the places of the new ones that have the trait of an absent one, but are not clearly a rename.
+    `by_trait`: the places of those that only their trait has matched.
     With `prune`, the absent ones are about to be retired, so their names are free."""
 
     def __init__(self, kind: Kind, wanted: Sequence[Wanted], known: Iterable[Known], *, prune: bool) -> None:
@@ -61,6 +62,7 @@ class Matching:
         self.absent = dict(self._known)
         self.ids = [each.id for each in wanted]
         self.doubtful: set[int] = set()
+        self.by_trait: set[int] = set()
         self.errors: list[Problem] = []
         self.warnings: list[Problem] = []
         self._by_id()
@@ -132,6 +134,7 @@ class Matching:
             row, _, name, trait = self._wanted[at]
             found = by_trait.get(trait, [])
             if len(found) == 1 and uses[trait] == 1:
+                self.by_trait.add(at)
                 self._match(at, found[0])
             elif found:
                 self.doubtful.add(at)

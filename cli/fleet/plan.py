@@ -80,6 +80,12 @@ def make_plan(
     for at, (entry, follower_id) in enumerate(zip(entries, matching.ids, strict=True)):
         current = roster.followers.get(follower_id)
         change = _plan_follower(plan, entry, follower_id, current, owners[at], roster)
+        if at in matching.by_trait and current and current.owner and "owner" in change.fields:
+            message = (
+                f"{change.name!r} has the URL of {current.name!r}, but another owner. To rename and transfer "
+                f"that follower, write {current.id} into the column id; to add a new one, write a new id"
+            )
+            plan.errors.append(Problem(entry.row, "name", message))
         if "weight" in change.fields and (entry.weight or 0) > max_weight:
             message = f"is too high for the cluster's reward and penalty: give at most {max_weight:,}"
             plan.errors.append(Problem(entry.row, "weight", message))

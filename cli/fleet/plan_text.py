@@ -30,6 +30,7 @@ _OWN_SECTIONS = {
     (FOLLOWER, "name"): _RENAMED,
     (OWNER, "name"): _RENAMED_OWNERS,
     (FOLLOWER, "owner"): _TRANSFERS,
+    (OWNER, "email"): "! Changed e-mail addresses",
     (OWNER, "account"): _ACCOUNTS,
 }
 _ORDER = (*_TITLES.values(), _MISSING, *_OWN_SECTIONS.values())  # what moves money is nearest to the prompt

@@ -11,7 +11,7 @@ import msgspec
 
 from remote.cluster import ClusterError
 
-RETRY_S = 30.0  # for each command: enough for an election
+RETRY_S = 15.0  # for each command: enough for an election
 
 
 class Asker(Protocol):

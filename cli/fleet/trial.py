@@ -13,7 +13,7 @@ from rich import box
 from rich.table import Table
 from rich.text import Text
 
-from cli.fleet.roster import RETRY_S, read_roster
+from cli.fleet.roster import RETRY_S, NotFoundError, read_roster
 from cli.options import add_json
 from cli.output import console, failed, print_json, progress_bar
 from commands import RefusedError
@@ -84,6 +84,8 @@ def run(options: argparse.Namespace) -> int:
         if "://" not in options.service:
             follower = _checked_follower(settings, options.service)
         seen = probe_everywhere(settings, [follower] if follower else words, fresh_state=bool(follower))
+    if all(each.code == ERROR and "NOPERM" in each.saw for each in seen):
+        return failed("fleet test", "only an admin may use it: this user lacks the permissions")
     result = decide(seen)
     if options.json:
         print_json({"follower": follower, "result": result, "nodes": seen})
@@ -95,7 +97,11 @@ def run(options: argparse.Namespace) -> int:
 def _checked_follower(settings: Settings, name: str) -> str:
     """Return the id of the follower with this name or id. Raises ClusterError."""
     with connect(settings, RETRY_S) as cluster:
-        follower = read_roster(cluster).follower(name)
+        roster = read_roster(cluster)
+    try:
+        follower = roster.follower(name)
+    except NotFoundError as error:
+        raise NotFoundError(f"{error}{' (a URL begins with https:// or tcp://)' * ('.' in name)}") from None
     if follower.check is None:
         raise ClusterError(f"{follower.name!r} has no health check: give a URL instead")
     return follower.id

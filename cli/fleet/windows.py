@@ -50,6 +50,8 @@ def run(options: argparse.Namespace) -> int:
     if options.json:
         print_json({"windows": windows})
     else:
+        if options.window is not None:
+            print(f"The window {options.window} is {'canceled' if options.cancel else 'announced'}.")
         print_columns(_HEAD, [_cells(each) for each in windows])
         print(counted(len(windows), "window"))
     return 0
@@ -61,7 +63,11 @@ def _check(options: argparse.Namespace) -> None:
     if options.window is None:
         missing = ["an ID"] if options.cancel or any(given.values()) else []
     else:
-        given |= {"--timezone": options.timezone} if options.weekly else {}
+        given |= (
+            {"--timezone, in which the weekly time stays the same": options.timezone}
+            if options.weekly
+            else {}
+        )
         missing = [] if options.cancel else [name for name, value in given.items() if not value]
     if missing:
         raise ConfigError("", f"add {', and '.join(missing)}", "fleet window")

@@ -154,7 +154,8 @@ def _new_cluster(options: argparse.Namespace, directory: Path) -> None:
         f"\n{FLEET} {fleet}. Then:\n"
         f"  {_ANYWHERE} fleet apply {FLEET}\n"
         f"The dashboard is https://{_in_url(nodes[0].host)}:{nodes[0].http_port}/. Log in as {VIEWER}; "
-        f"{LOGIN} has the password.\nYour browser warns of the certificate unless it trusts certs/ca.pem."
+        f"{LOGIN} has the password.\n"
+        "Your browser will warn of the certificate, which is from the cluster's own CA."
     )
 
 

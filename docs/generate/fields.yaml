@@ -340,7 +340,7 @@ commands:
         The id of an existing owner. A change is a transfer: the time and the points up to this log entry are recorded
         for the former owner. The first owner also gets the time before. A follower can be transferred 1,000 times.
       WEIGHT n: As in `FOLLOWER WEIGHT`.
-      KEEPSECRETS: The new check keeps all headers and the credentials of the current check, and must not give any itself.
+      KEEPSECRETS: The new check keeps all headers and the credentials of the current check. It must not give any itself, and must have the same scheme, host and port.
       CHECK url …: As in `FOLLOWER CHECK`, including `OFF`. It must be the last option.
     reply: OK
     errors:
@@ -796,6 +796,7 @@ commands:
     fields:
       from: (integer) When the window begins, as the first call has set it
       until: (integer) When the window ends
+      repeated: (integer) 1 if the correction was complete before this call; otherwise 0
       done: (integer) The place in join order that the correction has reached
       total: (integer) The place at which it ends
       followers: (integer) How many followers had downtime in the window

@@ -157,7 +157,10 @@ def test_a_restored_ledger_is_as_the_lost_one_was(
     assert restored.adjustments == lost.ledger.adjustments
     assert restored.terms.latest == lost.ledger.terms.latest
     assert (restored.owners, restored.terms.windows) == (lost.ledger.owners, lost.ledger.terms.windows)
-    assert restored.corrections.keys() == lost.ledger.corrections.keys()
+    excused = [
+        {name: each.excused_ms for name, each in its.corrections.items()} for its in (restored, lost.ledger)
+    ]
+    assert excused[0] == excused[1]
     assert restored.audit_trail.entries == lost.ledger.audit_trail.entries
     assert restored.outbox.lag() == 0
     again = Context(10**6, 9, run.at_ms, NEWEST)

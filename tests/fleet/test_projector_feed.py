@@ -7,7 +7,9 @@ from collections.abc import Callable
 
 import pytest
 
+from fleet.projector_feed import MAX_IMPORT_WAIT_MS, ProjectorFeed
 from ledger.outbox import ProjectionBatch
+from tests.ledger.ledger_driver import Driver
 from tests.raft.worker.runtime_support import Bench, following, leading
 
 DEADLINE_S = 10.0
@@ -156,3 +158,20 @@ def test_the_projector_is_served_although_a_command_of_the_leader_is_always_on_i
         bench.ack()
     names = [words[0] for commands in bench.logged()[before:] for words in commands]
     assert names.count(b"~EXPIRE") >= 5 and b"~PROJECTED" in names
+
+
+def test_the_projector_waits_for_an_import_but_not_for_ever() -> None:
+    book, feed = Driver(), ProjectorFeed(lambda: None)
+    book.take_office()
+
+    def reports(now: float) -> bool:
+        feed.written(1)
+        return feed.serve(book.ledger, book.index, "", now) == 1
+
+    def renews(now: float) -> bool:
+        book.do("FLEET LEASE", "run", 5000)
+        return reports(now)
+
+    assert reports(0) and not renews(100) and not reports(500) and reports(700)
+    waited = [now for now in range(1000, 30_000, 400) if not renews(now)]
+    assert waited == list(range(1000, 1000 + MAX_IMPORT_WAIT_MS, 400))

@@ -28,7 +28,7 @@ def test_downtime_in_the_window_becomes_maintenance_once_and_points_stay(book: D
         {"down_s": 4, "id": "dns", "reason": "our DNS"},
     )
     before = book.digest()
-    assert book.do("FLEET EXCUSE", "dns", *words) == reply
+    assert book.do("FLEET EXCUSE", "dns", *words) == reply | {"repeated": 1}
     assert str(book.do("FLEET EXCUSE", "dns", start, *words[1:])).startswith("ERR the id")
     assert book.digest() == before
     assert book.do("FLEET EXCUSE", "again", *words)["excused_ms"] == 0
@@ -70,9 +70,11 @@ def test_an_id_with_other_relative_times_is_no_retry(book: Driver) -> None:
         (("FLEET EXCUSE", "e", "-2h", "-1h", "why"), ("FLEET EXCUSE", "e", "-9d", "-8d", "why")),
         (("FLEET ANNOUNCE", "w", "+2h", "1h", "why"), ("FLEET ANNOUNCE", "w", "+3d", "1h", "why")),
     ):
-        first = book.do(*words)
+        book.do(*words)
+        before = book.digest()
         book.at_ms += 3000
-        assert book.do(*words) == first and str(book.do(*other)).startswith("ERR the ")
+        assert not str(book.do(*words)).startswith("ERR") and book.digest() == before
+        assert str(book.do(*other)).startswith("ERR the ")
 
 
 def test_outages_that_are_no_longer_kept_are_reported(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,7 +19,7 @@ def test_renaming_keeps_the_history_and_the_balance(book: Driver) -> None:
     before = book.info("a")
     book.ok("FOLLOWER SET", "a", "NAME", " 市役所 roof ", "GROUP", "Nörd")
     assert book.info("a") == before | {"name": "市役所 roof", "group": "Nörd"}
-    assert before["balance"] > 0
+    assert before["balance"] > 0 and ("name", "a", "a", "市役所 roof") in book.audited()
 
 
 @pytest.mark.parametrize(
@@ -62,10 +62,12 @@ def test_only_enroll_adds_or_readmits_and_a_repetition_changes_nothing(book: Dri
 def test_a_check_can_change_and_keep_its_secrets(book: Driver) -> None:
     book.ok("FOLLOWER CHECK", "a", *SECRET_CHECK)
     (before,) = book.json("FLEET LIST")["followers"]
-    book.ok("FOLLOWER SET", "a", "KEEPSECRETS", "CHECK", "https://b.example/", "WITHIN", "2s")
+    for url in ("https://b.example/", "http://a.example/", "https://a.example:444/"):
+        assert "another scheme" in str(book.do("FOLLOWER SET", "a", "KEEPSECRETS", "CHECK", url))
+    book.ok("FOLLOWER SET", "a", "KEEPSECRETS", "CHECK", "https://A.example/b", "WITHIN", "2s")
     (after,) = book.json("FLEET LIST")["followers"]
     assert after["secrets"] == before["secrets"] is not None
-    assert (after["check"]["url"], after["check"]["within_ms"]) == ("https://b.example/", 2000)
+    assert (after["check"]["url"], after["check"]["within_ms"]) == ("https://A.example/b", 2000)
     book.ok("FOLLOWER CHECK", "a", *SECRET_CHECK[:-1], "other")
     assert book.json("FLEET LIST")["followers"][0]["secrets"] != before["secrets"]
 

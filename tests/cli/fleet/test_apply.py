@@ -59,6 +59,22 @@ def test_renames_transfers_and_accounts(admin: Admin) -> None:
     }
 
 
+def test_a_url_alone_does_not_give_a_follower_to_another_owner(admin: Admin) -> None:
+    admin.apply("name,url,owner\na,HOST,Ann\n")
+    assert "write a into the column id" in admin.errors("name,url,owner\nb,HOST,Bob\n")[2, "name"]
+    assert admin.apply("id,name,url,owner\na,b,HOST,Bob\n")["change", "a"]["owner"] == ("Ann", "Bob")
+
+
+def test_stored_secrets_do_not_follow_a_url_to_another_host(admin: Admin) -> None:
+    admin.apply("name,url,header\na,HOST,X-Key: secret\n")
+    for file in (
+        "name,url\na,http://127.0.0.2:9\n",
+        "name,url,header\na,http://127.0.0.2:9,X-Key: ${unchanged}\n",
+    ):
+        assert "secrets are not sent" in admin.errors(file)[2, "url"]
+    assert admin.apply("name,url,header\na,http://127.0.0.2:9,\n")["change", "a"]["header"] == ("X-Key", None)
+
+
 def test_a_shared_url_is_no_rename(admin: Admin) -> None:
     admin.apply("name,url\na,HOST\nb,HOST\n")
     assert "write a into the column id" in admin.run("name,url\nc,HOST\n", "--dry-run").err

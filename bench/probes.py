@@ -87,21 +87,28 @@ def _measure(
 ) -> dict[str, Any]:
     intervals.check(ours.url)
     until(lambda: intervals.next() and ours.requests, "the first probes", 300)
-    first, marks = intervals.number, []
+    first = intervals.number
+    marks: list[dict[str, tuple[float, int]]] = []
+
+    def next_mark() -> dict[str, tuple[float, int]] | None:
+        """On a busy machine an interval can pass without a probe. It is then measured with the next one."""
+        if marks:
+            intervals.next()
+        mark = {OURS: (children.cpu_s(), ours.requests), EXPORTER: (blackbox.cpu_s()[0], theirs.requests)}
+        idle = marks and any(
+            a == b for name in mark for a, b in zip(mark[name], marks[-1][name], strict=True)
+        )
+        return None if idle else mark
+
     with scraped(blackbox, theirs.url):
-        for number in range(run.amounts.intervals + 1):
-            if number:
-                intervals.next()
-            marks.append(
-                {OURS: (children.cpu_s(), ours.requests), EXPORTER: (blackbox.cpu_s()[0], theirs.requests)}
-            )
+        while len(marks) <= run.amounts.intervals:
+            marks.append(until(next_mark, "an interval with probes", 300))
     turns: Counter[str] = Counter()
     for shown in map(intervals.shown, range(first, intervals.number)):
         turns.update({key: int(shown[key]) for key in ("answered", "excused", "missed")})
     cpu_us = {
         name: [
-            rounded(1e6 * (b[name][0] - a[name][0]) / max(b[name][1] - a[name][1], 1))
-            for a, b in pairwise(marks)
+            rounded(1e6 * (b[name][0] - a[name][0]) / (b[name][1] - a[name][1])) for a, b in pairwise(marks)
         ]
         for name in (OURS, EXPORTER)
     }

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping
 
-from ledger.findings import FAILED, FINDING, NOT_DIALED, PASSED
+from ledger.findings import FAILED, FINDING, NOT_DIALED, PASSED, Saw
 from ledger.followers import ACTIVE, BANNED, HIT, LEFT, MAX_FOLLOWERS, MEMBER, MISSED, Follower
 from ledger.intervals import PIECE, OpenInterval, Verdict
 from ledger.state import Ledger
@@ -38,6 +38,8 @@ def of_probes(ledger: Ledger, follower: Follower, found: int, findings: Mapping[
     decided = ledger.intervals.decided
     cut_off = decided.cut_off if decided and follower.kind != MEMBER else ()
     seen = [FINDING.unpack(each)[:2] for node, each in findings.items() if node not in cut_off]
+    if follower.kind != MEMBER:
+        seen = [each for each in seen if each[0] not in (Saw.PONG, Saw.NO_PONG)]
     against = [each for each in seen if each[0] in FAILED]
     if found != MISSED:
         not_dialed = [each for each in seen if each[0] in NOT_DIALED]

@@ -316,11 +316,12 @@ def test_an_address_that_is_not_dialed_is_downtime_once_the_service_has_passed(b
     assert book.info("a")["outages"][0]["code"] == "forbidden"
 
 
-def test_a_ping_s_result_says_nothing_about_a_service(book: Driver) -> None:
+@pytest.mark.parametrize(("seen", "wanted"), [("ffp", (2, 2, 0, 0)), ("fn?", (2, 0, 0, 2))])
+def test_a_ping_s_result_says_nothing_about_a_service(book: Driver, seen: str, wanted: Any) -> None:
     check(book, "a")
-    for seen in ("+++", "ffp", "fn?"):
-        judge(book, a=seen)
-    assert times(book, "a") == (2, 2, 0, 2)
+    judge(book, a="+++")
+    judge(book, a=seen)
+    assert times(book, "a") == wanted
 
 
 def test_a_node_that_is_cut_off_does_not_confirm_an_address_that_is_not_dialed(book: Driver) -> None:

@@ -27,7 +27,7 @@ from commands import (
 from ledger import arguments
 from ledger.arguments import integer
 from ledger.followers import MEMBER
-from ledger.notices import OF_FOLLOWER, Lease, Notice
+from ledger.notices import OF_FOLLOWER, Notice, request_lease
 from ledger.owners import MAIL, abbreviated, email_of
 from ledger.payouts import claim_of
 from ledger.state import Context, Ledger
@@ -37,7 +37,6 @@ _URL = re.compile(r"[A-Za-z0-9]{1,32}://[!-~]*")
 LONGEST_ADDRESS = 1024
 MOST_ADDRESSES = 100_000
 MOST_MARKS, LONGEST_MARK = 500_000, 32 << 10
-LONGEST_LEASE_MS = 600_000
 NOTICES_A_PAGE, FOLLOWERS_A_PAGE, MARKS_A_PAGE = 200, 1000, 500
 
 _command = partial(command, on=Ledger, group="followers", admin=True, rules=Rules.NOTICES)
@@ -149,14 +148,8 @@ def list_followers(ledger: Ledger, _context: Context, words: Words) -> Reply:
 )
 def lease(ledger: Ledger, context: Context, words: Words) -> Reply:
     """The turn stays the same as long as no other run has had the lease, also if it ran out meanwhile."""
-    run = arguments.claim_id(words[2], "run")
-    length = integer(words[3], "milliseconds", low=0, high=LONGEST_LEASE_MS)
-    last = ledger.notices.lease or Lease("", 0, 0)
-    if last.run != run and context.at_ms < last.until:
-        return 0
-    turn = last.turn + (last.run != run)
-    ledger.notices.lease = Lease(run, turn, context.at_ms + length)
-    return turn
+    ledger.notices.lease, granted = request_lease(ledger.notices.lease, context.at_ms, words)
+    return ledger.notices.lease.turn if granted else 0
 
 
 @_command(

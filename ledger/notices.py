@@ -27,10 +27,13 @@ from typing import Annotated, Protocol
 
 import msgspec
 
+from commands import Words
+from ledger import arguments
 from ledger.followers import Follower
 from ledger.outbox import DAY_MS
 from runtime.rules import Rules
 
+LONGEST_LEASE_MS = 600_000
 MOST_NOTICES = 50_000  # the oldest go
 EXCUSED_IN_ROW = 3  # intervals that too many have missed, or left undecided, until the operator is notified
 
@@ -72,6 +75,16 @@ class Lease(msgspec.Struct, frozen=True, array_like=True, gc=False):
     run: str
     turn: int
     until: int
+
+
+def request_lease(last: Lease | None, at_ms: int, words: Words) -> tuple[Lease, bool]:
+    """Return the lease after NOTICE LEASE or FLEET LEASE, and whether it is granted. Raises RefusedError."""
+    run = arguments.claim_id(words[2], "run")
+    length_ms = arguments.integer(words[3], "milliseconds", low=0, high=LONGEST_LEASE_MS)
+    last = last or Lease("", 0, 0)
+    if last.run != run and at_ms < last.until:
+        return last, False
+    return Lease(run, last.turn + (last.run != run), at_ms + length_ms), True
 
 
 class Notices:

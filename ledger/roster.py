@@ -11,7 +11,7 @@ from commands import ANY, OK, READ, WRITE, Error, Reach, RefusedError, Reply, Wo
 from ledger import admission, arguments, owners, services
 from ledger.check_types import Check, parse_check
 from ledger.followers import OUTSIDE, Follower
-from ledger.notices import Lease
+from ledger.notices import Lease, request_lease
 from ledger.state import Context, Ledger
 from ledger.terms import FormerOwner, Terms, audited
 from ledger.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Account
@@ -19,7 +19,6 @@ from ledger.why import Why
 from runtime.rules import Rules
 
 MAX_TRANSFERS = 1000  # of one follower
-LONGEST_LEASE_MS = 600_000
 RENEWED_MS = 5000  # by each FLEET APPLY
 FOLLOWERS_A_PAGE, _MAX_EXAMINED = 500, 10_000
 _FLAGS, _VALUES = ("enroll", "keepsecrets"), ("name", "group", "owner", "weight")
@@ -182,13 +181,8 @@ def _why(ledger: Ledger, follower: Follower, account: Account) -> str | None:
 )
 def lease(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Return 0 if the run has the lease, or else for how many milliseconds another run still has it."""
-    run = arguments.claim_id(words[2], "run")
-    length_ms = arguments.integer(words[3], "milliseconds", low=0, high=LONGEST_LEASE_MS)
-    last = ledger.fleet_lease or Lease("", 0, 0)
-    if last.run != run and context.at_ms < last.until:
-        return last.until - context.at_ms
-    ledger.fleet_lease = Lease(run, last.turn + (last.run != run), context.at_ms + length_ms)
-    return 0
+    ledger.fleet_lease, granted = request_lease(ledger.fleet_lease, context.at_ms, words)
+    return 0 if granted else ledger.fleet_lease.until - context.at_ms
 
 
 def _check_apply(words: Words) -> Error | None:

@@ -136,8 +136,8 @@ class AllTerms:
     """latest: by follower, of those for which any were ever set. at_open: of those that have changed since
     the newest interval opened, what they were then. windows: by id.
 
-    Made anew after a snapshot: checked, the followers whose latest terms have a check; and the windows'
-    occurrences by group."""
+    Rebuilt when a snapshot is loaded: checked, the followers whose latest terms have a check; and the
+    windows' occurrences by group."""
 
     def __init__(self) -> None:
         self.latest: dict[str, Terms] = {}

@@ -90,7 +90,7 @@ def read_table(
     comments: bool = False,
     limits: Limits = LIMITS,
 ) -> Table:
-    """Reads the table in a file. Raises TableError, also if the file cannot be read."""
+    """Reads the table in a file. Raises TableError if the file is invalid or cannot be read."""
     return parse_table(read_file(path, limits), columns, required, comments=comments, limits=limits)
 
 

@@ -136,7 +136,7 @@ outputs:
       uptime_basis:
       points:
   fleet apply:
-    notes: "`--json` prints an object with these fields, also if the file has errors."
+    notes: "`--json` prints an object with these fields, even if the file has errors."
     fields:
       applied: (boolean) False after `--dry-run`, and if the file has errors
       changes: (array) The changes in the order of their commands

@@ -122,7 +122,7 @@ class Office:
         self.expected, self.corrections = [], []
 
     def _compare_corrections(self, ledger: Ledger, index: int) -> None:
-        """Of the time that was counted before, exactly the downtime in the windows is excused."""
+        """Check that a correction excuses exactly the downtime already counted within its windows."""
         rows = [
             row for row in ledger.outbox.rows if isinstance(row, CorrectionRow) and row.applied_index == index
         ]

@@ -109,7 +109,7 @@ class Agreements:
 
     @staticmethod
     def options(words: list[bytes]) -> dict[str, bytes]:
-        """Those of FOLLOWER SET."""
+        """Return the options of a FOLLOWER SET command."""
         return {key.decode().lower(): value for key, value in zip(words[3::2], words[4::2], strict=True)}
 
     def _window(self, words: list[bytes], at_ms: int) -> None:

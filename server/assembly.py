@@ -219,6 +219,7 @@ class Assembly:
             users=node.users,
             certificates=self._client_certificates,
             records=records,
+            web=node.settings.web,
         )
 
     def _traffic(self) -> dict[int, tuple[int, int]]:

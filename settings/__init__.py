@@ -41,6 +41,7 @@ from settings.keys import (
     StorageSettings,
     TlsSettings,
     Version,
+    WebSettings,
     redact_uri,
 )
 from settings.loading import PREFIX, load_settings, settings_from
@@ -73,6 +74,7 @@ __all__ = [
     "StorageSettings",
     "TlsSettings",
     "Version",
+    "WebSettings",
     "decode_text",
     "is_loopback",
     "is_misread",

@@ -6,6 +6,7 @@ import ipaddress
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from itertools import pairwise
+from urllib.parse import urlsplit
 
 from runtime.program import PROGRAM
 from runtime.zones import zone_named
@@ -29,6 +30,7 @@ def conflicts(settings: Settings, wrong: Sequence[str], check_security: bool) ->
     yield from _check_networks(settings)
     yield from _check_zone(settings)
     yield from _check_steps(settings)
+    yield from _check_web_url(settings)
     if check_security and not any(key.startswith("security") for key in wrong):
         yield from _check_security(settings)
 
@@ -132,6 +134,17 @@ def _check_steps(settings: Settings) -> Iterator[ConfigError]:
                 f"wants factors that do not fall as uptime rises, "
                 f"got {before} at {lower} and {factor} at {uptime}",
             )
+
+
+def _check_web_url(settings: Settings) -> Iterator[ConfigError]:
+    """Check what the key's pattern cannot: the port's range, and an IPv6 address."""
+    url = settings.web.url or ""
+    try:
+        is_valid = urlsplit(url).port != 0
+    except ValueError:
+        is_valid = False
+    if not is_valid:
+        yield ConfigError("web.url", f"wants a valid host and a port from 1 to 65535, got {url!r}")
 
 
 def _check_security(settings: Settings) -> Iterator[ConfigError]:

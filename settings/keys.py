@@ -36,6 +36,14 @@ Reference = Annotated[
         description="a URL without a password, such as https://example.org/ or tcp://192.0.2.1:53",
     ),
 ]
+# The pages link to each other by absolute paths, so they cannot be served below a path.
+WebUrl = Annotated[
+    str,
+    Meta(
+        pattern=rf"^(?i:https?)://{_HOST}/?\Z",
+        description="a URL without a path or a password, such as https://fleet.example.org",
+    ),
+]
 # A number that never passes through a float. settings/values.py turns what is typed into plain digits.
 Decimal = Annotated[str, Meta(pattern=DECIMAL, description="an exact number, such as 5000 or 82.19")]
 Currency = Annotated[
@@ -233,6 +241,13 @@ class LimitSettings(Section, frozen=True):
     max_pending_requests: Positive = 20_000
 
 
+class WebSettings(Section, frozen=True):
+    """`web`: the address of the pages, and the public status page. A loaded `url` has no trailing slash."""
+
+    url: WebUrl | None = None
+    public: bool = False
+
+
 class NotifySettings(Section, frozen=True):
     """`notify`: settings of the notification daemon. Nodes do not use them."""
 
@@ -261,6 +276,7 @@ class Settings(Section, frozen=True):
     payouts: PayoutSettings = PayoutSettings()
     checks: CheckSettings = CheckSettings()
     security: SecuritySettings = SecuritySettings()
+    web: WebSettings = WebSettings()
     limits: LimitSettings = LimitSettings()
     logging: LoggingSettings = LoggingSettings()
     notify: NotifySettings = NotifySettings()

@@ -145,7 +145,7 @@ class Reading:
             )
         if key == "rewards.follower_version" and "," in text:
             self.warn(key, f"{text!r} counts as one version; several stand in brackets: [{text}]")
-        return text
+        return text.removesuffix("/") if key == "web.url" else text
 
     def _path(self, typed: str, key: str) -> Any:
         """What exists under the name as it is typed stays in use: a node's data may lie in a folder `~`."""

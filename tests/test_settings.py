@@ -46,6 +46,10 @@ def test_every_key_of_the_shipped_file_has_a_comment() -> None:
     assert [lines[n] for n in keys if not lines[n - 1].lstrip().startswith("#")] == []
 
 
+def test_the_web_url_loses_its_trailing_slash(tmp_path: Path) -> None:
+    assert load(tmp_path, "web: {url: 'https://[fd00::1]:8443/'}").web.url == "https://[fd00::1]:8443"
+
+
 def test_settings_are_frozen() -> None:
     with pytest.raises(AttributeError):
         Settings().raft.ping_interval_ms = 1  # type: ignore[misc]
@@ -128,6 +132,12 @@ BAD = [
     ("rewards: {interval_ms: 1 month}", "rewards.interval_ms", "500ms or 2s"),
     ("database: {intervals_ttl_days: 8:00}", "database.intervals_ttl_days", "8h or 8m"),
     ("rewards: {reward: 1:30}", "rewards.reward", "type digits"),
+    ("web: {url: fleet.example.org}", "web.url", "such as https://fleet.example.org"),
+    ("web: {url: 'https://example.org/fleet'}", "web.url", "without a path"),
+    ("web: {url: 'https://a:b@example.org'}", "web.url", "may hold a password"),
+    ("web: {url: 'https://example.org:70000'}", "web.url", "a port from 1 to 65535"),
+    ("web: {url: 'https://[1:2]'}", "web.url", "a valid host"),
+    ("web: {public: everyone}", "web.public", "true or false"),
     ("notify: {mail_server: 'smtp://a:b@c'}", "notify.mail_server", "may hold a password"),
     ("rewards: {reward: true}", "rewards.reward", "got true"),
     ("rewards: {reward:5}", "rewards.reward", "a colon and a space"),

@@ -34,6 +34,7 @@ from security import ports
 from security.quiet_log import QuietLog
 from security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
 from security.users import Users
+from settings import WebSettings
 from status import NodeStatus
 from status.meter import Meter
 from web.pages import TEXT, Later, Page
@@ -210,13 +211,16 @@ class HttpServer:
         users: Users | None = None,
         certificates: Certificates | None = None,
         records: Records | None = None,
+        web: WebSettings | None = None,
         deadline_s: float = DEADLINE_S,
         max_connections: int = MAX_CONNECTIONS,
     ) -> None:
         self._status = status
         self._users = users or Users()
         self._site = Site(
-            *(status, meter or Meter(), self._users, metrics, records), secure=certificates is not None
+            *(status, meter or Meter(), self._users, metrics, records),
+            secure=certificates is not None,
+            web=web,
         )
         self._certificates = certificates
         self._buffer = Buffer(_READ_BYTES + RECORD_BYTES)

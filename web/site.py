@@ -16,7 +16,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any
-from urllib.parse import unquote_to_bytes
+from urllib.parse import unquote_to_bytes, urlsplit
 
 from clients import cluster_commands  # noqa: F401  # has commands that needed() names
 from clients.attribution import wrapped
@@ -24,7 +24,7 @@ from commands import Error, Words
 from database.report import Records
 from ledger import audit, queries  # noqa: F401  # likewise
 from security.users import WRONG_PASS, User, Users, permitted
-from settings import is_loopback
+from settings import WebSettings, is_loopback
 from status import NodeStatus
 from status.meter import Meter
 from web import api
@@ -44,7 +44,7 @@ _KINDS = {
     ".json": JSON,
 }
 _HERE = Path(__file__).parent
-_NOT_OURS = Page(421, TEXT, b"no node of this cluster has the name that stands in Host: use its address\n")
+_NOT_OURS = Page(421, TEXT, b"unknown host name: use a node's address, or set web.url to this address\n")
 _LOG_IN = ("WWW-Authenticate", 'Basic realm="super node", charset="UTF-8"')
 
 Header = Callable[[bytes], str]
@@ -62,7 +62,9 @@ class Site:
         records: Records | None = None,
         *,
         secure: bool = False,
+        web: WebSettings | None = None,
     ) -> None:
+        self._web = web or WebSettings()
         self._status = status
         self._users = users
         self._metrics = metrics
@@ -95,7 +97,7 @@ class Site:
         words = needed(path)
         if words is None:
             return self._page(method, path, query, header, None)
-        if not has_users and not is_ours(header(b"host"), status):
+        if not has_users and not is_ours(header(b"host"), status, self._web.url):
             return _NOT_OURS
         user = self._admit(words, header(b"authorization"), address, certificate_user)
         if isinstance(user, Page):
@@ -177,17 +179,18 @@ def credentials(authorization: str) -> tuple[str, str]:
     return (name, secret) if scheme.lower() == "basic" else ("", "")
 
 
-def is_ours(host: str, status: NodeStatus) -> bool:
+def is_ours(host: str, status: NodeStatus, url: str | None) -> bool:
     """Whether the Host of a request means this cluster. Otherwise a page from elsewhere, whose name was made
     to lead here (DNS rebinding), could read everything as if it came from this node. No browser leaves Host
-    out, but old monitors do."""
+    out, but old monitors do. `url` is the setting web.url."""
     if not host:
         return True
     name = re.sub(r":[0-9]*\Z", "", host).strip("[]").lower()
     try:
         ipaddress.ip_address(name)
     except ValueError:
-        return is_loopback(name) or any(name == member.host.lower() for member in status.members)
+        known = [urlsplit(url or "").hostname, *(member.host.lower() for member in status.members)]
+        return is_loopback(name) or name in known
     return True
 
 

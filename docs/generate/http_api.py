@@ -38,8 +38,8 @@ Basic authentication. The user needs permission for the [command](commands.md) t
 the route.
 
 Without a users file, the routes that list a permission require the `Host` header to be an IP address,
-`localhost` or a node's host name, and return 421 otherwise. This prevents DNS rebinding. A reverse proxy must
-send one of these as `Host`."""
+`localhost`, a node's host name or the host of `web.url`, and return 421 otherwise. This prevents DNS
+rebinding. A reverse proxy must send one of these as `Host`."""
 
 
 def page() -> Blocks:

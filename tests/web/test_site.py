@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from security.users import Users
+from settings import WebSettings
 from status.meter import Meter
 from tests.web.web_support import status
 from web.pages import Later, Page
@@ -132,6 +133,16 @@ def test_credentials(header: str, found: tuple[str, str]) -> None:
 def test_pages_from_elsewhere_do_not_reach_the_node_by_a_name_of_theirs(host: str, ours: bool) -> None:
     assert (code(ask(Users(), "/status", host=host)) == 421) is not ours
     assert code(ask(Users(), "/health/live", host=host)) == 200
+
+
+@pytest.mark.parametrize(
+    ("host", "ours"), [("fleet.example.org", True), ("FLEET.example.org:8443", True), ("example.org", False)]
+)
+def test_the_host_of_the_web_url_is_accepted(host: str, ours: bool) -> None:
+    site = Site(status, Meter(), Users(), web=WebSettings(url="https://Fleet.example.org:8443"))
+    assert code(site.answer("GET", "/status", lambda name: host * (name == b"host"))) == (
+        200 if ours else 421
+    )
 
 
 def test_the_pages_run_nothing_but_their_own_scripts() -> None:

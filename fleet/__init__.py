@@ -1,1 +1,1 @@
-"""The application on each node: intervals, health checks, the MongoDB feed and the dashboard's summary."""
+"""The application on each node: intervals, health checks, the MongoDB feed and what the pages show."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from checks.rounds import Tester
+from fleet.board import BoardScan
 from fleet.health_checks import HealthChecks
 from fleet.intervals import IntervalKeeper
 from fleet.projector_feed import ProjectorFeed
@@ -35,6 +36,8 @@ class Fleet:
         self.feed = ProjectorFeed(parts.network.poller.wake)
         self._summary = LedgerSummary(parts.machine)
         parts.router.takers[LedgerSummary] = self._summary.take
+        self.board = BoardScan(parts.machine)
+        parts.router.takers[BoardScan] = self.board.take
         self._trials = Trials(parts.machine, tester, settings.rewards.interval_ms)
         parts.router.takers[Trials] = self._trials.take
 
@@ -89,7 +92,7 @@ class Fleet:
         committed entries have been applied."""
         self.health_checks.advance(now, at_ms)
         self._trials.advance(now)
-        return self._summary.advance()
+        return self._summary.advance() | self.board.advance()
 
     def next_deadline(self, now: float, at_ms: int) -> float:
         """Return the monotonic time at which propose() or tick() has work, if nothing arrives before."""

@@ -150,14 +150,14 @@ def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) 
         "removed": account.removed,
         "health": HEALTH_NAMES[account.health],
         "health_since": account.since,
-        "why": _why(ledger, follower, account),
+        "why": why_not_up(ledger, follower, account),
         "uptime_percent": account.totals.percentages()["uptime_percent"],
         "check": check and check.shown(context.rules),
         "secrets": check.secrets_digest(follower.id) if check and not context.actor.owner else None,
     }
 
 
-def _why(ledger: Ledger, follower: Follower, account: Account) -> str | None:
+def why_not_up(ledger: Ledger, follower: Follower, account: Account) -> str | None:
     """Return why a follower is not up."""
     if account.removed and account.outage:
         return "an admin removed it"

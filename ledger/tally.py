@@ -15,7 +15,7 @@ from ledger.followers import Follower
 from ledger.periods import Period, Periods
 from ledger.policy import Long, Spans, Time
 from ledger.terms import Terms
-from ledger.uptime import Account, overlap_ms
+from ledger.uptime import Account, Totals, overlap_ms
 
 
 class Cut(msgspec.Struct, array_like=True, gc=False):
@@ -84,6 +84,21 @@ class FiguresRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="fi
 def counted_until(follower: Follower, account: Account) -> int:
     """Return up to when a follower's totals are complete. A retired follower gains only points."""
     return max(account.until, follower.updated_at) if account.retired else account.until
+
+
+def period_times(follower: Follower, account: Account, period: Period) -> Totals:
+    """Return a follower's times in the running period. This is faster than to sum its figures."""
+    tally = _decode(follower.tally) if follower.tally else _NO_TALLY
+    up = down = maintenance = unmeasured = 0
+    if account.until >= period.begins_at:  # otherwise its time since the last cut is in an earlier period
+        cut = tally.cut
+        up, down = account.up_ms - cut.up_ms, account.down_ms - cut.down_ms
+        maintenance = account.maintenance_ms - cut.maintenance_ms
+        unmeasured = account.unmeasured_ms - cut.unmeasured_ms
+    for part in _decode_figures(tally.kept[period.number]).parts if period.number in tally.kept else ():
+        up, down = up + part.up_ms, down + part.down_ms
+        maintenance, unmeasured = maintenance + part.maintenance_ms, unmeasured + part.unmeasured_ms
+    return Totals(up, down, maintenance, unmeasured)
 
 
 class Tally(msgspec.Struct, array_like=True, gc=False):
@@ -169,6 +184,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         return changed
 
 
+_NO_TALLY = Tally()
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(Tally).decode
 _decode_figures = msgspec.msgpack.Decoder(Figures).decode

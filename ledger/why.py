@@ -228,6 +228,11 @@ class Trail(msgspec.Struct, array_like=True, gc=False):
         """Of its last miss, however long ago."""
         return Why.decode(self.last_miss) if self.last_miss else None
 
+    def recent_ms(self) -> int | None:
+        """Return the mean response time of the newest point, which covers up to a quarter of an hour."""
+        timed, sum_ms = _POINT.unpack(self.points[-_POINT.size :])[3:5] if self.points else (0, 0)
+        return (sum_ms + timed // 2) // timed if timed else None
+
     def last_day(self, now_ms: int) -> list[dict[str, int | None]]:
         """Response times, the oldest first. A turn's is the median of the nodes that got the right answer."""
         return [

@@ -8,9 +8,8 @@ from typing import NamedTuple
 
 from remote.reports import ClusterReport
 from runtime.program import PROGRAM
-from status import ENDS_SOON_DAYS
+from status import ENDS_SOON_DAYS, LOW_DISK_BYTES
 
-LOW_DISK_BYTES = 10**9
 MAX_DATABASE_LAG = 50_000  # rows: more than one interval queues for MongoDB
 _DATABASE_DOWN, _DATABASE_BLOCKED, _DATABASE_BEHIND = _DATABASE_ALERTS = (
     "MongoDB is away",

@@ -219,6 +219,7 @@ class Assembly:
             users=node.users,
             certificates=self._client_certificates,
             records=records,
+            board=lambda: node.fleet.board.latest,
             web=node.settings.web,
         )
 

@@ -16,6 +16,7 @@ from runtime.rules import FIRST
 from settings import Member
 
 ENDS_SOON_DAYS = 30  # before a certificate ends, operators are told
+LOW_DISK_BYTES = 10**9  # likewise, if less is free
 APPLYING = 100  # entries that a node has not applied: more than writes under way leave
 
 

@@ -18,8 +18,9 @@ from database.xlsx import to_xlsx
 from ledger.arguments import follower_id
 from ledger.check_types import PRIVATE_FIELDS
 from runtime.program import PROGRAM
+from web.fleet_view import FleetView
 from web.overview import Overview
-from web.pages import JSON, Later, Page, json_page
+from web.pages import JSON, MAX_NUMBER, Later, Page, json_page, number, refusal
 
 PATH = "/api/v1/"
 MOST = 1000  # rows on a page
@@ -28,27 +29,9 @@ PERIODS = (1, 7, 30)  # days
 ON_RECORD = 10  # of each kind, for the owner of a follower
 CSV = "text/csv; charset=utf-8"
 XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
-_CODES = {
-    "CLUSTERDOWN": 503,
-    "BUSY": 503,
-    "NODATABASE": 503,
-    "INDETERMINATE": 503,
-    "NOFOLLOWER": 404,
-    "NOPERM": 403,
-    "NOAUTH": 401,
-}
 LATE = "CLUSTERDOWN this node's worker does not answer"
-_MAX = 2**62
 _KINDS = ("adjustments", "bans", "claims")
 _NOT_HERE = ("follower", "banned_s")
-
-
-def refusal(error: str, code: int = 0, *headers: tuple[str, str]) -> Page:
-    """An error of the client port as a page. code: 0 is the one that suits the error."""
-    code = code or _CODES.get(error.partition(" ")[0], 400)
-    if code == 503:
-        headers = (*headers, ("Retry-After", "1"))
-    return json_page({"error": str(error)}, code, *headers)
 
 
 def ask(page: Callable[..., Page | Later], *commands: list[bytes]) -> Later:
@@ -64,25 +47,30 @@ def _unless_refused(page: Callable[..., Page | Later], replies: list[Any]) -> Pa
 class Api:
     """Owned by the HTTP thread."""
 
-    def __init__(self, overview: Overview, records: Records | None = None) -> None:
+    def __init__(self, overview: Overview, fleet: FleetView, records: Records | None = None) -> None:
+        self._fleet = fleet
         self._overview = overview
         self._records = records
 
-    def answer(self, path: str, query: str, *, addresses: bool, logged_in: bool = False) -> Page | Later:
+    def answer(
+        self, path: str, query: str, *, addresses: bool, logged_in: bool = False, owner: str = ""
+    ) -> Page | Later:
         """The answer to GET PATH + path. addresses: whether to show those of followers. logged_in: whether to
-        show the private parts of checks."""
+        show the private parts of checks. owner: the owner whose login asks."""
         try:
             given = dict(parse_qsl(query, keep_blank_values=True, max_num_fields=16))
         except ValueError:
             return refusal("ERR too many parameters")
         try:
+            if path == "fleet":
+                return self._fleet.answer(given, owner)
             return self._find(path, given, addresses, logged_in)
         except RefusedError as refused:
             return refusal(refused.error)
 
     def _find(self, path: str, given: dict[str, str], addresses: bool, logged_in: bool) -> Page | Later:
         if path == "overview":
-            return self._overview.answer(_number(given, "since", 0))
+            return self._overview.answer(number(given, "since", 0))
         if path == "members":
             return self._members()
         if path.startswith("followers/"):
@@ -93,7 +81,7 @@ class Api:
             return self._read(lambda records: _record(records, name))
         if path.startswith("turns/"):
             name = follower_id(unquote_to_bytes(path.removeprefix("turns/")))
-            before, most = _number(given, "before", _MAX), _number(given, "count", 100, 1, MOST)
+            before, most = number(given, "before", MAX_NUMBER), number(given, "count", 100, 1, MOST)
             return self._read(lambda records: _turns(records, name, before, most))
         if path == "audit" or path.startswith("audit/"):
             words = _audit_command(path, given)
@@ -104,15 +92,17 @@ class Api:
                 return refusal("ERR from and to want days that are over (UTC), the first and the last", 404)
             members, all_columns = _yes(given, "members", "yes"), _yes(given, "all_columns", "no")
             return self._read(lambda records: _rewards(records, first, last, members, all_columns, path))
-        count = b"%d" % _number(given, "count", 100, 1, MOST)
+        count = b"%d" % number(given, "count", 100, 1, MOST)
         if path == "followers":
             state = given.get("state")
             if state not in (None, "active", "banned", "left"):
                 raise RefusedError("ERR state wants active, banned or left")
-            cursor = b"%d" % _number(given, "cursor", 0)
+            cursor = b"%d" % number(given, "cursor", 0)
             return _ready_made(b"~FOLLOWERS", cursor, count, *([state.encode()] if state else []))
         if path in ("intervals", "claims"):
-            return _ready_made(b"~" + path.upper().encode(), b"%d" % _number(given, "before", _MAX), count)
+            return _ready_made(
+                b"~" + path.upper().encode(), b"%d" % number(given, "before", MAX_NUMBER), count
+            )
         return refusal(f"ERR there is no such path: see {PATH}openapi.json", 404)
 
     def _members(self) -> Later:
@@ -157,7 +147,7 @@ def _for_anybody(address: bool, text: str) -> Page:
 
 
 def _audit_command(path: str, given: dict[str, str]) -> list[bytes]:
-    before = b"%d" % _number(given, "before", 0)
+    before = b"%d" % number(given, "before", 0)
     if path != "audit":
         return [b"FOLLOWER", b"AUDIT", unquote_to_bytes(path.removeprefix("audit/")), before]
     return [b"FLEET", b"AUDIT", before, *([given["owner"].encode()] if "owner" in given else [])]
@@ -244,12 +234,3 @@ def _day(given: dict[str, str], name: str, default: datetime) -> datetime:
 def _ready_made(*words: bytes) -> Later:
     """A read that answers JSON."""
     return ask(lambda text: Page(200, JSON, text.encode() + b"\n"), list(words))
-
-
-def _number(given: dict[str, str], name: str, default: int, low: int = 0, high: int = _MAX) -> int:
-    text = given.get(name)
-    if text is None:
-        return default
-    if not (text.isascii() and text.isdigit() and len(text) < 20 and low <= int(text) <= high):
-        raise RefusedError(f"ERR {name} wants a whole number from {low} to {high}")
-    return int(text)

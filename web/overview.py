@@ -7,20 +7,22 @@ node's own worker (~LEDGER) and is kept for a second, so that many dashboards co
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import msgspec
 
 from commands import Error
+from ledger.board import Board
 from runtime.formatting import counted
 from settings import Member
-from status import Figures, History, NodeStatus, why_no_quorum, why_not_ready
+from status import ENDS_SOON_DAYS, LOW_DISK_BYTES, Figures, History, NodeStatus, why_no_quorum, why_not_ready
 from status.meter import Meter
 from web.pages import Later, Page, json_page
 
 FRESH_S = 1.0
 PATIENCE_S = 0.5  # a worker that hangs: show what it said before
+UNSTORED_MS = 120_000  # for so long an interval may wait for MongoDB before that is a trouble
 
 _NULL = msgspec.Raw(b"null")
 
@@ -159,3 +161,16 @@ def health(status: NodeStatus) -> tuple[str, str]:
     if silent:
         return "warning", f"No response from {', '.join(f'node {each}' for each in silent)}: {state}"
     return "ok", f"Healthy: {state}"
+
+
+def cluster_troubles(status: NodeStatus, board: Board) -> Iterator[str]:
+    """Yield what needs the operator although health() may be "ok"."""
+    heard = {each.peer: each.figures for each in status.heard if each.peer not in status.silent}
+    for node, figures in sorted({**heard, status.node_id: status.figures}.items()):
+        if figures.version and figures.disk_free_bytes < LOW_DISK_BYTES:
+            yield f"The disk of node {node} is nearly full"
+        if 0 < figures.certificate_expires < time.time() + ENDS_SOON_DAYS * 86400:
+            day = time.strftime("%Y-%m-%d", time.gmtime(figures.certificate_expires))
+            yield f"The certificate of node {node} expires on {day}"
+    if board.unstored_since is not None and board.at - board.unstored_since > UNSTORED_MS:
+        yield "MongoDB is not receiving the history. Measuring and payouts work without it"

@@ -13,11 +13,22 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from commands import RefusedError
 from status import NodeStatus, why_not_ready
 
 JSON = "application/json"
 TEXT = "text/plain; charset=utf-8"
 PATHS = ("/", "/status", "/health/live", "/health/ready", "/metrics", "/api/v1/openapi.json")
+MAX_NUMBER = 2**62
+_CODES = {
+    "CLUSTERDOWN": 503,
+    "BUSY": 503,
+    "NODATABASE": 503,
+    "INDETERMINATE": 503,
+    "NOFOLLOWER": 404,
+    "NOPERM": 403,
+    "NOAUTH": 401,
+}
 
 
 class Page(NamedTuple):
@@ -34,6 +45,24 @@ def json_page(shown: object, code: int = 200, *headers: tuple[str, str]) -> Page
     return Page(code, JSON, msgspec.json.encode(shown) + b"\n", headers)
 
 
+def refusal(error: str, code: int = 0, *headers: tuple[str, str]) -> Page:
+    """An error of the client port as a page. code: 0 is the one that suits the error."""
+    code = code or _CODES.get(error.partition(" ")[0], 400)
+    if code == 503:
+        headers = (*headers, ("Retry-After", "1"))
+    return json_page({"error": str(error)}, code, *headers)
+
+
+def number(given: dict[str, str], name: str, default: int, low: int = 0, high: int = MAX_NUMBER) -> int:
+    """Return a parameter that is a whole number. Raises RefusedError."""
+    text = given.get(name)
+    if text is None:
+        return default
+    if not (text.isascii() and text.isdigit() and len(text) < 20 and low <= int(text) <= high):
+        raise RefusedError(f"ERR {name} wants a whole number from {low} to {high}")
+    return int(text)
+
+
 ONLY_READING = json_page({"error": "ERR only GET and HEAD"}, 405, ("Allow", "GET, HEAD"))
 
 
@@ -47,7 +76,7 @@ class Later(NamedTuple):
 
     commands: list[list[bytes]]
     page: Callable[[list[Any]], Page | Later]
-    late: Callable[[], Page]
+    late: Callable[[], Page | Later]
     patience_s: float = 5.0
     writes: bool = False  # True for a command for the worker itself
     read: Callable[[], Any] | None = None

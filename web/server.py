@@ -29,6 +29,7 @@ from clients.connection import MOST_WRONG_SECRETS
 from clients.request import BUSY, Request
 from commands import Error
 from database.report import Records
+from ledger.board import Board
 from runtime.sockets import Buffer, Poller, Stream, listen, receive_bytes
 from security import ports
 from security.quiet_log import QuietLog
@@ -194,8 +195,9 @@ class HttpServer:
 
     At MAX_CONNECTIONS the one that has been without an answer for longest gives way to a new one, so that
     clients that never finish keep no monitor out. metrics(): the page /metrics. users: who may see what;
-    None: all may see everything. certificates: for TLS, None is without. records: what MongoDB has. start and
-    stop may be called by any thread. on_fatal(thread name, exception): the thread died.
+    None: all may see everything. certificates: for TLS, None is without. records: what MongoDB has.
+    board(): see Boards. start and stop may be called by any thread. on_fatal(thread name, exception): the
+    thread died.
     """
 
     def __init__(
@@ -212,6 +214,7 @@ class HttpServer:
         certificates: Certificates | None = None,
         records: Records | None = None,
         web: WebSettings | None = None,
+        board: Callable[[], Board | None] = lambda: None,
         deadline_s: float = DEADLINE_S,
         max_connections: int = MAX_CONNECTIONS,
     ) -> None:
@@ -221,6 +224,7 @@ class HttpServer:
             *(status, meter or Meter(), self._users, metrics, records),
             secure=certificates is not None,
             web=web,
+            board=board,
         )
         self._certificates = certificates
         self._buffer = Buffer(_READ_BYTES + RECORD_BYTES)

@@ -22,14 +22,17 @@ from clients import cluster_commands  # noqa: F401  # has commands that needed()
 from clients.attribution import wrapped
 from commands import Error, Words
 from database.report import Records
-from ledger import audit, queries  # noqa: F401  # likewise
-from security.users import WRONG_PASS, User, Users, permitted
+from ledger import audit, queries, roster  # noqa: F401  # likewise
+from ledger.board import Board
+from security.users import NO_AUTH, WRONG_PASS, User, Users, permitted
 from settings import WebSettings, is_loopback
 from status import NodeStatus
 from status.meter import Meter
-from web import api
+from web import api, for_people
+from web.boards import Boards
+from web.fleet_view import FleetView
 from web.overview import Overview
-from web.pages import JSON, ONLY_READING, TEXT, Later, Page, answer
+from web.pages import JSON, ONLY_READING, TEXT, Later, Page, answer, json_page, refusal
 
 # Scripts, styles and pictures of our own, in files of their own; nothing from elsewhere, and no frames.
 _POLICY = (
@@ -46,6 +49,10 @@ _KINDS = {
 _HERE = Path(__file__).parent
 _NOT_OURS = Page(421, TEXT, b"unknown host name: use a node's address, or set web.url to this address\n")
 _LOG_IN = ("WWW-Authenticate", 'Basic realm="super node", charset="UTF-8"')
+_ME = api.PATH + "me"
+ANY_USER, _WHOLE_FLEET = [b"HELLO"], [b"FOLLOWER", b"LIST"]
+_OF_OWNERS = ("/", api.PATH + "fleet")  # show an owner's login its own services, if it may run FLEET LIST
+_SHOWN_AT = {"/": "/static/index.html", "/cluster": "/static/cluster.html"}
 
 Header = Callable[[bytes], str]
 
@@ -63,12 +70,14 @@ class Site:
         *,
         secure: bool = False,
         web: WebSettings | None = None,
+        board: Callable[[], Board | None] = lambda: None,
     ) -> None:
         self._web = web or WebSettings()
         self._status = status
         self._users = users
         self._metrics = metrics
-        self._api = api.Api(Overview(status, meter, secure=secure), records)
+        self._boards = Boards(board)
+        self._api = api.Api(Overview(status, meter, secure=secure), FleetView(self._boards, status), records)
         self._files = _files()
 
     def answer(
@@ -76,6 +85,14 @@ class Site:
     ) -> Page | Later:
         """The answer to a request. header(name in small letters): its value, "" without it. address: the
         client's. certificate_user: whom its certificate names."""
+        page = self._when_caught_up(method, target, header, address, certificate_user)
+        if for_people.is_asked_by_person(target, header(b"accept")):
+            return for_people.explained(page, self._files["/static/refused.html"])
+        return page
+
+    def _when_caught_up(
+        self, method: str, target: str, header: Header, address: str, certificate_user: str
+    ) -> Page | Later:
         respond = partial(self._answer, method, target, header, address, certificate_user)
         authorization = header(b"authorization")
         name = credentials(authorization)[0] if authorization else certificate_user
@@ -84,10 +101,10 @@ class Site:
 
         def caught_up(replies: list[Any]) -> Page | Later:
             if isinstance(replies[0], Error) and (authorization or not self._users.is_default_anyway(name)):
-                return api.refusal(replies[0])
+                return refusal(replies[0])
             return respond()
 
-        return Later([[b"~VERSION"]], caught_up, lambda: api.refusal(api.LATE))
+        return Later([[b"~VERSION"]], caught_up, lambda: refusal(api.LATE))
 
     def _answer(
         self, method: str, target: str, header: Header, address: str, certificate_user: str
@@ -99,7 +116,7 @@ class Site:
             return self._page(method, path, query, header, None)
         if not has_users and not is_ours(header(b"host"), status, self._web.url):
             return _NOT_OURS
-        user = self._admit(words, header(b"authorization"), address, certificate_user)
+        user = self._admit(path, words, header(b"authorization"), address, certificate_user)
         if isinstance(user, Page):
             return user
         page = partial(self._page, method, path, query, header, user)
@@ -111,9 +128,15 @@ class Site:
         logged_in = user not in (None, self._users.default)  # an open `default` accepts any password
         if method not in ("GET", "HEAD"):
             return ONLY_READING
+        owner = user.owner if user else ""
+        if path == "/" and owner:
+            return Page(302, TEXT, b"", (("Location", f"/o/{owner}"),))
+        if path == _ME and user:
+            whole_fleet = not isinstance(permitted(user, _WHOLE_FLEET), Error)
+            return json_page({"user": user.name, "owner": owner or None, "whole_fleet": whole_fleet})
         if path.startswith(api.PATH) and path not in self._files:
             return self._api.answer(
-                path.removeprefix(api.PATH), query, addresses=has_users, logged_in=logged_in
+                path.removeprefix(api.PATH), query, addresses=has_users, logged_in=logged_in, owner=owner
             )
         if path == "/metrics" and self._metrics is not None:
             return self._metrics()
@@ -124,20 +147,22 @@ class Site:
         kept = {tag.strip().removeprefix("W/") for tag in header(b"if-none-match").split(",")}
         return file._replace(code=304, body=b"") if kept & {"*", file.headers[0][1]} else file
 
-    def _admit(self, words: Words, authorization: str, address: str, certificate_user: str) -> User | Page:
+    def _admit(
+        self, path: str, words: Words, authorization: str, address: str, certificate_user: str
+    ) -> User | Page:
         """Return the client's user if that user may run this command, and otherwise the refusal."""
-        if not authorization:
-            user = self._users.at_first(certificate_user)
-            found = permitted(user, words)
-            if isinstance(found, Error) and user is self._users.default:
-                return api.refusal(found, 401, _LOG_IN)
+        if authorization:
+            user = self._users.login(*credentials(authorization), client=f"addr={address} http")
+            if user is None:
+                return refusal(WRONG_PASS, 401, _LOG_IN)
         else:
-            name, secret = credentials(authorization)
-            known = self._users.login(name, secret, client=f"addr={address} http")
-            if known is None:
-                return api.refusal(WRONG_PASS, 401, _LOG_IN)
-            user, found = known, permitted(known, words)
-        return api.refusal(found) if isinstance(found, Error) else user
+            user = self._users.at_first(certificate_user)
+        words = [b"FLEET", b"LIST"] if user.owner and path in _OF_OWNERS else words
+        found = permitted(user, words) if user.logged_in else NO_AUTH
+        if not isinstance(found, Error):
+            return user
+        is_anonymous = not authorization and user is self._users.default
+        return refusal(found, 401, _LOG_IN) if is_anonymous else refusal(found)
 
 
 def _for_owner(user: User, words: Words, page: Callable[[], Page | Later]) -> Page | Later:
@@ -145,7 +170,7 @@ def _for_owner(user: User, words: Words, page: Callable[[], Page | Later]) -> Pa
     if words[:2] == [b"FOLLOWER", b"INFO"]:
         return api.ask(lambda _info: page(), wrapped(user, words, logged=False))
     found = page()
-    if isinstance(found, Later):
+    if isinstance(found, Later) and not found.writes:  # what the worker does itself has no user
         return found._replace(commands=[wrapped(user, each, logged=False) for each in found.commands])
     return found
 
@@ -165,7 +190,7 @@ def needed(path: str) -> Words | None:
         return [b"FLEET", b"AUDIT"]
     if path.startswith(api.PATH + "audit/"):
         return [b"FOLLOWER", b"AUDIT", unquote_to_bytes(path.removeprefix(api.PATH + "audit/"))]
-    return [b"FOLLOWER", b"LIST"]
+    return ANY_USER if path == _ME else _WHOLE_FLEET
 
 
 def credentials(authorization: str) -> tuple[str, str]:
@@ -214,6 +239,4 @@ def _file(path: Path) -> Page:
 
 def _shown_at(path: str) -> str:
     """Where the file lies that is shown at this path."""
-    if path == "/":
-        return "/static/index.html"
-    return "/static/follower.html" if path.startswith("/f/") else path
+    return "/static/follower.html" if path.startswith("/f/") else _SHOWN_AT.get(path, path)

@@ -206,9 +206,10 @@ outputs:
 
 # The routes outside web/openapi.json.
 routes:
-  /: The dashboard.
-  /f/{id}: The page for a follower's owner.
-  /static/{file}: The scripts and styles of these two pages.
+  /: The dashboard of the fleet. An owner's login is redirected to its own page.
+  /cluster: The cluster's members, load and recent problems.
+  /f/{id}: The page of one service.
+  /static/{file}: The scripts and styles of the pages.
   /health/live: The liveness probe. Returns 200 while the process works.
   /health/ready: >-
     The readiness probe. Returns 200 if the node is a member, knows a leader and has applied its log; the leader must

@@ -15,7 +15,7 @@ from docs.generate.fields import (
     types_of,
 )
 from docs.generate.markdown import Blocks, code, link, listed, sentence, table
-from web.site import needed
+from web.site import ANY_USER, needed
 
 BASE: str = OPENAPI["servers"][0]["url"]
 OPERATIONS: dict[str, Tree] = {BASE + path: each["get"] for path, each in OPENAPI["paths"].items()}
@@ -108,4 +108,6 @@ def _collapsed(fields: Fields) -> Fields:
 
 def _permission(path: str) -> str:
     words = needed(path)
+    if words == ANY_USER:
+        return "any user"
     return code(b" ".join(words).decode()) if words else "none"

@@ -12,27 +12,28 @@ export async function ask(path, patienceMs = PATIENCE_MS) {
 
 function reason(code) {
   if (code === 401 || code === 403) return "You do not have permission to view this page";
-  if (code === 404) return "There is no follower with this name";
+  if (code === 404) return "There is no service with this id";
   if (code === 503) return "The cluster is unavailable: it has no leader, or is overloaded";
   return `The node returned HTTP status ${code}`;
 }
 
 /**
  * Asks for path() now and then every everyMs; each answer goes to answered, each Error to failed. Rests while
- * the page is hidden, and asks at once when it is seen again.
+ * the page is hidden, and asks at once when it is seen again. Returns a function that asks at once.
  */
 export function keepAsking(path, everyMs, answered, failed) {
   let timer;
+  let asked = 0;
   async function next() {
     if (document.hidden) return;
-    try {
-      const answer = await ask(path()).catch(failed);
-      if (answer) answered(answer);
-    } finally {
-      clearTimeout(timer); // the page may have been hidden and seen again meanwhile
-      timer = setTimeout(next, everyMs);
-    }
+    clearTimeout(timer);
+    const mine = ++asked;
+    const answer = await ask(path()).catch((error) => error);
+    if (mine !== asked) return; // a newer request has replaced this one
+    timer = setTimeout(next, everyMs);
+    (answer instanceof Error ? failed : answered)(answer);
   }
   document.addEventListener("visibilitychange", next);
   next();
+  return next;
 }

@@ -46,6 +46,6 @@ function match(shown, wanted) {
 }
 
 /** A link to a follower's page. */
-export function followerLink(id) {
-  return element("a", { href: `/f/${encodeURIComponent(id)}` }, id);
+export function followerLink(id, name = id) {
+  return element("a", { href: `/f/${encodeURIComponent(id)}` }, name);
 }

@@ -166,7 +166,7 @@ function cause(reason) {
 }
 
 function drawSilence(error) {
-  document.getElementById("top").className = "unknown";
+  document.getElementById("top").className = "unknown stale";
   show("health", error.code ? error.message : "The node is unreachable");
   if (latestAt) show("seen", `Last updated ${time(latestAt)}, ${ago(latestAt)}`);
 }

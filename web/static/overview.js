@@ -1,6 +1,6 @@
-// The page / : the cluster as this node sees it.
+// The page /cluster : the cluster as this node sees it.
 
-import { ask, keepAsking } from "./asking.js";
+import { keepAsking } from "./asking.js";
 import { SAMPLES, bar, hourChart, intervalStrip } from "./charts.js";
 import { element, followerLink, show } from "./elements.js";
 import { ago, bytes, count, duration, number, time } from "./words.js";
@@ -37,12 +37,12 @@ function draw(overview) {
 function drawSilence(error) {
   history = null; // the node may have been started anew: ask for all of it
   document.title = "Unreachable – super node";
-  document.getElementById("top").className = "unknown";
+  document.getElementById("top").className = "unknown stale";
   const name = latest ? `Node ${latest.node}` : "This node";
   show("health", error.code ? error.message : `${name} is unreachable`);
   if (!latest) return;
   const others = latest.members.filter((member) => member.id !== latest.node);
-  const links = others.map(({ id, url }, n) => [n > 0 && " or ", element("a", { href: url }, `node ${id}`)]);
+  const links = others.map(({ id, url }, n) => [n > 0 && " or ", element("a", { href: `${url}cluster` }, `node ${id}`)]);
   const age = `Last updated ${time(latest.at)}, ${ago(latestAt)}. `;
   show("seen", age, links.length > 0 && "Try ", links);
 }
@@ -62,7 +62,7 @@ function grown(known, news) {
 function drawMembers({ members, node }) {
   const columns = {
     "Member": ({ id, url }) =>
-      element("a", { href: url, "aria-current": id === node && "page" }, `Node ${id}`),
+      element("a", { href: `${url}cluster`, "aria-current": id === node && "page" }, `Node ${id}`),
     "Role": state,
     "Log lag": ({ behind, role }) =>
       element("span", { class: behind > FAR_BEHIND && "bad" }, role === "leader" ? "–" : number(behind)),
@@ -137,44 +137,4 @@ function drawTroubles({ troubles, database }) {
   show("troubles", lines.length ? lines : none("None since this node started."));
   const rows = database.waiting_rows;
   show("database", rows ? `${count(rows, "row")} queued for MongoDB` : "MongoDB is up to date");
-}
-
-// --- finding a follower --------------------------------------------------------------------------------
-
-const PAGES = 10; // of 1,000 followers each, that a search looks through
-const MATCHES = 12;
-
-document.getElementById("search").addEventListener("submit", async (event) => {
-  event.preventDefault();
-  const text = document.getElementById("name").value.trim();
-  show("found", "Searching …");
-  try {
-    const { found, all } = await find(text);
-    const matches = found.slice(0, MATCHES).map(({ id, state, balance }) =>
-      listed(id, state === "active" ? number(balance) : state));
-    show("found",
-      element("ul", {}, matches),
-      found.length === 0 && `No follower matches “${text}”. `,
-      found.length > MATCHES ? "More followers match. Type more of the name."
-        : !all && `Only the first ${number(PAGES * 1000)} followers were searched.`);
-  } catch (error) {
-    show("found", error.code ? error.message : "The node is unreachable.");
-  }
-});
-
-/** Followers with text in their name, or in this state; in a large fleet of the first, and the one so named. */
-async function find(text) {
-  const wanted = ({ id, state }) => state === text || id.toLowerCase().includes(text.toLowerCase());
-  const found = [];
-  let cursor = 0;
-  for (let page = 0; page < PAGES && cursor !== null && found.length <= MATCHES; page++) {
-    const answer = await ask(`followers?cursor=${cursor}&count=1000`);
-    found.push(...answer.followers.filter(wanted));
-    cursor = answer.cursor;
-  }
-  if (cursor !== null && !found.some(({ id }) => id === text)) {
-    const exact = await ask(`followers/${encodeURIComponent(text)}`).catch(() => null);
-    if (exact) found.unshift(exact);
-  }
-  return { found, all: cursor === null };
 }

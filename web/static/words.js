@@ -53,3 +53,8 @@ export function bytes(value) {
 export function ago(ms) {
   return `${duration(Math.round((Date.now() - ms) / 1000))} ago`;
 }
+
+/** 99.95%, always with two decimals. */
+export function percent(value) {
+  return value === null || value === undefined ? UNKNOWN : `${value.toFixed(2)}%`;
+}

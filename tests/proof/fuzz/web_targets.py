@@ -10,8 +10,10 @@ from typing import TypeVar
 import h11
 import msgspec
 
+from clients.request import Request
 from clients.resp import encode_reply
-from commands import Error, RefusedError, Reply, Words
+from commands import OK, Error, RefusedError, Reply, Words
+from fleet.board import BoardScan
 from fleet.summary import summary
 from machine.machine import Machine
 from raft.core.configuration import decode_configuration, encode_configuration
@@ -44,9 +46,10 @@ def _status() -> NodeStatus:
 
 
 STATUS = _status()
-SITE = Site(lambda: STATUS, Meter(), Users())
 MACHINE = Machine("fuzz")
 MACHINE.apply_commands(1, 1, samples.START_MS, [[b"~TERM", b"1", samples.POLICY, samples.MEMBERS]])
+SCAN = BoardScan(MACHINE)
+SITE = Site(lambda: STATUS, Meter(), Users(), board=lambda: SCAN.latest)
 T = TypeVar("T")
 
 
@@ -135,6 +138,10 @@ def _replied(words: Words) -> Reply:
     ledger = MACHINE.ledger
     if words == [b"~LEDGER"]:
         return summary(ledger, ledger.followers.in_order, [], Counter())
+    if words == [b"~BOARD"]:
+        SCAN.take(Request([words], True, 3, lambda _replies: None), 0.0)
+        SCAN.advance()
+        return OK
     return MACHINE.read(words, samples.START_MS)
 
 
@@ -143,6 +150,7 @@ def _site_seeds() -> Iterator[bytes]:
     yield piece(b"/") + piece(b"")
     yield piece(b"/f/w%2D1") + piece(user)
     yield piece(b"/api/v1/overview?since=3") + piece(user)
+    yield piece(b"/api/v1/fleet?q=w+up&health=up&owner=&group=&sort=-name&page=2") + piece(user)
     yield piece(b"/api/v1/followers?cursor=1&count=20&state=active") + piece(user)
     for path in (b"members", b"followers/node-1", b"intervals?before=9&count=2", b"claims?before=9&count=2"):
         yield piece(b"/api/v1/" + path) + piece(b"")

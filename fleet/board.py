@@ -1,0 +1,59 @@
+"""~BOARD makes a board (ledger/board.py) from this node's copy of the ledger. It works without a leader."""
+
+from __future__ import annotations
+
+import time
+
+from clients.request import Request
+from commands import NODE, OK, command
+from ledger.board import Board, Row, Summary, rows_of, running_period
+from machine.machine import Machine
+
+SCANNED = 500  # followers per iteration
+
+
+class BoardScan:
+    """Scans the followers in batches, one per iteration, so that no command waits for a whole scan. Owned by
+    the worker. Any thread may read `latest`."""
+
+    def __init__(self, machine: Machine) -> None:
+        self.latest: Board | None = None
+        self._machine = machine
+        self._asked: list[Request] = []
+        self._begin()
+
+    def _begin(self) -> None:
+        self._next = 0  # the first follower, in join order, that has not been scanned
+        self._rows: list[Row] = []
+        self._summary = Summary()
+        self._cpu_s = 0.0
+
+    def take(self, request: Request, _now: float) -> None:
+        """Queue a request. All requests that arrive during a scan share it."""
+        self._asked.append(request)
+
+    def advance(self) -> bool:
+        """Scan the next batch if a request is waiting. Return whether more followers are left."""
+        if not self._asked:
+            return False
+        began_s, ledger, at_ms = time.thread_time(), self._machine.ledger, self._machine.at_ms
+        followers, period = ledger.followers.in_order, running_period(ledger, at_ms)
+        rows = list(rows_of(ledger, followers[self._next : self._next + SCANNED], period, at_ms))
+        self._rows += rows
+        self._summary.add(rows)
+        self._next += SCANNED
+        self._cpu_s += time.thread_time() - began_s
+        if self._next < len(followers):
+            return True
+        unstored = ledger.outbox.records
+        since = unstored[0].interval.closed_at if unstored else None
+        self.latest = Board(at_ms, period, self._rows, self._summary, since, time.monotonic(), self._cpu_s)
+        self._begin()
+        asked, self._asked = self._asked, []
+        for request in asked:
+            request.answer([OK])
+        return False
+
+
+_help = "Renews this node's view of the services' health"
+command("~BOARD", NODE, on=BoardScan, words=1, group="internal", help=_help)(BoardScan.take)

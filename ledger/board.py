@@ -1,0 +1,132 @@
+"""The board: an immutable view of every service's health, which the pages and the metrics read.
+
+fleet/board.py makes one on the worker. Any thread may read it. It is not replicated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from copy import copy
+from functools import cache
+
+import msgspec
+
+from ledger.followers import ACTIVE, OUTSIDE, Follower
+from ledger.periods import Period
+from ledger.roster import why_not_up
+from ledger.state import Ledger
+from ledger.tally import period_times
+from ledger.terms import Away, Terms
+from ledger.uptime import HEALTH_NAMES, UP, Account, Totals
+
+RETIRED = "retired"
+_BY_OUTCOME = {"hit": "up", "missed": "down"}
+
+
+class Row(msgspec.Struct, frozen=True, gc=False):
+    """One service. health: one of HEALTH_NAMES, or RETIRED. since: None until the ledger counts time.
+    why: the reason if it is not up. times: in the running period. response_ms: its recent mean while up."""
+
+    id: str
+    name: str
+    owner: str
+    group: str
+    health: str
+    since: int | None
+    why: str | None
+    times: Totals
+    response_ms: int | None
+    follower: Follower  # a copy
+    away: Sequence[Away]
+
+    def history(self) -> list[str]:
+        """Return the health at each of the latest turns, oldest first. An excused turn may be downtime."""
+        follower = self.follower
+        account = Account.decode(follower.account) if follower.account else Account(0)
+        outages = account.past_spans() + ([(account.since, account.until)] if account.outage else [])
+
+        def excused(at_ms: int) -> str:
+            if any(begin < at_ms <= end for begin, end in outages):
+                return "down"
+            in_window = any(each.begins_at < at_ms <= each.until for each in self.away)
+            return "maintenance" if in_window else "unknown"
+
+        turns = reversed(follower.latest_outcomes())
+        return [_BY_OUTCOME.get(each.outcome) or excused(each.closed_at) for each in turns]
+
+
+class Summary(msgspec.Struct):
+    """The sums of some rows. counts: by health. The times leave retired services out."""
+
+    counts: dict[str, int] = msgspec.field(default_factory=lambda: dict.fromkeys((*HEALTH_NAMES, RETIRED), 0))
+    times: Totals = Totals()
+
+    def add(self, rows: Iterable[Row]) -> Summary:
+        """Add these rows, and return the summary."""
+        counts, (up, down, maintenance, unmeasured, _) = self.counts, msgspec.structs.astuple(self.times)
+        for row in rows:
+            counts[row.health] += 1
+            if row.health != RETIRED:
+                times = row.times
+                up += times.up_ms
+                down += times.down_ms
+                maintenance += times.maintenance_ms
+                unmeasured += times.unmeasured_ms
+        self.times = Totals(up, down, maintenance, unmeasured)
+        return self
+
+
+class Board(msgspec.Struct, frozen=True, eq=False):
+    """at: the log's time. period: the running one. rows: in join order, without the cluster's members.
+    unstored_since: when the oldest interval closed that MongoDB lacks. made_s: when the scan
+    ended, by the monotonic clock. cpu_s: what it took."""
+
+    at: int
+    period: Period | None
+    rows: Sequence[Row]
+    summary: Summary
+    unstored_since: int | None = None
+    made_s: float = 0.0
+    cpu_s: float = 0.0
+
+
+def running_period(ledger: Ledger, at_ms: int) -> Period | None:
+    """Return the period that contains a moment, if it is planned."""
+    number, periods = ledger.periods.number_at(at_ms), ledger.periods.in_order
+    return periods[number] if number < len(periods) else None
+
+
+def rows_of(
+    ledger: Ledger, followers: Iterable[Follower], period: Period | None, at_ms: int
+) -> Iterator[Row]:
+    """Yield the rows of those followers that are not members of the cluster."""
+    counts_time, all_terms, trails = bool(ledger.timeline.began), ledger.terms, ledger.trails
+    windows = cache(lambda group: all_terms.away_of("", Terms("", group=group), 0, at_ms + 1))
+    for follower in followers:
+        if follower.kind != OUTSIDE:
+            continue
+        name, account = follower.id, ledger.account_of(follower)
+        terms, trail = all_terms.of(name), trails.get(name)
+        health = RETIRED if account.retired else HEALTH_NAMES[account.health]
+        if not counts_time:
+            health = _by_last_turn(follower)
+        yield Row(
+            name,
+            terms.name or name,
+            terms.owner,
+            terms.group,
+            health,
+            account.since if counts_time else None,
+            why_not_up(ledger, follower, account) if counts_time and account.health != UP else None,
+            period_times(follower, account, period) if period else account.totals,
+            trail.recent_ms() if trail and health == "up" and terms.check else None,
+            copy(follower),
+            (*terms.away, *windows(terms.group)) if terms.away else windows(terms.group),
+        )
+
+
+def _by_last_turn(follower: Follower) -> str:
+    """Return the health of a follower while some nodes run a release that does not count time."""
+    if follower.state != ACTIVE:
+        return "down"
+    return next((_BY_OUTCOME.get(each.outcome, "unknown") for each in follower.latest_outcomes(1)), "unknown")

@@ -1,0 +1,36 @@
+"""Gives pages a recent board (ledger/board.py), and bounds what that costs the worker."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+from ledger.board import Board
+from web.pages import Later, Page, refusal
+
+MIN_FRESH_S = 1.0
+REST = 50  # a result is reused for this many times its CPU time, so renewing it takes at most 2 %
+PATIENCE_S = 2.0  # then an older board is shown
+
+
+class Boards:
+    """Owned by the HTTP thread. latest(): the newest board that the worker has made."""
+
+    def __init__(self, latest: Callable[[], Board | None]) -> None:
+        self._latest = latest
+
+    def with_board(
+        self, page: Callable[[Board], Page | Later], without: Callable[[], Page] | None = None
+    ) -> Page | Later:
+        """Return page(board), after a scan if the board is stale. without(): the page if there is no board
+        in time; by default a refusal."""
+        board = self._latest()
+        if board is not None and time.monotonic() - board.made_s < max(MIN_FRESH_S, REST * board.cpu_s):
+            return page(board)
+
+        def show() -> Page | Later:
+            if (board := self._latest()) is not None:
+                return page(board)
+            return without() if without else refusal("BUSY this node is still reading the fleet: try again")
+
+        return Later([[b"~BOARD"]], lambda _replies: show(), show, PATIENCE_S, writes=True)

@@ -1,0 +1,198 @@
+"""/api/v1/fleet: the services' health, searched, filtered and sorted on the node, one page at a time."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from functools import cached_property, lru_cache
+from heapq import nlargest, nsmallest
+from typing import Any, NamedTuple
+
+from commands import RefusedError
+from ledger.board import RETIRED, Board, Row, Summary
+from ledger.uptime import HEALTH_NAMES
+from status import NodeStatus
+from web.boards import Boards
+from web.overview import cluster_troubles, health
+from web.pages import Later, Page, json_page, number
+
+PAGE = 100  # rows
+MOST_PAGES = 200  # a deeper page would mean one long sort, in which no other thread runs
+OUTAGES = 20
+MOST_CHOICES = 200  # of groups, and of owners
+MAX_SEARCH = 200  # characters
+_KEPT = 64  # results for each board
+
+_URGENCY = {"down": 0, "unknown": 1, "maintenance": 2, "up": 3, RETIRED: 4}
+_WORDS = {"unknown": "unknown unmeasured"}
+_DIGITS = re.compile(r"[0-9]+")
+
+
+def _naturally(text: str) -> str | None:
+    """Return a key that sorts web-9 before web-10."""
+    return _DIGITS.sub(lambda digits: digits[0].zfill(20), text.casefold()) or None
+
+
+def _uptime(row: Row) -> float | None:
+    measured_ms = row.times.up_ms + row.times.down_ms
+    return row.times.up_ms / measured_ms if measured_ms else None
+
+
+# Rows whose key is None come last in either direction.
+SORTS: dict[str, Callable[[Row], Any]] = {
+    "health": lambda row: _URGENCY[row.health],
+    "name": lambda row: _naturally(row.name),
+    "uptime": _uptime,
+    "response": lambda row: row.response_ms,
+    "owner": lambda row: _naturally(row.owner),
+    "group": lambda row: _naturally(row.group),
+}
+
+
+class Query(NamedTuple):
+    """The parameters of a request. An empty one does not filter."""
+
+    q: str
+    health: str
+    owner: str
+    group: str
+    sort: str
+    page: int
+
+    @classmethod
+    def of(cls, given: dict[str, str]) -> Query:
+        """Read the parameters. Raises RefusedError."""
+        texts = {name: given.get(name, "") for name in ("q", "health", "owner", "group")}
+        query = cls(**texts, sort=given.get("sort", "health"), page=number(given, "page", 1, 1, MOST_PAGES))
+        if len(query.q) > MAX_SEARCH:
+            raise RefusedError(f"ERR q takes up to {MAX_SEARCH} characters")
+        if "health" in given and query.health not in _URGENCY:
+            raise RefusedError(f"ERR health takes {', '.join((*HEALTH_NAMES, RETIRED))}")
+        if query.sort.removeprefix("-") not in SORTS:
+            raise RefusedError(f"ERR sort takes {', '.join(SORTS)}; put - in front to reverse it")
+        return query
+
+
+class FleetView:
+    """Owned by the HTTP thread."""
+
+    def __init__(self, boards: Boards, status: Callable[[], NodeStatus]) -> None:
+        self._boards = boards
+        self._status = status
+        self._board: Board | None = None
+        # For one board, so that many dashboards with the same query cost what one does.
+        self._scope = lru_cache(_KEPT)(_scope_of)
+        self._result = lru_cache(_KEPT)(_result)
+
+    def answer(self, given: dict[str, str], own: str) -> Page | Later:
+        """Return the page for these parameters. own: the owner whose login asks, or "". Raises
+        RefusedError."""
+        query = Query.of(given)
+        if own and query.owner not in ("", own):
+            raise RefusedError("NOPERM this login reaches only its own services")
+        query = query._replace(owner=own or query.owner)
+        return self._boards.with_board(lambda board: self._page(board, query, for_owner=bool(own)))
+
+    def _page(self, board: Board, query: Query, *, for_owner: bool) -> Page:
+        if board is not self._board:
+            self._board = board
+            self._scope.cache_clear()
+            self._result.cache_clear()
+        status, period = self._status(), board.period
+        level, text = health(status)
+        troubles = [*([text] if level != "ok" else []), *cluster_troubles(status, board)]
+        shown = {
+            "cluster": status.cluster_name,
+            "node": status.node_id,
+            "at": board.at,
+            "cluster_health": level,
+            "cluster_troubles": [] if for_owner else troubles,
+            "period": period and {"name": period.name, "from": period.begins_at, "until": period.until},
+            "owners": [] if for_owner else self._scope(board, "").owners,
+            **self._result(self._scope(board, query.owner), query),
+        }
+        return json_page(shown)
+
+
+class _Scope:
+    """The rows of the whole fleet or of one owner, and what all queries on them share."""
+
+    def __init__(self, rows: Sequence[Row], summary: Summary | None = None) -> None:
+        self.rows = rows
+        self.summary = summary or Summary().add(rows)
+        self.owners = _choices({row.owner for row in rows})
+        self.groups = _choices({row.group for row in rows})
+        down = (row for row in rows if row.health == "down")
+        self.outages = nsmallest(OUTAGES, down, key=lambda row: -(row.since or 0))
+
+    @cached_property
+    def _texts(self) -> list[str]:
+        return [
+            f"{row.id} {row.name} {row.owner} {row.group} {_WORDS.get(row.health, row.health)} "
+            f"{row.why or ''}".casefold()
+            for row in self.rows
+        ]
+
+    def matching(self, query: Query) -> Sequence[Row]:
+        """Return the rows that have all words of the search. Retired ones are found only if asked for."""
+        rows, words = self.rows, set(query.q.casefold().split())
+        places: Sequence[int] = range(len(rows))
+        for word in words:
+            texts = self._texts
+            places = [place for place in places if word in texts[place]]
+        rows = [rows[place] for place in places] if words else rows
+        if query.group:
+            rows = [row for row in rows if row.group == query.group]
+        if query.health:
+            return [row for row in rows if row.health == query.health]
+        return rows if words else [row for row in rows if row.health != RETIRED]
+
+
+def _scope_of(board: Board, owner: str) -> _Scope:
+    if not owner:
+        return _Scope(board.rows, board.summary)
+    return _Scope([row for row in board.rows if row.owner == owner])
+
+
+def _result(scope: _Scope, query: Query) -> dict[str, Any]:
+    rows = scope.matching(query)
+    pages = min(max(1, -(-len(rows) // PAGE)), MOST_PAGES)
+    page = min(query.page, pages)
+    return {
+        "counts": scope.summary.counts,
+        **scope.summary.times.percentages(),
+        "outages": [
+            {"id": row.id, "name": row.name, "since": row.since, "why": row.why} for row in scope.outages
+        ],
+        "groups": scope.groups,
+        "matches": len(rows),
+        "page": page,
+        "pages": pages,
+        "services": [_shown(row) for row in _first(rows, query.sort, page * PAGE)[(page - 1) * PAGE :]],
+    }
+
+
+def _first(rows: Sequence[Row], sort: str, count: int) -> list[Row]:
+    """Return the first rows in this order. Equal ones stay in join order."""
+    key, choose = SORTS[sort.removeprefix("-")], nlargest if sort.startswith("-") else nsmallest
+    keys = [key(row) for row in rows]
+    places = choose(count, (place for place, each in enumerate(keys) if each is not None), keys.__getitem__)
+    if len(places) < count:
+        places += [place for place, each in enumerate(keys) if each is None][: count - len(places)]
+    return [rows[place] for place in places]
+
+
+def _choices(names: set[str]) -> list[str]:
+    """Return the names for a menu, or none if they are too many for one."""
+    return sorted(names - {""}, key=lambda name: _naturally(name) or "") if len(names) <= MOST_CHOICES else []
+
+
+def _shown(row: Row) -> dict[str, Any]:
+    return {
+        **{
+            field: getattr(row, field) for field in ("id", "name", "owner", "group", "health", "since", "why")
+        },
+        **row.times.percentages(),
+        "response_ms": row.response_ms,
+        "history": row.history(),
+    }

@@ -8,22 +8,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
-from fractions import Fraction
 from html import escape
 from typing import NamedTuple
 
 from ledger.owners import abbreviated
 from ledger.payments import LAST_MS, BackPay, Line, Payment
-from pay.compute import FACTOR_DECIMALS, Result, base_of
-from pay.money import display, to_money, to_units, trimmed
+from pay.calculation import Calculation, number, percent, seconds
+from pay.compute import Result
+from pay.money import display
 from pay.plan import Plan
 from pay.record import PeriodInfo
 from runtime.zones import zone_named
 
 RECORD_FILE, PREVIEW_FILE = "payout.json", "preview.json"
-_DIGITS = 10  # of a figure that is not money: enough to recompute an amount to the cent
 
-_STYLE = """
+STYLE = """
 @page { size: A4; margin: 16mm }
 body { font: 15px/1.45 system-ui, sans-serif; color: #1a1a1a; background: #fff; max-width: 62rem;
   margin: 0 auto; padding: 1rem; overflow-wrap: break-word; font-variant-numeric: tabular-nums }
@@ -117,11 +116,13 @@ class Renderer:
     def __init__(self, payout: Payout) -> None:
         self._payout, self._plan, self._period = payout, payout.plan, payout.period
         self._zone = zone_named(payout.period.zone)
-        # A weight of 1 for the whole period is a base of 1, which a rate pays exactly once.
-        self._base_unit = payout.period.length_ms if payout.plan.basis == "time" else 1
-        self._all_scores = self._score(payout.result.lines)
-        self._price, self._price_text = self._pricing()
-        self._rules = self._rules_text()
+        self._calculation = Calculation(payout.plan, payout.period.length_ms, payout.result)
+        terms = self._calculation.terms._asdict().items()
+        self._rules = (
+            "<p>Each service earns base × factor × price, rounded down.</p>\n<dl>"
+            + "".join(f"<dt>{name.title()}</dt><dd>{escape(text, quote=False)}</dd>" for name, text in terms)
+            + "</dl>"
+        )
 
     def render(self, statement: Statement) -> str:
         """Return the whole page."""
@@ -131,7 +132,7 @@ class Renderer:
             '<!DOCTYPE html>\n<html lang="en">\n<meta charset="utf-8">',
             '<meta name="viewport" content="width=device-width, initial-scale=1">',
             f"<title>{kind} {escape(self._period.name)}: {escape(payment.name)}</title>",
-            f"<style>{_STYLE}</style>",
+            f"<style>{STYLE}</style>",
             f"<h1>{kind} for <bdi>{escape(payment.name)}</bdi></h1>",
             self._summary(payment),
             self._services(statement.lines),
@@ -189,8 +190,8 @@ class Renderer:
         rows = []
         for line in lines:
             times = line.enrolled_ms, line.up_ms, line.down_ms, line.maintenance_ms, line.unmeasured_ms
-            weight = _number(line.weight_ms, line.enrolled_ms, 2) if line.enrolled_ms else "–"
-            uptime = _percent(line.up_ms, line.up_ms + line.down_ms)
+            weight = number(line.weight_ms, line.enrolled_ms, 2) if line.enrolled_ms else "–"
+            uptime = percent(line.up_ms, line.up_ms + line.down_ms)
             rows.append((self._name(line.follower), weight, *map(_clock, times), uptime, f"{line.points:,}"))
         return (
             f"<h2>Services</h2>\n{_table('times', head, rows)}\n<p><small>Times are h:mm:ss, and "
@@ -198,90 +199,21 @@ class Renderer:
             "Uptime = up ÷ (up + down), so maintenance and unmeasured time do not change it.</small></p>"
         )
 
-    def _score(self, lines: Iterable[Line]) -> Fraction:
-        scores = (base_of(self._plan, line) * to_units(line.factor, FACTOR_DECIMALS) for line in lines)
-        return Fraction(sum(scores), self._base_unit * 10**FACTOR_DECIMALS)
-
-    def _pricing(self) -> tuple[str, str]:
-        """Return the price of a base of 1 at a factor of 1, and how it comes about."""
-        plan, back_pay = self._plan, self._payout.result.totals.back_pay
-        rate = f"the rate of {self._money(plan.rate or '0')}"
-        if plan.pool is None:
-            return display(plan.rate or "0"), f"{rate}."
-        pool, left = f"the pool of {self._money(plan.pool)}", Fraction(plan.pool) - Fraction(back_pay)
-        if Fraction(back_pay):
-            pool = f"({pool} − {self._money(back_pay)} of back pay for earlier periods)"
-        if plan.rate is not None and Fraction(plan.rate) * self._all_scores <= left:
-            return display(plan.rate), f"{rate}, which {pool} covers."
-        if not self._all_scores:
-            return "0", f"0, because no service qualified for a share of {pool}."
-        price = _number(*(left / self._all_scores).as_integer_ratio())
-        text = (
-            f"{pool} ÷ {_number(*self._all_scores.as_integer_ratio())}, the sum of base × factor of all "
-            f"owners' services = {price} {escape(plan.currency)}."
-        )
-        return price, text if plan.rate is None else f"{text} The pool does not cover {rate}."
-
-    def _rules_text(self) -> str:
-        plan = self._plan
-        base = "the period's points, not below zero, less those that were already claimed."
-        if plan.basis == "time":
-            base = f"weight × time enrolled ÷ the whole period's {_seconds(self._period.length_ms)}."
-        factor = "the uptime."
-        if plan.steps:
-            steps = (f"{step.factor} from {step.uptime_percent}%" for step in reversed(plan.steps))
-            factor = f"{', '.join(steps)} uptime{', otherwise 0' * (plan.steps[0].uptime_percent != '0')}."
-        return (
-            "<p>Each service earns base × factor × price, rounded down.</p>\n"
-            f"<dl><dt>Base</dt><dd>{base}</dd>"
-            f"<dt>Factor</dt><dd>{factor}</dd><dt>Price</dt><dd>{self._price_text}</dd></dl>"
-        )
-
     def _earnings(self, lines: Sequence[Line]) -> str:
+        if not lines:
+            return ""
         rows = []
         for line in lines:
-            base = _number(base_of(self._plan, line), self._base_unit)
-            factor = _number(to_units(line.factor, FACTOR_DECIMALS), 10**FACTOR_DECIMALS)
+            base, why_base, factor, why_factor, product = self._calculation.of(line)
             rows.append(
                 (
                     self._name(line.follower),
-                    f"{base} <small>{self._why_base(line)}</small>",
-                    f"{factor} <small>{self._why_factor(line)}</small>",
-                    f"{self._money(line.amount)} <small>{base} × {factor} × {self._price}</small>",
+                    f"{base} <small>{why_base}</small>",
+                    f"{factor} <small>{why_factor}</small>",
+                    f"{self._money(line.amount)} <small>{product}</small>",
                 )
             )
-        return f"{self._rules}\n{_table('figures', ('Service', 'Base', 'Factor', 'Earned'), rows)}" * bool(
-            rows
-        )
-
-    def _why_base(self, line: Line) -> str:
-        if self._plan.basis == "points":
-            taken = max(line.points, 0) - line.payable_points
-            return f"{line.points:,} points" + f" − {taken:,} already claimed" * (taken > 0)
-        if not line.enrolled_ms:
-            return "not enrolled"
-        weight = _number(line.weight_ms, line.enrolled_ms)
-        return f"{weight} × {_seconds(line.enrolled_ms)} ÷ {_seconds(self._period.length_ms)}"
-
-    def _why_factor(self, line: Line) -> str:
-        plan, measured = self._plan, line.up_ms + line.down_ms
-        if not line.enrolled_ms:
-            return "no time to measure"
-        if not measured:
-            return "flagged: none of its time was measured"
-        if line.flagged:
-            return (
-                f"flagged: only {_percent(measured, line.enrolled_ms)} of its time was measured, "
-                f"and {plan.min_measured_percent}% is required"
-            )
-        uptime = f"{_seconds(line.up_ms)} ÷ {_seconds(measured)} = {_percent(line.up_ms, measured)}"
-        for step in reversed(plan.steps):
-            if (
-                100 * 10**FACTOR_DECIMALS * line.up_ms
-                >= to_units(step.uptime_percent, FACTOR_DECIMALS) * measured
-            ):
-                return f"{uptime}, reaches the step at {step.uptime_percent}%"
-        return f"{uptime}, below the step at {plan.steps[0].uptime_percent}%" if plan.steps else uptime
+        return f"{self._rules}\n{_table('figures', ('Service', 'Base', 'Factor', 'Earned'), rows)}"
 
     def _back_pay(self, back_pay: Sequence[BackPay]) -> str:
         if not back_pay:
@@ -301,20 +233,7 @@ class Renderer:
         )
 
     def _sums(self, statement: Statement) -> str:
-        payment, decimals = statement.payment, self._plan.decimals
-        of_lines = sum(to_units(line.amount, decimals) for line in statement.lines)
-        fractions = to_money(to_units(payment.earned, decimals) - of_lines, decimals)
-        steps = (
-            ("+ Fractions that were rounded off above, added up", fractions),
-            ("+ Back pay", payment.back_pay),
-            ("+ Carried from earlier payouts", payment.carried_in),
-            (f"− Carried to the next payout ({payment.held})", payment.carried),
-        )
-        rows = (
-            ("Earned by your services", to_money(of_lines, decimals)),
-            *(step for step in steps if to_units(step[1], decimals)),
-            ("Amount", payment.amount),
-        )
+        rows = self._calculation.sums(statement.payment, statement.lines)
         cells = "".join(f"<tr><td>{name}</td><td>{self._money(amount)}</td></tr>\n" for name, amount in rows)
         return f'<table class="sums">\n{cells}</table>'
 
@@ -383,28 +302,8 @@ def _table(kind: str, head: Sequence[str], rows: Iterable[Sequence[str]]) -> str
     return f'<table class="{kind}">\n<thead><tr>{names}</tr></thead>\n{body}</table>'
 
 
-def _number(dividend: int, divisor: int, decimals: int | None = None) -> str:
-    """Return a quotient that is cut after so many decimals. By default it keeps at least _DIGITS digits, and
-    ends with an ellipsis if it has more."""
-    places = max(2, _DIGITS + len(str(divisor)) - len(str(dividend))) if decimals is None else decimals
-    units, rest = divmod(dividend * 10**places, divisor)
-    whole, point, fraction = (
-        to_money(units, places) if rest else trimmed(to_money(units, places))
-    ).partition(".")
-    return f"{int(whole):,}{point}{fraction}{'…' * (decimals is None and rest > 0)}"
-
-
-def _percent(part: int, whole: int) -> str:
-    """Round down, so that an uptime never appears to reach a step that it has missed."""
-    return f"{_number(100 * part, whole, 4)}%" if whole else "–"
-
-
-def _seconds(ms: int) -> str:
-    return f"{_number(ms, 1000, 3)}\u00a0s"
-
-
 def _clock(ms: int) -> str:
     if 0 < ms < 1000:
-        return _seconds(ms)
-    seconds = (ms + 500) // 1000
-    return f"{seconds // 3600}:{seconds // 60 % 60:02}:{seconds % 60:02}"
+        return seconds(ms)
+    whole = (ms + 500) // 1000
+    return f"{whole // 3600}:{whole // 60 % 60:02}:{whole % 60:02}"

@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 from clients.connection import shown_address
 from remote.link import TRY_AGAIN, Address, Link, LinkLost, error_text, is_unknown_command
 from remote.reports import client_addresses
+from runtime.asking import ClusterError as ClusterError
 from settings import SecuritySettings, Settings
 
 REPLY_TIMEOUT_S = 5.0
@@ -24,10 +25,6 @@ _Result = TypeVar("_Result")
 
 class TryNextNode(Exception):
     """The node replied, but another node or a later attempt may succeed."""
-
-
-class ClusterError(Exception):
-    """The cluster rejected a request, or gave no usable reply."""
 
 
 class OldRulesError(ClusterError):

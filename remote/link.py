@@ -22,6 +22,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from remote.tls_problems import client_files, shown_at, tls_problem, wrong_certificate
+from runtime.asking import fields as fields
 from runtime.program import PROGRAM
 from security.pem import for_openssl
 from settings import ConfigError, Member, SecuritySettings, Settings, load_settings
@@ -263,15 +264,6 @@ def is_unknown_command(error: str) -> bool:
 def is_not_a_member(error: str, node_id: int) -> bool:
     """Return whether the error says that the node named in RAFT REMOVE is not a member."""
     return error.startswith(f"node {node_id} is not a member")
-
-
-def fields(answer: Any) -> dict[str, Any]:
-    """An answer with named fields as a dict, whether it came as a map or as field, value, field, value."""
-    if isinstance(answer, dict):
-        return {str(name): value for name, value in answer.items()}
-    if isinstance(answer, list):
-        return {str(name): value for name, value in zip(answer[::2], answer[1::2], strict=False)}
-    return {}
 
 
 def whole_number(text: str) -> int | None:

@@ -4,21 +4,14 @@ from __future__ import annotations
 
 import difflib
 import unicodedata
-from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Protocol, TypeVar
+from collections.abc import Callable, Iterable
+from typing import Any, TypeVar
 
 import msgspec
 
-from remote.cluster import ClusterError
+from runtime.asking import Asker, ClusterError, Paged, ask_pages
 
 RETRY_S = 15.0  # for each command: enough for an election
-
-
-class Asker(Protocol):
-    """The part of ClusterClient that reading needs."""
-
-    def ask(self, *command: str) -> Any:
-        """Return the reply to a command. Raises ClusterError."""
 
 
 class NotFoundError(ClusterError):
@@ -92,40 +85,20 @@ class Roster(msgspec.Struct):
         return self.owners.get(follower.owner) or (Owner(follower.owner) if follower.owner else None)
 
 
-class _Page(msgspec.Struct):
-    cursor: int | None
-    followers: list[Follower] = []
-    owners: list[Owner] = []
+class _Page(Paged):
+    followers: tuple[Follower, ...] = ()
+    owners: tuple[Owner, ...] = ()
 
 
 def read_roster(cluster: Asker, advance: Callable[[int], None] = lambda _count: None) -> Roster:
     """Read all that the login may see. `advance` gets the size of each page. Raises ClusterError."""
     roster = Roster()
     for command in ("FLEET", "OWNER"):  # in this order, so that every follower's owner is included
-        for page in _pages(cluster, command):
+        for page in ask_pages(cluster, _Page, command, "LIST"):
             roster.followers.update((each.id, each) for each in page.followers)
             roster.owners.update((each.id, each) for each in page.owners)
             advance(len(page.followers) + len(page.owners))
     return roster
-
-
-def read_owners(cluster: Asker) -> list[Owner]:
-    """Read the owners that the login may see. Raises ClusterError."""
-    return [owner for page in _pages(cluster, "OWNER") for owner in page.owners]
-
-
-def _pages(cluster: Asker, command: str) -> Iterator[_Page]:
-    cursor: int | None = 0
-    while cursor is not None:
-        reply = cluster.ask(command, "LIST", str(cursor))
-        try:
-            page = msgspec.json.decode(reply, type=_Page, strict=False)
-        except (msgspec.DecodeError, TypeError) as error:
-            raise ClusterError(f"invalid reply to {command} LIST: {str(reply)[:100]!r}") from error
-        if page.cursor is not None and page.cursor <= cursor:
-            raise ClusterError(f"invalid reply to {command} LIST: the cursor does not advance")
-        yield page
-        cursor = page.cursor
 
 
 def folded(name: str) -> str:

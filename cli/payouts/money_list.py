@@ -10,7 +10,6 @@ from typing import Any
 import msgspec
 
 from cli.output import print_columns
-from cli.payouts.periods import Period
 from database.documents import to_date
 from database.xlsx import Cell
 from ledger.payments import UNOWNED, Line, Payment
@@ -18,6 +17,7 @@ from ledger.uptime import percent
 from pay.compute import Result
 from pay.money import display
 from pay.plan import Plan
+from pay.reading import Period
 from runtime.formatting import counted, utc_minute
 
 HEAD = ("payout", "period", "owner", "name", "account", "amount", "currency", "carried", "note", "serial")

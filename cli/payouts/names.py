@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from cli.payouts.protocol import list_payouts
+from pay.reading import list_payouts
 from remote.cluster import ClusterClient
 
 

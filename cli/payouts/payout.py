@@ -19,23 +19,12 @@ from cli.output import failed, print_json, print_table, progress_bar
 from cli.payouts import payment_files, period_payout
 from cli.payouts.names import warn_of_similar_names
 from cli.payouts.periods import period_name
-from cli.payouts.protocol import (
-    RETRY_S,
-    Claim,
-    Payout,
-    Progress,
-    all_claims,
-    as_payout,
-    claim_batches,
-    list_payouts,
-    quiet,
-    standing,
-    with_advice,
-)
+from cli.payouts.protocol import RETRY_S, Claim, all_claims, claim_batches, standing, with_advice
 from cli.payouts.settlement import Bar
 from cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
 from database.documents import to_date
 from database.report import to_csv
+from pay.reading import Payout, Progress, as_payout, list_payouts, quiet
 from remote.cluster import ClusterClient, ClusterError, connect
 from remote.link import client_settings
 from runtime.formatting import counted, utc_minute

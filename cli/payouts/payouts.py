@@ -9,8 +9,9 @@ from cli.options import add_config, add_json, command_line
 from cli.output import DoneSoFar, failed, print_json, print_table, progress_bar
 from cli.payouts.own_claims import mark_paid, print_waiting, read_waiting
 from cli.payouts.period_list import payout_fields, period_fields, print_periods, unpaid_periods
-from cli.payouts.protocol import RETRY_S, Payout, all_claims, list_payouts, with_advice
+from cli.payouts.protocol import RETRY_S, all_claims, with_advice
 from database.documents import to_date
+from pay.reading import Payout, list_payouts
 from remote.cluster import ClusterError, connect
 from remote.link import client_settings
 from runtime.formatting import utc_minute

@@ -6,11 +6,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from cli.output import print_columns
-from cli.payouts.periods import Period, list_periods
-from cli.payouts.protocol import Payout
-from cli.payouts.settlement import totals_of
 from database.documents import to_date
 from pay.money import display
+from pay.reading import Payout, Period, list_periods, totals_of
 from remote.cluster import ClusterClient, OldRulesError
 
 _MOST_SHOWN = 12  # periods, for people

@@ -14,15 +14,16 @@ import msgspec
 from cli.options import command_line
 from cli.output import print_json, printable, progress_bar
 from cli.payouts import money_list, payment_files, statements
-from cli.payouts.periods import Period, find_period, list_periods
-from cli.payouts.protocol import Payout, list_payouts, standing
-from cli.payouts.settlement import Bar, Settlement, frozen_plan
+from cli.payouts.periods import find_period
+from cli.payouts.protocol import standing
+from cli.payouts.settlement import Bar, Recorder
 from cli.payouts.spreadsheet import check_target, write_xlsx
 from database.documents import to_date
 from database.report import to_csv
 from pay import record
 from pay.compute import PlanError, Result
 from pay.plan import Plan, plan_of
+from pay.reading import Payout, Period, frozen_plan, list_payouts, list_periods
 from remote.cluster import ClusterClient, ClusterError
 from runtime.formatting import utc_minute
 from settings import ConfigError, Settings
@@ -87,7 +88,7 @@ def run(
         if options.paid:
             cluster.ask("REWARD", "PAID", name)
             known = list_payouts(cluster, name)[0]
-        settlement = Settlement(cluster, Bar(stage, advance), period)
+        settlement = Recorder(cluster, Bar(stage, advance), period)
         if options.dry_run:
             outcome = _preview(settlement, period, plan)
         else:
@@ -181,7 +182,7 @@ def _plan_note(settings: Settings, options: argparse.Namespace, frozen: Plan) ->
     return "" if is_same else ". The plan is that of the first run, not the one given now"
 
 
-def _preview(settlement: Settlement, period: Period, plan: Plan) -> Outcome:
+def _preview(settlement: Recorder, period: Period, plan: Plan) -> Outcome:
     note = "dry run, nothing claimed"
     if period.state == "running":
         note += "; the period so far"
@@ -190,7 +191,7 @@ def _preview(settlement: Settlement, period: Period, plan: Plan) -> Outcome:
     return Outcome("dry run", None, note, plan, settlement.compute(plan), None)
 
 
-def _pay(settlement: Settlement, name: str, plan: Plan, known: Payout | None, plan_note: str) -> Outcome:
+def _pay(settlement: Recorder, name: str, plan: Plan, known: Payout | None, plan_note: str) -> Outcome:
     first, is_new = known, False
     if first is None:
         settlement.compute(plan)  # a plan or a login that fails does so before anything is claimed

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from cli.output import failed, print_json, print_table, progress_bar
-from cli.payouts.periods import find_period, read_shares
+from cli.payouts.periods import find_period
 from cli.payouts.protocol import RETRY_S, with_advice
 from cli.payouts.settlement import Bar
 from cli.payouts.spreadsheet import SpreadsheetError, write_xlsx
@@ -16,6 +16,7 @@ from database.documents import to_date
 from database.report import to_csv
 from ledger.payments import Share
 from ledger.uptime import Totals
+from pay.reading import read_shares
 from remote.cluster import ClusterError, connect
 from settings import Settings
 

@@ -2,63 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Iterator
 
 import msgspec
 
+from pay.reading import Payout, Progress
 from remote.cluster import ClusterClient, ClusterError, OldRulesError, UnavailableError
-from remote.link import fields
 from runtime.formatting import utc_minute
 
 RETRY_S = 30.0  # for each command
 
 Claim = tuple[str, int]  # follower, points
-Progress = Callable[[int, int], None]  # so many followers are done, of how many
-
-
-def quiet(_done: int, _total: int) -> None:
-    """No progress is shown."""
-
-
-class Payout(msgspec.Struct):
-    """A payout as the ledger describes it. Times are in ms. Payouts of older releases lack some fields."""
-
-    name: str
-    least: int = msgspec.field(name="min")
-    members: int
-    run: str  # which run has begun it
-    done: int
-    total: int
-    begun_at: int | None
-    complete_at: int | None
-    paid_at: int | None
-    undone_at: int | None
-    undone: int | None  # None: nobody has begun to undo it
-    followers: int | None
-    points: int | None
-    applied_index: int | None  # None: an older release began it
-    period: str = ""  # this field and the following ones: see ledger.claims.OfPeriod
-    plan: str = ""
-    sha256: str = ""
-    pages: int = 0
-    totals: str | None = None  # JSON
-
-    @property
-    def state(self) -> str:
-        """As `payouts` names it."""
-        if self.undone is not None:
-            return "undone" if self.undone_at else "half undone"
-        if self.paid_at is not None:
-            return "paid"
-        if self.complete_at is None and (self.applied_index is not None or self.done < self.total):
-            return "broken off"
-        return "to pay" if self.complete_at else "complete"
-
-
-def list_payouts(cluster: ClusterClient, *name: str) -> list[Payout]:
-    """Return all payouts, newest first, or only the payout with this name. Raises ClusterError."""
-    return [as_payout(each) for each in cluster.ask("REWARD", "PAYOUTS", *name)]
 
 
 def all_claims(cluster: ClusterClient, command: str, *arguments: str, progress: Progress) -> list[Claim]:
@@ -83,14 +37,6 @@ def claim_batches(
             raise ClusterError(f"no answer to REWARD {command}: {str(answer)[:100]!r}") from problem
         progress(done, total)
         yield begin, claims
-
-
-def as_payout(answer: Any) -> Payout:
-    """Decode a node's description of a payout. Raises ClusterError."""
-    try:
-        return msgspec.convert(fields(answer), Payout)
-    except msgspec.ValidationError as problem:
-        raise ClusterError(f"no description of a payout: {str(answer)[:100]!r}") from problem
 
 
 def with_advice(error: ClusterError) -> str:

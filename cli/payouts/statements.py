@@ -8,31 +8,25 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
-from cli.fleet.roster import Asker, read_roster
 from cli.output import Advance, Stage, printable
-from cli.payouts.periods import ask_json, list_periods
 from cli.payouts.rewards import open_records
 from cli.private_files import check_writable, write_private
 from database.report import ReportError
-from ledger.payments import UNOWNED, BackPay, Line
-from pay import history
+from ledger.payments import UNOWNED
 from pay.compute import Result
-from pay.history import Entry, History
+from pay.facts import Facts
 from pay.plan import Plan
 from pay.record import PeriodInfo, Record, sha256_of
-from pay.statement import PREVIEW_FILE, RECORD_FILE, Downtime, Payout, Renderer, Statement, total_ms
+from pay.statement import PREVIEW_FILE, RECORD_FILE
+from runtime.asking import Asker
 from runtime.formatting import counted, utc_minute
 from settings import Settings
-
-_Outages = dict[str, dict[str, list[Downtime]]]  # by owner and follower
-_Row = TypeVar("_Row", Line, BackPay)
 
 
 class StatementError(Exception):
@@ -53,25 +47,6 @@ class Written(msgspec.Struct, frozen=True):
             f"wrote {counted(self.statements, 'statement')} to {self.directory}, and {self.record}"
         )
         yield from (printable(f"warning: {each}") for each in self.warnings)
-
-
-class _Outage(msgspec.Struct, gc=False):
-    follower: str
-    owner: str
-    begins_at: int = msgspec.field(name="from")
-    until: int
-    reason: str
-
-
-class _SharesPage(msgspec.Struct):
-    cursor: int | None
-    outages: list[_Outage]
-
-
-class _AuditPage(msgspec.Struct):
-    before: int | None
-    dropped: int
-    entries: list[Entry]
 
 
 def check(directory: Path, payout_name: str, *, dry_run: bool) -> None:
@@ -105,37 +80,24 @@ def write(
     is_preview = complete_at is None
     check(directory, payout_name, dry_run=is_preview)
     stage("reading changes and outages", None)
-    names = {each.id: each.name for each in read_roster(cluster).followers.values()}
-    entries, known_from = _read_audit(cluster, 0 if result.back_pay else period.begins_at)
-    past = History(period, result, entries, known_from, complete_at)
-    down = [line for line in result.lines if line.owner and line.down_ms]
-    outages = _listed_outages(cluster, period, down)
-    warnings = _complete_outages(settings, period, past, down, outages, complete_at)
-    changes_from = known_from if known_from > period.begins_at else 0
-    if changes_from:
+    payer = settings.payouts.payer_name or settings.cluster.name
+    facts = Facts(cluster, payer, payout_name, period, plan, result, sha256_of(record_bytes), complete_at)
+    warnings = _complete_outages(settings, facts)
+    if facts.changes_from:
         warnings.append(
-            f"the statements lack the changes before {utc_minute(changes_from)}: "
+            f"the statements lack the changes before {utc_minute(facts.changes_from)}: "
             "see MongoDB's collection audit"
         )
-    payer = settings.payouts.payer_name or settings.cluster.name
-    sha256, names = sha256_of(record_bytes), names | past.names_then()
-    renderer = Renderer(
-        Payout(payer, payout_name, period, plan, result, sha256, is_preview, names, changes_from)
-    )
-    lines, back_pay, changes = _by_owner(result.lines), _by_owner(result.back_pay), past.changes()
     pages = file_names(each.owner for each in result.payments)
     record = directory / (PREVIEW_FILE if is_preview else RECORD_FILE)
     stage("writing statements", len(pages))
     with _errors_of(directory):
         _begin(record, record_bytes)
-        for payment in (each for each in result.payments if each.owner in pages):
-            owner, path = payment.owner, directory / pages[payment.owner]
-            statement = Statement(
-                payment, lines[owner], back_pay[owner], outages[owner], changes.get(owner, ())
-            )
-            # An earlier export may have had the facts that are missing now.
-            if not ((changes_from or any(map(statement.unlisted_ms, statement.lines))) and path.exists()):
-                write_private(path, renderer.render(statement).encode(), sync=False)
+        for owner, name in pages.items():
+            statement, path = facts.statement(owner), directory / name
+            is_partial = facts.changes_from or any(map(statement.unlisted_ms, statement.lines))
+            if not (is_partial and path.exists()):  # an earlier export may have had what is missing now
+                write_private(path, facts.renderer.render(statement).encode(), sync=False)
             advance(1)
     return Written(str(directory), len(pages), str(record), warnings)
 
@@ -153,68 +115,17 @@ def file_names(payees: Iterable[str]) -> dict[str, str]:
     }
 
 
-def _by_owner(rows: Iterable[_Row]) -> defaultdict[str, list[_Row]]:
-    found = defaultdict(list)
-    for each in rows:
-        found[each.owner].append(each)
-    return found
-
-
-def _read_audit(cluster: Asker, since: int) -> tuple[list[Entry], int]:
-    """Return at least the entries since that moment, oldest first, and before when some are missing, or 0."""
-    entries: list[Entry] = []
-    page = _AuditPage(0, 0, [])
-    while page.before is not None and not (entries and entries[-1].at < since):
-        page = ask_json(cluster, _AuditPage, "FLEET", "AUDIT", str(page.before))
-        entries += page.entries
-    return entries[::-1], entries[-1].at if page.dropped and entries and entries[-1].at >= since else 0
-
-
-def _listed_outages(cluster: Asker, period: PeriodInfo, down: Sequence[Line]) -> _Outages:
-    """Return the outages that the ledger still has."""
-    listed: dict[tuple[str, str], list[Downtime]] = defaultdict(list)
-    periods = list_periods(cluster) if down else []
-    cursor = 0 if any(each.name == period.name and each.state != "expired" for each in periods) else None
-    while cursor is not None:
-        page = ask_json(cluster, _SharesPage, "PERIOD", "SHARES", period.name, str(cursor), "OUTAGES")
-        for each in page.outages:
-            listed[each.owner, each.follower].append(Downtime(each.begins_at, each.until, each.reason))
-        cursor = page.cursor
-    outages: _Outages = defaultdict(dict)
-    for line in down:
-        outages[line.owner][line.follower] = history.limited(listed[line.owner, line.follower], line.down_ms)
-    return outages
-
-
-def _complete_outages(
-    settings: Settings,
-    period: PeriodInfo,
-    past: History,
-    down: Sequence[Line],
-    outages: _Outages,
-    complete_at: int | None,
-) -> list[str]:
-    """Add from MongoDB what the ledger has dropped, or what was excused after the payout. Return warnings."""
-
-    def lacking() -> list[Line]:
-        return [line for line in down if total_ms(outages[line.owner][line.follower]) < line.down_ms]
-
-    if not (lines := lacking()):
+def _complete_outages(settings: Settings, facts: Facts) -> list[str]:
+    """Add the outages that only MongoDB has. Return warnings."""
+    if not facts.lacking():
         return []
     why = "MongoDB does not have these outages"
     try:
         with contextlib.closing(open_records(settings, "payout")) as records:
-            names = sorted({line.follower for line in lines})
-            stored = records.outages(names, period.begins_at, period.until)
-            excused = records.excused(names, period.begins_at, complete_at)
+            facts.complete(records)
     except ReportError as error:
         why = str(error)
-    else:
-        for line in lines:
-            name, own = line.follower, outages[line.owner]
-            found, spans = list(map(Downtime._make, stored.get(name, ()))), past.spans(name, line.owner)
-            own[name] = history.completed(own[name], found, excused.get(name, ()), spans, line.down_ms)
-    if not (lines := lacking()):
+    if not (lines := facts.lacking()):
         return []
     examples = ", ".join(line.follower for line in lines[:5]) + ", …" * (len(lines) > 5)
     return [

@@ -73,9 +73,11 @@ PACKAGES = {
     "pycurl",
     "pymongo",
     "redis",
+    "requests",
     "rich",
     "stdnum",
     "tzdata",
+    "urllib3",
     "yaml",
 }
 

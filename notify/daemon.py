@@ -5,16 +5,16 @@ from __future__ import annotations
 import sys
 import threading
 import time
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from functools import partial
 from pathlib import Path
 
 from clients.connection import shown_address
 from notify.addresses import OPERATOR, Addresses, read_addresses
 from notify.alerts import Alert, AlertTracker, cluster_alerts
-from notify.delivery import AddressError, send
+from notify.delivery import AddressError, DaemonThreads, send
 from notify.marks import Marks
-from notify.notifier import AT_ONCE, Notifier
+from notify.notifier import Notifier
 from remote.cluster import connect
 from remote.reports import ClusterReport, ask_cluster
 from settings import Member, Settings
@@ -29,7 +29,7 @@ def serve(settings: Settings, file: AddressFile, alert_after_s: float, ending: t
         _say(f"alerts are not sent: add a row {OPERATOR} to an address file")
     if file.addresses.mail_server is None:
         _say("no email can be sent to owners: set SUPER_NODE_NOTIFY__MAIL_SERVER")
-    with connect(settings, RETRY_S) as cluster, ThreadPoolExecutor(AT_ONCE + 1) as pool:
+    with connect(settings, RETRY_S) as cluster, DaemonThreads() as pool:
         marks, alerts, poll_at = Marks(cluster.ask, time.monotonic), AlertTracker(alert_after_s), 0.0
         notifier = Notifier(settings.cluster.name, marks, alerts, pool, send, _say)
         notifier.use(file.addresses)

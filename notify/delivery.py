@@ -1,48 +1,118 @@
-"""Sends one message to one address through apprise. Thread-safe.
+"""Sends one message to one address: an email, a plain webhook, or one of apprise's services. Thread-safe.
 
-Errors never include the address or apprise's own messages, because both can contain passwords.
+Errors never include the address or a library's own messages, because both can contain passwords.
 """
 
 from __future__ import annotations
 
 import logging
 import re
-from typing import Any, NamedTuple
-from urllib.parse import parse_qsl
+import smtplib
+import socket
+import ssl
+import threading
+from collections.abc import Callable
+from concurrent.futures import Executor, Future, wait
+from http.client import HTTPException
+from typing import Any, NamedTuple, TypeVar
+from urllib.parse import quote, unquote
 
 from apprise import Apprise, AppriseAsset, NotifyBase, NotifyFormat, NotifyType
+from apprise.conversion import convert_between
 from apprise.plugins import url_to_dict
+from apprise.plugins.custom_json import NotifyJSON
 from apprise.plugins.email import NotifyEmail
 
 from ledger.owners import MAIL
+from notify import mail, webhook
+from runtime.formatting import counted
 
-SEND_S = 30  # for one message
+ANSWER_S = 60.0  # for the response to an HTTP request
+SEND_S = 120.0  # for one message in all; an email has mail.ACCEPT_S more
+SHORTEST = 200  # characters: a shorter message is not rejected for its length
+_TOO_LONG = (400, 413, 414, 422)  # the statuses with which services reject a long message
 # Services that act on the machine that notify runs on, and parameters that name its files.
 _LOCAL = {"blink1", "dbus", "gio", "glib", "gnome", "kde", "macosx", "qt", "syslog", "windows"}
 _FILES = {"keyfile", "pgpprv", "pgppub", "subfile", "template"}
 # With these a URL would follow redirects, hide a failure, or try again on its own.
 _IGNORED = ("redirect", "optional", "retry", "wait")
+_LOGIN = re.compile(r"(?i)^((?:mailto|json|form|xml)s?://)([^/?:]*)(?::([^/?]*))?@(?=[^/?@]*(?:[/?]|\Z))")
+_MAIL_KEYS = "|".join({*NotifyEmail.template_args, "user", "pass", "password", "port"})
+_QUERY_PASSWORD = re.compile(rf"(?i)([?&;]pass(?:word)?=)(.*?)(?=&[\w+-]+=|;(?:{_MAIL_KEYS})=|&?\Z)")
+_ENCODING = "in a password, write / as %2F, ? as %3F, & as %26 and % as %25"
+_LATE = "its server does not answer in time"
 _NAME = "super node"
-_ASSET = AppriseAsset(app_id=_NAME, app_desc=_NAME, http_redirects=False, service_timeout=SEND_S)
+_ASSET = AppriseAsset(app_id=_NAME, app_desc=_NAME, http_redirects=False)
+_Result = TypeVar("_Result")
 
 logging.getLogger("apprise").addHandler(logging.NullHandler())
 logging.getLogger("apprise").propagate = False
+
+_overdue: dict[str, Future[None]] = {}  # by address: the attempts that outlasted their time and still run
 
 
 class AddressError(Exception):
     """An address is invalid, or delivery to it failed. The message says why."""
 
 
+class _MaybeTooLong(AddressError):
+    """The server rejected the message in a way that its length can explain."""
+
+
 class Message(NamedTuple):
-    """A plain-text message. Chat services show an `alarming` message in another colour."""
+    """A plain-text message. Chat services show an `alarming` message in another color."""
 
     title: str
     body: str
     alarming: bool = False
 
 
+class DaemonThreads(Executor):
+    """Runs each call in its own thread, so that no call delays another or the exit of the program."""
+
+    def submit(self, call: Callable[..., _Result], /, *arguments: Any, **options: Any) -> Future[_Result]:
+        """Start the call at once."""
+        future: Future[_Result] = Future()
+
+        def run() -> None:
+            try:
+                future.set_result(call(*arguments, **options))
+            except Exception as error:  # noqa: BLE001  # the caller receives it
+                future.set_exception(error)
+
+        threading.Thread(target=run, daemon=True).start()
+        return future
+
+
+class _Webhook(NotifyJSON):
+    """Posts what json:// posts, but to a URL that apprise's parser has not rewritten."""
+
+    def __init__(self, url: str) -> None:
+        super().__init__(asset=_ASSET, overflow="truncate")  # type: ignore[no-untyped-call]
+        try:
+            webhook.request_to(url)
+        except ValueError:
+            raise AddressError(f"the URL has no valid host and port; {_ENCODING}") from None
+        self._url = url
+
+    def send(
+        self, body: str, title: str = "", notify_type: Any = NotifyType.INFO, *_: Any, **__: Any
+    ) -> bool:
+        fields = {
+            "version": "1.0",
+            "title": title,
+            "message": body,
+            "attachments": [],
+            "type": notify_type.value,
+        }
+        status = webhook.post(self._url, fields, _NAME, ANSWER_S)
+        if not 200 <= status < 300:
+            raise _rejection(status)
+        return True
+
+
 def service_for(address: str, mail_server: str | None) -> NotifyBase:
-    """What sends there. Opens no connection. Raises AddressError."""
+    """Return the service that sends to an address, without opening a connection. Raises AddressError."""
     by_mail = MAIL.fullmatch(address) is not None
     url = mail_server if by_mail else address
     if url is None:
@@ -52,7 +122,9 @@ def service_for(address: str, mail_server: str | None) -> NotifyBase:
         )
     if url.partition(":")[0].lower() in _LOCAL:
         raise AddressError("this kind of address acts on notify's own machine: take mail, chat or a webhook")
-    parts = _parts(url)
+    parts = url_to_dict(_with_whole_password(url))  # type: ignore[no-untyped-call]
+    if not parts and url.lower().startswith(("http://", "https://")):
+        return _Webhook(url)
     if not parts:
         raise AddressError(
             "the address is neither a mail address, nor https://…, nor a URL that apprise knows"
@@ -61,35 +133,152 @@ def service_for(address: str, mail_server: str | None) -> NotifyBase:
         raise AddressError(f"{min(named)}= would read a file of notify's own machine: leave it out")
     for name in (*_IGNORED, *["targets"] * by_mail):
         parts.pop(name, None)
-    parts.setdefault("overflow", "truncate")  # a chat would refuse a long message again and again
+    parts = {"overflow": "truncate", "cto": ANSWER_S, "rto": ANSWER_S, **parts}
     service = Apprise.instantiate(parts, asset=_ASSET)
-    if service is None:
-        raise AddressError("apprise cannot use this URL: a part is wrong or missing, or it needs a package")
-    if isinstance(service, NotifyEmail) and by_mail:
-        service.targets = [(False, address)]  # past apprise's parser, which makes brien@ of o'brien@
+    if service is None or (isinstance(service, NotifyEmail) and not service.smtp_host):
+        hint = f"; {_ENCODING}" * ("@" in url)
+        raise AddressError(
+            f"apprise cannot use this URL: a part is wrong or missing, or it needs a package{hint}"
+        )
+    if isinstance(service, NotifyEmail):
+        if by_mail:
+            service.targets = [(False, address)]  # past apprise's parser, which makes brien@ of o'brien@
+        if service.port == mail.IMPLICIT_TLS_PORT and "secure_mode" not in parts:
+            service.secure_mode = "ssl"
     return service
 
 
-def _parts(url: str) -> Any:
-    """None: it is no URL of apprise. A plain one that no service claims is a webhook, with its own query."""
-    parts = url_to_dict(url)  # type: ignore[no-untyped-call]
-    if not parts and url.lower().startswith(("http://", "https://")):
-        path, _, query = url.partition("?")
-        if parts := _parts("json" + path[len("http") :]):
-            parts["params"] = dict(parse_qsl(query, keep_blank_values=True))
-    return parts
+def _with_whole_password(url: str) -> str:
+    """Percent-encode the characters of a login at which apprise's parser would cut it."""
+
+    def login(found: re.Match[str]) -> str:
+        return (
+            found[1]
+            + ":".join(quote(each, safe="%") for each in found.groups()[1:] if each is not None)
+            + "@"
+        )
+
+    def parameter(found: re.Match[str]) -> str:
+        return found[1] + quote(quote(unquote(found[2]), safe=""))  # apprise decodes this value twice
+
+    url = _LOGIN.sub(login, url)
+    return _QUERY_PASSWORD.sub(parameter, url) if url.lower().startswith("mailto") else url
 
 
 def send(address: str, mail_server: str | None, message: Message) -> None:
-    """Raises AddressError."""
-    services = Apprise(service_for(address, mail_server), asset=_ASSET)
+    """Send a message, shortened if the service requires it. Raises AddressError.
+
+    A server can keep an attempt alive by answering byte by byte, and a thread cannot be stopped. Such an
+    attempt is left behind, and its address gets no other until it has ended.
+    """
+    service = service_for(address, mail_server)
+    if address in _overdue:
+        raise AddressError(_LATE)
+    attempt = DaemonThreads().submit(_send_fitting, service, message)
+    if not wait([attempt], SEND_S + mail.ACCEPT_S * isinstance(service, NotifyEmail)).done:
+        _overdue[address] = attempt
+        attempt.add_done_callback(lambda _: _overdue.pop(address, None))
+        raise AddressError(_LATE)
+    attempt.result()
+
+
+def _send_fitting(service: NotifyBase, message: Message) -> None:
+    """Halve a rejected message until it is accepted: a server's limit may be lower than apprise knows."""
+    size = _room(service, message)
+    while True:
+        try:
+            return _send_once(service, message._replace(body=_shortened(message.body, size)))
+        except _MaybeTooLong:
+            if size <= SHORTEST:
+                raise
+            size = max(size // 2, SHORTEST)
+
+
+def _room(service: NotifyBase, message: Message) -> int:
+    """Return how many characters of the body fit the service's known limit after conversion to its format."""
+    size = len(message.body)
+    if isinstance(service, NotifyEmail) or service.overflow_mode != "truncate":
+        return size
+    shares_limit = service.title_maxlen <= 0 or service.overflow_amalgamate_title
+    title = f"{message.title}\n{'_' * 20}" * shares_limit  # with room for the markup around it
+    kind = service.resolve_format(NotifyFormat.TEXT)
+    while size > SHORTEST:
+        converted = convert_between(NotifyFormat.TEXT, kind, title + message.body[:size])  # type: ignore[no-untyped-call]
+        if len(converted) <= service.body_maxlen:
+            break
+        size = size * service.body_maxlen // len(converted)
+    return max(size, SHORTEST)
+
+
+def _shortened(body: str, size: int) -> str:
+    """Return at most `size` characters: whole lines if possible, and a note on what is missing."""
+    if len(body) <= size:
+        return body
+    kept = body[: size - 70]
+    kept = kept.rpartition("\n")[0] or kept
+    missing = sum(map(bool, body[len(kept) :].splitlines()))
+    return f"{kept.rstrip()}\n… and {counted(missing, 'more line')}, too long for this service."
+
+
+def _send_once(service: NotifyBase, message: Message) -> None:
     kind = NotifyType.WARNING if message.alarming else NotifyType.INFO
-    with services.notify(message.body, message.title, kind, NotifyFormat.TEXT) as result:
-        if result:
+    try:
+        if type(service) is NotifyEmail and service.targets:
+            mail.send_mail(service, message.title, message.body)
             return
-        said = " ".join(each.message for each in result.logs())
-        if status := re.search(r"error=(\d{3})\b", said):
-            raise AddressError(f"its server answers with status {status[1]}")
-        if result.timeout_count:
-            raise AddressError("its server does not answer in time")
-        raise AddressError("its server cannot be reached, or refuses the login or the message")
+        with webhook.bounded_requests() as outcome:
+            if service.notify(message.body, message.title, kind, body_format=NotifyFormat.TEXT):
+                return
+    except OSError as error:
+        raise _mail_failure(error, service) or _failure(error) from None
+    except HTTPException:
+        raise AddressError("its server does not answer in HTTP") from None
+    except AddressError:
+        raise
+    except Exception as error:  # noqa: BLE001  # any of apprise's services may raise anything
+        raise AddressError(f"the message cannot be sent to this service ({type(error).__name__})") from None
+    if outcome.status >= 300:
+        raise _rejection(outcome.status)
+    raise (
+        _failure(outcome.error)
+        if outcome.error
+        else AddressError("its service rejects the login or the message")
+    )
+
+
+def _rejection(status: int) -> AddressError:
+    return (_MaybeTooLong if status in _TOO_LONG else AddressError)(
+        f"its server answers with status {status}"
+    )
+
+
+def _mail_failure(error: OSError, service: NotifyBase) -> AddressError | None:
+    """Return the error for a mail server that has replied."""
+    if isinstance(error, smtplib.SMTPNotSupportedError):
+        return AddressError(f"the mail server cannot be used with this URL: {str(error).rstrip('.')}")
+    if (reply := mail.reply_of(error, service)) is None:
+        return None
+    code, text = reply
+    if isinstance(error, smtplib.SMTPAuthenticationError):
+        return AddressError(f"the mail server rejects the login: {code} {text} ({_ENCODING})")
+    return (_MaybeTooLong if code == mail.TOO_LARGE else AddressError)(
+        f"the mail server replies: {code} {text}"
+    )
+
+
+def _failure(error: BaseException) -> AddressError:
+    """Return the error for a failed connection. The libraries wrap the cause in their own exceptions."""
+    cause: BaseException | None = error
+    while cause is not None:
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            return AddressError(
+                f"its server's certificate is rejected: {cause.verify_message.partition(',')[0]}"
+            )
+        if isinstance(cause, ssl.SSLError):
+            return AddressError("the TLS handshake with its server fails: check the scheme and the port")
+        if isinstance(cause, TimeoutError):
+            return AddressError(_LATE)
+        if isinstance(cause, socket.gaierror):
+            return AddressError("its server's name cannot be resolved")
+        cause = cause.__cause__ or cause.__context__
+    return AddressError("its server cannot be reached, or closes the connection")

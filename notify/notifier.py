@@ -7,6 +7,7 @@ at any time (notify/marks.py). Delivery is at-least-once: a message is recorded 
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from contextlib import suppress
@@ -29,7 +30,10 @@ from remote.cluster import ClusterError
 from runtime.formatting import counted
 from runtime.program import PROGRAM
 
-AT_ONCE = 16  # messages on their way; half of them may be to addresses that have failed
+AT_ONCE = 16  # places for emails, and as many for other messages; addresses that have failed may use half
+SLOW_S = 1.0  # a slower message frees its place, except an email, because all emails share one server
+MOST_IN_FLIGHT = 256
+FINISH_S = 8.0  # for the messages in flight at SIGTERM; Docker kills a container after 10 s
 READ_S = 1.0
 GATHER_S = 2.0  # events that follow each other within this time make one message
 FIRST_RETRY_S, LAST_RETRY_S = 5.0, 900.0
@@ -69,6 +73,8 @@ class _Sending(NamedTuple):
     title: str
     future: Future[None]
     done: Callable[[], None]
+    is_mail: bool
+    slow_at: float
 
 
 class Notifier:
@@ -99,6 +105,7 @@ class Notifier:
         self._queues: dict[str, _Queue] = {}  # these three by address
         self._failures: dict[str, _Failure] = {}
         self._sending: dict[str, _Sending] = {}
+        self._places = Counter[bool]()  # in use, by whether they are for emails
         self._read_at = self._reread_at = -float("inf")
         self._reread = True  # the queues are to be filled anew
         self._day_at = 0  # when the summaries in the queues were read, ms since the epoch
@@ -139,6 +146,9 @@ class Notifier:
         if state != self._state:
             self._say(state if self.problem is None else f"{state}: {self.problem}")
         self._state = state
+        self._places = Counter(
+            each.is_mail for each in self._sending.values() if each.is_mail or self._clock() < each.slow_at
+        )
         # Without a quorum no run can take the lease, but notify must still report the lost quorum.
         if self._marks.may_send or (self.problem and not self._marks.stands_by):
             self._send_alerts()
@@ -153,9 +163,10 @@ class Notifier:
             time.sleep(READ_S)
 
     def finish(self) -> None:
-        """Note the messages that are on their way, and hand over."""
+        """Wait briefly for the messages in flight, and release the lease."""
+        deadline = self._clock() + FINISH_S
         with suppress(LeaseLost, ClusterError):
-            while self._sending:
+            while self._sending and self._clock() < deadline:
                 self.pause()
                 self._collect()
                 self._marks.hold()
@@ -293,14 +304,21 @@ class Notifier:
 
     def _is_free(self, address: str) -> bool:
         """Whether a message may leave for it now."""
-        if address in self._sending or len(self._sending) >= AT_ONCE:
-            return False
-        failure = self._failures.get(address)
-        return failure is None or (self._clock() >= failure.again_at and len(self._sending) < AT_ONCE // 2)
+        failure, is_mail = self._failures.get(address), _is_mail(address)
+        share = 1 if failure is None else 2
+        return (
+            self._places[is_mail] < AT_ONCE // share
+            and (is_mail or len(self._sending) < MOST_IN_FLIGHT // share)
+            and address not in self._sending
+            and (failure is None or self._clock() >= failure.again_at)
+        )
 
     def _begin(self, address: str, whose: str, message: Message, done: Callable[[], None]) -> None:
         future = self._pool.submit(self._send, address, self.addresses.mail_server, message)
-        self._sending[address] = _Sending(whose, message.title, future, done)
+        self._sending[address] = _Sending(
+            whose, message.title, future, done, _is_mail(address), self._clock() + SLOW_S
+        )
+        self._places[_is_mail(address)] += 1
 
     def _send_alerts(self) -> None:
         for address in filter(self._is_free, self.addresses.operators):
@@ -316,10 +334,10 @@ class Notifier:
 
     def _send_notices(self) -> None:
         for address, queue in self._queues.items():
-            if len(self._sending) >= AT_ONCE or not self._marks.may_send:
-                break
-            if self._clock() < queue.ready_at or not self._is_free(address):
+            if not self._is_free(address) or self._clock() < queue.ready_at:
                 continue
+            if not self._marks.may_send:
+                break
             if queue.events:
                 message = messages.of_events(self._name, self.pages, queue.events)
                 done = partial(self._events_sent, address, queue.events[-1].serial)
@@ -373,6 +391,10 @@ class Notifier:
         if old and pause_s == LAST_RETRY_S:
             self._say(f"gave up telling {whose} of {counted(len(old), 'event')}")
             self._events_sent(address, old[-1].serial)
+
+
+def _is_mail(address: str) -> bool:
+    return "@" in address and "://" not in address
 
 
 def _whose(event: Event) -> str:

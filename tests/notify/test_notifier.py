@@ -326,11 +326,40 @@ def test_addresses_that_fail_leave_room_for_the_others(world: World) -> None:
     world.miss(2, "a2", "b")
     world.wait(6)
     world.failing, world.slow = set(), dead
-    world.wait(10)
+    while not world.hanging:
+        world.wait(1)
     assert len(world.hanging) == notifier.AT_ONCE // 2
     world.miss(2, "a2")
     world.wait()
     assert "bob" in world.take()
+
+
+@pytest.mark.parametrize(("pattern", "in_flight"), [("https://h/{}", 40), ("{}@h.org", notifier.AT_ONCE)])
+def test_addresses_that_hang_delay_no_other(world: World, pattern: str, in_flight: int) -> None:
+    world.slow = {pattern.format(n) for n in range(40)}
+    world.rows += [("a1", each, False) for each in world.slow]
+    world.start()
+    world.miss(2, "a2", "b")
+    world.wait()
+    world.miss(2, "a2")
+    world.wait()
+    assert "bob" in world.take() and len(world.hanging) == in_flight
+
+
+def test_a_message_that_hangs_does_not_prevent_the_handover(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world.slow = {"ann"}
+    run = world.start()
+    world.miss(2)
+    world.wait()
+    world.take()
+    world.runs.clear()
+    monkeypatch.setattr(run, "pause", lambda: world.wait(1))
+    run.finish()
+    world.start()
+    world.wait()
+    assert world.take().keys() == {"ann"}
 
 
 def test_a_payout_reaches_those_who_are_paid(world: World) -> None:

@@ -236,7 +236,10 @@ class Records:
             excuses = {each["_id"]: each["excuse"] for each in summaries}
         return [
             {
-                **{field: plain(each[field]) for field in ("interval", "outcome", "delta", "closed_at")},
+                **{
+                    field: plain(each[field])
+                    for field in ("interval", "outcome", "delta", "opened_at", "closed_at")
+                },
                 "balance": int(each["amount"]),
                 "excuse": each.get("excuse", excuses.get(each["interval"])),
                 "why": each.get("why"),

@@ -6,7 +6,7 @@ import time
 
 from clients.request import Request
 from commands import NODE, OK, command
-from ledger.board import Board, Row, Summary, rows_of, running_period
+from ledger.board import Board, Row, Summary, rows_of
 from machine.machine import Machine
 
 SCANNED = 500  # followers per iteration
@@ -37,7 +37,7 @@ class BoardScan:
         if not self._asked:
             return False
         began_s, ledger, at_ms = time.thread_time(), self._machine.ledger, self._machine.at_ms
-        followers, period = ledger.followers.in_order, running_period(ledger, at_ms)
+        followers, period = ledger.followers.in_order, ledger.periods.running(at_ms)
         rows = list(rows_of(ledger, followers[self._next : self._next + SCANNED], period, at_ms))
         self._rows += rows
         self._summary.add(rows)

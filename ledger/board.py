@@ -90,12 +90,6 @@ class Board(msgspec.Struct, frozen=True, eq=False):
     cpu_s: float = 0.0
 
 
-def running_period(ledger: Ledger, at_ms: int) -> Period | None:
-    """Return the period that contains a moment, if it is planned."""
-    number, periods = ledger.periods.number_at(at_ms), ledger.periods.in_order
-    return periods[number] if number < len(periods) else None
-
-
 def rows_of(
     ledger: Ledger, followers: Iterable[Follower], period: Period | None, at_ms: int
 ) -> Iterator[Row]:

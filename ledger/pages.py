@@ -13,11 +13,12 @@ import msgspec
 from commands import READ, Reply, Words, command
 from ledger.arguments import integer
 from ledger.claims import Claim, OwnClaim, PayoutClaim, payment_state
-from ledger.followers import Follower
+from ledger.followers import OUTSIDE, Follower
 from ledger.intervals import ClosedInterval
 from ledger.outbox import DAY_MS
 from ledger.queries import follower_info, list_followers
 from ledger.state import Context, Ledger
+from ledger.tally import period_times
 from ledger.uptime import HEALTH_NAMES
 from ledger.why import Trail
 from runtime.rules import Rules
@@ -71,13 +72,17 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
         if why := whys.get(each.interval):
             seen = why.seen(context.rules)
             told = {"excuse": why.excuse, "why": why.sentence(seen), "seen": seen}
-        history.append(each._asdict() | told)
+        opened = why or closed.get(each.interval)
+        history.append(each._asdict() | told | {"opened_at": opened and opened.opened_at})
     if context.rules >= Rules.HEALTH_CHECKS:
         info["departed"], info["away_rules"] = follower.departed, ledger.terms.away_rules
         info["was_away"] = [each.shown() for each in terms.away if 0 <= context.at_ms - each.until < DAY_MS]
     if context.rules >= Rules.UPTIME:
         info |= _time(ledger, context, follower) | {"outages": ledger.account_of(follower).shown_outages()}
         info["removed"] = bool(info["removed"])
+    if follower.kind == OUTSIDE and (period := ledger.periods.running(context.at_ms)):
+        times = period_times(follower, ledger.account_of(follower), period)
+        info["period"] = {"name": period.name, **times.percentages()}
     return _json(id=follower.id, **info, history=history, response_times=trail.last_day(context.at_ms))
 
 

@@ -58,6 +58,11 @@ class Periods:
         """Return the number of the period that contains a moment. That period may not be planned yet."""
         return bisect_right(self.ends, at_ms)
 
+    def running(self, at_ms: int) -> Period | None:
+        """Return the period that contains a moment, if it is planned."""
+        number = self.number_at(at_ms)
+        return self.in_order[number] if number < len(self.in_order) else None
+
     def last_boundary(self, at_ms: int) -> int:
         """Return the latest end of a period up to a moment, or else points_from."""
         number = bisect_right(self.ends, at_ms)

@@ -56,6 +56,7 @@ class Query(NamedTuple):
     health: str
     owner: str
     group: str
+    scope: str
     sort: str
     page: int
 
@@ -63,7 +64,10 @@ class Query(NamedTuple):
     def of(cls, given: dict[str, str]) -> Query:
         """Read the parameters. Raises RefusedError."""
         texts = {name: given.get(name, "") for name in ("q", "health", "owner", "group")}
-        query = cls(**texts, sort=given.get("sort", "health"), page=number(given, "page", 1, 1, MOST_PAGES))
+        texts |= {"scope": given.get("scope", "fleet"), "sort": given.get("sort", "health")}
+        query = cls(**texts, page=number(given, "page", 1, 1, MOST_PAGES))
+        if query.scope not in ("fleet", "owner"):
+            raise RefusedError("ERR scope takes fleet or owner")
         if len(query.q) > MAX_SEARCH:
             raise RefusedError(f"ERR q takes up to {MAX_SEARCH} characters")
         if "health" in given and query.health not in _URGENCY:
@@ -90,7 +94,8 @@ class FleetView:
         query = Query.of(given)
         if own and query.owner not in ("", own):
             raise RefusedError("NOPERM this login reaches only its own services")
-        query = query._replace(owner=own or query.owner)
+        if own:
+            query = query._replace(owner=own, scope="owner")
         return self._boards.with_board(lambda board: self._page(board, query, for_owner=bool(own)))
 
     def _page(self, board: Board, query: Query, *, for_owner: bool) -> Page:
@@ -99,6 +104,7 @@ class FleetView:
             self._scope.cache_clear()
             self._result.cache_clear()
         status, period = self._status(), board.period
+        scope = self._scope(board, query.owner if query.scope == "owner" else "")
         level, text = health(status)
         troubles = [*([text] if level != "ok" else []), *cluster_troubles(status, board)]
         shown = {
@@ -108,8 +114,8 @@ class FleetView:
             "cluster_health": level,
             "cluster_troubles": [] if for_owner else troubles,
             "period": period and {"name": period.name, "from": period.begins_at, "until": period.until},
-            "owners": [] if for_owner else self._scope(board, "").owners,
-            **self._result(self._scope(board, query.owner), query),
+            "owners": [] if for_owner else scope.owners,
+            **self._result(scope, query),
         }
         return json_page(shown)
 
@@ -141,6 +147,8 @@ class _Scope:
             texts = self._texts
             places = [place for place in places if word in texts[place]]
         rows = [rows[place] for place in places] if words else rows
+        if query.owner:
+            rows = [row for row in rows if row.owner == query.owner]
         if query.group:
             rows = [row for row in rows if row.group == query.group]
         if query.health:

@@ -1,4 +1,4 @@
-"""The dashboard and the followers' pages in a real browser."""
+"""The cluster's page and the services' pages in a real browser."""
 
 from __future__ import annotations
 
@@ -31,10 +31,12 @@ POLICY = (
 )
 KINDS = {".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 NODE = "http://node.test"
+CLUSTER = f"{NODE}/cluster"
 EVIL = "<img src=x onerror=alert(1)>"
 LONG = "w" * 64
 POLL_MS = 2000  # the dashboard asks so often
 NOW = 1_766_000_000_000  # ms
+FIXED = {"me": {"owner": None, "whole_fleet": True}, "audit": {"before": None, "entries": []}}
 RULES = {
     "interval_ms": 2000, "reward": 10, "penalty": 5, "ban_threshold": 10, "ban_cooldown_s": 600,
     "max_spam": 10, "follower_version": "1.0", "turn_every": 1, "excuse_above_percent": 30,
@@ -134,13 +136,14 @@ def serve(page: Page, answer: Callable[[str], dict[str, Any] | None]) -> None:
         path = unquote(urlsplit(request.url).path)
         if path.startswith("/api/v1/"):
             path = path.removeprefix("/api/v1/")
-            found = record(path.partition("/")[2]) if path.startswith("records/") else answer(path)
+            kind, _, name = path.partition("/")
+            found = record(name) if kind == "records" else FIXED.get(kind) or answer(path)
             if found is None:
                 route.abort()
             else:
                 route.fulfill(body=json.dumps(found), content_type="application/json")
             return
-        names = {"/": "index.html", "/f": "follower.html"}
+        names = {"/cluster": "cluster.html", "/f": "follower.html"}
         file = STATIC / names.get("/f" if path.startswith("/f/") else path, path.removeprefix("/static/"))
         headers = {"Content-Type": KINDS[file.suffix], "Content-Security-Policy": POLICY}
         route.fulfill(body=file.read_bytes(), headers=headers)
@@ -148,7 +151,7 @@ def serve(page: Page, answer: Callable[[str], dict[str, Any] | None]) -> None:
     page.route("**/*", fulfil)
 
 
-@pytest.mark.parametrize("path", ["/", f"/f/{EVIL}"])
+@pytest.mark.parametrize("path", ["/cluster", f"/f/{EVIL}"])
 def test_a_name_is_text(page: Page, path: str) -> None:
     serve(page, lambda path: overview(EVIL) if path == "overview" else follower(EVIL))
     page.goto(NODE + path)
@@ -156,7 +159,7 @@ def test_a_name_is_text(page: Page, path: str) -> None:
     assert page.locator("img").count() == 0
 
 
-@pytest.mark.parametrize("path", ["/", f"/f/{LONG}"])
+@pytest.mark.parametrize("path", ["/cluster", f"/f/{LONG}"])
 def test_fits_into_360_pixels(page: Page, path: str) -> None:
     serve(page, lambda path: overview(LONG) if path == "overview" else follower(LONG))
     page.set_viewport_size({"width": 360, "height": 640})
@@ -168,7 +171,7 @@ def test_fits_into_360_pixels(page: Page, path: str) -> None:
 def test_shows_each_outcome_of_an_interval(page: Page) -> None:
     """Also at an address with a user and a secret in it."""
     serve(page, lambda path: overview())
-    page.goto(NODE.replace("//", "//monitor:secret@"))
+    page.goto(CLUSTER.replace("//", "//monitor:secret@"))
     expect(page.get_by_role("img", name="9 answered, 1 excused, 2 missed")).to_be_visible()
     heights = [float(part.get_attribute("height") or 0) for part in page.locator("#intervals rect").all()]
     assert heights == pytest.approx([75, 100 / 12, 200 / 12])
@@ -186,7 +189,7 @@ def test_shows_what_a_node_knows_before_the_first_leader(page: Page) -> None:
         "intervals": [],
     }
     serve(page, lambda path: {**overview(), **known, "fleet": None, "ledger_age_s": None, "troubles": []})
-    page.goto(NODE)
+    page.goto(CLUSTER)
     expect(page.get_by_role("status").first).to_have_text(health["text"])
     expect(page.locator("#troubles")).to_have_text("None since this node started.")
 
@@ -195,7 +198,7 @@ def test_says_how_old_the_figures_of_a_silent_node_are(page: Page) -> None:
     silent = False
     serve(page, lambda path: None if silent else overview())
     page.clock.install()
-    page.goto(NODE)
+    page.goto(CLUSTER)
     expect(page.get_by_role("status").first).to_have_text("Healthy: node 2 leads")
     silent = True
     page.clock.run_for(POLL_MS)
@@ -203,8 +206,8 @@ def test_says_how_old_the_figures_of_a_silent_node_are(page: Page) -> None:
     expect(page.locator("#seen")).to_contain_text("ago")
     links = page.locator("#seen a")
     assert [link.get_attribute("href") for link in links.all()] == [
-        "http://127.0.0.1:7302/",
-        "http://127.0.0.1:7303/",
+        "http://127.0.0.1:7302/cluster",
+        "http://127.0.0.1:7303/cluster",
     ]
     silent = False
     page.clock.run_for(POLL_MS)
@@ -215,7 +218,7 @@ def test_a_poll_moves_neither_the_page_nor_the_focus(page: Page) -> None:
     balance = 1
     serve(page, lambda path: overview(balance=balance))
     page.clock.install()
-    page.goto(NODE)
+    page.goto(CLUSTER)
     page.locator("#balances a").focus()
     places = "headings => headings.map(heading => heading.offsetTop)"
     before = page.locator("h2").evaluate_all(places)
@@ -232,7 +235,7 @@ def test_rests_while_it_is_hidden(page: Page) -> None:
     page.clock.install(time=0)
     page.clock.pause_at(1000)
     page.add_init_script("Object.defineProperty(document, 'hidden', {get: () => window.away ?? false})")
-    page.goto(NODE)
+    page.goto(CLUSTER)
     expect(page.locator("#members tr")).to_have_count(4)
     page.evaluate("window.away = true")
     page.clock.run_for(60_000)
@@ -288,7 +291,7 @@ def test_an_owner_reads_what_became_of_its_points(page: Page) -> None:
     )
 
 
-@pytest.mark.parametrize("path", ["/", "/f/w-1"])
+@pytest.mark.parametrize("path", ["/cluster", "/f/w-1"])
 def test_each_time_has_the_zone_of_the_reader(page: Page, path: str) -> None:
     serve(page, lambda path: overview() if path == "overview" else follower())
     page.goto(NODE + path)
@@ -371,7 +374,7 @@ def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
     )
     expect(page.locator("#findings tbody tr").nth(1).locator("td")).to_have_text(
         [
-            re.compile(r"^200 in 84 ms\d\d:.* GMT\+9$"),
+            re.compile(r"^200 in 84 msprobed \d\d:.* GMT\+9$"),
             re.compile(r"^after 84 ms: no answer to the connection attempt \(not counted"),
             "no word",
         ]
@@ -443,7 +446,8 @@ def test_a_banned_service_waits_for_a_probe_after_its_cooldown(page: Page) -> No
     book.at_ms += 600_000
     judge(book, web="rrr")
     visit(page, book, "web")
-    expect(page.get_by_role("status")).to_have_text("Banned, because it missed too many turns in a row")
+    expect(page.get_by_role("status")).to_contain_text("Down since")
+    expect(page.locator("#seen")).to_contain_text("Banned, because it missed too many turns in a row")
     expect(page.locator("#next")).to_have_text("No points until a probe passes")
     expect(page.locator("#reasons li").first).to_contain_text("1 turn excused: banned")
 
@@ -453,7 +457,7 @@ def test_an_owner_reads_uptime_and_outages(page: Page) -> None:
     for seen in ("+++", "rrr", "rrr", "+++", "???", "555"):
         judge(book, web=seen)
     visit(page, book, "web")
-    expect(page.locator("#since")).to_contain_text("Down since")
+    expect(page.locator("#health")).to_contain_text("Down since")
     expect(page.locator("#outages span")).to_contain_text(
         ["2 seconds so far: wrong status 500", "4 seconds: connection refused"]
     )
@@ -477,12 +481,12 @@ def test_an_owner_reads_uptime_and_outages(page: Page) -> None:
 def test_leaving_is_downtime_and_retirement_is_not(page: Page) -> None:
     book = checked()
     for command, status, outlook in (
-        ("FOLLOWER LEAVE", "Left the cluster", "This time counts as downtime."),
+        ("FOLLOWER LEAVE", "it left, or an admin removed it", "This time counts as downtime."),
         ("FOLLOWER RETIRE", "Retired", "until an admin enrolls it again. This time is not counted."),
     ):
         book.ok(command, "web")
         visit(page, book, "web")
-        expect(page.get_by_role("status")).to_have_text(status)
+        expect(page.get_by_role("status")).to_contain_text(status)
         expect(page.locator("#seen")).to_contain_text(outlook)
 
 
@@ -524,7 +528,7 @@ def test_services_that_are_being_tested_do_not_look_dead(
     shown = overview()
     shown["interval"] |= turns
     serve(page, lambda path: shown)
-    page.goto(NODE)
+    page.goto(CLUSTER)
     expect(page.locator("#interval")).to_have_text(re.compile(f"{told}$"))
     expect(page.locator("#intervals title")).to_contain_text("Excused: maintenance, a ban, or")
 
@@ -534,7 +538,7 @@ def test_follows_a_failover_and_finds_a_follower(page: Page, tmp_path: Path) -> 
         leader = cluster.leader()
         join(cluster, leader, "worker-17")
         node = next(n for n in cluster.ids if n != leader)
-        page.goto(f"http://127.0.0.1:{cluster.addresses[node]['http_port']}/")
+        page.goto(f"http://127.0.0.1:{cluster.addresses[node]['http_port']}/cluster")
         leads = page.locator("#members .leader th")
         expect(leads).to_have_text(f"Node {leader}")
 
@@ -542,10 +546,11 @@ def test_follows_a_failover_and_finds_a_follower(page: Page, tmp_path: Path) -> 
         successor = cluster.leader()
         expect(leads).to_have_text(f"Node {successor}", timeout=4000)
 
-        page.get_by_label("Find a follower").fill("KER-17")
-        page.keyboard.press("Enter")
-        page.locator("#found").get_by_role("link", name="worker-17").click()
+        page.get_by_role("link", name="Fleet").click()
+        expect(page.locator("#cluster-troubles")).to_contain_text(f"No response from node {leader}")
+        page.get_by_label("Search").fill("KER-17")
+        page.locator("#services").get_by_role("link", name="worker-17").click()
         expect(page).to_have_url(re.compile("/f/worker-17$"))
         expect(page.get_by_role("heading", name="worker-17")).to_be_visible()
-        expect(page.get_by_role("status")).to_contain_text("Active")
+        expect(page.get_by_role("status")).to_contain_text(re.compile("since|first turn"))
         page.close()  # it would go on asking the nodes while they stop

@@ -14,14 +14,13 @@ servicesTable(document.getElementById("fleet"), { answered: draw, failed: drawSi
 function draw({ cluster, node, at, counts, cluster_health, cluster_troubles }) {
   answeredAt = Date.now();
   const [ofFleet, sentence] = headline(counts);
-  const owner = new URLSearchParams(location.search).get("owner");
   const text = cluster_health === "critical" ? "The cluster is not measuring" : sentence;
   document.title = `${text} – ${cluster}`;
   document.getElementById("top").className = LEVELS.findLast((level) => [ofFleet, cluster_health].includes(level));
-  show("place", owner ? `${cluster}: services of ${owner}` : cluster);
+  show("place", cluster);
   show("health", text);
   show("seen", at ? `As of ${time(at)}, from node ${node}. ` : "",
-    ofFleet === "unknown" && !owner && ["Add some with ", element("code", {}, "super-node fleet apply FILE"), "."]);
+    ofFleet === "unknown" && ["Add some with ", element("code", {}, "super-node fleet apply FILE"), "."]);
   show("cluster-troubles", cluster_troubles.map((trouble) =>
     element("li", {}, element("a", { href: "/cluster" }, "Cluster"), `: ${trouble}`)));
 }

@@ -1,18 +1,19 @@
-// The page /f/<id> : what the owner of a follower wants to know.
+// The page /f/<id> : one service.
 
 import { ask, keepAsking } from "./asking.js";
+import { keepChanges } from "./changes.js";
 import { element, show } from "./elements.js";
+import { me, ownerPage } from "./frame.js";
 import { awayNow, drawFindings, drawMaintenance, drawTests } from "./terms.js";
-import { ago, change, count, duration, number, time } from "./words.js";
+import { ago, change, count, duration, number, percent, time } from "./words.js";
 
 const id = decodeURIComponent(location.pathname.split("/").pop());
 const POINTS = {
   Balance: "balance", Earned: "earned", Penalties: "penalties", Adjusted: "adjusted", Claimed: "claimed",
 };
 const PERIODS = { 1: "Today (UTC)", 7: "7 days", 30: "30 days" };
-const HEALTH = { up: "Up", down: "Down", maintenance: "In maintenance", unknown: "Not measured" };
 const BASES = { turns: "based on turns, not time", mixed: "partly based on turns" };
-const OUTAGES = 5; // shown
+const OUTAGES = 10; // shown
 const SHOWN = 10; // on record, and of what the nodes saw
 const PAGE = 100; // turns
 const RECORD_MS = 30_000; // MongoDB is asked so often
@@ -31,8 +32,9 @@ keepAsking(() => `followers/${encodeURIComponent(id)}`, 5000, draw, drawSilence)
 keepAsking(() => `records/${encodeURIComponent(id)}`, RECORD_MS, drawRecord, () => {});
 
 function draw(follower) {
+  if (!latestAt && "owner" in follower) keepChanges(id);
   latestAt = Date.now();
-  const [level, sentence, outlook] = standing(follower);
+  const [level, sentence, outlook] = headline(follower);
   document.getElementById("top").className = level;
   show("health", sentence);
   show("seen", `${outlook} As of ${time(latestAt)}.`);
@@ -40,6 +42,7 @@ function draw(follower) {
   const name = follower.name ?? id;
   document.title = `${name} – super node`;
   show("place", name === id ? id : `${name} (${id})`);
+  me.then((reader) => drawProfile(follower, reader));
   turns = joined(follower.history, turns);
   drawPoints();
   drawUptime();
@@ -49,6 +52,11 @@ function draw(follower) {
   drawMaintenance(follower);
   show("rules", rules(follower).filter(Boolean).map((rule) => element("li", {}, rule)));
   explain();
+}
+
+function drawProfile({ owner, group }, reader) {
+  const mayOpen = reader.whole_fleet || reader.owner === owner;
+  show("profile", owner && ["Owner: ", mayOpen ? element("a", { href: ownerPage(owner) }, owner) : owner, ". "], group && `Group: ${group}.`);
 }
 
 /** The ledger keeps what the nodes saw for fewer turns than it keeps outcomes: MongoDB has it for the others. */
@@ -108,19 +116,19 @@ function countsTime(follower) {
   return "health" in follower;
 }
 
-/** Draws the uptime of MongoDB's periods, or else the ledger's total. */
+/** Draws the uptime of the pay period, and of MongoDB's days or else the ledger's total. */
 function drawUptime() {
   document.getElementById("uptime").hidden = !countsTime(latest);
   if (!countsTime(latest)) return;
-  show("since", `${HEALTH[latest.health]} since ${time(latest.health_since)}`);
-  show("percentages", periods.length ? periods.map((each) => uptime(PERIODS[each.days], each)) : uptime("Total", latest));
+  show("percentages", latest.period && uptime(`Period ${latest.period.name}`, latest.period),
+    periods.length ? periods.map((each) => uptime(PERIODS[each.days], each)) : uptime("Total", latest));
   const outages = latest.outages.slice(0, OUTAGES).map(outage);
   show("outages", outages.length ? outages : element("li", { class: "none" }, "None."));
 }
 
 function uptime(name, { uptime_percent: up, unmeasured_percent: unmeasured, uptime_basis: basis }) {
-  const notes = [unmeasured && `${unmeasured.toFixed(2)}% unmeasured`, BASES[basis]].filter(Boolean);
-  return point(name, [up === null ? number(null) : `${up.toFixed(2)}%`, notes.map((note) => element("small", {}, note))]);
+  const notes = [unmeasured && `${percent(unmeasured)} unmeasured`, BASES[basis]].filter(Boolean);
+  return point(name, [percent(up), notes.map((note) => element("small", {}, note))]);
 }
 
 function outage({ from, until, reason }) {
@@ -171,7 +179,20 @@ function drawSilence(error) {
   if (latestAt) show("seen", `Last updated ${time(latestAt)}, ${ago(latestAt)}`);
 }
 
-/** How the follower stands: a level, which gives the colour, a sentence, and what comes next. */
+/** Returns a level, which gives the color, a sentence on the health, and what it means for the points. */
+function headline(follower) {
+  const [level, sentence, outlook] = standing(follower);
+  const { health, health_since: since, outages, history, retired, state, misses_in_row: misses } = follower;
+  if (!countsTime(follower) || retired || (state === "active" && awayNow(follower))) return [level, sentence, outlook];
+  const more = state !== "active" ? `${sentence}. ${outlook}` : misses ? outlook : "";
+  if (health === "down") return ["critical", `Down since ${time(since)}: ${outages[0].reason}`, more];
+  if (health === "up") return [state === "active" ? "ok" : "warning", `Up since ${time(since)}`, more];
+  if (health === "maintenance") return ["warning", "Maintenance has ended. Waiting for its next turn", more];
+  const why = history[0]?.why ?? history[0]?.excuse;
+  return ["warning", history.length ? `Unmeasured since ${time(since)}` : "Waiting for its first turn", `${why ? `Last turn: ${why}. ` : ""}${more}`];
+}
+
+/** Returns the same for the follower's state: active, banned or left. */
 function standing(follower) {
   const { state, banned_until, ban_reason, misses_in_row: misses, misses_to_ban: left } = follower;
   if (state === "left") {
@@ -195,7 +216,7 @@ function standing(follower) {
   if (away) return ["ok", `In maintenance until ${time(away.until)}`, `Reason: “${away.reason}”.`];
   const more = misses ? "more " : "";
   const next = `${count(left, `${more}miss`, `${more}misses`)} in a row would result in a ban.`;
-  if (!misses) return follower.health === "down" ? ["warning", "Active, but last counted as down", next] : ["ok", "Active", next];
+  if (!misses) return ["ok", "Active", next];
   const turns = misses === 1 ? "turn" : `${number(misses)} turns`;
   return [misses >= left ? "warning" : "ok", `Active, but missed its last ${turns}`, next];
 }
@@ -233,9 +254,15 @@ function nextTurn(follower) {
   return `Next turn: interval ${next_turn}, at ${time(next_turn_at)}`;
 }
 
-function square({ interval, outcome, delta, closed_at, why }) {
+/** A turn has one time on this page: when its interval opened. */
+function began({ opened_at, closed_at }) {
+  return time(opened_at ?? closed_at);
+}
+
+function square(turn) {
+  const { interval, outcome, delta, why } = turn;
   const what = outcome === "hit" ? "answered" : outcome;
-  const title = `Interval ${interval}, ${time(closed_at)}: ${what}, ${change(delta)}${why ? `; ${why}` : ""}`;
+  const title = `Interval ${interval}, ${began(turn)}: ${what}, ${change(delta)}${why ? `; ${why}` : ""}`;
   return element("li", { class: outcome, title }, element("span", { class: "unseen" }, title));
 }
 
@@ -255,7 +282,7 @@ function silences(history) {
 
 function reason(period, { kind, check }) {
   const [newest, oldest] = [period[0], period.at(-1)];
-  const from = newest === oldest ? "" : `${time(oldest.closed_at)} to `;
+  const from = newest === oldest ? "" : `${began(oldest)} to `;
   const lost = period.reduce((sum, turn) => sum + turn.delta, 0);
   const silence = kind === "member" ? "the node did not respond to pings"
     : `no ${check ? "valid response" : "report"} arrived before the interval ended`;
@@ -263,7 +290,7 @@ function reason(period, { kind, check }) {
     ? `missed${newest.why ? ` (${newest.why})` : `: ${silence}`}. ${change(lost)} points.`
     : `excused: ${newest.excuse ?? "the reason is not available"}. No points earned or lost.`;
   return element("li", {},
-    element("time", {}, from + time(newest.closed_at)),
+    element("time", {}, from + began(newest)),
     element("span", {}, `${count(period.length, "turn")} ${why}`));
 }
 
@@ -292,7 +319,7 @@ function rules(follower) {
       (isTested(follower) ? banEnds : `. So does sending ${count(max_spam, "report")} out of turn.`),
     check && `Sending ${count(max_spam, "report")} out of turn also results in a ban.`,
     countsTime(follower) && "Uptime is the time up, divided by the time up or down. Maintenance and unmeasured time are left out. " +
-      "A confirmed failure is downtime even if its turn is excused.",
+      "A confirmed failure is downtime even if its turn is excused. It counts from the end of the turn before.",
     !isTested(follower) && `Followers must run version ${[policy.follower_version].flat().join(" or ")}.`,
   ];
 }

@@ -19,7 +19,7 @@ export function servicesTable(container, { owner = "", answered = () => {}, fail
   const form = filters(owner);
   container.append(...sections(form));
   container.hidden = true;
-  const refresh = keepAsking(() => `fleet?${query({ owner: owner || chosen().owner })}`, EVERY_MS, (fleet) => {
+  const refresh = keepAsking(() => `fleet?${query(owner ? { owner, scope: "owner" } : {})}`, EVERY_MS, (fleet) => {
     container.hidden = false;
     keepingFocus(container, () => draw(fleet, form, owner));
     answered(fleet);
@@ -147,7 +147,7 @@ function drawMenu(menu, options, value) {
 
 function drawCounts({ counts, period, uptime_percent: up, unmeasured_percent: unmeasured }, now) {
   const tile = (health) => choice(
-    { health: now.health === health ? "" : health, q: "", group: "" },
+    { health: now.health === health ? "" : health, q: "", owner: "", group: "" },
     { jump: true, class: counts[health] ? `is-${health}` : "none", "aria-current": now.health === health && "true" },
     element("strong", {}, number(counts[health])), " ", badge(health));
   show("counts", Object.keys(HEALTH).map((health) => element("li", {}, tile(health))),
@@ -163,7 +163,7 @@ function drawOutages({ outages, counts, at }) {
     element("span", { class: "none", title: since && `Since ${time(since)}` }, since && `for ${lasted(since, at)}`))));
   show("more-outages", counts.down > outages.length && [
     `These are the newest ${outages.length}. `,
-    choice({ health: "down", q: "", group: "" }, { jump: true }, `List all ${number(counts.down)}`),
+    choice({ health: "down", q: "", owner: "", group: "" }, { jump: true }, `List all ${number(counts.down)}`),
   ]);
 }
 

@@ -61,9 +61,9 @@ function request({ method, body, headers = [], credentials, redirects, send }) {
 export function drawFindings(turns) {
   const tested = turns.filter(({ seen }) => seen?.length);
   const nodes = [...new Set(tested.flatMap(({ seen }) => seen.map(({ node }) => node)))].sort((one, other) => one - other);
-  const row = ({ interval, outcome, delta, seen }) => element("tr", {},
+  const row = ({ interval, opened_at, outcome, delta, seen }) => element("tr", {},
     element("th", { scope: "row" }, `${outcome === "hit" ? "answered" : outcome}, ${change(delta)}`,
-      element("small", {}, `interval ${interval}`)),
+      element("small", {}, `interval ${interval}${opened_at ? `, ${time(opened_at)}` : ""}`)),
     nodes.map((node) => element("td", { "data-label": `Node ${node}` }, finding(seen.find((each) => each.node === node)))));
   const heads = ["Turn", ...nodes.map((node) => `Node ${node}`)].map((name) => element("th", { scope: "col" }, name));
   show("findings", tested.length > 0 && [
@@ -80,7 +80,7 @@ function finding(seen) {
   const timed = code === "timeout" ? `after ${took}: ${saw}` : `${saw} in ${took}`; // a timeout's text may end in a remark
   return [
     element("span", { class: level }, ms === null ? saw : timed),
-    at !== null && element("small", {}, time(at)),
+    at !== null && element("small", {}, `probed ${time(at)}`),
   ];
 }
 

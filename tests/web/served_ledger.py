@@ -1,0 +1,100 @@
+"""The HTTP port's answers for a test's ledger, without sockets or threads."""
+
+from __future__ import annotations
+
+import json
+from base64 import b64encode
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from clients.request import Request
+from clients.resp import encode_reply
+from commands import OK, Reply, Words
+from fleet.board import BoardScan
+from ledger.board import Board
+from security.users import Users
+from status.meter import Meter
+from tests.ledger.findings_support import allow_maintenance, judge
+from tests.ledger.ledger_driver import Driver
+from tests.ledger.periods_support import plan
+from tests.web.web_support import status
+from web.pages import Later, Page
+from web.server import decoded
+from web.site import Site
+
+SECRET = "a-secret-of-some-length"
+USERS = f"""
+user default off
+user admin on >{SECRET} ~* &* +@all
+user ann on >{SECRET} ~owner:ann +@followers +@rewards +fleet|list
+user api on >{SECRET} ~follower:api +@followers
+"""
+
+
+def small_fleet() -> Driver:
+    """Return a ledger with a service of each health. Ann owns api and db, and Bob the others."""
+    book = Driver()
+    book.take_office("node-1", ban_threshold=10)
+    plan(book, length_ms=3_600_000, count=2)
+    allow_maintenance(book)
+    for owner in ("ann", "bob"):
+        book.do("OWNER SET", owner)
+    for name, owner, group in (
+        *(("api", "ann", "north"), ("db", "ann", "south"), ("web-10", "bob", "north")),
+        *(("web-9", "bob", "north"), ("mail", "bob", ""), ("old", "bob", "south")),
+    ):
+        url = f"https://{name}.example/"
+        book.ok("FOLLOWER SET", name, "ENROLL", "OWNER", owner, "GROUP", group, "CHECK", url)
+    book.ok("FOLLOWER SET", "db", "NAME", "Main database")
+    book.ok("FOLLOWER AWAY", "mail", "now", 600, "new disks")
+    book.ok("FOLLOWER RETIRE", "old")
+    for seen in ("+++", "+++", "+++", "rrr"):
+        judge(book, api="+++", db=seen, **{"web-10": "fff", "web-9": "+++"})
+    return book
+
+
+def scanned(book: Driver) -> Board:
+    """Return the board of a ledger."""
+    machine = book.machine()
+    machine.kv.advance(book.at_ms, book.index)
+    scan = BoardScan(machine)
+    scan.take(Request([[b"~BOARD"]], True, 3, lambda _replies: None), 0.0)
+    while scan.advance():
+        pass
+    assert scan.latest is not None
+    return scan.latest
+
+
+class ServedLedger:
+    """Every request gets a new board. directory: for a users file; None serves without users. status: the
+    changes to the node's status."""
+
+    def __init__(self, book: Driver, directory: Path | None = None) -> None:
+        self.book, self.status = book, {}
+        self._board: Board | None = None
+        if directory:
+            (directory / "users").write_text(USERS)
+        users = Users(str(directory / "users") if directory else None)
+        self._site = Site(lambda: status(**self.status), Meter(), users, board=lambda: self._board)
+
+    def get(self, target: str, user: str = "", accept: str = "") -> Page:
+        login = f"Basic {b64encode(f'{user}:{SECRET}'.encode()).decode()}" if user else ""
+        headers = {b"authorization": login, b"accept": accept}
+        page = self._site.answer("GET", target, lambda name: headers.get(name, ""))
+        while isinstance(page, Later):
+            page = page.page([decoded(encode_reply(self._reply(words), 3)) for words in page.commands])
+        return page
+
+    def json(self, target: str, user: str = "") -> Any:
+        return json.loads(self.get(f"/api/v1/{target}", user).body)
+
+    def _reply(self, words: Words) -> Reply:
+        if words == [b"~BOARD"]:
+            self._board = replace(scanned(self.book), made_s=float("-inf"))
+            return OK
+        machine = self.book.machine()
+        machine = type(machine).load("test", machine.dump())
+        machine.kv.advance(self.book.at_ms, self.book.index)
+        return machine.read(words, self.book.at_ms)

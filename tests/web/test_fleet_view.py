@@ -1,0 +1,148 @@
+"""/api/v1/fleet, /api/v1/me, and what a person gets in place of a refusal."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from status import Figures, Heard
+from tests.ledger.ledger_driver import Driver
+from tests.web.served_ledger import ServedLedger, scanned, small_fleet
+from web.boards import REST, Boards
+from web.fleet_view import PAGE
+from web.overview import UNSTORED_MS
+from web.pages import JSON, TEXT, Later, Page
+
+BROWSER = "text/html,application/xhtml+xml,*/*;q=0.8"
+
+
+@pytest.mark.parametrize(
+    ("query", "ids"),
+    [
+        ("", "db web-10 mail api web-9"),
+        ("q=down", "db"),
+        ("q=UNMEASURED", "web-10"),
+        ("q=refused+main", "db"),
+        ("q=bob+north", "web-10 web-9"),
+        ("q=old", "old"),
+        ("q=.*", ""),
+        ("health=retired", "old"),
+        ("health=up&owner=bob", "web-9"),
+        ("group=north&sort=name", "api web-9 web-10"),
+        ("sort=-name", "web-10 web-9 db mail api"),
+        ("sort=uptime", "db api web-9 web-10 mail"),
+        ("sort=-uptime", "api web-9 db web-10 mail"),
+        ("sort=-response", "api web-9 db web-10 mail"),
+        ("sort=-group", "db api web-10 web-9 mail"),
+        ("sort=-owner&page=7", "web-10 web-9 mail api db"),
+    ],
+)
+def test_search_filters_and_order_change_the_list_and_not_the_counts(query: str, ids: str) -> None:
+    shown = ServedLedger(small_fleet()).json(f"fleet?{query}")
+    assert [each["id"] for each in shown["services"]] == ids.split()
+    assert shown["counts"] == {"up": 2, "down": 1, "maintenance": 1, "unknown": 1, "retired": 1}
+    assert [(each["name"], each["why"]) for each in shown["outages"]] == [
+        ("Main database", "connection refused")
+    ]
+
+
+@pytest.mark.parametrize("query", ["health=sad", "sort=--name", "page=0", "scope=all", "q=" + "a" * 201])
+def test_a_wrong_parameter_is_named(query: str) -> None:
+    assert ServedLedger(small_fleet()).json(f"fleet?{query}")["error"].split()[1] == query.partition("=")[0]
+
+
+@pytest.mark.parametrize("sort", ["health", "-name", "uptime"])
+def test_the_pages_have_each_service_once(sort: str) -> None:
+    book = Driver()
+    book.take_office()
+    names = [f"w-{n}" for n in range(2 * PAGE + 5)]
+    book.join(*names[:PAGE])
+    book.round(*names[:PAGE][::2], *names[:PAGE][1::4])
+    book.join(*names[PAGE:])
+    pages = [ServedLedger(book).json(f"fleet?sort={sort}&page={n}") for n in (1, 2, 3)]
+    assert sorted(each["id"] for page in pages for each in page["services"]) == sorted(names)
+    assert {(page["pages"], page["matches"]) for page in pages} == {(3, len(names))}
+
+
+def test_an_owner_sees_only_its_own_services(tmp_path: Path) -> None:
+    served = ServedLedger(small_fleet(), tmp_path)
+    served.status = {"silent": (3,)}
+    for query in ("", "?scope=fleet&owner=ann"):
+        shown = served.json(f"fleet{query}", "ann")
+        assert [each["id"] for each in shown["services"]] == ["db", "api"]
+        assert (sum(shown["counts"].values()), shown["uptime_percent"]) == (2, 87.5)
+        assert shown["owners"] == shown["cluster_troubles"] == []
+    assert served.json("fleet?owner=ann&scope=owner", "admin")["counts"] == shown["counts"]
+    assert served.json("fleet?q=bob", "ann")["services"] == []
+    for target, user in (("fleet?owner=bob", "ann"), ("overview", "ann"), ("fleet", "api")):
+        assert served.get(f"/api/v1/{target}", user).code == 403
+
+
+def test_each_login_learns_which_pages_are_open_to_it(tmp_path: Path) -> None:
+    served = ServedLedger(small_fleet(), tmp_path)
+    assert [tuple(served.json("me", user).values()) for user in ("admin", "ann", "api")] == [
+        ("admin", None, True),
+        ("ann", "ann", False),
+        ("api", None, False),
+    ]
+    assert served.get("/api/v1/me").code == 401
+    home = served.get("/", "ann")
+    assert (home.code, dict(home.headers)["Location"]) == (302, "/o/ann")
+
+
+@pytest.mark.parametrize(
+    ("target", "user", "code"),
+    [
+        ("/", "", 401),
+        ("/cluster", "ann", 403),
+        ("/f/mail", "ann", 403),
+        ("/", "api", 403),
+        ("/x", "admin", 404),
+    ],
+)
+def test_a_person_gets_a_page_and_a_program_does_not(
+    tmp_path: Path, target: str, user: str, code: int
+) -> None:
+    served = ServedLedger(small_fleet(), tmp_path)
+    page = served.get(target, user, BROWSER)
+    assert (page.code, page.kind) == (code, "text/html; charset=utf-8") and b"{" not in page.body
+    assert "Content-Security-Policy" in dict(page.headers) and "ETag" not in dict(page.headers)
+    assert ("WWW-Authenticate" in dict(page.headers)) is (code == 401)
+    assert (served.get(target, user).code, served.get(target, user).kind) in ((code, JSON), (code, TEXT))
+    assert served.get("/api/v1/nothing", user, BROWSER).kind == JSON
+
+
+def test_trouble_in_the_cluster_is_told() -> None:
+    served = ServedLedger(small_fleet())
+    assert served.json("fleet")["cluster_troubles"] == []
+    figures = Figures(version="0.9.0", disk_free_bytes=10**6, certificate_expires=86_400)
+    served.status = {"silent": (3,), "heard": (Heard(2, 1.0, 0.0, figures),)}
+    served.book.at_ms += UNSTORED_MS
+    shown = served.json("fleet")
+    assert shown["cluster_health"] == "warning"
+    assert [each.partition(":")[0].partition(".")[0] for each in shown["cluster_troubles"]] == [
+        "No response from node 3",
+        "The disk of node 2 is nearly full",
+        "The certificate of node 2 expires on 1970-01-02",
+        "MongoDB is not receiving the history",
+    ]
+
+
+@pytest.mark.parametrize(("age_s", "cpu_s", "reused"), [(0, 0, True), (2, 0, False), (2, 100 / REST, True)])
+def test_a_costly_board_is_reused_for_longer(
+    monkeypatch: pytest.MonkeyPatch, age_s: float, cpu_s: float, reused: bool
+) -> None:
+    board, page = replace(scanned(small_fleet()), made_s=1000 - age_s, cpu_s=cpu_s), Page(200, TEXT, b"")
+    with monkeypatch.context() as patch:
+        patch.setattr(time, "monotonic", lambda: 1000.0)
+        answer = Boards(lambda: board).with_board(lambda _board: page)
+    assert isinstance(answer, Page) is reused
+    assert (answer.late() if isinstance(answer, Later) else answer) is page  # a busy worker: the old board
+
+
+def test_without_any_board_the_client_is_asked_to_try_again() -> None:
+    answer = Boards(lambda: None).with_board(lambda _board: Page(200, TEXT, b""))
+    assert isinstance(answer, Later) and isinstance(late := answer.late(), Page) and late.code == 503

@@ -26,7 +26,7 @@ from typing import Any
 
 import yaml
 
-from bench import checks, comeback, failover, followers, loads, periods, probes
+from bench import checks, comeback, dashboards, failover, followers, loads, periods, probes
 from bench.page import page, sections
 from bench.run import ROOT, SOURCES, Amounts, Run
 from cli.output import ended_by_sigterm, progress_bar
@@ -47,6 +47,7 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "probes": (probes.beside_exporter, 210),
     "checks": (checks.beside_sets, 390),
     "periods": (periods.close_and_pay, 240),
+    "dashboards": (dashboards.open_and_watch, 750),
     "million": (followers.million, 235),
 }
 
@@ -104,7 +105,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     add(
         "--minutes",
         type=float,
-        default=30.0,
+        default=45.0,
         metavar="N",
         help="for all cases together; default: %(default)s",
     )

@@ -28,6 +28,7 @@ RATIOS = {
 }
 FAILOVER_MS = 100
 BESIDE_CHECKS = 0.95  # of the rate without them
+BESIDE_DASHBOARDS, FIRST_VIEW_S = 0.95, 1
 PERIOD_S, PERIOD_STEP_MS = 10, 50
 
 HEAD = """\
@@ -55,7 +56,7 @@ AGAIN = """\
 ## Run the benchmarks
 
 ```sh
-make bench                                          # run everything and rewrite this page: up to 30 minutes
+make bench                                          # run everything and rewrite this page: up to 45 minutes
 make bench-quick                                    # only the five ratios to redis-server: 2 minutes
 make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # compare two builds
 make bench BENCH="--only million --million 200000"  # selected cases with other sizes; see --help
@@ -315,6 +316,36 @@ def _periods(found: Found, _amounts: Found) -> list[str]:
     ]
 
 
+def _dashboards(found: Found, amounts: Found) -> list[str]:
+    ratios, views = _ratios(found, {"rate": found["without"]}), found["first_view_s"]
+    answered, asked = found["answers"]
+    rows = [
+        [
+            f"first view, s, {len(views)} rounds",
+            _spread(views),
+            f"< {FIRST_VIEW_S}",
+            _verdict(median(views) < FIRST_VIEW_S),
+        ],
+        ["SETs per second without dashboards", _number(median(found["without"])), "", ""],
+        [
+            f"with ten dashboards ÷ without, {len(ratios)} rounds",
+            _spread(ratios),
+            f"> {BESIDE_DASHBOARDS}",
+            _verdict(median(ratios) > BESIDE_DASHBOARDS and answered == asked),
+        ],
+        ["requests of the dashboards answered", f"{answered:,} of {asked:,}", "", ""],
+    ]
+    return [
+        f"Three nodes without MongoDB probe {found['services']:,} services, {A_MINUTE:,} per minute. The "
+        "first view is the time until a new Chromium has laid out the table, when the leader has to scan "
+        "the fleet first. Then 50 clients send SETs continuously. In every second interval of "
+        f"{amounts['checks_interval_s']:g} s, a thread sends the leader the requests of ten dashboards, "
+        "six of them with a search, a filter or an order of their own. That interval is compared with the "
+        "intervals before and after it.",
+        _table(["", "measured", "goal", ""], rows),
+    ]
+
+
 def _million(found: Found, amounts: Found) -> list[str]:
     phases, count, (empty, full) = found["phases"], found["followers"], found["memory_mib"]
     serving = [phase for name, phase in phases.items() if name != JOINING]
@@ -431,5 +462,6 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "probes": ("The cost of a probe", _probes),
     "checks": ("Health checks under write load", _checks),
     "periods": ("Closing and paying a period", _periods),
+    "dashboards": ("The dashboard of a large fleet", _dashboards),
     "million": ("A million followers", _million),
 }

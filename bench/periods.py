@@ -46,7 +46,7 @@ def _measure(run: Run, count: int) -> dict[str, Any]:
         Link((HOST, nodes.server().port), 30) as link,
     ):
         run.tell(f"{count:,} services: measuring until the period ends", 0, 2)
-        _enroll(link, count, http.url)
+        enroll(link, count, http.url)
         time.sleep(max(0, midnight - time.time()))
         ended, number = time.monotonic(), fields(link.ask("INTERVAL", "CURRENT"))["interval"]
         run.tell(f"{count:,} services: closing and paying", 1, 2)
@@ -77,7 +77,8 @@ def _measure(run: Run, count: int) -> dict[str, Any]:
     }
 
 
-def _enroll(link: Link, count: int, url: str) -> None:
+def enroll(link: Link, count: int, url: str) -> None:
+    """Enroll services that have owners, and a check of this URL."""
     owners = math.ceil(count / SERVICES_AN_OWNER)
     commands = [["OWNER", "SET", f"owner-{n}", "ACCOUNT", _IBAN] for n in range(owners)]
     commands += [

@@ -23,6 +23,7 @@ QUICK_RULES = {
     "excuse_above_percent": 50,
     "away_notice_s": 0,
 }
+PAY_PLAN = {"period": "day", "currency": "EUR", "pool": "150", "min_measured_percent": 10}
 
 
 class DemoError(Exception):
@@ -54,8 +55,8 @@ def plan_settings(
     """The content of the demo's config.yaml: `base` with the demo's nodes, files and quick rules. The
     nodes may test services on this machine.
 
-    A rule given in the environment stays. `security` is that of another cluster: it is left out. So is
-    database.uri: it may hold a password, and the nodes get it in their environment.
+    A rule given in the environment stays, and so does a pay plan. `security` is that of another cluster: it
+    is left out. So is database.uri: it may hold a password, and the nodes get it in their environment.
     """
     tree: dict[str, Any] = msgspec.to_builtins(base)
     tree["cluster"] = {"name": DEMO_CLUSTER, "nodes": [msgspec.to_builtins(member) for member in members]}
@@ -64,6 +65,8 @@ def plan_settings(
     for key, value in QUICK_RULES.items():
         if f"SUPER_NODE_REWARDS__{key.upper()}" not in environ:
             tree["rewards"][key] = value
+    if base.payouts.currency is None:
+        tree["payouts"] |= PAY_PLAN
     del tree["database"]["uri"], tree["security"]
     return tree
 

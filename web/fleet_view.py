@@ -28,6 +28,7 @@ _WORDS = {"unknown": "unknown unmeasured"}
 _DIGITS = re.compile(r"[0-9]+")
 
 
+@lru_cache(1 << 15)  # names seldom change
 def _naturally(text: str) -> str | None:
     """Return a key that sorts web-9 before web-10."""
     return _DIGITS.sub(lambda digits: digits[0].zfill(20), text.casefold()) or None

@@ -50,7 +50,8 @@ _HERE = Path(__file__).parent
 _NOT_OURS = Page(421, TEXT, b"unknown host name: use a node's address, or set web.url to this address\n")
 _LOG_IN = ("WWW-Authenticate", 'Basic realm="super node", charset="UTF-8"')
 _ME = api.PATH + "me"
-ANY_USER, _WHOLE_FLEET = [b"HELLO"], [b"FOLLOWER", b"LIST"]
+ANY_USER: Words = []
+_WHOLE_FLEET = [b"FOLLOWER", b"LIST"]
 _OF_OWNERS = ("/", api.PATH + "fleet")  # show an owner's login its own services, if it may run FLEET LIST
 _SHOWN_AT = {"/": "/static/index.html", "/cluster": "/static/cluster.html"}
 
@@ -158,7 +159,7 @@ class Site:
         else:
             user = self._users.at_first(certificate_user)
         words = [b"FLEET", b"LIST"] if user.owner and path in _OF_OWNERS else words
-        found = permitted(user, words) if user.logged_in else NO_AUTH
+        found = NO_AUTH if not user.logged_in else permitted(user, words) if words else None
         if not isinstance(found, Error):
             return user
         is_anonymous = not authorization and user is self._users.default
@@ -176,7 +177,8 @@ def _for_owner(user: User, words: Words, page: Callable[[], Page | Later]) -> Pa
 
 
 def needed(path: str) -> Words | None:
-    """The command that a user must be allowed to say to see this path; None: everybody may.
+    """The command that a user must be allowed to say to see this path; None: everybody may. ANY_USER:
+    a login is enough.
 
     The dashboard's own files tell nothing that is not in the program."""
     if path.startswith(("/health/", "/static/")) or path == api.PATH + "openapi.json":

@@ -25,6 +25,8 @@ from tests.support.waiting import eventually
 from tests.web.conftest import Serve
 from tests.web.web_support import get, status
 from web.api import Api
+from web.boards import Boards
+from web.fleet_view import FleetView
 from web.overview import Overview
 from web.pages import Later, Page
 
@@ -34,7 +36,8 @@ pytestmark = pytest.mark.time_machine(TODAY + DAY / 2)
 def ask(uri: str, database: str, path: str, query: str = "") -> Page:
     """The page at /api/v1/ + path, with MongoDB at that URI."""
     records = Records(DatabaseSettings(uri=uri, name=database), "test")
-    found = Api(Overview(status, Meter()), records).answer(path, query, addresses=False)
+    fleet = FleetView(Boards(lambda: None), status)
+    found = Api(Overview(status, Meter()), fleet, records).answer(path, query, addresses=False)
     if isinstance(found, Later):
         assert found.read is not None
         found = found.page([found.read()])

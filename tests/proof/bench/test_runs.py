@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 
 SMALL = Amounts(
     rounds=1, seconds=0.05, keys=1000, kills=1, followers=40, interval_s=1.5, million=500,
-    million_interval_s=1.0, checks_interval_s=1.0, intervals=2,
+    million_interval_s=1.0, checks_interval_s=1.0, intervals=2, services=100,
 )  # fmt: skip
 
 
@@ -67,6 +67,13 @@ def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
 )
 def test_a_case_fills_its_table(tmp_path: Path, case: str, row: str) -> None:
     assert row in measured(case, tmp_path)[1]
+
+
+@pytest.mark.needs_tool("redis-benchmark")
+@pytest.mark.needs_tool("chromium")
+def test_dashboards_are_answered_under_load(tmp_path: Path) -> None:
+    found, section = measured("dashboards", tmp_path)
+    assert "| first view, s" in section and found["answers"][0] == found["answers"][1] > 0
 
 
 @pytest.mark.needs_tool("prometheus-blackbox-exporter")

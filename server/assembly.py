@@ -206,7 +206,12 @@ class Assembly:
     def _new_http_server(self, records: Records) -> HttpServer:
         node = self._node
         metrics = Metrics(
-            node.status, node.meter, node.users, lambda: node.parts.machine.ledger, self._traffic
+            node.status,
+            node.meter,
+            node.users,
+            lambda: node.parts.machine.ledger,
+            self._traffic,
+            lambda: node.fleet.board.latest,
         )
         return HttpServer(
             node.status,

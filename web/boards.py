@@ -11,6 +11,7 @@ from web.pages import Later, Page, refusal
 MIN_FRESH_S = 1.0
 REST = 50  # a result is reused for this many times its CPU time, so renewing it takes at most 2 %
 PATIENCE_S = 2.0  # then an older board is shown
+SCRAPE_PATIENCE_S = 0.5  # the metrics matter most when the worker hangs
 
 
 class Boards:
@@ -34,3 +35,8 @@ class Boards:
             return without() if without else refusal("BUSY this node is still reading the fleet: try again")
 
         return Later([[b"~BOARD"]], lambda _replies: show(), show, PATIENCE_S, writes=True)
+
+    def with_any_board(self, page: Callable[[], Page]) -> Page | Later:
+        """Return page(), after a short wait for a scan if the board is stale. It is never a refusal."""
+        found = self.with_board(lambda _board: page(), page)
+        return found._replace(patience_s=SCRAPE_PATIENCE_S) if isinstance(found, Later) else found

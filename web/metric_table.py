@@ -91,6 +91,19 @@ GROUPS = {
         "keys": _gauge("Keys in the key-value store"),
         "auth_failures_total": _counter("Failed login attempts"),
     },
+    "Fleet": {
+        "services": _gauge(
+            "Services, by health: up, down, maintenance or unknown. Retired ones and members are left out",
+            "health",
+        ),
+        "services_period_seconds": _gauge(
+            "Time of those services in the running pay period, by the health as which it was counted",
+            "health",
+        ),
+        "services_uptime_ratio": _gauge(
+            "Up ÷ (up + down) of those services in the running pay period; absent until time is measured"
+        ),
+    },
     "Ledger": {
         "followers": _gauge("Followers, by state: active, banned or left", "state"),
         "turns_total": _counter(

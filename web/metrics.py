@@ -15,7 +15,9 @@ from prometheus_client.metrics_core import (
 )
 from prometheus_client.registry import Collector
 
+from ledger.board import Board, Summary
 from ledger.state import Ledger
+from ledger.uptime import HEALTH_NAMES
 from security.users import Users
 from status import APPLYING, NodeStatus
 from status.meter import Histogram, Meter, by_shown_name
@@ -27,7 +29,7 @@ _NOT_EXECUTED = ("CLUSTERDOWN", "BUSY", "INDETERMINATE")  # errors of commands t
 
 class Metrics(Collector):
     """Any thread may call page(). ledger(): the applied one, of which single numbers are read. traffic(): the
-    bytes received from, and sent to, each peer."""
+    bytes received from, and sent to, each peer. board(): the newest board, if there is one."""
 
     def __init__(
         self,
@@ -36,9 +38,10 @@ class Metrics(Collector):
         users: Users,
         ledger: Callable[[], Ledger],
         traffic: Callable[[], Mapping[int, tuple[int, int]]],
+        board: Callable[[], Board | None],
     ) -> None:
         self._status, self._meter, self._users = status, meter, users
-        self._ledger, self._traffic = ledger, traffic
+        self._ledger, self._traffic, self._board = ledger, traffic, board
         self._registry = CollectorRegistry()
         self._registry.register(self)
         ProcessCollector(registry=self._registry)
@@ -60,6 +63,8 @@ class Metrics(Collector):
         yield from _raft(status)
         yield from _clients(status, self._meter)
         yield _metric("auth_failures_total", self._users.log.logins)
+        if (board := self._board()) is not None:
+            yield from _fleet(board.summary)
         yield from _ledger(self._ledger(), self._meter)
 
 
@@ -112,6 +117,22 @@ def _clients(status: NodeStatus, meter: Meter) -> Iterator[Metric]:
     yield _metric("clients_connected", meter.figures.clients)
     yield _metric("clients_rejected_total", meter.clients_rejected)
     yield _metric("keys", status.keys)
+
+
+def _fleet(summary: Summary) -> Iterator[Metric]:
+    times = summary.times
+    yield _labelled("services", {health: summary.counts[health] for health in HEALTH_NAMES})
+    counted_ms = {
+        "up": times.up_ms,
+        "down": times.down_ms,
+        "maintenance": times.maintenance_ms,
+        "unknown": times.unmeasured_ms,
+    }
+    yield _labelled("services_period_seconds", {health: ms / 1000 for health, ms in counted_ms.items()})
+    uptime = _family("services_uptime_ratio")
+    if measured_ms := times.up_ms + times.down_ms:
+        uptime.add_metric([], times.up_ms / measured_ms)
+    yield uptime
 
 
 def _ledger(ledger: Ledger, meter: Meter) -> Iterator[Metric]:

@@ -140,7 +140,7 @@ class Site:
                 path.removeprefix(api.PATH), query, addresses=has_users, logged_in=logged_in, owner=owner
             )
         if path == "/metrics" and self._metrics is not None:
-            return self._metrics()
+            return self._boards.with_any_board(self._metrics)
         file = self._files.get(_shown_at(path))
         if file is None:
             return answer(path, status, time.monotonic())

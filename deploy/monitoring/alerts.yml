@@ -57,6 +57,39 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: no interval was closed for {{ $value | humanizeDuration }}: nobody earns"
 
+      # These three read the leader, because a node that is cut off keeps the health that it saw last.
+      - alert: SuperNodeServicesDown
+        expr: |
+          max by (job) (supernode_services{health="down"} and on (job, instance) supernode_server_is_leader == 1) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: services down: {{ $value }}; the dashboard lists them with the reasons"
+
+      - alert: SuperNodeServicesUnmeasured
+        expr: |
+          max by (job) (
+            supernode_services{health="unknown"} / ignoring (health) sum without (health) (supernode_services)
+            and on (job, instance) supernode_server_is_leader == 1
+          ) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of the services cannot be measured; the dashboard shows why"
+
+      # Not in the first six hours of a period, in which one short outage decides the ratio.
+      - alert: SuperNodeUptimeLow
+        expr: |
+          max by (job) (
+            supernode_services_uptime_ratio
+            and sum without (health) (supernode_services_period_seconds) > 6 * 3600 * sum without (health) (supernode_services)
+            and on (job, instance) supernode_server_is_leader == 1
+          ) < 0.95
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the fleet's uptime in this pay period is {{ $value | humanizePercentage }}"
+
       - alert: SuperNodeFleetMisses
         expr: |
           max by (job) (rate(supernode_turns_total{outcome="missed"}[10m]))

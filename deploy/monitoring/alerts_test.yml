@@ -120,6 +120,54 @@ tests:
           - exp_labels: {severity: critical, job: super-node}
             exp_annotations: {summary: "super-node: no interval was closed for 12m 0s: nobody earns"}
 
+  - name: two services go down in minute 10, and a node that is cut off still shows an old outage
+    interval: 1m
+    input_series:
+      - {series: 'supernode_server_is_leader{job="super-node", instance="a"}', values: "1x30"}
+      - {series: 'supernode_server_is_leader{job="super-node", instance="b"}', values: "0x30"}
+      - {series: 'supernode_services{job="super-node", instance="a", health="down"}', values: "0x9 2x20"}
+      - {series: 'supernode_services{job="super-node", instance="b", health="down"}', values: "7x30"}
+    alert_rule_test:
+      - {alertname: SuperNodeServicesDown, eval_time: 14m}
+      - alertname: SuperNodeServicesDown
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: super-node}
+            exp_annotations: {summary: "super-node: services down: 2; the dashboard lists them with the reasons"}
+
+  - name: a tenth of the services is unmeasured from minute 10 on, and another cluster has no services
+    interval: 1m
+    input_series:
+      - {series: 'supernode_server_is_leader{job="super-node", instance="a"}', values: "1x30"}
+      - {series: 'supernode_services{job="super-node", instance="a", health="up"}', values: "99x9 90x20"}
+      - {series: 'supernode_services{job="super-node", instance="a", health="unknown"}', values: "1x9 10x20"}
+      - {series: 'supernode_server_is_leader{job="empty", instance="b"}', values: "1x30"}
+      - {series: 'supernode_services{job="empty", instance="b", health="unknown"}', values: "0x30"}
+    alert_rule_test:
+      - {alertname: SuperNodeServicesUnmeasured, eval_time: 19m}
+      - alertname: SuperNodeServicesUnmeasured
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: super-node}
+            exp_annotations: {summary: "super-node: 10% of the services cannot be measured; the dashboard shows why"}
+
+  - name: one of ten services is down from the start of a period
+    interval: 1m
+    input_series:
+      - {series: 'supernode_server_is_leader{job="super-node", instance="a"}', values: "1x400"}
+      - {series: 'supernode_services{job="super-node", instance="a", health="up"}', values: "9x400"}
+      - {series: 'supernode_services{job="super-node", instance="a", health="down"}', values: "1x400"}
+      - {series: 'supernode_services_period_seconds{job="super-node", instance="a", health="up"}', values: "0+540x400"}
+      - {series: 'supernode_services_period_seconds{job="super-node", instance="a", health="down"}', values: "0+60x400"}
+      - {series: 'supernode_services_uptime_ratio{job="super-node", instance="a"}', values: "0.9x400"}
+    alert_rule_test:
+      - {alertname: SuperNodeUptimeLow, eval_time: 6h15m}
+      - alertname: SuperNodeUptimeLow
+        eval_time: 6h16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: super-node}
+            exp_annotations: {summary: "super-node: the fleet's uptime in this pay period is 90%"}
+
   - name: a quarter of all turns is missed
     interval: 1m
     input_series:

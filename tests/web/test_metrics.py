@@ -9,11 +9,22 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 from prometheus_client.parser import text_string_to_metric_families
 
+from ledger.board import Board
+from ledger.state import Ledger
+from ledger.uptime import HEALTH_NAMES
 from raft import RaftNode
+from security.users import Users
+from status.meter import Meter
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
+from tests.web.served_ledger import scanned, small_fleet
+from tests.web.web_support import status
+from web.metrics import Metrics
+from web.pages import Later, Page
+from web.site import Site
 
 MONITORING = Path(__file__).resolve().parents[2] / "deploy/monitoring"
 
@@ -87,6 +98,28 @@ def test_a_ban_is_counted_and_told(nodes: Nodes) -> None:
             10,
         )
         assert re.fullmatch(r"w-\d is banned until \d{4}-\d\d-\d\d \d\d:\d\d UTC for misses", told[0])  # type: ignore[index]
+
+
+def served_metrics(board: Board | None) -> dict[str, float]:
+    """Return the fleet's samples of a node whose worker does not answer."""
+    metrics = Metrics(status, Meter(), Users(), Ledger, dict, lambda: board)
+    later = Site(status, Meter(), Users(), metrics.page, board=lambda: board).answer(
+        "GET", "/metrics", lambda _: ""
+    )
+    assert isinstance(later, Later) and later.patience_s < 1
+    found = later.late()
+    assert isinstance(found, Page) and found.code == 200 and b"supernode_raft_term" in found.body
+    return {name: value for name, value in samples(found.body).items() if "services" in name}
+
+
+def test_the_fleet_has_nine_series_and_a_scrape_survives_without_them() -> None:
+    board = replace(scanned(small_fleet()), made_s=float("-inf"))
+    found = served_metrics(board)
+    counts = {health: found[f"supernode_services{{health={health}}}"] for health in HEALTH_NAMES}
+    assert counts == {"up": 2, "down": 1, "maintenance": 1, "unknown": 1} and len(found) == 9
+    up_s, down_s = (found[f"supernode_services_period_seconds{{health={each}}}"] for each in ("up", "down"))
+    assert (up_s, down_s, found["supernode_services_uptime_ratio"]) == (22, 2, pytest.approx(22 / 24))
+    assert served_metrics(None) == {}
 
 
 def test_buckets_are_etcds_and_series_are_few(nodes: Nodes) -> None:

@@ -11,7 +11,7 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
-from ledger.payments import BackPay, Line
+from ledger.payments import BackPay, Line, Share
 from pay import history
 from pay.compute import Result
 from pay.history import Entry, History, Span
@@ -22,7 +22,7 @@ from pay.statement import Downtime, Payout, Renderer, Statement, total_ms
 from runtime.asking import Asker, Paged, ask_json, ask_pages
 
 _Outages = dict[str, dict[str, list[Downtime]]]  # by owner and follower
-_Row = TypeVar("_Row", Line, BackPay)
+_Row = TypeVar("_Row", Line, Share, BackPay)
 
 
 class Archive(Protocol):

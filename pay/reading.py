@@ -115,7 +115,9 @@ class _Shares(Paged):
     shares: list[Share]
 
 
-class _Owners(Paged):
+class Owners(Paged):
+    """A page of OWNER LIST."""
+
     owners: list[Owner]
 
 
@@ -144,7 +146,7 @@ def read_shares(cluster: Asker, period: str, progress: Progress = quiet) -> list
 
 def read_owners(cluster: Asker) -> list[Owner]:
     """Return the owners that the login may see."""
-    return [owner for page in ask_pages(cluster, _Owners, "OWNER", "LIST") for owner in page.owners]
+    return [owner for page in ask_pages(cluster, Owners, "OWNER", "LIST") for owner in page.owners]
 
 
 def read_names(cluster: Asker) -> dict[str, str]:

@@ -17,6 +17,7 @@
     projector           Projector             the MongoDB client that writes
     http                HttpServer            the HTTP port's sockets
     http-reader         HttpServer            an HTTP request while it reads from MongoDB
+    http-compute        Computations          a result for the owners' pages, until it is complete
     segment-preparer    SegmentPreparer       the log's next file, until it is used
     snapshot-loader     SnapshotReceiver      the machine that it loads, until the worker takes it
     unlink              Disk                  a deleted file, while its space is released

@@ -226,6 +226,7 @@ class Assembly:
             records=records,
             board=lambda: node.fleet.board.latest,
             web=node.settings.web,
+            payouts=node.settings.payouts,
         )
 
     def _traffic(self) -> dict[int, tuple[int, int]]:

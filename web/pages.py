@@ -9,11 +9,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from concurrent.futures import Future
 from typing import Any, NamedTuple
 
+import hiredis
 import msgspec
 
-from commands import RefusedError
+from commands import Error, RefusedError
 from status import NodeStatus, why_not_ready
 
 JSON = "application/json"
@@ -26,6 +28,9 @@ _CODES = {
     "NODATABASE": 503,
     "INDETERMINATE": 503,
     "NOFOLLOWER": 404,
+    "NOOWNER": 404,
+    "NOSTATEMENT": 404,
+    "FAULT": 500,
     "NOPERM": 403,
     "NOAUTH": 401,
 }
@@ -80,6 +85,14 @@ class Later(NamedTuple):
     patience_s: float = 5.0
     writes: bool = False  # True for a command for the worker itself
     read: Callable[[], Any] | None = None
+    future: Future[Any] | None = None  # in place of commands: its result is the one reply
+
+
+def decoded(reply: bytes) -> Any:
+    """The value of one reply in RESP3, as Later wants it."""
+    reader = hiredis.Reader(encoding="utf-8", errors="backslashreplace", replyError=Error)  # type: ignore[arg-type]
+    reader.feed(reply)
+    return reader.gets()
 
 
 def answer(path: str, status: NodeStatus, now_monotonic_s: float) -> Page:

@@ -23,7 +23,6 @@ from http import HTTPStatus
 from typing import Any
 
 import h11
-import hiredis
 
 from clients.connection import MOST_WRONG_SECRETS
 from clients.request import BUSY, Request
@@ -35,10 +34,10 @@ from security import ports
 from security.quiet_log import QuietLog
 from security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
 from security.users import Users
-from settings import WebSettings
+from settings import PayoutSettings, WebSettings
 from status import NodeStatus
 from status.meter import Meter
-from web.pages import TEXT, Later, Page
+from web.pages import TEXT, Later, Page, decoded
 from web.site import Header, Site
 
 MAX_CONNECTIONS = 128
@@ -214,6 +213,7 @@ class HttpServer:
         certificates: Certificates | None = None,
         records: Records | None = None,
         web: WebSettings | None = None,
+        payouts: PayoutSettings | None = None,
         board: Callable[[], Board | None] = lambda: None,
         deadline_s: float = DEADLINE_S,
         max_connections: int = MAX_CONNECTIONS,
@@ -224,6 +224,8 @@ class HttpServer:
             *(status, meter or Meter(), self._users, metrics, records),
             secure=certificates is not None,
             web=web,
+            payouts=payouts,
+            submit=submit,
             board=board,
         )
         self._certificates = certificates
@@ -404,6 +406,9 @@ class HttpServer:
         client.asked = later
         client.patience_ends_s = time.monotonic() + later.patience_s
         self._waiting[client] = None
+        if later.future is not None:
+            later.future.add_done_callback(lambda done: self._replied(client, later, [done.result()]))
+            return
         if later.read is not None:
             if self._readers.acquire(blocking=False):
                 threading.Thread(
@@ -437,9 +442,9 @@ class HttpServer:
             client, later, replies = self._replies.popleft()
             if client in self._waiting and client.asked is later:  # else it is gone, or has its answer
                 try:
-                    page = later.page(replies if later.read else [decoded(reply) for reply in replies])
+                    page = later.page([decoded(reply) for reply in replies] if later.commands else replies)
                 except Exception:  # of one page: monitors and the node must go on
-                    log.exception("an HTTP client gets no answer to %s", later.commands[0][0])
+                    log.exception("an HTTP client gets no answer to %s", [each[0] for each in later.commands])
                     page = Page(500, TEXT, b"this node has a fault: its log says which\n")
                 self._finish(client, page)
 
@@ -447,10 +452,3 @@ class HttpServer:
         del self._waiting[client]
         client.exchange.finish(page)
         self._go_on(client)
-
-
-def decoded(reply: bytes) -> Any:
-    """The value of one reply in RESP3, as Later wants it."""
-    reader = hiredis.Reader(encoding="utf-8", errors="backslashreplace", replyError=Error)  # type: ignore[arg-type]
-    reader.feed(reply)
-    return reader.gets()

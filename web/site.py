@@ -20,18 +20,20 @@ from urllib.parse import unquote_to_bytes, urlsplit
 
 from clients import cluster_commands  # noqa: F401  # has commands that needed() names
 from clients.attribution import wrapped
+from clients.request import Request
 from commands import Error, Words
 from database.report import Records
 from ledger import audit, queries, roster  # noqa: F401  # likewise
 from ledger.board import Board
 from security.users import NO_AUTH, WRONG_PASS, User, Users, permitted
-from settings import WebSettings, is_loopback
+from settings import PayoutSettings, WebSettings, is_loopback
 from status import NodeStatus
 from status.meter import Meter
 from web import api, for_people
 from web.boards import Boards
 from web.fleet_view import FleetView
 from web.overview import Overview
+from web.owners import OwnerPages, is_for_owners
 from web.pages import JSON, ONLY_READING, TEXT, Later, Page, answer, json_page, refusal
 
 # Scripts, styles and pictures of our own, in files of their own; nothing from elsewhere, and no frames.
@@ -71,6 +73,8 @@ class Site:
         *,
         secure: bool = False,
         web: WebSettings | None = None,
+        payouts: PayoutSettings | None = None,
+        submit: Callable[[Request], bool] = lambda _request: False,
         board: Callable[[], Board | None] = lambda: None,
     ) -> None:
         self._web = web or WebSettings()
@@ -79,6 +83,9 @@ class Site:
         self._metrics = metrics
         self._boards = Boards(board)
         self._api = api.Api(Overview(status, meter, secure=secure), FleetView(self._boards, status), records)
+        self._owners = OwnerPages(
+            submit, self._boards, records, payouts or PayoutSettings(), lambda: status().cluster_name
+        )
         self._files = _files()
 
     def answer(
@@ -121,7 +128,7 @@ class Site:
         if isinstance(user, Page):
             return user
         page = partial(self._page, method, path, query, header, user)
-        return _for_owner(user, words, page) if user.owner else page()
+        return _for_owner(user, words, page) if user.owner and not is_for_owners(path) else page()
 
     def _page(self, method: str, path: str, query: str, header: Header, user: User | None) -> Page | Later:
         """Return the page for a client that may see it. user: None for a page that needs no login."""
@@ -132,6 +139,8 @@ class Site:
         owner = user.owner if user else ""
         if path == "/" and owner:
             return Page(302, TEXT, b"", (("Location", f"/o/{owner}"),))
+        if is_for_owners(path):
+            return self._owners.answer(path, query, owner, self._files["/static/owner.html"])
         if path == _ME and user:
             whole_fleet = not isinstance(permitted(user, _WHOLE_FLEET), Error)
             return json_page({"user": user.name, "owner": owner or None, "whole_fleet": whole_fleet})
@@ -158,7 +167,7 @@ class Site:
                 return refusal(WRONG_PASS, 401, _LOG_IN)
         else:
             user = self._users.at_first(certificate_user)
-        words = [b"FLEET", b"LIST"] if user.owner and path in _OF_OWNERS else words
+        words = [b"FLEET", b"LIST"] if user.owner and (path in _OF_OWNERS or is_for_owners(path)) else words
         found = NO_AUTH if not user.logged_in else permitted(user, words) if words else None
         if not isinstance(found, Error):
             return user

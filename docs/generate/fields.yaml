@@ -209,6 +209,10 @@ routes:
   /: The dashboard of the fleet. An owner's login is redirected to its own page.
   /cluster: The cluster's members, load and recent problems.
   /f/{id}: The page of one service.
+  /o/{owner}: >-
+    The [page of one owner](../guides/owners.md#the-owners-page), by its id or name. That owner's login needs
+    `FLEET LIST` instead.
+  /o/{owner}/{payout}: The owner's statement of a period's payout, for the same users.
   /static/{file}: The scripts and styles of the pages.
   /health/live: The liveness probe. Returns 200 while the process works.
   /health/ready: >-

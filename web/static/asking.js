@@ -21,14 +21,14 @@ function reason(code) {
  * Asks for path() now and then every everyMs; each answer goes to answered, each Error to failed. Rests while
  * the page is hidden, and asks at once when it is seen again. Returns a function that asks at once.
  */
-export function keepAsking(path, everyMs, answered, failed) {
+export function keepAsking(path, everyMs, answered, failed, patienceMs = PATIENCE_MS) {
   let timer;
   let asked = 0;
   async function next() {
     if (document.hidden) return;
     clearTimeout(timer);
     const mine = ++asked;
-    const answer = await ask(path()).catch((error) => error);
+    const answer = await ask(path(), patienceMs).catch((error) => error);
     if (mine !== asked) return; // a newer request has replaced this one
     timer = setTimeout(next, everyMs);
     (answer instanceof Error ? failed : answered)(answer);

@@ -1,0 +1,221 @@
+"""What /api/v1/owners/OWNER shows: the running period so far, and the owner's part of the latest payouts.
+
+One owner's amount depends on all services, so one computation serves all owners.
+"""
+
+from __future__ import annotations
+
+import logging
+import sys
+import time
+from collections import Counter
+from collections.abc import Sequence
+from functools import cached_property
+from itertools import takewhile
+from typing import Any
+from urllib.parse import quote
+
+import msgspec
+
+from ledger.board import Board
+from ledger.payments import Line, Payment, Share
+from ledger.uptime import Totals
+from pay.calculation import Calculation
+from pay.compute import PlanError
+from pay.facts import by_owner
+from pay.money import to_money
+from pay.plan import Plan, plan_of
+from pay.reading import (
+    Payout,
+    Period,
+    frozen_plan,
+    list_payouts,
+    list_periods,
+    read_owners,
+    read_page,
+    read_shares,
+)
+from pay.settlement import Settlement
+from runtime.asking import Asker
+from runtime.program import PROGRAM
+from settings import ConfigError, PayoutSettings
+
+PAGE = 100  # services
+MOST_STATEMENTS = 24
+MOST_UNPAID = 6  # periods
+# The plan's own error may name another owner or its amount.
+_PROBLEM = f"the pay plan cannot be applied: `{PROGRAM} payout NAME --period current --dry-run` shows why"
+_SUMS = ("earned", "back_pay", "carried_in", "amount", "carried")
+
+log = logging.getLogger(__name__)
+
+
+class _Paid(msgspec.Struct, frozen=True, gc=False):
+    amount: str
+    carried: str
+
+
+class _Past(msgspec.Struct, frozen=True):
+    """A complete payout. paid: by owner."""
+
+    payout: Payout
+    currency: str
+    paid: dict[str, _Paid]
+
+
+def has_statements(payout: Payout) -> bool:
+    """Return whether the ledger has the recorded result of a period's payout that is still in force."""
+    return bool(payout.sha256 and payout.totals) and payout.undone is None
+
+
+class Earnings:
+    """All owners' figures at one moment. Only the HTTP thread uses them once they are read."""
+
+    def __init__(self, cluster: Asker, board: Board, past: list[_Past]) -> None:
+        self._at = round(1000 * time.time())
+        self._past = past
+        self._names = {row.id: row.name for row in board.rows}
+        owners = read_owners(cluster)
+        alike = Counter(each.name for each in owners)
+        self.ids_by_name = {each.name: each.id for each in owners if alike[each.name] == 1}
+        periods = list_periods(cluster)
+        self.period = next((each for each in periods if each.state == "running"), None)
+        recent = takewhile(lambda each: each.payout is None, periods)
+        self._unpaid = [each.name for each in recent if each.state in ("closing", "closed")][:MOST_UNPAID]
+        self.problem: str | None = None
+        self._shares: dict[str, Sequence[Share]] = {}
+        self._payments: dict[str, Payment] = {}
+        self._pay: tuple[Plan, Calculation] | None = None
+        self._sums: dict[str, dict[str, Any]] = {}  # of the owners that have asked
+
+    def read_pay(self, cluster: Asker, period: Period, plan: Plan) -> None:
+        """Compute what a dry run of the period's payout does. Raises PlanError."""
+        result = Settlement(cluster, period).compute(plan)
+        self._shares = {**by_owner(result.lines)}
+        self._payments = {each.owner: each for each in result.payments}
+        self._pay = plan, Calculation(plan, period.length_ms, result)
+
+    def read_points(self, cluster: Asker, period: Period) -> None:
+        """Read the period's times and points, without money."""
+        self._shares = {**by_owner(sorted(read_shares(cluster, period.name), key=lambda each: each.follower))}
+
+    def shown(self, owner: str, page: int) -> dict[str, Any]:
+        """Return one owner's figures, with one page of its services."""
+        shares, period = self._shares.get(owner, ()), self.period
+        pages = max(1, -(-len(shares) // PAGE))
+        page = min(page, pages)
+        if owner not in self._sums:
+            self._sums[owner] = {**_figures(shares), "pay": self._pay_of(owner, shares)}
+        return {
+            "at": self._at,
+            "period": period
+            and {
+                "name": period.name,
+                "from": period.begins_at,
+                "until": period.until,
+                "timezone": period.zone,
+            },
+            **self._sums[owner],
+            "problem": self.problem,
+            "page": page,
+            "pages": pages,
+            "services": [self._service(each) for each in shares[(page - 1) * PAGE : page * PAGE]],
+            "unpaid_periods": self._unpaid if self._pay else [],
+            "statements": [_statement(each, owner) for each in self._past if owner in each.paid],
+        }
+
+    def _pay_of(self, owner: str, shares: Sequence[Share]) -> dict[str, Any] | None:
+        if self._pay is None:
+            return None
+        plan, calculation = self._pay
+        nothing = dict.fromkeys(_SUMS, to_money(0, plan.decimals))
+        payment = self._payments.get(owner) or Payment(
+            owner=owner, name=owner, account="", account_changed_at=None, held="", **nothing
+        )
+        steps = calculation.sums(payment, (each for each in shares if isinstance(each, Line)))
+        return {
+            "provisional": True,
+            "currency": plan.currency,
+            "pool": plan.pool,
+            "rate": plan.rate,
+            **{name: getattr(payment, name) for name in _SUMS},
+            "held": payment.held or None,
+            "terms": calculation.terms._asdict(),
+            "steps": [{"text": text, "amount": amount} for text, amount in steps],
+        }
+
+    def _service(self, share: Share) -> dict[str, Any]:
+        pay = None
+        if self._pay and isinstance(share, Line):
+            pay = {"amount": share.amount, "flagged": share.flagged, **self._pay[1].of(share)._asdict()}
+        name = self._names.get(share.follower, share.follower)
+        return {"id": share.follower, "name": name, **_figures([share]), "pay": pay}
+
+
+class EarningsReader:
+    """Reads Earnings under the node's pay plan, on one thread at a time."""
+
+    def __init__(self, cluster: Asker, settings: PayoutSettings) -> None:
+        self._cluster, self._settings = cluster, settings
+        self._past: list[_Past] = []
+        self._logged = ""
+
+    def read(self, board: Board) -> Earnings:
+        """Return the figures as they are now. The board has the services' names."""
+        earnings = Earnings(self._cluster, board, self._read_past())
+        if (period := earnings.period) is None:
+            return earnings
+        try:
+            if self._plan is not None:
+                earnings.read_pay(self._cluster, period, self._plan)
+                return earnings
+        except (ConfigError, PlanError) as problem:
+            earnings.problem = _PROBLEM
+            if self._logged != str(problem):
+                self._logged = str(problem)
+                log.warning("the owners' pages show no amounts: %s", problem)
+        earnings.read_points(self._cluster, period)
+        return earnings
+
+    @cached_property
+    def _plan(self) -> Plan | None:
+        """None if the settings have no amount: the payer then gives --pool, or pays points."""
+        settings = self._settings
+        return None if settings.pool is None and settings.rate is None else plan_of(settings)
+
+    def _read_past(self) -> list[_Past]:
+        """A recorded result never changes, so each is read once."""
+        known = {each.payout.sha256: each.paid for each in self._past}
+        payouts = [each for each in list_payouts(self._cluster) if has_statements(each)][:MOST_STATEMENTS]
+        self._past = [
+            _Past(each, frozen_plan(each).currency, known.get(each.sha256) or self._read_paid(each))
+            for each in payouts
+        ]
+        return self._past
+
+    def _read_paid(self, payout: Payout) -> dict[str, _Paid]:
+        paid: dict[str, _Paid] = {}
+        for number in reversed(range(payout.pages)):
+            if not (payments := read_page(self._cluster, payout, number).payments):
+                break
+            paid |= {
+                sys.intern(each.owner): _Paid(each.amount, sys.intern(each.carried)) for each in payments
+            }
+        return paid
+
+
+def _figures(shares: Sequence[Share]) -> dict[str, Any]:
+    times = {name: sum(getattr(each, name) for each in shares) for name in Totals.__struct_fields__[:4]}
+    return {**Totals(**times).shown(), "points": sum(each.points for each in shares)}
+
+
+def _statement(past: _Past, owner: str) -> dict[str, Any]:
+    payout = past.payout
+    return {
+        "payout": payout.name,
+        "period": payout.period,
+        "currency": past.currency,
+        **msgspec.structs.asdict(past.paid[owner]),
+        "paid_at": payout.paid_at,
+        "url": f"/o/{owner}/{quote(payout.name, safe='')}",
+    }

@@ -1,0 +1,61 @@
+"""The statements of one payout as pages: the same HTML that `payout --statements` writes."""
+
+from __future__ import annotations
+
+import hashlib
+from base64 import b64encode
+from contextlib import suppress
+
+from commands import RefusedError
+from database.report import Records, ReportError
+from pay import record
+from pay.facts import Facts
+from pay.reading import Payout, frozen_plan, list_periods
+from pay.settlement import Settlement
+from pay.statement import STYLE, Statement
+from runtime.asking import Asker
+from web.pages import Page, refusal
+
+NO_STATEMENT = "NOSTATEMENT this owner has no statement of such a payout"
+_LONG = 100  # rows. A longer statement is rendered beforehand, so that it does not hold up the HTTP thread
+# A statement is one file, so its style is inline. The policy allows that style by its hash, and nothing else.
+_POLICY = (
+    f"default-src 'none'; style-src 'sha256-{b64encode(hashlib.sha256(STYLE.encode()).digest()).decode()}'; "
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+)
+_HEADERS = (("Content-Security-Policy", _POLICY), ("Referrer-Policy", "no-referrer"))
+
+
+class Statements:
+    """The constructor reads a complete payout, which takes long. It raises RefusedError."""
+
+    def __init__(self, cluster: Asker, records: Records | None, payer: str, payout: Payout) -> None:
+        period = next((each for each in list_periods(cluster) if each.name == payout.period), None)
+        if period is None:
+            raise RefusedError("NOSTATEMENT this payout's period is too old: ask the payer for the statement")
+        plan, result = frozen_plan(payout), Settlement(cluster, period).recorded(payout)
+        if record.sha256_of(record.encode(payout.name, period.info, plan, result)) != payout.sha256:
+            raise RefusedError("NOSTATEMENT this payout was restored: ask the payer for the statement")
+        facts = Facts(
+            cluster, payer, payout.name, period.info, plan, result, payout.sha256, payout.complete_at
+        )
+        if records is not None and facts.lacking():
+            with suppress(ReportError):  # the statement then says which downtime is not itemized
+                facts.complete(records)
+        self._renderer = facts.renderer
+        self._statements = {owner: facts.statement(owner) for owner in facts.payments}
+        self._long = {owner: self._render(each) for owner, each in self._statements.items() if _is_long(each)}
+
+    def page(self, owner: str) -> Page:
+        """Return an owner's statement."""
+        if owner not in self._statements:
+            return refusal(NO_STATEMENT)
+        return self._long.get(owner) or self._render(self._statements[owner])
+
+    def _render(self, statement: Statement) -> Page:
+        return Page(200, "text/html; charset=utf-8", self._renderer.render(statement).encode(), _HEADERS)
+
+
+def _is_long(statement: Statement) -> bool:
+    tables = statement.lines, statement.back_pay, statement.changes, *statement.outages.values()
+    return sum(map(len, tables)) > _LONG

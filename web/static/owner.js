@@ -1,0 +1,149 @@
+// The page /o/<id> : an owner's services, its pay in the running period, and its statements.
+
+import { keepAsking } from "./asking.js";
+import { element, show } from "./elements.js";
+import { headline } from "./health.js";
+import { servicesTable } from "./services.js";
+import { ago, number, percent, time } from "./words.js";
+
+const EVERY_MS = 10_000;
+const PATIENCE_MS = 15_000; // the node may have to compute the whole fleet's amounts first
+const NEWEST = 3; // statements that are always in view
+const HELD = {
+  "no account": "The payer has no account for you, so your money is carried until it has one.",
+  "below minimum": "The sum is below the minimum for a payment. What stays below it is carried to the next payout.",
+};
+
+const id = decodeURIComponent(location.pathname.split("/").pop());
+const byId = (name) => document.getElementById(name);
+
+let answeredAt = 0; // by this machine's clock
+let latest = null;
+let page = 1; // of the calculation
+
+show("place", id);
+servicesTable(byId("fleet"), { owner: id, answered: drawHealth, failed: drawSilence });
+const refresh = keepAsking(() => `owners/${encodeURIComponent(id)}?page=${page}`, EVERY_MS, draw, drawTrouble, PATIENCE_MS);
+byId("lines-previous").addEventListener("click", () => turn(-1));
+byId("lines-next").addEventListener("click", () => turn(1));
+
+function turn(by) {
+  page = Math.min(Math.max(latest.page + by, 1), latest.pages);
+  refresh();
+}
+
+function drawHealth({ counts, at }) {
+  answeredAt = Date.now();
+  const [level, sentence] = headline(counts);
+  byId("top").className = level;
+  show("health", sentence);
+  show("seen", at ? `As of ${time(at)}.` : "");
+}
+
+function drawSilence(error) {
+  byId("top").className = "unknown stale";
+  show("health", error.code ? error.message : "This node is unreachable");
+  if (answeredAt) show("seen", `Last updated ${time(answeredAt)}, ${ago(answeredAt)}.`);
+}
+
+function drawTrouble(error) {
+  const why = error.code === 404 ? "There is no owner with this id" : error.code ? error.message : "This node is unreachable";
+  if (!latest) show("pay-notes");
+  show("pay-trouble", `These figures ${latest ? "are not being updated" : "are not available now"}. ${why}.`);
+}
+
+function draw(owner) {
+  latest = owner;
+  document.title = `${owner.name} – super node`;
+  show("place", element("bdi", {}, owner.name), owner.name !== id && ` (${id})`);
+  show("pay-trouble");
+  drawFigures(owner);
+  drawCalculation(owner);
+  drawStatements(owner);
+}
+
+function drawFigures({ period, pay, points, uptime_percent: uptime, problem, at }) {
+  const figure = (name, ...value) => element("div", {}, element("dt", {}, name), element("dd", {}, value));
+  const provisional = element("strong", { class: "provisional" }, "Provisional");
+  show("pay-span", period && `${period.name}, as of ${time(at)}`);
+  show("pay", period && [
+    pay && figure(["Earned so far ", provisional], money(pay.earned, pay.currency)),
+    pay && pay.amount !== pay.earned && figure("Payment if the period ended now", money(pay.amount, pay.currency)),
+    figure("Points", number(points)),
+    figure("Uptime", percent(uptime)),
+  ]);
+  const notes = period ? [
+    `The period ends on ${moment(period.until, period.timezone)}.`,
+    pay && "Only its payout fixes the amount.",
+    pay?.pool && (pay.rate ? "The amount can fall if the pool does not cover all owners."
+      : "Until then this is your share of the whole pool by the figures so far, and it can fall as well as rise."),
+    HELD[pay?.held],
+    problem && "No amount is shown, because the pay plan cannot be applied. Please tell the operator.",
+  ] : ["No pay period is running yet."];
+  show("pay-notes", element("p", {}, notes.filter(Boolean).join(" ")));
+}
+
+function drawCalculation({ pay, services, page: shown, pages }) {
+  byId("calculation").hidden = !services.length && !(pay?.steps.length > 2);
+  show("calculation-title", pay ? "How the amount comes about" : "Points by service");
+  show("terms", pay && [
+    element("p", {}, "Each service earns base × factor × price, rounded down."),
+    element("dl", {}, Object.entries(pay.terms).map(([name, text]) => [element("dt", {}, name), element("dd", {}, text)])),
+  ]);
+  const explained = (value, why) => [value, element("small", {}, why)];
+  const columns = pay ? {
+    Base: (line) => explained(line.pay.base, line.pay.why_base),
+    Factor: (line) => explained(line.pay.factor, line.pay.why_factor),
+    Earned: (line) => explained(money(line.pay.amount, pay.currency), line.pay.product),
+  } : { Uptime: (line) => percent(line.uptime_percent), Points: (line) => number(line.points) };
+  // No links: a service that was transferred in this period is listed, but its page is the new owner's.
+  const row = (line) => element("tr", {}, element("th", { scope: "row" }, line.name),
+    Object.entries(columns).map(([name, cell]) => element("td", { "data-label": name }, cell(line))));
+  show("lines", services.length > 0 && [
+    element("thead", {}, element("tr", {}, ["Service", ...Object.keys(columns)].map((name) => element("th", { scope: "col" }, name)))),
+    element("tbody", {}, services.map(row)),
+  ]);
+  byId("lines-pager").hidden = pages === 1;
+  byId("lines-previous").setAttribute("aria-disabled", shown === 1);
+  byId("lines-next").setAttribute("aria-disabled", shown === pages);
+  show("lines-page", `Page ${number(shown)} of ${number(pages)}`);
+  show("steps", pay?.steps.map(({ text, amount }, n, all) => element("div", {},
+    element("dt", {}, n === all.length - 1 ? "Payment if the period ended now" : text),
+    element("dd", {}, money(amount, pay.currency)))));
+}
+
+function drawStatements({ statements, unpaid_periods: unpaid, pay }) {
+  const item = ({ payout, period, currency, amount, carried, paid_at: paidAt, url }) => element("li", {},
+    element("span", {}, element("a", { href: url }, period, payout !== period && `: ${payout}`)),
+    element("span", { class: "none" }, isZero(amount) ? "Nothing to pay" : paidAt ? `Paid on ${day(paidAt)}` : "Not paid yet"),
+    element("span", {}, money(amount, currency), !isZero(carried) && element("small", {}, `${money(carried, currency)} carried`)));
+  byId("statements-section").hidden = !pay && !statements.length;
+  byId("earlier").hidden = statements.length <= NEWEST;
+  show("statements", statements.slice(0, NEWEST).map(item));
+  show("earlier-statements", statements.slice(NEWEST).map(item));
+  show("unpaid", unpaid.length ? `Ended, and waiting for a payout: ${unpaid.join(", ")}.`
+    : !statements.length && "None yet. Each payout of a period brings one.");
+}
+
+/** Returns "1,234.50 EUR" for "1234.50". An amount is never a Number, which would lose digits. */
+function money(amount, currency) {
+  const [whole, fraction] = amount.split(".");
+  return `${BigInt(whole).toLocaleString("en")}${fraction ? `.${fraction.replace(/(?<=..)0+$/, "")}` : ""} ${currency}`;
+}
+
+function isZero(amount) {
+  return !/[1-9]/.test(amount);
+}
+
+function day(ms, timeZone = undefined) {
+  return new Date(ms).toLocaleDateString("en-GB", { dateStyle: "medium", timeZone });
+}
+
+/** Returns a moment in the period's time zone, or in the reader's if the browser does not know that zone. */
+function moment(ms, timeZone) {
+  try {
+    return `${day(ms, timeZone)} at ${new Date(ms).toLocaleTimeString("en-GB", { timeStyle: "short", timeZone })} (${timeZone ?? "your time"})`;
+  } catch {
+    return moment(ms, undefined);
+  }
+}

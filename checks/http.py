@@ -88,6 +88,7 @@ class Probe:
             pycurl.NOPROGRESS: 0,
             pycurl.CAINFO: bundle(setup.ca),
             pycurl.CAPATH: None,
+            pycurl.OPT_CERTINFO: 1,
             pycurl.SSL_SESSIONID_CACHE: 0,
             pycurl.SSL_EC_CURVES: _KEY_EXCHANGES,
         }
@@ -95,10 +96,9 @@ class Probe:
     async def run(self, check: Check, target: Target, attempt: Attempt) -> Result:
         """The service's time is the sum over all requests. CERT applies to the check's own URL."""
         origin, method, body = target[:3], method_of(check), check.body
-        service_s, days_left = 0.0, None
+        service_s, days_left, passing_days = 0.0, None, []
         for hop in range(check.redirects + 1):
             request = _request(check, method, body, with_secrets=target[:3] == origin)
-            request[pycurl.OPT_CERTINFO] = int(hop == 0 and check.certificate_days is not None)
             try:
                 response = await self._fetch(check, target, attempt, request)
             except _ReconnectError:
@@ -106,7 +106,10 @@ class Probe:
                 response = await self._fetch(check, target, attempt, request)
             status, location = response.status, response.location
             service_s += response.service_s
-            days_left = response.days_left if hop == 0 else days_left
+            if hop == 0 and check.certificate_days is not None:
+                days_left = response.days_left
+            if response.days_left is not None:
+                passing_days.append(response.days_left - (check.certificate_days or 0) * (hop == 0))
             if hop == check.redirects or status not in _REDIRECTS or not location:
                 break
             target = _redirected(location)
@@ -117,7 +120,7 @@ class Probe:
             result = await self._judge(check, response, attempt)
         if result.saw is Saw.STATUS and days_left is not None and days_left < (check.certificate_days or 0):
             result.saw, result.number = Saw.CERTIFICATE_ENDS, days_left
-        result.service_s = service_s
+        result.service_s, result.certificate_days = service_s, min(passing_days, default=None)
         return result
 
     async def _judge(self, check: Check, response: _Response, attempt: Attempt) -> Result:
@@ -141,7 +144,7 @@ class Probe:
                 curl.getinfo_raw(pycurl.CONTENT_TYPE) or b"",
                 exchange.body,
                 exchange.service_s(),
-                exchange.days_left() if request[pycurl.OPT_CERTINFO] else None,
+                exchange.days_left() if target.scheme == "https" else None,
             )
 
 

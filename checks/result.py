@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from fractions import Fraction
 
-from ledger.findings import Saw
+from ledger.findings import Saw, join_status
 
 Number = int | Fraction
 
@@ -23,7 +23,8 @@ class Result:
     """What a probe saw. `Saw` describes the number.
 
     note: for the node's log; never contains a secret. service_s: the time that WITHIN limits, if the service
-    responded. value: the number at the path of FRESH. queued_s: how long the lookup waited for a thread."""
+    responded. value: the number at the path of FRESH. queued_s: how long the lookup waited for a thread.
+    certificate_days: for how many more whole days the certificates pass the check."""
 
     saw: Saw
     number: int = 0
@@ -31,6 +32,13 @@ class Result:
     service_s: float | None = None
     value: Number | None = None
     queued_s: float = 0.0
+    certificate_days: int | None = None
+
+    def for_finding(self) -> tuple[Saw, int]:
+        """Return the code and the number of the finding."""
+        if self.saw is Saw.STATUS:
+            return self.saw, join_status(self.number, self.certificate_days)
+        return self.saw, self.number
 
     def for_version_8(self) -> tuple[Saw, int]:
         """Return the nearest code and number that nodes know before Rules.CURL_PROBES."""

@@ -132,7 +132,7 @@ class Schedule:
             result.note = _DELAYED
         if peers is not None:  # on a scratch copy: scheduled probes are not compared with a trial's number
             Freshness().judge(0, {trial.name: (check, result)}, peers)
-        return Tried(trial.number, pack(result.saw, result.number, 0, 1000 * job.took_s), result.note)
+        return Tried(trial.number, pack(*result.for_finding(), 0, 1000 * job.took_s), result.note)
 
     def _carried_into(self, order: Order) -> dict[str, _Job]:
         """Return the jobs of the last tail that are valid for this round."""
@@ -243,7 +243,7 @@ class Schedule:
         for job in batch.jobs:
             result = job.result
             assert result is not None and job.began is not None
-            saw, number = (result.saw, result.number) if order.tests.seed else result.for_version_8()
+            saw, number = result.for_finding() if order.tests.seed else result.for_version_8()
             report.findings[job.name] = pack(
                 saw, number, 1000 * (job.began - order.opened), 1000 * job.took_s
             )

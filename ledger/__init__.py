@@ -27,6 +27,8 @@ applied the same log entries holds the same ledger, byte for byte.
     period_payouts.py  the payout of a period; payments.py has its stored rows
     queries.py     the commands that only read
     notices.py     what owners are to hear of; notice_commands.py: FOLLOWER NOTIFY and NOTICE
+    watch.py       when an outage or a certificate is announced
+    unmeasured.py  why services cannot be measured
     events.py      what subscribers receive
     outbox.py      what MongoDB has not got yet
     takeover.py    a restored ledger takes over what MongoDB knows

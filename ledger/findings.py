@@ -7,7 +7,7 @@ says gets into the log.
 from __future__ import annotations
 
 import struct
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from enum import IntEnum
 from itertools import repeat
 
@@ -32,7 +32,7 @@ class Saw(IntEnum):
     OFFLINE = 4  # its own network or resolver does not work
     UNUSABLE = 5  # it cannot apply the check: the host or a path is invalid, or secrets or CAs are missing
     # The follower passed.
-    STATUS = 10  # number: the status
+    STATUS = 10  # number: see join_status
     CONNECTED = 11
     PONG = 12
     # It answered, but not as it should.
@@ -71,6 +71,22 @@ class Fault(IntEnum):
 
 
 REFERENCE_ANSWERED = 1  # the node reached one of its checks.reference at that time, so its network works
+CERTIFICATE_NOTICE_DAYS = 14  # how long before a certificate fails the check its owner is notified
+_STATUS_BITS = 10
+
+
+def join_status(status: int, certificate_days: int | None) -> int:
+    """Return the number of Saw.STATUS. certificate_days: for how many more whole days the certificate passes
+    the check. It is included if it is below CERTIFICATE_NOTICE_DAYS, since Rules.OUTAGE_NOTICES."""
+    if certificate_days is None or certificate_days >= CERTIFICATE_NOTICE_DAYS:
+        return status
+    return (max(certificate_days, 0) + 1) << _STATUS_BITS | status
+
+
+def split_status(number: int) -> tuple[int, int | None]:
+    """Return the two values that join_status has included."""
+    days, status = divmod(number, 1 << _STATUS_BITS)
+    return status, days - 1 if days else None
 
 
 def pack(saw: Saw, number: int, after_ms: float, took_ms: float) -> bytes:
@@ -113,6 +129,10 @@ class Findings(msgspec.Struct, frozen=True, array_like=True):
         """Those of the follower at this place in names, by node."""
         begin = place * FINDING.size
         return {node: each[begin : begin + FINDING.size] for node, each in self.by_node.items()}
+
+    def codes(self) -> Iterator[tuple[int, ...]]:
+        """Yield for each name what the nodes saw, in the order of by_node."""
+        return zip(*(each[:: FINDING.size] for each in self.by_node.values()), strict=True)
 
     def cut_off(self) -> list[int]:
         """The nodes that have tested services and reached none, nor a reference: the fault is theirs.

@@ -27,10 +27,14 @@ from commands import (
 from ledger import arguments
 from ledger.arguments import integer
 from ledger.balances import claim_of
+from ledger.claims import key
 from ledger.followers import MEMBER
 from ledger.notices import OF_FOLLOWER, Notice, request_lease
 from ledger.owners import MAIL, abbreviated, email_of
+from ledger.payments import Page
 from ledger.state import Context, Ledger
+from ledger.uptime import describe_reason
+from ledger.watch import DOWN, FLAPPING
 from runtime.rules import Rules
 
 _URL = re.compile(r"[A-Za-z0-9]{1,32}://[!-~]*")
@@ -38,6 +42,7 @@ LONGEST_ADDRESS = 1024
 MOST_ADDRESSES = 100_000
 MOST_MARKS, LONGEST_MARK = 500_000, 32 << 10
 NOTICES_A_PAGE, FOLLOWERS_A_PAGE, MARKS_A_PAGE = 200, 1000, 500
+MOST_FAILING = 25_000  # followers that NOTICE FAILING looks at
 
 _command = partial(command, on=Ledger, group="followers", admin=True, rules=Rules.NOTICES)
 
@@ -96,7 +101,7 @@ def _address_of(ledger: Ledger, follower_id: str) -> tuple[str, bool]:
 )
 def list_notices(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Of each: the fields of a Notice; then, as they are now, its follower's address, state, whether it has a
-    check, and what the nodes saw at its last miss."""
+    check, and what the nodes saw at its last miss. For an outage, the last is the notice's reason."""
     after, notices = integer(words[2], "after", low=0), ledger.notices
     skipped = max(0, len(notices.kept) - max(0, notices.newest - after))
     page = islice(notices.kept, skipped, skipped + NOTICES_A_PAGE)
@@ -112,6 +117,8 @@ def _as_now(ledger: Ledger, notice: Notice, rules: int) -> list[Reply]:
         return [notice.to, "", 0, ""]
     address, _ = _address_of(ledger, follower.id)
     checked, trail = follower.id in ledger.terms.checked, ledger.trails.get(follower.id)
+    if notice.kind in (DOWN, FLAPPING):
+        return [address, follower.state, int(checked), describe_reason(notice.of)[1]]
     miss = trail.miss() if trail is not None and (checked or follower.kind == MEMBER) else None
     return [address, follower.state, int(checked), miss.sentence(rules=rules) if miss else ""]
 
@@ -138,6 +145,58 @@ def list_followers(ledger: Ledger, _context: Context, words: Words) -> Reply:
             [each.id, address, int(daily), each.state, each.balance, claim.amount if claim else 0, sums]
         )
     return [end if end < len(in_order) else 0, found]
+
+
+@_command(
+    "NOTICE FAILING cursor",
+    READ,
+    words=3,
+    slow=True,
+    rules=Rules.OUTAGE_NOTICES,
+    help="Returns up to 1000 followers that failed their latest turn, with their notification addresses",
+)
+def list_failing(ledger: Ledger, _context: Context, words: Words) -> Reply:
+    """The latest outages come first. Of each follower: name, address, when its outage began, whether that is
+    announced, and the time between its turns."""
+    watched, policy = ledger.notices.watched, ledger.policy_in_force()
+    most = min(len(watched), MOST_FAILING)
+    begin = min(integer(words[2], "cursor", low=0), most)
+    end, turn_ms = begin + FOLLOWERS_A_PAGE, policy.interval_ms * policy.turn_every
+    found: list[Reply] = [
+        [name, _address_of(ledger, name)[0], watch.since, int(watch.announced == DOWN), turn_ms]
+        for name, watch in islice(reversed(watched.items()), begin, end)
+        if watch.misses and watch.announced != FLAPPING
+    ]
+    return [end if end < most else 0, found]
+
+
+@_command(
+    "NOTICE PAYMENTS cursor payout",
+    READ,
+    words=4,
+    slow=True,
+    rules=Rules.OUTAGE_NOTICES,
+    help="Returns a page of the amounts in a period's payout, with the addresses to notify",
+)
+def list_payments(ledger: Ledger, _context: Context, words: Words) -> Reply:
+    """A follower that has been transferred since is left out: its address is no longer the payee's."""
+    number, payout = integer(words[2], "cursor", low=0), arguments.claim_id(words[3], "payout")
+    record = ledger.payout_records.get(payout)
+    of_period = record.of_period if record else None
+    if of_period is None or of_period.totals is None or number >= of_period.pages:
+        return [0, [], []]
+    page = Page.unpack(ledger.pay_pages[key(str(number), payout)].content)
+    payments: list[Reply] = []
+    for each in page.payments:
+        email = ledger.owners[each.owner].email if each.owner in ledger.owners else ""
+        money = [of_period.totals.currency, each.amount, each.carried, each.held]
+        payments.append([each.owner, each.name, email, *money])
+    followers: list[Reply] = [
+        [line.follower, _address_of(ledger, line.follower)[0], line.payee]
+        for line in page.lines
+        if ledger.terms.of(line.follower).owner == line.owner
+    ]
+    return [number + 1 if number + 1 < of_period.pages else 0, payments, followers]
 
 
 @_command(

@@ -4,15 +4,20 @@ Channels lose messages when a node dies; these stand in the replicated state. No
 8 of the rules.
 
     kind       about     number                  of               text
-    warning    follower  misses in a row         that bring a ban
-    ban        follower  when it ends                             misses or spam
-    ban over   follower
+    down       follower  when the outage began   its reason       the follower's name, if it has one
+    flapping   follower  when the latest began   its reason       likewise
+    up         follower  when the outage began   its length, ms   likewise
+    stable     follower  when flapping ended                      likewise
+    certificate follower days that it still passes the check      likewise
+    warning    follower  misses in a row         that bring a ban `outage` in an announced outage
+    ban        follower  when it ends            1: likewise      misses or spam
+    ban over   follower                          1: as its ban
     pardon     follower                                           the reason
-    payout     payout    (likewise `paid` and `undone`)
+    payout     payout                                             its period; likewise `paid` and `undone`
     excused    -         the interval            intervals in a row   how many missed it
     counted    -         the interval after them
-    unmeasured -         the interval            intervals in a row   how many services were undecided
-    measured   -         the interval after them
+    unmeasured a cause   services of an interval that were probed some of their ids
+    measured   a cause
     outbox     -
     expired    a period  how many periods are kept
     account    an owner's name                                    from and to which account, abbreviated
@@ -23,20 +28,24 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from typing import Annotated, Protocol
 
 import msgspec
 
 from commands import Words
-from ledger import arguments
+from ledger import arguments, unmeasured, uptime
 from ledger.followers import Follower
 from ledger.outbox import DAY_MS
+from ledger.terms import AllTerms
+from ledger.watch import CERTIFICATE, DOWN, DOWN_AFTER, FLAPPING, STABLE, UP, Watch, certificate_days
 from runtime.rules import Rules
 
 LONGEST_LEASE_MS = 600_000
 MOST_NOTICES = 50_000  # the oldest go
-EXCUSED_IN_ROW = 3  # intervals that too many have missed, or left undecided, until the operator is notified
+EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator is notified
+DOWN_AFTER_MARK = "down after"  # the mark in which `notify` keeps the setting notify.down_after
+IN_OUTAGE = "outage"
 
 WARNING, BAN, BAN_OVER, PARDON = "warning", "ban", "ban over", "pardon"
 PAYOUT, PAID, UNDONE = "payout", "paid", "undone"
@@ -45,7 +54,8 @@ EXPIRED = "expired"
 ACCOUNT, EMAIL = "account", "email"
 UNMEASURED, MEASURED = "unmeasured", "measured"
 BY_PROBE, BY_RETIREMENT = "probe", "retirement"  # what has ended a ban
-OF_FOLLOWER, OF_PAYOUT = (WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
+OF_HEALTH = (DOWN, FLAPPING, UP, STABLE, CERTIFICATE)
+OF_FOLLOWER, OF_PAYOUT = (*OF_HEALTH, WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
 
 
 class When(Protocol):
@@ -98,7 +108,8 @@ class Notices:
         self.kept: deque[Notice] = deque(maxlen=MOST_NOTICES)
         self.ban_ends: list[tuple[int, str]] = []
         self.excused = 0
-        self.unmeasured = 0  # intervals in a row in which most services were undecided
+        self.watched: dict[str, Watch] = {}  # by follower; the one whose outage began last is at the end
+        self.unmeasured: dict[str, unmeasured.Unmeasured] = {}  # by cause
         self.outbox_at = 0
         self.addresses: dict[str, tuple[str, bool]] = {}
         self.lease: Lease | None = None
@@ -123,25 +134,76 @@ class Notices:
         if when.rules >= Rules.NOTICES:
             self.kept.append(Notice(self.newest + 1, when.at_ms, kind, about, number, of, text, to))
 
+    @property
+    def down_after(self) -> int:
+        """How many consecutive misses make an outage that is announced."""
+        text = self.marks.get(DOWN_AFTER_MARK, "")
+        return (text.isascii() and text.isdigit() and int(text[:9])) or DOWN_AFTER
+
+    def turn_measured(
+        self,
+        when: When,
+        follower: Follower,
+        terms: AllTerms,
+        measured: uptime.Measured,
+        findings: Mapping[int, bytes] | None,
+    ) -> None:
+        """Note what a turn changes for the follower's owner. Its time is counted already."""
+        watch, days = self.watched.get(follower.id), certificate_days(findings) if findings else []
+        if measured.health == uptime.DOWN:
+            watch = watch or Watch()
+            if not watch.misses:
+                account = uptime.Account.decode(follower.account)
+                if account.retired:  # during its last turn
+                    return
+                watch.since = account.since
+                self.watched.pop(follower.id, None)
+                self.watched[follower.id] = watch
+            if kind := watch.missed(self.down_after):
+                self.add(when, kind, follower.id, watch.since, measured.reason, terms.of(follower.id).name)
+        elif measured.health == uptime.UP and (watch or days):
+            watch = self.watched.setdefault(follower.id, watch or Watch())
+            if kind := watch.passed():
+                ended = uptime.Account.decode(follower.account).since
+                numbers = (watch.since, max(ended - watch.since, 0)) if kind == UP else (ended, 0)
+                self.add(when, kind, follower.id, *numbers, terms.of(follower.id).name)
+            if watch.certificate_is_due(days, len(findings or ())):
+                self.add(when, CERTIFICATE, follower.id, max(days), text=terms.of(follower.id).name)
+            if watch.is_over:
+                del self.watched[follower.id]
+
+    def _is_in_outage(self, follower: Follower) -> bool:
+        """Whether the owner has been notified that the follower is down or flapping."""
+        return follower.id in self.watched and bool(self.watched[follower.id].announced)
+
+    def _leave_ban(self, name: str) -> int:
+        """Return 1 if the ban that is ending began in an announced outage."""
+        watch = self.watched.get(name, Watch())
+        in_ban, watch.in_ban = watch.in_ban, False
+        return int(in_ban)
+
     def warned(self, when: When, follower: Follower, threshold: int) -> None:
         """A follower is close to a ban. One miss alarms nobody."""
         if follower.misses_in_row > 1:
-            self.add(when, WARNING, follower.id, follower.misses_in_row, threshold)
+            text = IN_OUTAGE if self._is_in_outage(follower) else ""
+            self.add(when, WARNING, follower.id, follower.misses_in_row, threshold, text)
 
     def banned(self, when: When, follower: Follower) -> None:
         """A ban has begun."""
         if when.rules >= Rules.NOTICES:
             until = follower.banned_until or 0
-            self.add(when, BAN, follower.id, until, text=follower.ban_reason or "")
+            if in_outage := follower.ban_reason == "misses" and self._is_in_outage(follower):
+                self.watched[follower.id].in_ban = True
+            self.add(when, BAN, follower.id, until, int(in_outage), follower.ban_reason or "")
             insort(self.ban_ends, (until, follower.id))
 
     def ban_ends_now(self, when: When, follower: Follower, by: str, *, deferred: bool) -> None:
         """The ledger is about to forget a ban. by: see BanRow. deferred: see bans_run_out."""
-        waited_for = self._stop_waiting(follower)
+        waited_for, in_outage = self._stop_waiting(follower), self._leave_ban(follower.id)
         if by.startswith(PARDON):
             self.add(when, PARDON, follower.id, text=by.partition(": ")[2])
         elif (waited_for or deferred) and by != BY_RETIREMENT:
-            self.add(when, BAN_OVER, follower.id)
+            self.add(when, BAN_OVER, follower.id, of=in_outage)
 
     def bans_run_out(self, when: When, most: int, is_deferred: Callable[[str], bool]) -> None:
         """Note bans whose time is up, because the JOIN that ends them may never come. is_deferred(name): the
@@ -149,7 +211,7 @@ class Notices:
         over = min(bisect_left(self.ban_ends, (when.at_ms + 1, "")), most)
         for _, name in self.ban_ends[:over]:
             if not is_deferred(name):
-                self.add(when, BAN_OVER, name)
+                self.add(when, BAN_OVER, name, of=self._leave_ban(name))
         del self.ban_ends[:over]
 
     def _stop_waiting(self, follower: Follower) -> bool:
@@ -171,16 +233,32 @@ class Notices:
                 self.add(when, COUNTED, "", number)
             self.excused = 0
 
-    def services_probed(self, when: When, number: int, undecided: int, probed: int) -> None:
-        """Note for how many of an interval's probed services the nodes reached no decision."""
-        if 2 * undecided > probed:
-            self.unmeasured += 1
-            if self.unmeasured == EXCUSED_IN_ROW:
-                self.add(when, UNMEASURED, "", number, EXCUSED_IN_ROW, f"{undecided} of {probed}")
-        elif probed:
-            if self.unmeasured >= EXCUSED_IN_ROW:
-                self.add(when, MEASURED, "", number)
-            self.unmeasured = 0
+    def services_probed(
+        self, when: When, number: int, turn_every: int, undecided: Mapping[str, Sequence[str]], probed: int
+    ) -> None:
+        """Note which of an interval's probed services were not measured. undecided: their ids by cause."""
+        for cause, names in undecided.items():
+            if not unmeasured.is_significant(cause, len(names), probed):
+                continue
+            its = self.unmeasured.setdefault(cause, unmeasured.Unmeasured(1, number))
+            its.interval, its.services, its.probed = number, len(names), probed
+            if number >= its.counted_at + turn_every:
+                its.turns, its.counted_at = its.turns + 1, number
+                if its.turns == unmeasured.LASTING_TURNS:
+                    examples = " ".join(names[: unmeasured.EXAMPLES])
+                    self.add(when, UNMEASURED, cause, len(names), probed, examples)
+        for cause, its in list(self.unmeasured.items()):
+            if number >= its.interval + unmeasured.LASTING_TURNS * turn_every:
+                del self.unmeasured[cause]
+                if its.is_lasting:
+                    self.add(when, MEASURED, cause)
+
+    def lasting_unmeasured(self) -> str:
+        """Return the announced causes as RAFT INFO shows them, such as "forbidden=2/300,dark=9/300"."""
+        if not self.unmeasured:  # the worker asks in every iteration
+            return ""
+        lasting = (each for each in self.unmeasured.items() if each[1].is_lasting)
+        return ",".join(f"{cause}={its.services}/{its.probed}" for cause, its in lasting)
 
     def outbox_full(self, when: When) -> None:
         """Once a day at most: beside a slow MongoDB the outbox overflows after each batch."""
@@ -197,4 +275,5 @@ class Notices:
     def forget(self, follower: Follower) -> None:
         """The ledger forgets a follower."""
         self.addresses.pop(follower.id, None)
+        self.watched.pop(follower.id, None)
         self._stop_waiting(follower)

@@ -143,7 +143,7 @@ def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
         undone_at = context.at_ms if undone == total else None
         keep(ledger, context, record, undone=undone, undone_at=undone_at)
         if undone_at is not None and record.complete_at is not None:  # else no owner has heard of it
-            ledger.notices.add(context, notices.UNDONE, name)
+            ledger.notices.add(context, notices.UNDONE, name, text=_period_of(record))
     return [end, total, _claims(ledger, name, begin, end)]
 
 
@@ -161,7 +161,7 @@ def paid(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError(f"ERR payout '{name}' {'was undone' if record.complete_at else 'is not complete'}")
     if record.paid_at is None:
         keep(ledger, context, record, paid_at=context.at_ms)
-        ledger.notices.add(context, notices.PAID, name)
+        ledger.notices.add(context, notices.PAID, name, text=_period_of(record))
     return OK
 
 
@@ -334,7 +334,11 @@ def claim_until(ledger: Ledger, context: Context, name: str, payout: Payout, end
 def complete(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     """Record that a payout is ready to be paid, and notify the owners."""
     keep(ledger, context, record, complete_at=context.at_ms)
-    ledger.notices.add(context, notices.PAYOUT, record.name)
+    ledger.notices.add(context, notices.PAYOUT, record.name, text=_period_of(record))
+
+
+def _period_of(record: PayoutRecord) -> str:
+    return record.of_period.period if record.of_period else ""
 
 
 def _claims(ledger: Ledger, name: str, begin: int, end: int) -> list[Reply]:

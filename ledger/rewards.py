@@ -373,6 +373,7 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
             ledger.begin_day(follower, context, measured)
         if measured is not None:
             ledger.count_until(follower, context, closed.closed_at, measured)
+            ledger.notices.turn_measured(context, follower, ledger.terms, measured, findings)
         balance = ledger.followers.balances[follower.ordinal] = follower.balance = follower.balance + delta
         follower.remember(interval.number, closed.closed_at, outcome, delta)
         follower.updated_at = context.at_ms

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from functools import partial
 
 from commands import ANY, OK, WRITE, Reach, RefusedError, Reply, Words, command
-from ledger import admission, arguments
+from ledger import admission, arguments, unmeasured
 from ledger.check_types import MOST_WORDS_8, SYNTAX, USE_8, Check, parse_check, parse_check_8
 from ledger.findings import Findings
 from ledger.followers import EXCUSED, HIT, MISSED
@@ -136,18 +136,22 @@ def decide(
     }
     if "" in interval.windows:
         outcomes |= {name: EXCUSED for name in turns if not name.startswith(arguments.MEMBER_PREFIX)}
+    probed, secrets_lost = 0, []
     for terms in ledger.terms.in_force_for(turns):
         name = terms.node
         if (terms.away or interval.windows) and terms.excuse_in(interval):
             outcomes[name] = EXCUSED
         elif terms.check is not None:
             outcomes[name] = tested.get(name, EXCUSED)
+            probed += 1
+            if terms.check.secrets_lost:
+                secrets_lost.append(name)
         elif name not in outcomes:
             is_member = name in answered and name.startswith(arguments.MEMBER_PREFIX)
             outcomes[name] = HIT if is_member or turns[name] is not None else MISSED
-    if context.rules >= Rules.UPTIME:
-        probed = [each for name, each in tested.items() if not name.startswith(arguments.MEMBER_PREFIX)]
-        ledger.notices.services_probed(context, interval.number, probed.count(EXCUSED), len(probed))
+    if context.rules >= Rules.OUTAGE_NOTICES:
+        undecided = unmeasured.by_cause(findings, cut_off, tested) | {unmeasured.SECRETS: secrets_lost}
+        ledger.notices.services_probed(context, interval.number, interval.policy.turn_every, undecided, probed)
     banned = {name: outcomes.get(name, HIT if name in answered else EXCUSED) for name in interval.banned}
     return Decided(outcomes | dict.fromkeys(banned, EXCUSED), findings, cut_off, banned)
 

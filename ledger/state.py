@@ -43,6 +43,7 @@ from ledger.policy import Policy, Spans
 from ledger.records import AuditEntry, AuditTrail, Correction, Owner
 from ledger.tally import FiguresRow, Tally, counted_until
 from ledger.terms import AllTerms, AwayRules, Terms, Window, audited
+from ledger.unmeasured import Unmeasured
 from ledger.uptime import (
     DOWN,
     HAS_LEFT,
@@ -55,6 +56,7 @@ from ledger.uptime import (
     Timeline,
     Untimed,
 )
+from ledger.watch import Watch
 from ledger.why import Trail
 from runtime.rules import Rules
 
@@ -97,7 +99,8 @@ REPLICATED: dict[str, Any] = {
     "terms.at_open": dict[str, Terms],
     "terms.away_rules": Annotated[AwayRules | None, Rules.HEALTH_CHECKS],
     "trails": dict[str, Trail],
-    "notices.unmeasured": Annotated[int, Rules.UPTIME],
+    "notices.watched": dict[str, Watch],
+    "notices.unmeasured": dict[str, Unmeasured],
     "timeline": Annotated[Timeline, Rules.UPTIME],
     "owners": dict[str, Owner],
     "audit_trail.entries": list[AuditEntry],
@@ -389,6 +392,7 @@ class Ledger:
         if retired != account.retired:
             self._extend(follower, context, account, account.until, UNKNOWN, 0)
             account.retired, account.until, account.lasted_ms = retired, context.at_ms, 0
+            self.notices.watched.pop(follower.id, None)
         elif absence and not retired and account.health != MAINTENANCE:
             self._extend(follower, context, account, account.until, DOWN, absence.reason)
         follower.account = account.encode()

@@ -42,6 +42,11 @@ def reason_of(code: int, number: int) -> int:
     return code << 16 | number
 
 
+def describe_reason(reason: int) -> tuple[str, str]:
+    """Return the public code and the description of an outage's reason."""
+    return _REASONS.get(reason) or describe(*divmod(reason, 1 << 16))
+
+
 def percent(up: float, down: float) -> float | None:
     """Return up ÷ (up + down) with two decimals, or None if nothing was measured. Only a follower without
     downtime gets 100."""
@@ -72,7 +77,7 @@ class Outage(NamedTuple):
 
     def shown(self) -> dict[str, int | str | None]:
         """Return the fields that replies have."""
-        code, words = _REASONS.get(self.reason) or describe(*divmod(self.reason, 1 << 16))
+        code, words = describe_reason(self.reason)
         return {"from": self.begins_at, "until": self.until, "code": code, "reason": words}
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from ledger.findings import FINDING, PASSED, Fault, Saw
+from ledger.findings import FINDING, PASSED, Fault, Saw, split_status
 from runtime.rules import NEWEST, Rules
 
 KEPT_TURNS = 10  # of each follower; MongoDB has the earlier ones
@@ -157,6 +157,9 @@ def _described(code: int, number: int, cut_off: bool, rules: int) -> tuple[str, 
     words = table[saw].format(number)
     if saw is Saw.BAD_CERTIFICATE:
         words = _CERTIFICATES.get(number, words) + " (TLS)" * is_new
+    elif is_new and saw is Saw.STATUS:
+        status, days = split_status(number)
+        words = str(status) + " (certificate expires soon)" * (days is not None)
     elif is_new:
         words = _DETAILS.get((saw, number), words)
     if cut_off and saw >= Saw.REFUSED:

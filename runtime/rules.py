@@ -43,6 +43,7 @@ class Rules(IntEnum):
     OWNERS = 9  # owners, names and groups, the audit trail, corrections, and windows for many followers
     TYPED_ARGUMENTS = 9  # arguments such as 1h, +120 and 1,000
     PERIODS = 9  # pay periods and their payouts; own claims are listed until they are marked as paid
+    OUTAGE_NOTICES = 9  # notices of outages, expiring certificates and unmeasured services
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

@@ -127,6 +127,7 @@ class StatusBoard:
             newest_rules=machine.newest_rules,
             database_lag=lag,
             database_state=self._meter.database_state,
+            unmeasured=machine.ledger.notices.lasting_unmeasured(),
             pending_requests=pending,
             figures=figures,
             heard=tuple(each for each in heard if configuration.has(each.peer)),

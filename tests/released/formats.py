@@ -63,6 +63,7 @@ SINCE = {
         ("Period", "PageRow", "OfPeriod", "Sums", "FiguresRow", "Figures", "Part", "Cut", "Tally"), 9
     ),
     **dict.fromkeys(("Page", "Line", "BackPay", "Payment"), 9),
+    **dict.fromkeys(("Watch", "Unmeasured", "ledger.notices.watched", "ledger.notices.unmeasured"), 9),
 }
 
 

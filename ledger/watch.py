@@ -1,0 +1,82 @@
+"""Decides from a follower's measured turns when its owner is notified of an outage or a certificate.
+
+Only a follower with a recent miss or an expiring certificate has a Watch. Unmeasured turns do not count.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+
+from ledger.findings import FINDING, Saw, split_status
+
+# Kinds of notices.
+DOWN, UP, FLAPPING, STABLE, CERTIFICATE = "down", "up", "flapping", "stable", "certificate"
+DOWN_AFTER = 2  # consecutive misses, unless notify.down_after is set
+STEADY_TURNS = 15  # consecutive turns with the same result end flapping
+# Without STEADY_TURNS in between, so many announced outages are flapping, and so many of any length.
+FLAPPING_ANNOUNCED, FLAPPING_OUTAGES = 3, 5
+REMINDER_DAYS = 3  # the second notice of a certificate comes this long before it fails the check
+
+
+class Watch(msgspec.Struct, array_like=True, gc=False):
+    """A follower's recent turns, and what its owner has been notified of."""
+
+    announced: str = ""  # DOWN or FLAPPING, until UP or STABLE is announced
+    misses: int = 0  # consecutive
+    renewed_turns: int = 0  # consecutive passed turns without an expiring certificate
+    up_turns: int = 0  # consecutive
+    since: int = 0  # when the latest outage began
+    outages: int = 0  # since the follower was last steady
+    long_outages: int = 0  # those among them that reached `down_after`
+    certificate_notices: int = 0
+    in_ban: bool = False  # a ban that began in an announced outage has not ended
+
+    def missed(self, down_after: int) -> str | None:
+        """Count a failed turn. Return the kind of notice that is due."""
+        self.misses, self.up_turns = self.misses + 1, 0
+        self.outages += self.misses == 1
+        self.long_outages += self.misses == down_after
+        if self.misses >= max(down_after, STEADY_TURNS):
+            self.outages = self.long_outages = 0
+        is_flapping = self.outages >= FLAPPING_OUTAGES or self.long_outages >= FLAPPING_ANNOUNCED
+        if self.announced == DOWN:
+            return None
+        if is_flapping and self.announced != FLAPPING:
+            self.announced = FLAPPING
+        elif not is_flapping and self.misses >= down_after:
+            self.announced = DOWN
+        else:
+            return None
+        return self.announced
+
+    def passed(self) -> str | None:
+        """Count a turn in which the follower was up. Return the kind of notice that is due."""
+        self.misses, self.up_turns = 0, self.up_turns + 1
+        if self.up_turns >= STEADY_TURNS:
+            self.outages = self.long_outages = 0
+        if not self.announced or (self.announced == FLAPPING and self.outages):
+            return None
+        was, self.announced = self.announced, ""
+        return UP if was == DOWN else STABLE
+
+    def certificate_is_due(self, days: list[int], nodes: int) -> bool:
+        """Count what the nodes saw of the certificate in a passed turn. days: from certificate_days()."""
+        self.renewed_turns = 0 if days else self.renewed_turns + 1
+        if self.renewed_turns >= STEADY_TURNS:  # the servers behind one name may have different certificates
+            self.certificate_notices = 0
+        due = 0 if 2 * len(days) <= nodes else 1 + (max(days) < REMINDER_DAYS)
+        before, self.certificate_notices = self.certificate_notices, max(self.certificate_notices, due)
+        return due > before
+
+    @property
+    def is_over(self) -> bool:
+        """Whether nothing is left to remember."""
+        return not (self.misses or self.outages or self.announced or self.certificate_notices or self.in_ban)
+
+
+def certificate_days(findings: Mapping[int, bytes]) -> list[int]:
+    """Return, of each node that saw an expiring certificate, for how many more days that passes the check."""
+    numbers = [FINDING.unpack(each)[1] for each in findings.values() if each[0] == Saw.STATUS]
+    return [days for _, days in map(split_status, numbers) if days is not None]

@@ -218,3 +218,7 @@ notify:
   # `mailtos://user:password@example.org?smtp=mail.example.org`. Prefer `SUPER_NODE_NOTIFY__MAIL_SERVER` to writing a
   # password into this file. A `(mail server)` row in the daemon's address file takes precedence.
   mail_server: null
+  # After this many consecutive missed turns, the owner is notified that the service is down.
+  down_after: 2
+  # Whether owners are also notified of the warnings and bans during an outage that they have been notified of.
+  bans: false

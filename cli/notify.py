@@ -24,7 +24,7 @@ from settings import ConfigError, Settings
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node notify`."""
     parser.description = (
-        "Notify owners of warnings, bans and payouts, and alert the operator to problems in the "
+        "Notify owners of outages and payouts, and alert the operator to problems in the "
         "cluster. Runs until SIGTERM or Ctrl-C. If several instances run, one sends and the others "
         "stand by."
     )

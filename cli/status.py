@@ -121,10 +121,11 @@ def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> Group:
     lost += _refusals(cluster)
     if cluster.database_problem:
         lost.append(cluster.database_problem)
+    lost += [each.sentence() for each in cluster.unmeasured]
     table = Table(
         title="super node",
         caption=verdict,
-        caption_style="bold green" if cluster.sound else "bold red",
+        caption_style="bold green" if cluster.sound and not cluster.unmeasured else "bold red",
         box=box.HORIZONTALS,  # narrow: all of it fits into a terminal of 80 columns
         padding=0,
     )
@@ -176,8 +177,8 @@ def _row(report: NodeReport, newest_commit: int) -> list[str]:
 
 
 def to_tree(cluster: ClusterReport, steps: Sequence[str] = ()) -> dict[str, Any]:
-    """For JSON: healthy, leader, term, problem, refusals, notes, missing, database; for each node its
-    address and every field that it gave."""
+    """For JSON: healthy, leader, term, problem, refusals, notes, missing, database, unmeasured; for each
+    node its address and every field that it gave."""
     nodes: list[dict[str, Any]] = []
     for report in cluster.nodes:
         member = report.member
@@ -193,6 +194,15 @@ def to_tree(cluster: ClusterReport, steps: Sequence[str] = ()) -> dict[str, Any]
         "problem": cluster.problem,
         "refusals": _refusals(cluster),
         "database": {"state": cluster.database_state, "problem": cluster.database_problem},
+        "unmeasured": [
+            {
+                "cause": each.cause,
+                "services": each.services,
+                "probed": each.probed,
+                "problem": each.sentence(),
+            }
+            for each in cluster.unmeasured
+        ],
         "notes": cluster.notes(time.time()),
         "missing": [" ".join(step.split()) for step in steps],
         "nodes": nodes,

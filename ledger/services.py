@@ -151,7 +151,9 @@ def decide(
             outcomes[name] = HIT if is_member or turns[name] is not None else MISSED
     if context.rules >= Rules.OUTAGE_NOTICES:
         undecided = unmeasured.by_cause(findings, cut_off, tested) | {unmeasured.SECRETS: secrets_lost}
-        ledger.notices.services_probed(context, interval.number, interval.policy.turn_every, undecided, probed)
+        ledger.notices.services_probed(
+            context, interval.number, interval.policy.turn_every, undecided, probed
+        )
     banned = {name: outcomes.get(name, HIT if name in answered else EXCUSED) for name in interval.banned}
     return Decided(outcomes | dict.fromkeys(banned, EXCUSED), findings, cut_off, banned)
 

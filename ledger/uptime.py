@@ -42,6 +42,11 @@ def reason_of(code: int, number: int) -> int:
     return code << 16 | number
 
 
+def code_of(reason: int) -> int:
+    """Return the finding's code in a reason; 0 if no finding has shown the outage."""
+    return reason >> 16
+
+
 def describe_reason(reason: int) -> tuple[str, str]:
     """Return the public code and the description of an outage's reason."""
     return _REASONS.get(reason) or describe(*divmod(reason, 1 << 16))

@@ -11,6 +11,7 @@ Error messages never quote a cell, because any cell might hold a misplaced addre
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -29,6 +30,7 @@ _COLUMNS = {
 }
 _BEFORE_URL = re.compile(r"(?<![\s,;|])[\s,;|]+(?=[A-Za-z][A-Za-z0-9]{1,31}://)")
 _NAMES = re.compile(r"[A-Za-z0-9_.:*?-]{1,64}")
+_LITERAL = re.compile(r"[^*?]+")
 _DAILY = {
     **dict.fromkeys(("yes", "y", "true", "1", "x", "daily", "on"), True),
     **dict.fromkeys(("no", "n", "false", "0", "", "-", "off"), False),
@@ -42,6 +44,26 @@ class Row(NamedTuple):
     followers: str
     address: str
     daily: bool
+
+
+class _Patterns:
+    """Finds the rows with patterns that match a name, without trying all of them.
+
+    Each row is filed under the rarest literal part of its pattern, which a matching name must contain."""
+
+    def __init__(self, rows: Sequence[Row]) -> None:
+        parts = [_LITERAL.findall(row.followers) or [""] for row in rows]
+        counts = Counter(part for its in parts for part in its)
+        self._rows: dict[str, list[Row]] = {}
+        for row, its in zip(rows, parts, strict=True):
+            self._rows.setdefault(min(its, key=lambda part: (counts[part], -len(part))), []).append(row)
+        self._lengths = set(map(len, self._rows))
+
+    def matching(self, name: str) -> list[Row]:
+        """Return the rows in the order of the file."""
+        parts = {name[at : at + length] for length in self._lengths for at in range(len(name) - length + 1)}
+        candidates = (row for part in parts for row in self._rows.get(part, ()))
+        return sorted(row for row in candidates if fnmatchcase(name, row.followers))
 
 
 class Addresses:
@@ -58,17 +80,17 @@ class Addresses:
         self.mail_server = next((row.address for row in rows if row.followers == MAIL_SERVER), mail_server)
         self.rows = [row for row in rows if row.followers not in (OPERATOR, MAIL_SERVER)]
         self._named: dict[str, list[Row]] = {}
-        self._patterns: list[Row] = []
+        patterns = []
         for row in self.rows:
             if "*" in row.followers or "?" in row.followers:
-                self._patterns.append(row)
+                patterns.append(row)
             else:
                 self._named.setdefault(row.followers, []).append(row)
+        self._patterns = _Patterns(patterns)
 
     def rows_of(self, follower: str) -> list[Row]:
-        """All that fit."""
-        fitting = [row for row in self._patterns if fnmatchcase(follower, row.followers)]
-        return self._named.get(follower, []) + fitting
+        """Return the rows that match a follower."""
+        return self._named.get(follower, []) + self._patterns.matching(follower)
 
     def of(self, follower: str, own: str, own_daily: bool = False) -> dict[str, bool]:
         """A follower's addresses, and whether each wants a daily summary. own: that of FOLLOWER NOTIFY."""

@@ -35,7 +35,7 @@ def serve(settings: Settings, file: AddressFile, alert_after_s: float, ending: t
         notifier.use(file.addresses)
         ask = partial(ask_cluster, settings.cluster.nodes, settings.security)
         polling: Future[ClusterReport] | None = pool.submit(ask)  # a silent node must not hold messages up
-        notifier.pages = _pages(settings, settings.cluster.nodes[0])
+        notifier.settings, notifier.site = settings.notify, _site(settings, settings.cluster.nodes[0])
         while not ending.is_set():
             if polling is not None and polling.done():
                 _poll(settings, polling.result(), file, notifier, alerts)
@@ -101,9 +101,10 @@ def _poll(
     if notifier.problem and cluster.healthy:
         found.append(Alert("No owner is told anything", notifier.problem))
     alerts.observe(found, time.monotonic())
-    notifier.pages = _pages(settings, min(cluster.nodes, key=lambda each: each.problem is not None).member)
+    notifier.site = _site(settings, min(cluster.nodes, key=lambda each: each.problem is not None).member)
 
 
-def _pages(settings: Settings, node: Member) -> str:
-    """Where followers' pages are on this node."""
-    return f"http{'s' * settings.security.client_tls}://{shown_address((node.host, node.http_port))}/f/"
+def _site(settings: Settings, node: Member) -> str:
+    """Return the URL of the pages: web.url, or else this node's."""
+    own = f"http{'s' * settings.security.client_tls}://{shown_address((node.host, node.http_port))}"
+    return settings.web.url or own

@@ -5,6 +5,7 @@
     waits KEY      the notices after this serial are not yet delivered to that address
     troubles KEY   JSON: the names of the alerts sent to that operator and not yet reported as resolved
     daily KEY      JSON: the time of the last summary, and the totals of the followers in it
+    down after     the setting notify.down_after, which the ledger applies; absent for the default
 
 KEY is a hash of the address.
 """

@@ -3,37 +3,57 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
+from urllib.parse import quote
 
-from ledger import notices
+from ledger import notices, watch
 from ledger.arguments import MEMBER_PREFIX
+from ledger.findings import Saw
 from ledger.followers import ACTIVE, BANNED, LEFT
+from ledger.payments import UNOWNED
+from ledger.uptime import code_of
 from notify.alerts import Alert
 from notify.delivery import Message
-from runtime.formatting import counted, utc_minute
+from remote.reports import UnmeasuredServices, explain_unmeasured
+from runtime.formatting import counted, duration, utc_minute
 
 DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how many
-IN_FULL, LISTED = 10, 200  # different events of one message that get advice and a link; events in all
+IN_FULL, LISTED = 10, 200  # different events of one message that get advice; events in all
 Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
 OF_OWNER = (notices.ACCOUNT, notices.EMAIL)  # `about` is an owner's name, and `address` the recipient
+_FOR_TITLE = (*OF_OWNER, watch.DOWN, watch.FLAPPING, notices.BAN)  # the most urgent first
 _ALARMING = (
+    *_FOR_TITLE,
+    watch.CERTIFICATE,
     notices.WARNING,
-    notices.BAN,
     notices.EXCUSED,
     notices.UNMEASURED,
     notices.OUTBOX,
     notices.EXPIRED,
     DROPPED,
-    *OF_OWNER,
 )
+_OF_MANY = {watch.DOWN: "are down", watch.UP: "are up again", watch.FLAPPING: "are flapping"}
 _MARKUP = re.compile(r"[@<\[*~`|\\#&$]|\b_|:\w+:")
 _CALL = re.compile(r"(?<![^\W_])@|@(?=everyone|here)|<(?=[!@#])")
 
 
+class Payment(NamedTuple):
+    """A row of NOTICE PAYMENTS. `payee` is an owner's id, or UNOWNED and a follower's id."""
+
+    payee: str
+    name: str
+    email: str
+    currency: str
+    amount: str
+    carried: str
+    held: str
+
+
 class Event(NamedTuple):
-    """A row of NOTICE LIST. For a payout there is one for each follower: `about` is the follower, `text` the
-    payout, `number` the points."""
+    """A row of NOTICE LIST. For a period's payout there is one for each `payment`. For a payout of points
+    there is one for each follower: `about` is the follower, `text` the payout, `number` the points."""
 
     serial: int
     at: int
@@ -46,6 +66,14 @@ class Event(NamedTuple):
     state: str = ""
     checked: int = 0
     why: str = ""
+    payment: Payment | None = None
+
+    @property
+    def is_part_of_outage(self) -> bool:
+        """Whether this warning or ban belongs to an outage that the owner has been notified of."""
+        if self.kind == notices.WARNING:
+            return self.text == notices.IN_OUTAGE
+        return self.kind in (notices.BAN, notices.BAN_OVER) and bool(self.of)
 
 
 class FollowerState(NamedTuple):
@@ -60,27 +88,52 @@ class FollowerState(NamedTuple):
     sums: Sums
 
 
-def of_events(cluster: str, pages: str, events: Sequence[Event]) -> Message:
-    """One message for all. pages: what stands before a follower's name in the address of its page."""
+def of_events(cluster: str, site: str, events: Sequence[Event]) -> Message:
+    """Return one message for all events. site: the URL of the pages, without a trailing slash."""
     # A changed account comes first, so that no number of other events can hide it.
     events = sorted(events, key=lambda each: (each.kind != notices.ACCOUNT, each.kind != notices.EMAIL))
     listed = events[:LISTED]
-    latest = {(each.about, each.kind): each for each in listed}.values()
-    lines = (
-        [] if len(latest) <= IN_FULL else [f"A follower's page tells why, and what to do: {pages}NAME", ""]
-    )
+    latest = {(each.about, each.kind, each.payment): each for each in listed}.values()
+    lines = []
     for event in listed:
         what, more = _told(event)
         lines.append(f"{utc_minute(event.at)}: {what}.")
-        if event.kind in OF_OWNER:
-            lines += [*more, ""]
-        elif len(latest) <= IN_FULL and event in latest:
-            lines += [*filter(None, (*more, event.about and pages + event.about)), ""]
+        if event.kind in OF_OWNER or (len(latest) <= IN_FULL and event in latest):
+            lines += [*filter(None, (*more, _link(site, event))), ""]
+        elif event in latest:
+            lines[-1] = f"{lines[-1]} {_link(site, event)}".rstrip()
     if len(events) > LISTED:
         lines.append(f"And {len(events) - LISTED:,} more.")
-    worst = next((each for each in events if each.kind in (*OF_OWNER, notices.BAN)), events[0])
-    title = _title(cluster, _told(worst)[0], len(events) - 1)
-    return Message(title, "\n".join(lines).strip(), any(each.kind in _ALARMING for each in events))
+    alarming = any(each.kind in _ALARMING for each in events)
+    return Message(_title(cluster, *_headline(events)), "\n".join(lines).strip(), alarming)
+
+
+def _headline(events: Sequence[Event]) -> tuple[str, int]:
+    """Return the most urgent news, and how many events it leaves out. A service that has recovered since is
+    not named as down."""
+    health = {each.about: each for each in events if each.kind in (*_OF_MANY, watch.STABLE)}
+    current = [each for each in events if each.kind not in _OF_MANY or health[each.about] is each]
+    worst = next((each for kind in _FOR_TITLE for each in current if each.kind == kind), current[0])
+    alike = Counter(each.kind for each in current)[worst.kind]
+    if alike > 1 and worst.kind in _OF_MANY:
+        return f"{alike:,} services {_OF_MANY[worst.kind]}", len(events) - alike
+    return _told(worst)[0], len(events) - 1
+
+
+def _link(site: str, event: Event) -> str:
+    if event.payment is None:
+        return f"{site}/f/{event.about}" if event.kind in (*notices.OF_FOLLOWER, *notices.OF_PAYOUT) else ""
+    payee = event.payment.payee
+    if payee.startswith(UNOWNED):
+        return f"{site}/f/{payee.removeprefix(UNOWNED)}"
+    if event.kind == notices.UNDONE:
+        return f"{site}/o/{payee}"
+    return f"Statement: {site}/o/{payee}/{quote(event.about, safe='')}"
+
+
+def is_zero(amount: str) -> bool:
+    """Return whether a decimal string, such as "0.00", is zero."""
+    return not amount.strip("0.")
 
 
 def _title(cluster: str, what: str, others: int) -> str:
@@ -95,17 +148,23 @@ def as_text(text: str) -> str:
     return "`" + _CALL.sub("\\g<0>\u200b", text.replace("`", "'")) + "`"
 
 
+def _advice(event: Event) -> str:
+    if event.checked:
+        return "Check that the service is running, and that the nodes can reach it."
+    if event.about.startswith(MEMBER_PREFIX):
+        return "Check that the node is running, and that the other nodes can reach it."
+    return "Check that its program is running, and that it can reach the cluster."
+
+
 def _told(event: Event) -> tuple[str, list[str]]:
-    """What has happened; why, and what to do."""
+    """Return what has happened, and further lines on why and what to do."""
+    if event.payment is not None:
+        return _told_about_payment(event, event.payment)
+    if event.kind in notices.OF_HEALTH:
+        return _told_about_health(event)
     name, text, points = as_text(event.about), as_text(event.text), counted(event.number, "point")
     why = f"What the nodes saw: {as_text(event.why)}." if event.why else ""
-    member = event.about.startswith(MEMBER_PREFIX)
-    if event.checked:
-        cure = "See that its service runs, and that the nodes reach it."
-    elif member:
-        cure = "See that the node runs, and that the other nodes reach it."
-    else:
-        cure = "See that its program runs, and reaches the cluster."
+    member, cure = event.about.startswith(MEMBER_PREFIX), _advice(event)
     by_itself = event.checked or member
     back = (
         "it earns again as soon as the nodes reach it"
@@ -140,6 +199,53 @@ def _told(event: Event) -> tuple[str, list[str]]:
     return _told_about_owner(event) if event.kind in OF_OWNER else _told_to_operator(event)
 
 
+def _told_about_health(event: Event) -> tuple[str, list[str]]:
+    name, why, advice = as_text(event.text or event.about), as_text(event.why), _advice(event)
+    if code_of(event.of) in (Saw.CERTIFICATE_ENDS, Saw.BAD_CERTIFICATE):
+        advice = "Install a new certificate. The service counts as down until then, even if it responds."
+    suspended = "It earns points again when its ban for the downtime ends." * (event.state == BANNED)
+    match event.kind:
+        case watch.DOWN:
+            since = f"It has been down since {utc_minute(event.number)}. Downtime costs points."
+            return f"{name} is down: {why}", [since, advice, "You will be notified when it is up again."]
+        case watch.UP:
+            length = duration(str(round(event.of / 1000)))
+            span = f"It was down from {utc_minute(event.number)} to {utc_minute(event.number + event.of)}."
+            return f"{name} is up again after {length}", [span, suspended]
+        case watch.FLAPPING:
+            return f"{name} is flapping: it keeps going down and up", [
+                f"The latest failure: {why}.",
+                advice,
+                "You will be notified when it stays up or stays down, and not of each change.",
+            ]
+        case watch.STABLE:
+            since = f"It has been up since {utc_minute(event.number)}."
+            return f"{name} is up, and has stopped flapping", [since, suspended]
+    left = counted(event.number, "day") if event.number else "less than a day"
+    return f"the certificate of {name} expires soon: renew it within {left}", [
+        "The service is up. With this certificate it will then count as down, which costs points."
+    ]
+
+
+def _told_about_payment(event: Event, payment: Payment) -> tuple[str, list[str]]:
+    payout = f"payout {as_text(event.about)}"
+    payee = as_text(payment.name or payment.payee.removeprefix(UNOWNED))
+    money, period = f"{payment.amount} {as_text(payment.currency)}", f"Period: {event.text}."
+    if event.kind == notices.UNDONE:
+        return f"{payout} of {money} to {payee} was canceled", [period, "A later payout can replace it."]
+    if event.kind == notices.PAID:
+        sent = "The money has been sent. If it does not arrive, contact the fleet's operator."
+        return f"{payout} has paid {money} to {payee}", [period, sent]
+    lines = [period, "You will be notified when the money is sent." * (not is_zero(payment.amount))]
+    if not is_zero(payment.carried):
+        why = (
+            "there is no account to pay it to" if payment.held == "no account" else "it is below the minimum"
+        )
+        carried = f"{payment.carried} {as_text(payment.currency)} is carried to the next payout"
+        lines.append(f"{carried}, because {why}." if payment.held else f"{carried}.")
+    return f"{payout} will pay {money} to {payee}", lines
+
+
 def _told_about_owner(event: Event) -> tuple[str, list[str]]:
     name, change = as_text(event.about), " ".join(map(as_text, event.text.split()))
     advice = "If you did not ask for this change, contact the fleet's operator now, before the next payout."
@@ -161,13 +267,14 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
                 "The followers answer again, or have been silent for so long that they count as gone."
             ]
         case notices.UNMEASURED:
-            return f"most services were not measured in {event.of} intervals in a row", [
-                f"Interval {event.number}: {event.text} were undecided. FOLLOWER INFO has the details.",
-                "Check the nodes' network, their load and checks.networks. A fleet that is wholly silent "
-                "counts as down only if checks.reference is set and responds.",
+            names = [*map(as_text, event.text.split())]
+            others = f" and {event.number - len(names):,} more" * (event.number > len(names))
+            return UnmeasuredServices(event.about, event.number, event.of).problem(), [
+                f"Affected: {', '.join(names)}{others}. They earn no points until they are measured.",
+                f"{explain_unmeasured(event.about)[1]}.",
             ]
         case notices.MEASURED:
-            return f"the services are measured again since interval {event.number}", []
+            return f"services are measured again (before, {explain_unmeasured(event.about)[0]})", []
         case notices.OUTBOX:
             return "MongoDB will lack some outcomes, days or bans", [
                 "It was away or behind for too long. Balances, claims and payouts are whole.",
@@ -196,7 +303,7 @@ def of_alerts(cluster: str, begun: Sequence[Alert], over: Sequence[str], left: S
 
 def of_day(
     cluster: str,
-    pages: str,
+    site: str,
     followers: Sequence[FollowerState],
     before: Mapping[str, Sums],
     since_ms: int | None,
@@ -207,19 +314,18 @@ def of_day(
         answered, missed, excused, points = (
             now - then for now, then in zip(each.sums, before.get(each.name, (0, 0, 0, 0)), strict=True)
         )
-        turns = f"{counted(answered, 'turn')} answered, {missed:,} missed, {excused:,} excused"
+        turns = f"{counted(answered, 'check')} passed, {missed:,} failed, {excused:,} not counted"
         ever = " since it joined" if since_ms and each.name not in before else ""
         state = "" if each.state == ACTIVE else f"; {each.state}"
         line = f"{as_text(each.name)}: {turns}, {points:+,} points{ever}; balance {each.balance:,}{state}"
-        rows.append((-missed, line))
+        rows.append((-missed, f"{line}. {site}/f/{each.name}"))
     banned = sum(each.state == BANNED for each in followers)
-    title = f"daily summary of {counted(len(followers), 'follower')}" + f", {banned:,} banned" * bool(banned)
+    title = f"daily summary of {counted(len(followers), 'service')}" + f", {banned:,} banned" * bool(banned)
     lines = [
         f"Since {utc_minute(since_ms)}."
         if since_ms
         else "Since they joined; the next summary is of one day.",
         f"Balance: {sum(each.balance for each in followers):,} points.",
-        pages + (followers[0].name if len(followers) == 1 else "NAME"),
         "",
         *(line for _, line in sorted(rows)),
         *[f"And {len(followers) - LISTED:,} more, which joined later."] * (len(followers) > LISTED),

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -18,17 +18,19 @@ from typing import NamedTuple
 
 import msgspec
 
-from ledger.notices import MOST_NOTICES, OF_FOLLOWER, OF_PAYOUT
+from ledger.notices import DOWN_AFTER_MARK, MOST_NOTICES, OF_FOLLOWER, OF_PAYOUT
 from ledger.outbox import DAY_MS
-from notify import messages
+from ledger.watch import DOWN, DOWN_AFTER, UP
+from notify import messages, payments, shared_outages
 from notify.addresses import Addresses, Row
 from notify.alerts import Alert, AlertTracker
 from notify.delivery import AddressError, Message
 from notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
 from notify.messages import Event, FollowerState, Sums
-from remote.cluster import ClusterError
+from remote.cluster import ClusterError, NoPermissionError
 from runtime.formatting import counted
 from runtime.program import PROGRAM
+from settings import NotifySettings
 
 AT_ONCE = 16  # places for emails, and as many for other messages; addresses that have failed may use half
 SLOW_S = 1.0  # a slower message frees its place, except an email, because all emails share one server
@@ -49,6 +51,10 @@ class _Summary(msgspec.Struct, array_like=True):
     at: int
     sums: dict[str, Sums]
 
+    @classmethod
+    def of(cls, at: int, followers: list[FollowerState]) -> _Summary:
+        return cls(at, {each.name: each.sums for each in followers[: messages.LISTED]})
+
 
 @dataclass
 class _Queue:
@@ -58,6 +64,7 @@ class _Queue:
     ready_at: float
     events: list[Event] = field(default_factory=list)
     day: list[FollowerState] = field(default_factory=list)
+    has_waited: bool = False  # for the other services of a shared outage, if there are any
 
 
 class _Failure(NamedTuple):
@@ -80,7 +87,7 @@ class _Sending(NamedTuple):
 class Notifier:
     """Queues the notices for each address, and sends them together with the operator's alerts.
 
-    `pages` is the URL prefix of the followers' pages. `problem` says why the notices cannot be read.
+    `site` is the URL of the pages, for links. `problem` says why the notices cannot be read.
     `clock` returns monotonic seconds, and `wall` seconds since the epoch.
     """
 
@@ -99,7 +106,8 @@ class Notifier:
         self._say, self._clock, self._wall = say, clock, wall
         self.addresses = Addresses()
         self._alerts = alerts
-        self.pages = ""
+        self.site = ""
+        self.settings = NotifySettings()
         self.problem: str | None = None
         self._state = ""  # as the log last told it
         self._queues: dict[str, _Queue] = {}  # these three by address
@@ -134,8 +142,9 @@ class Notifier:
     def step(self) -> None:
         """Note what has arrived, read what is new, and begin to send what is due."""
         self._collect()
+        now = self._clock()
         try:
-            self._read()
+            self._read(now)
             self.problem, state = None, "this notify sends"
         except LeaseLost:
             self.problem, state = None, "another notify sends: this one stands by"
@@ -153,7 +162,7 @@ class Notifier:
         if self._marks.may_send or (self.problem and not self._marks.stands_by):
             self._send_alerts()
         if not self.problem:
-            self._send_notices()
+            self._send_notices(now)
 
     def pause(self) -> None:
         """Until a message has arrived, or it is time to read again."""
@@ -174,13 +183,15 @@ class Notifier:
 
     # --- reading
 
-    def _read(self) -> None:
-        marks, now = self._marks, self._clock()
+    def _read(self, now: float) -> None:
+        marks = self._marks
         if marks.hold():
             self._reread, self._day_at = True, 0
+        down_after = self.settings.down_after
+        marks.put(DOWN_AFTER_MARK, "" if down_after == DOWN_AFTER else str(down_after))
         marks.save()
         reread = self._reread or (bool(self._failures) and now >= self._reread_at + REREAD_S)
-        if reread or now >= self._read_at + READ_S:
+        if self._wait_for_shared_outages(now) or reread or now >= self._read_at + READ_S:
             self._read_at = now
             self._read_notices(reread=reread)
             if reread:
@@ -188,9 +199,32 @@ class Notifier:
                 if any(each.day for each in self._queues.values()):
                     self._day_at = 0
             if (now_ms := self._now_ms()) // DAY_MS != self._day_at // DAY_MS:
-                self._read_day(now_ms // DAY_MS)
+                self._read_day(now_ms)
                 self._day_at = now_ms
             marks.save()
+
+    def _wait_for_shared_outages(self, now: float) -> bool:
+        """Delay each message about an outage once, if other services of its address are about to follow.
+
+        Return whether a message was due. The notices must then be read, because some may just have come."""
+        due = {
+            address: queue
+            for address, queue in self._queues.items()
+            if now >= queue.ready_at and not queue.has_waited
+            if any(each.kind in (DOWN, UP) for each in queue.events)
+        }
+        if not due:
+            return False
+        try:
+            rows = self._marks.pages(shared_outages.Failing, "FAILING")
+            failing = shared_outages.by_address(rows, self.addresses)
+        except NoPermissionError:
+            self._say("a shared outage may take two messages: add +notice|failing to this user's rules")
+            failing = {}
+        for address, queue in due.items():
+            queue.has_waited = True
+            queue.ready_at = now + shared_outages.wait_s(queue.events, failing.get(address, ()))
+        return True
 
     def _now_ms(self) -> int:
         return int(self._wall() * 1000)
@@ -253,19 +287,30 @@ class Notifier:
         return int(self._marks.values.get(f"waits {key_of(address)}", place))
 
     def _addressed(self, notice: Event) -> Iterator[tuple[str, Event]]:
+        if notice.is_part_of_outage and not self.settings.bans:
+            return
         if notice.kind in OF_FOLLOWER:
             yield from ((address, notice) for address in self.addresses.of(notice.about, notice.address))
         elif notice.kind in OF_PAYOUT:
-            for each in self._marks.pages(FollowerState, "FOLLOWERS", notice.about):
-                for address in self.addresses.of(each.name, each.address) if each.claimed else ():
-                    yield address, notice._replace(about=each.name, number=each.claimed, text=notice.about)
+            yield from self._payees(notice)
         elif notice.kind in messages.OF_OWNER:
             yield notice.address, notice
         else:
             yield from ((address, notice) for address in self.addresses.operators)
 
-    def _read_day(self, today: int) -> None:
-        """Queue a summary for each address that wants one, and has got none today."""
+    def _payees(self, notice: Event) -> Iterable[tuple[str, Event]]:
+        if notice.text:
+            try:
+                return payments.in_money(self._marks, self.addresses, notice)
+            except NoPermissionError:
+                self._say("payouts are announced without amounts: add +notice|payments to this user's rules")
+        return payments.in_points(self._marks, self.addresses, notice)
+
+    def _read_day(self, now_ms: int) -> None:
+        """Queue a summary for each address that wants one, and has got none today.
+
+        An address that is new at a start, or in a changed file, gets its first summary after midnight."""
+        today, is_midnight = now_ms // DAY_MS, self._day_at > 0
         wanted: dict[str, list[FollowerState]] = {}
         unused = set(self.addresses.rows)
         for each in self._marks.pages(FollowerState, "FOLLOWERS"):
@@ -280,16 +325,23 @@ class Notifier:
         for key, last in self._marks.named("daily").items():
             if _summary(last).at // DAY_MS < today - 30:  # nobody wants it any more
                 self._marks.put(f"daily {key}", "")
+        waiting = {address for address, queue in self._queues.items() if queue.day}
         for address, queue in [*self._queues.items()]:
             queue.day = []
             if address not in wanted:
                 self._drop_if_empty(address)
         for address, followers in wanted.items():
-            if self._last_summary(address).at // DAY_MS < today:
+            last_at = self._last_summary(address).at
+            if not last_at and not is_midnight and address not in waiting:
+                self._keep_summary(address, _Summary.of(now_ms, followers))
+            elif last_at // DAY_MS < today:
                 self._queue(address, f"the owner of {followers[0].name}").day = followers
 
     def _last_summary(self, address: str) -> _Summary:
         return _summary(self._marks.values.get(f"daily {key_of(address)}", "[0,{}]"))
+
+    def _keep_summary(self, address: str, made: _Summary) -> None:
+        self._marks.put(f"daily {key_of(address)}", msgspec.json.encode(made).decode())
 
     def _queue(self, address: str, whose: str) -> _Queue:
         return self._queues.setdefault(address, _Queue(whose, self._clock() + GATHER_S))
@@ -332,20 +384,19 @@ class Notifier:
                 value = msgspec.json.encode([*left, *begun]).decode() if left or begun else ""
                 self._begin(address, "the operator", message, partial(self._marks.put, name, value))
 
-    def _send_notices(self) -> None:
+    def _send_notices(self, now: float) -> None:
         for address, queue in self._queues.items():
-            if not self._is_free(address) or self._clock() < queue.ready_at:
+            if not self._is_free(address) or now < queue.ready_at:
                 continue
             if not self._marks.may_send:
                 break
             if queue.events:
-                message = messages.of_events(self._name, self.pages, queue.events)
+                message = messages.of_events(self._name, self.site, queue.events)
                 done = partial(self._events_sent, address, queue.events[-1].serial)
             elif queue.day:
                 last = self._last_summary(address)
-                message = messages.of_day(self._name, self.pages, queue.day, last.sums, last.at)
-                made = _Summary(self._day_at, {each.name: each.sums for each in queue.day[: messages.LISTED]})
-                done = partial(self._day_sent, address, made)
+                message = messages.of_day(self._name, self.site, queue.day, last.sums, last.at)
+                done = partial(self._day_sent, address, _Summary.of(self._day_at, queue.day))
             else:
                 continue
             self._begin(address, queue.whose, message, done)
@@ -371,12 +422,12 @@ class Notifier:
         queue = self._queues.get(address)
         if queue is not None:
             queue.events = [each for each in queue.events if each.serial > serial]
-            queue.ready_at = self._clock() + GATHER_S
+            queue.ready_at, queue.has_waited = self._clock() + GATHER_S, False
             self._marks.put(f"waits {key_of(address)}", str(serial) if queue.events else "")
             self._drop_if_empty(address)
 
     def _day_sent(self, address: str, made: _Summary) -> None:
-        self._marks.put(f"daily {key_of(address)}", msgspec.json.encode(made).decode())
+        self._keep_summary(address, made)
         if address in self._queues and made.at // DAY_MS >= self._day_at // DAY_MS:
             self._queues[address].day = []
             self._drop_if_empty(address)
@@ -401,7 +452,9 @@ def _whose(event: Event) -> str:
     """Names the recipient of an event, for the log and for alerts."""
     if event.kind in messages.OF_OWNER:
         return f"the owner {messages.as_text(event.about)}"
-    return f"the owner of {event.about}" if event.about else "the operator"
+    if event.payment is not None:
+        return f"the owner {event.payment.payee}"
+    return f"the owner of {event.about}" if event.kind in (*OF_FOLLOWER, *OF_PAYOUT) else "the operator"
 
 
 def _summary(value: str) -> _Summary:

@@ -31,6 +31,10 @@ class OldRulesError(ClusterError):
     """The command needs a newer rules version than the cluster has in force."""
 
 
+class NoPermissionError(ClusterError):
+    """The user may not run the command."""
+
+
 class UnavailableError(ClusterError):
     """No node gave a definite reply. `failures` has the last reason for each node that was tried."""
 
@@ -134,7 +138,7 @@ class ClusterClient:
         if is_unknown_command(error):
             fix = "start and upgrade all nodes, which `status` names"
             raise OldRulesError(f"the cluster still has the rules of an older release: {fix}")
-        raise ClusterError(error)
+        raise (NoPermissionError if error.startswith("NOPERM") else ClusterError)(error)
 
     def close(self) -> None:
         """Close the connection. The next request opens a new one."""

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
+from ledger import unmeasured
 from remote.link import OPEN, Address, Failure, Link, LinkLost, client_address, error_text, whole_number
+from runtime.formatting import counted
 from runtime.program import PROGRAM
 from runtime.rules import FIRST
 from settings import Member, SecuritySettings, Settings
@@ -19,6 +22,56 @@ _DATABASE_PROBLEMS = {
     "foreign": "MongoDB has another cluster's ledger: set database.name to a new name on every node",
     "newer": "a newer release has written to MongoDB: update the nodes",
 }
+# Why services cannot be measured, and the fix.
+_UNMEASURED = {
+    unmeasured.FORBIDDEN: (
+        "the nodes may not connect to the address",
+        "Add its network to checks.networks on every node, or correct the URL",
+    ),
+    unmeasured.UNDIALABLE: (
+        "the nodes have no route to the address, or no IPv6",
+        "Check the nodes' network, or give the service an IPv4 address",
+    ),
+    unmeasured.UNUSABLE: ("the nodes cannot run the health check", "Their logs name the cause"),
+    unmeasured.SECRETS: (
+        "a restore lost the secrets of the health check",
+        "Apply the fleet file again, or repeat FOLLOWER CHECK",
+    ),
+    unmeasured.DARK: (
+        "the nodes reach no service, so either the fleet or their own network is down",
+        "Check both. Set checks.reference so that the nodes can tell the difference",
+    ),
+    unmeasured.OVERLOADED: (
+        "nodes are overloaded, or their results do not reach the leader",
+        "Check their load and their logs. Raising rewards.turn_every reduces the load",
+    ),
+    unmeasured.SPLIT: (
+        "the nodes disagree, and there is no majority",
+        "Check that all nodes run. A service's page shows what each node saw",
+    ),
+}
+
+
+def explain_unmeasured(cause: str) -> tuple[str, str]:
+    """Return why services cannot be measured, and the fix. A newer node may report an unknown cause."""
+    return _UNMEASURED.get(cause, (cause, "Upgrade this program for an explanation"))
+
+
+class UnmeasuredServices(msgspec.Struct, frozen=True):
+    """So many of the `probed` services of the latest affected interval were not measured for this cause."""
+
+    cause: str
+    services: int
+    probed: int
+
+    def problem(self) -> str:
+        """Return how many services cannot be measured, and why."""
+        why, _ = explain_unmeasured(self.cause)
+        return f"{self.services:,} of {counted(self.probed, 'service')} cannot be measured: {why}"
+
+    def sentence(self) -> str:
+        """Return the problem and its fix."""
+        return f"{self.problem()}. {explain_unmeasured(self.cause)[1]}"
 
 
 class NodeReport(msgspec.Struct, frozen=True):
@@ -118,6 +171,13 @@ class ClusterReport(msgspec.Struct, frozen=True):
     def database_problem(self) -> str | None:
         """Why nothing is written to MongoDB until somebody does something, and what."""
         return _DATABASE_PROBLEMS.get(self.database_state)
+
+    @property
+    def unmeasured(self) -> list[UnmeasuredServices]:
+        """The lasting reasons why services cannot be measured, as the leader reports them."""
+        leader = next((each.info for each in self.nodes if each.member.id == self.leader), {})
+        found = re.findall(r"(\w+)=([0-9]{1,9})/([0-9]{1,9})", leader.get("unmeasured", ""))
+        return [UnmeasuredServices(cause, int(services), int(probed)) for cause, services, probed in found]
 
     @property
     def sound(self) -> bool:

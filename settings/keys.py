@@ -249,13 +249,16 @@ class WebSettings(Section, frozen=True):
 
 
 class NotifySettings(Section, frozen=True):
-    """`notify`: settings of the notification daemon. Nodes do not use them."""
+    """`notify`: settings of the notification daemon. Nodes do not read them."""
 
     # notify/addresses.py checks the rest of the URL when the daemon starts.
     mail_server: MailServer | None = None
+    down_after: Annotated[int, Meta(ge=1, le=10_000)] = 2
+    bans: bool = False
 
     def __repr__(self) -> str:
-        return f"NotifySettings(mail_server={self.mail_server and '***'!r})"
+        others = f"down_after={self.down_after}, bans={self.bans}"
+        return f"NotifySettings(mail_server={self.mail_server and '***'!r}, {others})"
 
 
 class LoggingSettings(Section, frozen=True):

@@ -132,6 +132,7 @@ FLEET ANNOUNCE a +1d 1h a WEEKLY UTC / FLEET ANNOUNCE b +1d 1h a GROUP g / FLEET
 FLEET EXCUSE e{round} -1s now a FOLLOWER rpc / FLEET EXCUSE no -1s now a FOLLOWER no / FLEET APPLY a GET a
 PERIOD LIST / PERIOD SHARES 2026-01 0 OUTAGES / PERIOD START p 2026-01 {{}} run / REWARD START p 1 all run
 REWARD PAYOUT p 0 / PERIOD RECORD p {sha256} 0 {page} / PERIOD COMMIT p {sha256} 1 {totals} / PERIOD PAGE p 0
+NOTICE FAILING 0 / NOTICE PAYMENTS 0 p
 """
 FOLLOWERS = ("w", "web", "tls", "rpc", "gone", "banned", "spammer", "old")
 # These need a membership change, a fault or a users file, which the scenario does not have.

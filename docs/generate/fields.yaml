@@ -50,6 +50,9 @@ shared:
         this node is not the writer. `away`: MongoDB is unreachable. `refused`: MongoDB rejects the writes. `foreign`:
         the database belongs to another cluster, or is ahead of this one. `newer`: a later release has changed the
         document format
+      unmeasured: >-
+        (string) Why [services cannot be measured](../guides/notifications.md#services-that-cannot-be-measured), with the
+        affected and the probed services of an interval, as in `forbidden=2/300,overloaded=40/300`; normally empty
       pending_requests: (integer) Client commands in flight
       keys: (integer) The number of keys in the key-value store
       keys_with_expiry: (integer) The number of keys that have an expiry
@@ -725,15 +728,19 @@ commands:
 
       | Kind | Event | `about` | `number` | `of` | `text` |
       | --- | --- | --- | --- | --- | --- |
-      | `warning` | A follower is close to a ban | follower | consecutive misses | ban threshold | |
-      | `ban` | A ban began | follower | when its cooldown ends | | `misses` or `spam` |
-      | `ban over` | A ban ended, or a self-reporting follower may join again | follower | | | |
+      | `down`, `flapping` | A follower is down, or keeps going down and up; `last_miss` is the reason | follower | when the latest outage began | an internal code of the reason | its name, if it has one |
+      | `up` | A follower that was `down` is up again | follower | when the outage began | its length in milliseconds | its name, if it has one |
+      | `stable` | A follower that was `flapping` stays up | follower | since when | | its name, if it has one |
+      | `certificate` | A service's certificate expires soon | follower | whole days until it fails the check | | its name, if it has one |
+      | `warning` | A follower is close to a ban | follower | consecutive misses | ban threshold | `outage` while it is `down` or `flapping` |
+      | `ban` | A ban began | follower | when its cooldown ends | 1 for misses while it is `down` or `flapping` | `misses` or `spam` |
+      | `ban over` | A ban ended, or a self-reporting follower may join again | follower | | as for its `ban` | |
       | `pardon` | An admin lifted a ban | follower | | | the reason |
-      | `payout`, `paid`, `undone` | A payout was completed, paid or undone | payout | | | |
+      | `payout`, `paid`, `undone` | A payout was completed, paid or undone | payout | | | its period, if it has one |
       | `excused` | Too many followers missed several intervals in a row | | interval | intervals in a row | the excuse |
       | `counted` | Misses count again | | interval | | |
-      | `unmeasured` | Most probed services were undecided in several intervals in a row | | interval | intervals in a row | how many, as in `7 of 9` |
-      | `measured` | The services are measured again | | interval | | |
+      | `unmeasured` | Services cannot be measured | the [cause](../guides/notifications.md#services-that-cannot-be-measured) | affected services in an interval | probed services in it | up to five ids |
+      | `measured` | That cause is over | the cause | | | |
       | `outbox` | The queue for MongoDB overflowed | | | | |
       | `expired` | A period that has no payout has expired | The period | How many periods are kept | | |
       | `account`, `email` | An owner's account or e-mail address changed; `address` is the recipient | the owner's name | | | the change, abbreviated |
@@ -745,9 +752,10 @@ commands:
       serial: (integer) The notice's serial number, from 1 and without gaps
       at: (integer) When the event happened
       kind: >-
-        (`warning`, `ban`, `ban over`, `pardon`, `payout`, `paid`, `undone`, `excused`, `counted`, `unmeasured`,
-        `measured`, `outbox`, `expired`, `account` or `email`) The kind of event
-      about: (string) The follower, payout or owner; otherwise empty
+        (`down`, `flapping`, `up`, `stable`, `certificate`, `warning`, `ban`, `ban over`, `pardon`, `payout`, `paid`,
+        `undone`, `excused`, `counted`, `unmeasured`, `measured`, `outbox`, `expired`, `account` or `email`) The kind
+        of event
+      about: (string) The follower, payout, owner or cause; otherwise empty
       number: (integer) Depends on the kind; otherwise 0
       of: (integer) Depends on the kind; otherwise 0
       text: (string) Depends on the kind; otherwise empty
@@ -774,6 +782,39 @@ commands:
       missed: (integer) Total missed turns
       excused: (integer) Total excused turns
       points: (integer) The balance plus all points ever claimed
+    errors: *invalid
+  NOTICE FAILING:
+    notes: >-
+      A notifier uses this list to combine the services of a shared outage into one message. The latest outages come
+      first, and flapping followers are left out. All pages together have at most 25,000 followers.
+    arguments:
+      cursor: *cursor
+    reply: "[cursor, [[name, address, since, announced, turn_ms], ...]]"
+    fields:
+      cursor: *next_cursor
+      name: (string) The follower's id
+      address: *address
+      since: (integer) When its outage began
+      announced: (integer) 1 if the outage has a notice `down`, otherwise 0
+      turn_ms: (integer) The time between two of its turns
+    errors: *invalid
+  NOTICE PAYMENTS:
+    notes: Both lists are empty unless this is the completed payout of a period. A payee's rows can be on different pages.
+    arguments:
+      cursor: *cursor
+      payout: The payout's name.
+    reply: "[cursor, [[payee, name, email, currency, amount, carried, held], ...], [[follower, address, payee], ...]]"
+    fields:
+      cursor: *next_cursor
+      payee: (string) An owner's id, or `service:` and the id of a follower without an owner
+      name: (string) The payee's name
+      email: (string) The owner's current email address; otherwise empty
+      currency: (string) The payout's currency
+      amount: (string) What is paid, as a decimal
+      carried: (string) What is carried to the next payout, as a decimal
+      held: (string) `no account` or `below minimum` if everything is carried; otherwise empty
+      follower: (string) The id of a follower in the payout that still belongs to the payee
+      address: *address
     errors: *invalid
   NOTICE LEASE:
     notes: The lease ensures that only one notifier sends at a time.
@@ -833,6 +874,7 @@ commands:
       pending_requests:
       database_lag:
       database_state:
+      unmeasured:
       disk_free_bytes: *disk_free
       certificate_expires: *expires
       users_digest: *users
@@ -1585,7 +1627,7 @@ since:
     NOTICE LEASE, NOTICE LIST, NOTICE MARK, NOTICE MARKS,
   ]
   0.9.0: [
-    REWARD SETTLE, REWARD UNPAID,
+    NOTICE FAILING, NOTICE PAYMENTS, REWARD SETTLE, REWARD UNPAID,
     FLEET ANNOUNCE, FLEET APPLY, FLEET AUDIT, FLEET CANCEL, FLEET EXCUSE, FLEET HELP, FLEET LEASE, FLEET LIST, FLEET TEST,
     FLEET WINDOWS, FOLLOWER AUDIT, FOLLOWER RETIRE, FOLLOWER SET, OWNER HELP, OWNER LIST, OWNER SET,
     PERIOD COMMIT, PERIOD HELP, PERIOD LIST, PERIOD PAGE, PERIOD RECORD, PERIOD SHARES, PERIOD START,

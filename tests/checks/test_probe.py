@@ -19,7 +19,7 @@ from checks.dial import Line
 from checks.probe import Prober
 from checks.result import Result
 from ledger.check_types import Check
-from ledger.findings import Fault, Saw
+from ledger.findings import Fault, Saw, split_status
 from security.authority import DAYS
 from security.tls import Files, node_name
 from tests.checks.support import CHUNKED, endless, results, seen, setup
@@ -274,6 +274,27 @@ def test_cert(authority: Authority) -> None:
         url = it.url("https", "localhost.")
         found = results(Check(url, certificate_days=10), Check(url, certificate_days=11), ca=files.ca)
     assert [(each.saw, each.number) for each in found] == [UP, (Saw.CERTIFICATE_ENDS, 10)]
+
+
+def test_an_expiring_certificate_is_in_the_finding(authority: Authority) -> None:
+    made = datetime.now(UTC) - timedelta(days=DAYS - 15, hours=12)
+    files = authority.files("older", node_name("test", 1), made)
+    with service(tls=files) as it:
+        url = it.url("https")
+        found = results(*(Check(url, certificate_days=days) for days in (None, 1, 14)), ca=files.ca)
+    assert [each.certificate_days for each in found] == [14, 13, 0]
+    assert [split_status(each.for_finding()[1]) for each in found] == [(200, None), (200, 13), (200, 0)]
+    assert {each.for_version_8() for each in found} == {UP}
+
+
+def test_the_certificate_of_a_redirect_expires_too(authority: Authority) -> None:
+    made = datetime.now(UTC) - timedelta(days=DAYS - 3, hours=12)
+    files = authority.files("oldest", node_name("test", 1), made)
+    with service(tls=files) as it:
+        moved = f"HTTP/1.1 301 Moved\r\nLocation: {it.url('https')}\r\nContent-Length: 0\r\n\r\n".encode()
+        with service(lambda sock: sock.sendall(moved)) as first:
+            (result,) = results(Check(first.url("http"), redirects=1), ca=files.ca)
+    assert (result.saw, result.certificate_days) == (Saw.STATUS, 2)
 
 
 def test_no_tls_session_is_resumed(tls: Files) -> None:

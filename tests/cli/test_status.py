@@ -135,6 +135,14 @@ def test_a_mongodb_that_refuses_the_ledger_is_told_and_not_sound(state: str) -> 
     assert any("MongoDB" in note for note in cluster.notes(now_s=0)) is (state == "away")
 
 
+def test_services_that_cannot_be_measured_are_shown_with_the_fix() -> None:
+    cluster = judge(reports(f"{info(1, 'leader')}\r\nunmeasured:forbidden=1/300,later=9/300", info(2), None))
+    forbidden, unknown = to_tree(cluster)["unmeasured"]
+    assert (forbidden["cause"], forbidden["services"], forbidden["probed"]) == ("forbidden", 1, 300)
+    assert "later" in unknown["problem"] and cluster.sound
+    assert "1 of 300 services cannot be measured" in shown(cluster) and "checks.networks" in shown(cluster)
+
+
 def test_the_table_fits_into_80_columns() -> None:
     """With long addresses and numbers, and a node that is away: nothing is cut off, numbers least of all."""
     member = Member(id=1, host="192.168.100.200", raft_port=1, client_port=27201, http_port=3)

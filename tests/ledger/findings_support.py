@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import msgspec
 
-from ledger.findings import Findings, Saw, pack
+from ledger.findings import Findings, Saw, join_status, pack
 from ledger.terms import AwayRules
 from tests.ledger.ledger_driver import Driver
 
 # One letter for what each node saw, node 1 first.
 LETTERS = {
     "+": (Saw.STATUS, 200),
+    "c": (Saw.STATUS, join_status(200, 13)),  # the certificate passes for 13 more days
+    "C": (Saw.STATUS, join_status(200, 2)),
+    "e": (Saw.CERTIFICATE_ENDS, 6),
     "5": (Saw.WRONG_STATUS, 500),
     "r": (Saw.REFUSED, 0),
     "t": (Saw.TIMEOUT, 0),

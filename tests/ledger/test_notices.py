@@ -35,9 +35,9 @@ def test_no_warning_is_for_a_single_miss(threshold: int, warned_at: list[int]) -
     book.join("a")
     for _ in range(threshold):
         book.round()
-    *warnings, ban = book.read("NOTICE LIST", 0)[1]
+    *warnings, ban = (row for row in book.read("NOTICE LIST", 0)[1] if row[2] != "down")
     assert [row[2:6] for row in warnings] == [["warning", "a", each, threshold] for each in warned_at]
-    assert ban[2:7] == ["ban", "a", book.info("a")["banned_until"], 0, "misses"]
+    assert ban[2:7] == ["ban", "a", book.info("a")["banned_until"], int(threshold > 1), "misses"]
 
 
 @pytest.mark.parametrize("then", ["nothing", "JOIN first", "JOIN later", "LEAVE"])

@@ -259,10 +259,10 @@ def test_a_banned_service_is_measured_and_returns_when_cooldown_and_probe_have_p
     for _ in range(10):
         judge(book, a="rrr")
     assert str(book.do("FOLLOWER JOIN", "a", "1.0")).startswith("BANNED")
-    assert (book.info("a")["balance"], notices(book)) == (-15, ["warning", "ban"])
+    assert (book.info("a")["balance"], notices(book)) == (-15, ["down", "warning", "ban", "up", "down"])
     judge(book, a="+++")
     ended = [row for row in book.ledger.outbox.rows if isinstance(row, BanRow)][-1]
-    assert (ended.ended_by, notices(book)[2:]) == ("probe", ["ban over"])
+    assert (ended.ended_by, notices(book)[5:]) == ("probe", ["up", "ban over"])
     judge(book, a="+++")
     assert (last(book, "a"), times(book, "a")) == (("hit", 10), (6, 26, 0, 0))
 
@@ -338,15 +338,6 @@ def test_a_dark_fleet_is_down_if_the_nodes_reach_a_reference(book: Driver, numbe
     book.open()
     book.close(b"FOUND", msgspec.msgpack.encode(Findings.of("ab", dict.fromkeys((1, 2, 3), silent))))
     assert times(book, "a") == wanted
-
-
-def test_the_operator_is_notified_once_while_most_services_are_unmeasured(book: Driver) -> None:
-    check(book, "a", "b")
-    for _ in range(5):
-        judge(book, a="ttt", b="ttt")
-    assert notices(book) == ["unmeasured"]
-    judge(book, a="+++", b="bbb")
-    assert notices(book) == ["unmeasured", "measured"]
 
 
 def test_each_day_gets_its_own_time(book: Driver) -> None:

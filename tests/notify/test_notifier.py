@@ -18,6 +18,7 @@ from notify.marks import LEASE_S, Marks
 from notify.notifier import Notifier
 from remote.cluster import ClusterClient, ClusterError
 from remote.link import OPEN
+from settings import NotifySettings
 from tests.ledger.findings_support import judge
 from tests.ledger.ledger_driver import Driver
 from tests.support.fake_nodes import FakeError, fake_cluster
@@ -40,6 +41,7 @@ class World(Executor):
         self.slow: set[str] = set()
         self.hanging: list[Future[None]] = []
         self.quorum = True
+        self.settings = NotifySettings()
         self.runs: dict[Notifier, AlertTracker] = {}
         self.troubles: list[str] = []  # each "name: detail"
 
@@ -74,7 +76,7 @@ class World(Executor):
         alerts, marks = AlertTracker(60), Marks(self.ask, self.now)
         run = Notifier("c", marks, alerts, self, print, self.log.append, self.now, self.now)
         run.use(self.addresses())
-        run.pages = "http://n/f/"
+        run.site, run.settings = "http://n", self.settings
         self.runs[run] = alerts
         self.wait(1)
         return run
@@ -117,7 +119,7 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
     return World()
 
 
-WARNED = {"ann": ["a1 has missed 2 turns in a row (+1 more)"], "bob": ["b has missed 2 turns in a row"]}
+WARNED = {"ann": ["2 services are down"], "bob": ["b is down: it did not report"]}
 
 
 def test_an_owner_gets_one_message_for_all_that_happens_at_once(world: World) -> None:
@@ -136,15 +138,16 @@ def test_an_owner_gets_one_message_for_all_that_happens_at_once(world: World) ->
 
 def test_a_warning_says_what_the_nodes_saw_and_what_to_do(world: World) -> None:
     world.book.ok("FOLLOWER CHECK", "b", "http://example.org/")
+    world.settings = NotifySettings(bans=True)
     world.start()
     for _ in range(3):
         judge(world.book, b="rrr")
     world.wait()
     world.take()
-    assert world.bodies["bob"].count("connection refused") == 2
+    assert world.bodies["bob"].count("connection refused") == 3
     assert (
         "earns again as soon as the nodes reach it" in world.bodies["bob"]
-        and "its service runs" in world.bodies["bob"]
+        and "service is running" in world.bodies["bob"]
     )
 
 
@@ -154,7 +157,7 @@ def test_the_first_start_tells_no_history_and_a_later_one_what_it_has_missed(wor
     world.runs.clear()
     world.miss(2, "a1", "b")
     world.restart()
-    assert world.take() == {"ann": ["a2 has missed 2 turns in a row"]}
+    assert world.take() == {"ann": ["a2 is down: it did not report"], "bob": ["b is up again after 4 s"]}
 
 
 @pytest.mark.parametrize("writes", range(9))
@@ -220,13 +223,13 @@ def test_of_two_one_sends_and_the_other_takes_over(world: World) -> None:
     world.miss(2)
     world.wait(2 * LEASE_S)
     assert world.take() == WARNED
-    world.miss(1, "a1", "a2")
+    world.miss(1, "a1", "a2", "b")
     world.wait(1)
     alerts = world.runs.pop(first)  # it stands still, with a message in its queue
     world.wait(2 * LEASE_S)
     world.runs[first] = alerts
     world.wait()
-    assert [title[:11] for title in world.take()["bob"]] == ["b is banned"]
+    assert [title[:11] for title in world.take()["bob"]] == ["b is up aga"]
 
 
 def test_a_run_that_ends_hands_over_at_once(world: World) -> None:
@@ -253,7 +256,7 @@ def test_a_failing_address_gets_all_later_and_holds_nobody_up(world: World) -> N
     world.restart()
     world.wait(60)
     told = world.take()
-    assert told["ann"] == ["a1 is banned until 2023-11-14 22:23 UTC (+2 more)"]
+    assert told["ann"] == ["a1 is down: it did not report (+2 more)"]
     assert told.keys() == {"ann", "ops"} and told["ops"][0].startswith("Over: Messages wait")
 
 
@@ -278,6 +281,7 @@ def test_a_summary_that_waits_is_dropped_when_its_address_is_taken_back(world: W
     world.rows.append(("nobody", "x", False))
     world.book.ok("FOLLOWER NOTIFY", "b", "own@example.org", "DAILY")
     world.start()
+    world.book.at_ms += DAY_S * 1000
     world.wait()
     world.book.ok("FOLLOWER NOTIFY", "b", "OFF")
     world.wait(60)
@@ -294,7 +298,7 @@ def test_the_operator_hears_of_messages_that_were_dropped_while_they_waited(
     world = World()
     world.failing = {"bob"}
     world.start()
-    for answering in (("a1", "a2"), ("b",)):
+    for answering in (("a1", "a2"), ()):
         world.miss(2, *answering)
         world.wait()
     world.wait(200)
@@ -391,7 +395,7 @@ def test_the_operator_hears_once_how_many_notices_went_unread(monkeypatch: pytes
     world.failing = set()
     world.restart()
     world.restart()
-    assert world.take()["ops"] == ["4 notices went unread, and nobody was told"]
+    assert world.take()["ops"] == ["7 notices went unread, and nobody was told"]
 
 
 def test_a_summary_comes_once_a_day_with_that_days_turns(world: World) -> None:
@@ -399,7 +403,8 @@ def test_a_summary_comes_once_a_day_with_that_days_turns(world: World) -> None:
     world.miss(1, "a1", "a2", "b")
     world.start()
     world.wait()
-    assert world.take() == {"ann": ["daily summary of 2 followers"]}
+    world.restart()
+    assert world.take() == {}, "the first summary comes after midnight"
     world.miss(1, "a1", "b")
     world.miss(1, "a1", "a2", "b")
     world.book.ok("FOLLOWER NOTIFY", "b", "own@example.org", "DAILY")
@@ -408,13 +413,14 @@ def test_a_summary_comes_once_a_day_with_that_days_turns(world: World) -> None:
     world.wait()
     world.restart()
     assert world.take() == {
-        "ann": ["daily summary of 2 followers"],
-        "own@example.org": ["daily summary of 1 follower"],
+        "ann": ["daily summary of 2 services"],
+        "own@example.org": ["daily summary of 1 service"],
     }
     assert world.bodies["ann"].splitlines()[-2:] == [
-        "a2: 1 turn answered, 1 missed, 0 excused, +5 points; balance 15",
-        "a1: 2 turns answered, 0 missed, 0 excused, +20 points; balance 23",
+        "a2: 1 check passed, 1 failed, 0 not counted, +5 points; balance 15. http://n/f/a2",
+        "a1: 2 checks passed, 0 failed, 0 not counted, +20 points; balance 23. http://n/f/a1",
     ]
+    assert "NAME" not in world.bodies["ann"]
 
 
 def test_a_crowds_events_make_one_message_that_is_not_too_long() -> None:
@@ -426,7 +432,9 @@ def test_a_crowds_events_make_one_message_that_is_not_too_long() -> None:
     world.miss(1)
     world.wait()
     assert len(world.take()["many"]) == 1
-    assert world.bodies["many"].endswith("And 50 more.")
+    assert (
+        world.bodies["many"].endswith("http://n/f/w199\nAnd 50 more.") and "NAME" not in world.bodies["many"]
+    )
 
 
 def test_a_trouble_is_told_once_when_it_has_lasted_and_once_when_it_is_over(world: World) -> None:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import re
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 import super_node
-from notify.addresses import read_addresses
+from notify.addresses import Addresses, Row, read_addresses
 from notify.alerts import Alert, cluster_alerts
 from notify.daemon import AddressFile
 from notify.delivery import AddressError, Message, send, service_for
@@ -116,6 +119,26 @@ def test_notes_hide_no_row_and_one_without_an_address_is_named(
 def test_a_cell_can_hold_several_addresses(tmp_path: Path, addresses: list[str], between: str) -> None:
     (tmp_path / "f").write_text(f'follower,address\n(operator),"{between.join(addresses)}"\n')
     assert read_addresses(tmp_path / "f", "mailto://h.org?from=a@h.org").operators == addresses
+
+
+@given(st.lists(st.text("ab*?", min_size=1, max_size=5), max_size=6), st.text("ab", min_size=1, max_size=5))
+def test_the_index_of_patterns_finds_every_matching_row(patterns: list[str], name: str) -> None:
+    rows = [Row(line, each, "json://h/", False) for line, each in enumerate(patterns)]
+    assert sorted(Addresses(rows).rows_of(name)) == [row for row in rows if fnmatchcase(name, row.followers)]
+
+
+@pytest.mark.parametrize(
+    "pattern", ["site-{}-*", "*-{}-gateway", "*-{}-*", "s?te-{}-gatewa?", "site*-{}-*way"]
+)
+def test_a_follower_is_compared_with_few_patterns(monkeypatch: pytest.MonkeyPatch, pattern: str) -> None:
+    compared = []
+    monkeypatch.setattr(
+        "notify.addresses.fnmatchcase", lambda *both: compared.append(both) or fnmatchcase(*both)
+    )
+    addresses = Addresses([Row(n, pattern.format(n), f"json://h/{n}", False) for n in range(200)])
+    for n in range(200):
+        assert addresses.of(f"site-{n}-gateway", "") == {f"json://h/{n}": False}
+    assert len(compared) <= 2 * 200
 
 
 def test_other_columns_only_cause_warnings(tmp_path: Path) -> None:

@@ -1,0 +1,197 @@
+"""The messages about outages, certificates, unmeasured services and the amounts of a payout."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from ledger.payments import Page, Sums
+from remote.cluster import NoPermissionError
+from settings import NotifySettings
+from tests.ledger import periods_support
+from tests.ledger.findings_support import check, close, judge
+from tests.notify.test_notifier import World
+
+TURN_S = 60
+
+
+@pytest.fixture
+def world() -> World:
+    """Return a fleet of probed services with a turn each minute. Ann has a1 and a2, and Bob has b."""
+    world = World()
+    world.book.take_office(interval_ms=TURN_S * 1000, ban_threshold=4, ban_cooldown_s=300)
+    check(world.book, "a1", "a2", "b")
+    return world
+
+
+def run(world: World, a1: str, a2: str = "", b: str = "") -> dict[str, list[str]]:
+    """Run a turn for each letter, and return the titles. A service without letters is up."""
+    for letters in zip(a1, a2.ljust(len(a1), "+"), b.ljust(len(a1), "+"), strict=True):
+        world.book.open()
+        world.book.ledger.intervals.open.due_at = world.book.at_ms + TURN_S * 1000
+        world.wait(TURN_S - 2, 2)
+        close(world.book, {name: each * 3 for name, each in zip(("a1", "a2", "b"), letters, strict=True)})
+    world.wait()
+    return world.take()
+
+
+def refuse(world: World, subcommand: str) -> None:
+    ask = world.ask
+
+    def refusing(*words: str) -> object:
+        if words[1] == subcommand:
+            raise NoPermissionError("NOPERM")
+        return ask(*words)
+
+    world.ask = refusing
+
+
+@pytest.mark.parametrize("misses", [3, 5, 20])
+def test_an_outage_is_one_message_and_its_end_another(world: World, misses: int) -> None:
+    world.start()
+    assert run(world, "+" + "r" * misses + "+" * 7) == {
+        "ann": ["a1 is down: connection refused", f"a1 is up again after {misses} min 0 s"]
+    }
+    assert "http://n/f/a1" in world.bodies["ann"]
+    assert ("its ban" in world.bodies["ann"]) == (misses == 5)
+    assert world.book.info("a1")["state"] == "active"
+
+
+def test_bans_can_be_sent_too(world: World) -> None:
+    world.settings = NotifySettings(bans=True)
+    world.start()
+    titles = str(run(world, "r" * 5 + "+" * 6))
+    assert "missed 3 turns" in titles and "is banned" in titles and "the ban of a1 is over" in titles
+
+
+def test_a_ban_outside_an_outage_is_sent(world: World) -> None:
+    world.settings = NotifySettings(down_after=10)
+    world.start()
+    assert "a1 is banned" in str(run(world, "rrrr"))
+
+
+def test_the_number_of_misses_is_a_setting(world: World) -> None:
+    world.settings = NotifySettings(down_after=1)
+    world.start()
+    assert run(world, "r") == {"ann": ["a1 is down: connection refused"]}
+    world.settings = NotifySettings()
+    world.restart()
+    assert run(world, "r", b="r") == {}
+
+
+def test_flapping_is_reported_once(world: World) -> None:
+    world.start()
+    flapping, stable = run(world, "r+" * 10 + "+" * 15)["ann"]
+    assert "a1 is flapping" in flapping and "stopped flapping" in stable
+
+
+def test_a_shared_outage_is_one_message_although_it_begins_and_ends_between_two_probes(world: World) -> None:
+    world.rows.append(("*", "all", False))
+    world.start()
+    assert run(world, "rrr+++", "+rrr++", "+rrr++") == {
+        "ann": ["2 services are down", "2 services are up again"],
+        "all": ["3 services are down", "3 services are up again"],
+        "bob": ["b is down: connection refused", "b is up again after 3 min 0 s"],
+    }
+
+
+def test_a_message_waits_neither_for_another_address_nor_for_an_older_outage(world: World) -> None:
+    world.start()
+    assert run(world, "rr", b="+r") == {"ann": ["a1 is down: connection refused"]}
+    assert run(world, "rrr", "+rr") == {"ann": ["a2 is down: connection refused"]}
+    assert [title[:14] for title in run(world, "r")["ann"]] == ["a2 is up again"]
+
+
+def test_a_message_waits_for_one_turn_at_most(world: World) -> None:
+    world.start()
+    assert run(world, "rr", "+r") == {}
+    world.wait(TURN_S)
+    assert world.take() == {"ann": ["a1 is down: connection refused"]}
+
+
+def test_a_user_of_release_0_8_0_still_sends_outages(world: World) -> None:
+    refuse(world, "FAILING")
+    world.start()
+    assert run(world, "rr", "+r") == {"ann": ["a1 is down: connection refused"]}
+    assert "+notice|failing" in str(world.log)
+
+
+def test_a_late_message_does_not_call_a_recovered_service_down(world: World) -> None:
+    world.start()
+    world.runs.clear()
+    run(world, "rr+")
+    world.restart()
+    assert world.take() == {"ann": ["a1 is up again after 2 min 1 s (+1 more)"]}
+
+
+def test_a_certificate_is_announced_before_it_costs_points(world: World) -> None:
+    world.book.ok("FOLLOWER SET", "a1", "NAME", "Shop @all")
+    world.start()
+    (title,) = run(world, "ccc")["ann"]
+    assert "certificate of `Shop @\u200ball`" in title and "13 days" in title
+    assert world.book.info("a1")["penalties"] == 0
+    assert (
+        "certificate ends in 6 days" in run(world, "ee")["ann"][0]
+        and "new certificate" in world.bodies["ann"]
+    )
+
+
+def test_the_operator_is_notified_of_a_forbidden_address_and_of_the_end(world: World) -> None:
+    world.start()
+    ((address, (title,)),) = run(world, "fffff").items()
+    assert address == "ops" and "1 of 3 services cannot be measured" in title
+    assert "a1" in world.bodies["ops"] and "checks.networks" in world.bodies["ops"]
+    assert "measured again" in run(world, "+++")["ops"][0] and "/f/" not in world.bodies["ops"]
+
+
+def pay_period(world: World) -> None:
+    """Pay Ann 12.50 for a1, and for b before it went to Bob. The pay of a2, which has no owner, is held."""
+    book = world.book
+    book.ok("OWNER SET", "ann", "NAME", "Ann", "EMAIL", "ann@example.org")
+    book.ok("OWNER SET", "bob")
+    book.ok("FOLLOWER SET", "a1", "OWNER", "ann")
+    book.ok("FOLLOWER SET", "b", "OWNER", "bob")
+    world.rows = [(name, f"of {name}", False) for name in ("a1", "a2", "b")]
+    periods_support.plan(book, 5000)
+    world.start()
+    for _ in range(3):
+        judge(book, a1="+++", a2="+++", b="+++")
+    periods_support.finish(book)
+    periods_support.claim_points(book, "dec/1", 0)
+    replace, example = msgspec.structs.replace, msgspec.json.decode(periods_support.page("12.50"), type=Page)
+    (line,), (paid,) = example.lines, example.payments
+    lines = replace(line, follower="a1"), replace(line, follower="b"), replace(line, follower="a2", owner="")
+    held = replace(paid, owner="service:a2", name="a2", amount="0.00", held="no account")
+    pages = Page(lines=lines), Page(payments=(replace(paid, carried="0.00"), held))
+    for number, page in enumerate(pages):
+        book.ok("PERIOD RECORD", "dec/1", periods_support.SHA256, number, msgspec.json.encode(page))
+    totals = Sums(currency="EUR", **dict.fromkeys(Sums.__struct_fields__[1:], "12.50"))
+    book.do("PERIOD COMMIT", "dec/1", periods_support.SHA256, 2, msgspec.json.encode(totals))
+    world.wait()
+
+
+@pytest.mark.parametrize(
+    ("then", "title"),
+    [
+        (("PAID", "dec/1"), "has paid 12.50 EUR to Ann"),
+        (("UNDO", "dec/1", 0), "of 12.50 EUR to Ann was canceled"),
+    ],
+)
+def test_a_payout_has_the_amount_and_the_statement(world: World, then: tuple[str, ...], title: str) -> None:
+    pay_period(world)
+    assert world.take() == {
+        "ann@example.org": ["payout dec/1 will pay 12.50 EUR to Ann"],
+        "of a1": ["payout dec/1 will pay 12.50 EUR to Ann"],
+        "of a2": ["payout dec/1 will pay 0.00 EUR to a2"],
+    }
+    assert "http://n/o/ann/dec%2F1" in world.bodies["ann@example.org"]
+    assert "12.50 EUR is carried" in world.bodies["of a2"] and "no account" in world.bodies["of a2"]
+    world.book.do("REWARD", *then)
+    world.wait()
+    assert world.take() == {each: [f"payout dec/1 {title}"] for each in ("ann@example.org", "of a1")}
+
+
+def test_a_user_of_release_0_8_0_still_sends_payouts(world: World) -> None:
+    refuse(world, "PAYMENTS")
+    pay_period(world)
+    assert "points of a1" in world.take()["of a1"][0] and "+notice|payments" in str(world.log)

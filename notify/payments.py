@@ -4,13 +4,20 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from ledger.notices import PAYOUT
 from notify.addresses import Addresses
 from notify.marks import Marks
 from notify.messages import Event, FollowerState, Payment, is_zero
 
-_Page = tuple[int, list[Payment], list[tuple[str, str, str]]]  # a reply to NOTICE PAYMENTS
+
+class _Page(NamedTuple):
+    """A reply to NOTICE PAYMENTS. Of each follower: its id, its address and its payee."""
+
+    cursor: int
+    payments: list[Payment]
+    followers: list[tuple[str, str, str]]
 
 
 def in_points(marks: Marks, addresses: Addresses, notice: Event) -> Iterator[tuple[str, Event]]:

@@ -132,7 +132,7 @@ FLEET ANNOUNCE a +1d 1h a WEEKLY UTC / FLEET ANNOUNCE b +1d 1h a GROUP g / FLEET
 FLEET EXCUSE e{round} -1s now a FOLLOWER rpc / FLEET EXCUSE no -1s now a FOLLOWER no / FLEET APPLY a GET a
 PERIOD LIST / PERIOD SHARES 2026-01 0 OUTAGES / PERIOD START p 2026-01 {{}} run / REWARD START p 1 all run
 REWARD PAYOUT p 0 / PERIOD RECORD p {sha256} 0 {page} / PERIOD COMMIT p {sha256} 1 {totals} / PERIOD PAGE p 0
-NOTICE FAILING 0 / NOTICE PAYMENTS 0 p
+NOTICE FAILING 0 / FOLLOWER SET tls OWNER a / NOTICE PAYMENTS 0 p
 """
 FOLLOWERS = ("w", "web", "tls", "rpc", "gone", "banned", "spammer", "old")
 # These need a membership change, a fault or a users file, which the scenario does not have.
@@ -256,7 +256,7 @@ def get(node: RaftNode, path: str) -> str:
 def recorded_payout() -> dict[str, str]:
     """Return the arguments that record a result with every kind of row."""
     times = dict.fromkeys(("weight_ms", "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms"), 1)
-    share = Share(follower="w", owner="a", points=1, payable_points=1, **times)
+    share = Share(follower="tls", owner="a", points=1, payable_points=1, **times)
     back_pay = BackPay(period="2026-01", follower="w", owner="a", paid="0", due="1", amount="1")
     plan = Plan(currency="EUR", decimals=0, pool="9", min_measured_percent=0)
     result = compute(plan, 1, [share], {"a": Payee("a", "Ann", "a@example.org", 1)}, [back_pay])

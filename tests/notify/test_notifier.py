@@ -296,6 +296,7 @@ def test_the_operator_hears_of_messages_that_were_dropped_while_they_waited(
 ) -> None:
     monkeypatch.setattr(notices, "MOST_NOTICES", 2)
     world = World()
+    world.book.take_office(ban_threshold=60)
     world.failing = {"bob"}
     world.start()
     for answering in (("a1", "a2"), ()):

@@ -28,6 +28,10 @@ user service on >{SECRET} ~follower:a +@followers +@rewards +fleet|list
 """
 
 
+def login(user: str) -> dict[str, str]:
+    return {"Authorization": f"Basic {b64encode(f'{user}:{SECRET}'.encode()).decode()}"} if user else {}
+
+
 class Response(NamedTuple):
     code: int
     headers: dict[str, str]
@@ -68,10 +72,9 @@ class Port:
         return Board(at_ms, period, rows, Summary().add(rows), made_s=time.monotonic() + 3600)
 
     def get(self, path: str, user: str = "ann") -> Response:
-        login = {"Authorization": f"Basic {b64encode(f'{user}:{SECRET}'.encode()).decode()}"} if user else {}
         connection = http.client.HTTPConnection("127.0.0.1", self.number, timeout=30)
         try:
-            connection.request("GET", path, headers=login)
+            connection.request("GET", path, headers=login(user))
             response = connection.getresponse()
             return Response(response.status, dict(response.headers), response.read().decode())
         finally:

@@ -43,12 +43,7 @@ def _logins(options: argparse.Namespace, cluster: ClusterClient, shared: Access)
     """Raises ClusterError."""
     roster = read_roster(cluster)
     owners = roster.owners if options.all else {each.id: each for each in map(roster.owner, options.names)}
-    followers: dict[str, list[str]] = {}
-    for follower in roster.followers.values():
-        if not follower.retired:
-            followers.setdefault(follower.owner, []).append(follower.id)
     for owner in owners.values():
-        user, pages = f"owner.{owner.id}", [shared.page + each for each in followers.get(owner.id, ())]
-        audit = shared.page.removesuffix("f/") + "api/v1/audit"
-        access = replace(shared, user=user, owner=owner.name, page=audit, pages=pages)
+        page = f"{shared.page.removesuffix('f/')}o/{owner.id}"
+        access = replace(shared, user=f"owner.{owner.id}", owner=owner.name, page=page)
         yield Login(owner.name, access, ["on", f"~owner:{owner.id}", *_RULES])

@@ -47,7 +47,6 @@ class Access(msgspec.Struct, frozen=True):
     ca: str
     checked: bool = False  # the nodes probe the follower, so it needs no program
     owner: str = ""  # the name of an owner whose login this is; `follower` is then empty
-    pages: list[str] = []  # of that owner's followers
 
 
 def file_name(user: str) -> str:
@@ -71,8 +70,6 @@ def to_text(access: Access) -> str:
         *(f"connect: {node}" for node in access.connect),
         f"version: {access.version}",
         "# Your uptime and points; log in there with the user and the secret above.",
-        *(f"page: {page}" for page in access.pages),
-        *(["# Who changed what, for all of your followers."] if access.owner else []),
         f"page: {access.page}",
         *(browser if access.ca else ["tls: no"]),
     ]
@@ -85,7 +82,7 @@ def _introduction(access: Access, file: str) -> list[str]:
         owner = " ".join(access.owner.split())  # on one line
         return [
             f"# Access for {owner} to the cluster {access.cluster}. Keep it secret.",
-            "# Open the pages below in a browser. A service that the cluster checks needs nothing else.",
+            "# Open the page below in a browser. A service that the cluster checks needs nothing else.",
             f"follower: {ANY_OWN}",
         ]
     steps = [f"# Save all of this text as {file}, and type:", f"#   super-node follower {file}"]

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -46,7 +47,7 @@ def test_one_login_serves_all_followers_of_an_owner(nodes: Nodes, run: Run, tmp_
     for name, owner in (("a-1", "ann"), ("a-2", "ann"), ("other", "''")):
         assert run(f"cli FOLLOWER SET {name} ENROLL OWNER {owner}")[0] == 0
     (given,) = as_json(run, f"owner-access 'ann müller' --dir {tmp_path}")
-    assert [page.rpartition("/")[2] for page in given["pages"]] == ["a-1", "a-2"]
+    assert urlsplit(given["page"]).path == "/o/ann"
     balances = [("REWARD", "BALANCE", name) for name in ("a-1", "a-2", "other")]
     assert as_owner(nodes, given, *balances, ("REWARD", "TOP")) == ["ok", "ok", "ok", "NOPERM", "NOPERM"]
     assert as_json(run, "owner-access --all") == []

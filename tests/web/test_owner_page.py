@@ -56,7 +56,7 @@ def test_without_a_plan_the_page_has_points_page_by_page(
     office.cluster.ok("FOLLOWER", "SET", "c", "ENROLL", "OWNER", "ann")
     turns(office, 3)
     visit(page, Port(office, serve))
-    expect(page.locator("#pay div")).to_have_text(["Points60", "Uptime100.00%"])
+    expect(page.locator("#pay div")).to_have_text(["Points60"])
     expect(page.locator("#statements-section")).to_be_hidden()
     page.get_by_text("Points by service").press("Enter")
     page.locator("#lines-next").press("Enter")

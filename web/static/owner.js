@@ -32,9 +32,9 @@ function turn(by) {
   refresh();
 }
 
-function drawHealth({ counts, at }) {
+function drawHealth({ counts, at, cluster_health }) {
   answeredAt = Date.now();
-  const [level, sentence] = headline(counts);
+  const [level, sentence] = cluster_health === "critical" ? ["critical", "The cluster is not measuring"] : headline(counts);
   byId("top").className = level;
   show("health", sentence);
   show("seen", at ? `As of ${time(at)}.` : "");
@@ -62,7 +62,7 @@ function draw(owner) {
   drawStatements(owner);
 }
 
-function drawFigures({ period, pay, points, uptime_percent: uptime, problem, at }) {
+function drawFigures({ period, pay, points, problem, at }) {
   const figure = (name, ...value) => element("div", {}, element("dt", {}, name), element("dd", {}, value));
   const provisional = element("strong", { class: "provisional" }, "Provisional");
   show("pay-span", period && `${period.name}, as of ${time(at)}`);
@@ -70,13 +70,12 @@ function drawFigures({ period, pay, points, uptime_percent: uptime, problem, at 
     pay && figure(["Earned so far ", provisional], money(pay.earned, pay.currency)),
     pay && pay.amount !== pay.earned && figure("Payment if the period ended now", money(pay.amount, pay.currency)),
     figure("Points", number(points)),
-    figure("Uptime", percent(uptime)),
   ]);
   const notes = period ? [
     `The period ends on ${moment(period.until, period.timezone)}.`,
     pay && "Only its payout fixes the amount.",
     pay?.pool && (pay.rate ? "The amount can fall if the pool does not cover all owners."
-      : "Until then this is your share of the whole pool by the figures so far, and it can fall as well as rise."),
+      : "It is your share of the whole pool by the figures so far, so it can fall as well as rise."),
     HELD[pay?.held],
     problem && "No amount is shown, because the pay plan cannot be applied. Please tell the operator.",
   ] : ["No pay period is running yet."];

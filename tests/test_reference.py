@@ -37,8 +37,10 @@ from ledger.outbox import DayRow
 from ledger.payments import BackPay, Page, Share
 from ledger.period_commands import Planned
 from machine import sessions
+from pay import record
 from pay.compute import Payee, compute
 from pay.plan import Plan
+from pay.reading import list_periods
 from raft import RaftNode
 from runtime.rules import Rules
 from setup import HERE, program_files
@@ -48,6 +50,7 @@ from tests.ledger.ledger_driver import Driver
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 from web import pages
+from web.computations import WorkerAsker
 from web.metric_table import METRICS, PREFIX
 
 
@@ -130,8 +133,7 @@ OWNER SET a EMAIL a{round}@example.org / OWNER SET b / FOLLOWER SET tls OWNER a 
 FLEET APPLY other OWNER SET b / FLEET LEASE run 9 / FLEET APPLY run FOLLOWER SET tls OWNER b GROUP g
 FLEET ANNOUNCE a +1d 1h a WEEKLY UTC / FLEET ANNOUNCE b +1d 1h a GROUP g / FLEET WINDOWS / FLEET CANCEL b
 FLEET EXCUSE e{round} -1s now a FOLLOWER rpc / FLEET EXCUSE no -1s now a FOLLOWER no / FLEET APPLY a GET a
-PERIOD LIST / PERIOD SHARES 2026-01 0 OUTAGES / PERIOD START p 2026-01 {{}} run / REWARD START p 1 all run
-REWARD PAYOUT p 0 / PERIOD RECORD p {sha256} 0 {page} / PERIOD COMMIT p {sha256} 1 {totals} / PERIOD PAGE p 0
+PERIOD LIST / PERIOD SHARES 2026-01 0 OUTAGES / {payout} / REWARD START p 1 all run / PERIOD PAGE p 0
 NOTICE FAILING 0 / FOLLOWER SET tls OWNER a / NOTICE PAYMENTS 0 p
 """
 FOLLOWERS = ("w", "web", "tls", "rpc", "gone", "banned", "spammer", "old")
@@ -216,6 +218,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Nod
         rewards={"interval_ms": 400, "max_spam": 1, "ban_threshold": 4},
         database={"uri": server.uri, "name": "reference"},
         checks={"networks": ["127.0.0.1"]},
+        payouts={"currency": "EUR", "pool": 100},
     )
     first: list[Planned] = []
 
@@ -253,16 +256,23 @@ def get(node: RaftNode, path: str) -> str:
         return response.read().decode()
 
 
-def recorded_payout() -> dict[str, str]:
-    """Return the arguments that record a result with every kind of row."""
+def recorded_payout(node: RaftNode) -> list[str]:
+    """Return the commands that make the payout p, whose result has every kind of row."""
     times = dict.fromkeys(("weight_ms", "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms"), 1)
     share = Share(follower="tls", owner="a", points=1, payable_points=1, **times)
     back_pay = BackPay(period="2026-01", follower="w", owner="a", paid="0", due="1", amount="1")
     plan = Plan(currency="EUR", decimals=0, pool="9", min_measured_percent=0)
     result = compute(plan, 1, [share], {"a": Payee("a", "Ann", "a@example.org", 1)}, [back_pay])
     page = Page(tuple(result.lines), tuple(result.back_pay), tuple(result.payments))
-    encode = msgspec.json.encode
-    return {"sha256": "0" * 64, "page": encode(page).decode(), "totals": encode(result.totals).decode()}
+    period = list_periods(WorkerAsker(node.submit))[-1]
+    sha256 = record.sha256_of(record.encode("p", period.info, plan, result))
+    plan_json, page_json, totals = (
+        msgspec.json.encode(each).decode() for each in (plan, page, result.totals)
+    )
+    return [
+        *(f"PERIOD START p 2026-01 {plan_json} run", "REWARD PAYOUT p 0"),
+        *(f"PERIOD RECORD p {sha256} 0 {page_json}", f"PERIOD COMMIT p {sha256} 1 {totals}"),
+    ]
 
 
 def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
@@ -273,7 +283,7 @@ def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
         url=f"http://127.0.0.1:{port}/health/live",
         port=port,
         round=number,
-        **recorded_payout(),
+        payout=" / ".join(recorded_payout(node)),
     )
     commands = re.split(" / |\n", text.strip())
     if "OK" not in comparison.seen["RAFT SNAPSHOT"]:
@@ -318,7 +328,7 @@ def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes
         node = nodes.leader()
         run_scenario(node, comparison, next(rounds))
         for path in filter(responses.get, responses):
-            for url in {path.format(id=name) for name in FOLLOWERS}:
+            for url in {path.format(id=name, owner="a") for name in FOLLOWERS}:
                 comparison.add(f"GET {path}", "", json.loads(get(node, url)))
         for collection in DATA["collections"]:
             for document in database[collection].find():
@@ -343,8 +353,10 @@ def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes
 
 def test_the_documented_routes_exist(nodes: Nodes) -> None:
     assert set(pages.PATHS) <= DATA["routes"].keys()
+    ask(nodes.leader(), "OWNER SET a", *recorded_payout(nodes.leader()))
+    names = {"id": "w", "file": "style.css", "owner": "a", "payout": "p"}
     for path in DATA["routes"]:
-        eventually(lambda path=path: get(nodes.leader(), path.format(id="w", file="style.css")), path, 10)
+        eventually(lambda path=path: get(nodes.leader(), path.format(**names)), path, 10)
 
 
 def test_a_node_serves_the_documented_metrics(nodes: Nodes) -> None:

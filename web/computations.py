@@ -21,7 +21,7 @@ from web import api
 from web.boards import MIN_FRESH_S, REST
 from web.pages import Later, Page, decoded, refusal
 
-PATIENCE_S = 8.0  # of a request; the computation continues, and a later request gets its result
+PATIENCE_S = 7.0  # of a request; the computation continues, and a later request gets its result
 BURST_CPU_S = 10.0  # what computations may cost before they are limited to 1 ÷ REST of the time
 MAX_FAILED_S = 10.0  # for which a failure is reused
 _REPLY_S = 10.0
@@ -54,7 +54,7 @@ class WorkerAsker:
 
 @dataclass
 class _Entry:
-    future: Future[Any] = field(default_factory=Future)  # the result, or an Error
+    future: Future[Any] = field(default_factory=Future)  # the result, or the Page that says why there is none
     fresh_until_s: float = math.inf
 
 
@@ -92,7 +92,7 @@ class Computations(Generic[_Result]):
         self._entries[key] = entry
 
         def show(replies: list[Any]) -> Page | Later:
-            return refusal(replies[0]) if isinstance(replies[0], Error) else page(replies[0])
+            return replies[0] if isinstance(replies[0], Page) else page(replies[0])
 
         if entry.future.done():
             return show([entry.future.result()])
@@ -112,19 +112,19 @@ class Computations(Generic[_Result]):
         return entry
 
     def _run(self, entry: _Entry, compute: Callable[[], _Result]) -> None:
-        result: _Result | Error
+        result: _Result | Page
         with self._alone:
             began_s = self._cpu_clock()
             try:
                 result = compute()
             except RefusedError as refused:
-                result = refused.error
+                result = refusal(refused.error)
             except Exception:
                 log.exception("a page cannot be computed")
-                result = Error("FAULT this node has a fault: its log says which")
+                result = refusal("ERR this node has a fault: its log says which", 500)
             rest_s, now_s = REST * (self._cpu_clock() - began_s), self._clock()
             fresh_s = max(rest_s, self._min_fresh_s)
-            if isinstance(result, Error):
+            if isinstance(result, Page):
                 fresh_s = min(max(rest_s, MIN_FRESH_S), MAX_FAILED_S)
             self._rested_at_s = max(self._rested_at_s, now_s) + rest_s
         entry.fresh_until_s = now_s + fresh_s

@@ -28,15 +28,15 @@ from pay.plan import Plan, plan_of
 from pay.reading import (
     Payout,
     Period,
-    frozen_plan,
     list_payouts,
     list_periods,
     read_owners,
     read_page,
     read_shares,
+    totals_of,
 )
 from pay.settlement import Settlement
-from runtime.asking import Asker
+from runtime.asking import Asker, ClusterError
 from runtime.program import PROGRAM
 from settings import ConfigError, PayoutSettings
 
@@ -169,7 +169,7 @@ class EarningsReader:
             if self._plan is not None:
                 earnings.read_pay(self._cluster, period, self._plan)
                 return earnings
-        except (ConfigError, PlanError) as problem:
+        except (ConfigError, PlanError, ClusterError) as problem:
             earnings.problem = _PROBLEM
             if self._logged != str(problem):
                 self._logged = str(problem)
@@ -188,8 +188,9 @@ class EarningsReader:
         known = {each.payout.sha256: each.paid for each in self._past}
         payouts = [each for each in list_payouts(self._cluster) if has_statements(each)][:MOST_STATEMENTS]
         self._past = [
-            _Past(each, frozen_plan(each).currency, known.get(each.sha256) or self._read_paid(each))
+            _Past(each, totals.currency, known.get(each.sha256) or self._read_paid(each))
             for each in payouts
+            if (totals := totals_of(each))
         ]
         return self._past
 

@@ -31,8 +31,8 @@ from web.statements import NO_STATEMENT, Statements
 PAGES, API = "/o/", api.PATH + "owners/"
 KEPT_PAYOUTS = 3
 STATEMENTS_FRESH_S = 60.0  # only what MongoDB adds to a statement can change
-_NOT_OWN = "NOPERM this login reaches only the pages of its own owner"
-_NO_OWNER = "NOOWNER there is no owner with this id, and not exactly one with this name"
+_NOT_OWN = refusal("NOPERM this login reaches only the pages of its own owner")
+_NO_OWNER = refusal("ERR there is no owner with this id, and not exactly one with this name", 404)
 
 _Show = Callable[[Owner], Page | Later]
 
@@ -87,16 +87,14 @@ class OwnerPages:
 
         def by_name(earnings: Earnings) -> Page | Later:
             if typed not in earnings.ids_by_name:
-                return refusal(_NO_OWNER)
-            return _ask_owner(
-                earnings.ids_by_name[typed], lambda owner: show(owner) if owner else refusal(_NO_OWNER)
-            )
+                return _NO_OWNER
+            return _ask_owner(earnings.ids_by_name[typed], lambda owner: show(owner) if owner else _NO_OWNER)
 
         def found(owner: Owner | None) -> Page | Later:
             if owner is not None and typed in (owner.id, owner.name):
                 return show(owner)
             if own:
-                return refusal(_NO_OWNER if typed == own else _NOT_OWN)
+                return _NO_OWNER if typed == own else _NOT_OWN
             return self._with_earnings(by_name)
 
         if not own and not _is_id(typed):
@@ -118,7 +116,7 @@ class OwnerPages:
 
         def found(described: list[Any]) -> Page | Later:
             if not described or not has_statements(payout := as_payout(described[0])):
-                return refusal(NO_STATEMENT)
+                return NO_STATEMENT
             payer = self._payer_name or self._cluster_name()
             compute = partial(Statements, self._cluster, self._records, payer, payout)
             return self._statements.with_result(payout.sha256, compute, lambda each: each.page(owner.id))
@@ -126,7 +124,7 @@ class OwnerPages:
         try:
             arguments.claim_id(name.encode())
         except RefusedError:
-            return refusal(NO_STATEMENT)
+            return NO_STATEMENT
         return api.ask(found, [b"REWARD", b"PAYOUTS", name.encode()])
 
 

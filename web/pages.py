@@ -28,9 +28,6 @@ _CODES = {
     "NODATABASE": 503,
     "INDETERMINATE": 503,
     "NOFOLLOWER": 404,
-    "NOOWNER": 404,
-    "NOSTATEMENT": 404,
-    "FAULT": 500,
     "NOPERM": 403,
     "NOAUTH": 401,
 }

@@ -6,7 +6,6 @@ import hashlib
 from base64 import b64encode
 from contextlib import suppress
 
-from commands import RefusedError
 from database.report import Records, ReportError
 from pay import record
 from pay.facts import Facts
@@ -16,7 +15,7 @@ from pay.statement import STYLE, Statement
 from runtime.asking import Asker
 from web.pages import Page, refusal
 
-NO_STATEMENT = "NOSTATEMENT this owner has no statement of such a payout"
+NO_STATEMENT = refusal("ERR this owner has no statement of such a payout", 404)
 _LONG = 100  # rows. A longer statement is rendered beforehand, so that it does not hold up the HTTP thread
 # A statement is one file, so its style is inline. The policy allows that style by its hash, and nothing else.
 _POLICY = (
@@ -27,15 +26,18 @@ _HEADERS = (("Content-Security-Policy", _POLICY), ("Referrer-Policy", "no-referr
 
 
 class Statements:
-    """The constructor reads a complete payout, which takes long. It raises RefusedError."""
+    """The constructor reads a complete payout, which takes long. It raises RefusedError.
+
+    As with --statements, there are none unless the ledger's figures have the recorded hash."""
 
     def __init__(self, cluster: Asker, records: Records | None, payer: str, payout: Payout) -> None:
+        self._statements: dict[str, Statement] = {}
         period = next((each for each in list_periods(cluster) if each.name == payout.period), None)
         if period is None:
-            raise RefusedError("NOSTATEMENT this payout's period is too old: ask the payer for the statement")
+            return
         plan, result = frozen_plan(payout), Settlement(cluster, period).recorded(payout)
         if record.sha256_of(record.encode(payout.name, period.info, plan, result)) != payout.sha256:
-            raise RefusedError("NOSTATEMENT this payout was restored: ask the payer for the statement")
+            return
         facts = Facts(
             cluster, payer, payout.name, period.info, plan, result, payout.sha256, payout.complete_at
         )
@@ -49,7 +51,7 @@ class Statements:
     def page(self, owner: str) -> Page:
         """Return an owner's statement."""
         if owner not in self._statements:
-            return refusal(NO_STATEMENT)
+            return NO_STATEMENT
         return self._long.get(owner) or self._render(self._statements[owner])
 
     def _render(self, statement: Statement) -> Page:

@@ -203,7 +203,8 @@ def _told_about_health(event: Event) -> tuple[str, list[str]]:
     name, why, advice = as_text(event.text or event.about), as_text(event.why), _advice(event)
     if code_of(event.of) in (Saw.CERTIFICATE_ENDS, Saw.BAD_CERTIFICATE):
         advice = "Install a new certificate. The service counts as down until then, even if it responds."
-    suspended = "It earns points again when its ban for the downtime ends." * (event.state == BANNED)
+    waits = "After a long outage, it has to wait before it earns points again. Its page shows until when."
+    suspended = waits if event.state == BANNED else ""
     match event.kind:
         case watch.DOWN:
             since = f"It has been down since {utc_minute(event.number)}. Downtime costs points."
@@ -258,13 +259,13 @@ def _told_about_owner(event: Event) -> tuple[str, list[str]]:
 def _told_to_operator(event: Event) -> tuple[str, list[str]]:
     match event.kind:
         case notices.EXCUSED:
-            return f"too many followers have missed {event.of} intervals in a row", [
-                f"Interval {event.number}: {event.text}. They are excused, and earn nothing.",
-                "See whether followers and nodes reach each other.",
+            return f"many services have been down at once for {event.of} intervals", [
+                f"Interval {event.number}: {event.text}. They get no penalty for now, and earn nothing.",
+                "Check whether the services and the nodes can reach each other.",
             ]
         case notices.COUNTED:
-            return f"missed turns count again since interval {event.number}", [
-                "The followers answer again, or have been silent for so long that they count as gone."
+            return f"downtime costs points again since interval {event.number}", [
+                "The services are up again, or have been down for too long to be excused."
             ]
         case notices.UNMEASURED:
             names = [*map(as_text, event.text.split())]

@@ -53,7 +53,7 @@ def test_an_outage_is_one_message_and_its_end_another(world: World, misses: int)
         "ann": ["a1 is down: connection refused", f"a1 is up again after {misses} min 0 s"]
     }
     assert "http://n/f/a1" in world.bodies["ann"]
-    assert ("its ban" in world.bodies["ann"]) == (misses == 5)
+    assert ("has to wait" in world.bodies["ann"]) == (misses == 5)
     assert world.book.info("a1")["state"] == "active"
 
 

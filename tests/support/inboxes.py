@@ -66,7 +66,7 @@ class MailServer(socketserver.StreamRequestHandler):
                 recipients.append(line.decode().partition("<")[2].partition(">")[0])
             elif line.upper().startswith(b"DATA"):
                 self.wfile.write(b"354 go on\r\n")
-                data = b"".join(iter(self.rfile.readline, b".\r\n"))
+                data = b"".join(each.removeprefix(b".") for each in iter(self.rfile.readline, b".\r\n"))
                 mail: Any = email.message_from_bytes(data, policy=email.policy.default)
                 body = mail.get_body(("html", "plain")).get_content()
                 self.server.got += [Got(each, mail["Subject"], body) for each in recipients]

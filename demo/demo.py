@@ -425,7 +425,10 @@ class Demo:
             ("live events", f"redis-cli{as_admin} -p {other} PSUBSCRIBE cluster turns 'rewards:*'"),
             *([] if self._database.missing else queries),
             ("status", f"{program} status --config {_shown(self._config)}"),
-            ("a payout", f"{program} payout my-first --config {_shown(self._config)}"),
+            (
+                "pay so far",
+                f"{program} payout mine --period current --dry-run --config {_shown(self._config)}",
+            ),
             ("a lost node", f"kill -9 {self._nodes[0].process.pid}    # node 1: the others go on"),
             ("logs", f"{self._data_dir}/logs/"),
             ("the end", "Ctrl-C"),

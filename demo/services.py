@@ -22,12 +22,14 @@ from cli.fleet.plan import make_plan
 from cli.fleet.roster import read_roster
 from cli.fleet.sheet import read_fleet_table, validate
 from database.report import to_csv
+from demo.owners import pay_so_far
 from demo.plan import services_address
 from ledger.findings import FAILED, PASSED, Saw
 from ledger.services import NO_MAJORITY
+from pay.compute import PlanError
 from remote.cluster import ClusterClient, ClusterError
 from remote.link import TRY_AGAIN, Address, Link, LinkLost, client_address, error_text, fields
-from settings import Settings
+from settings import ConfigError, Settings
 
 HEALTHY, BAD_LINK, ONE_PLACE = "web-healthy", "web-bad-link", "web-one-place"
 SLOW, BROKEN, AWAY = "web-slow", "web-broken", "web-away"
@@ -111,7 +113,7 @@ class Services:
         self._began_ms = time.time() * 1000
         self._show_by: float | None = None  # time.monotonic(); None until they are enrolled
         self._turns: dict[str, Turn] = {}
-        self._shown = False
+        self._shown = self._pay_is_shown = False
         self._address = services_address(settings.cluster.nodes)
         file.write_text("".join(to_csv(_COLUMNS, map(self._row, self._does))), encoding="utf-8")
         self._server = Server(self._address, 2 * self._within_ms / 1000)
@@ -142,6 +144,8 @@ class Services:
                 self._enrol(link)
             else:
                 self._tell(link, overdue=time.monotonic() > self._show_by)
+            if self._shown and not self._pay_is_shown:
+                self._show_pay(client_address(member))
 
     def _apply_file(self, leader: Address) -> None:
         """Do what `fleet apply` does. Raises ClusterError, also while the leader is taking office."""
@@ -179,6 +183,15 @@ class Services:
         if not self._shown and len(self._turns) == len(self._does):
             self._shown = True
             self._show()
+
+    def _show_pay(self, leader: Address) -> None:
+        """Raises ClusterError."""
+        with ClusterClient([leader], self._settings.security) as cluster:
+            try:
+                self._say(pay_so_far(cluster, self._settings, self._dashboard))
+            except (ConfigError, PlanError) as problem:  # of the user's own pay plan
+                self._say(f"the pay so far cannot be computed: {problem}")
+        self._pay_is_shown = True
 
     def _show(self) -> None:
         lines = ["web services are paid too: every node tests each in its turn, and the majority decides", ""]

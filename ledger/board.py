@@ -11,7 +11,7 @@ from functools import cache
 
 import msgspec
 
-from ledger.followers import ACTIVE, OUTSIDE, Follower
+from ledger.followers import ACTIVE, KEPT_OUTCOMES, OUTSIDE, Follower
 from ledger.periods import Period
 from ledger.roster import why_not_up
 from ledger.state import Ledger
@@ -38,6 +38,7 @@ class Row(msgspec.Struct, frozen=True, gc=False):
     response_ms: int | None
     follower: Follower  # a copy
     away: Sequence[Away]
+    absent_turns: int = 0  # that it would have had since it left or was banned
 
     def history(self) -> list[str]:
         """Return the health at each of the latest turns, oldest first. An excused turn may be downtime."""
@@ -52,7 +53,8 @@ class Row(msgspec.Struct, frozen=True, gc=False):
             return "maintenance" if in_window else "unknown"
 
         turns = reversed(follower.latest_outcomes())
-        return [_BY_OUTCOME.get(each.outcome) or excused(each.closed_at) for each in turns]
+        had = [_BY_OUTCOME.get(each.outcome) or excused(each.closed_at) for each in turns]
+        return (had + ["down"] * min(self.absent_turns, KEPT_OUTCOMES))[-KEPT_OUTCOMES:]
 
 
 class Summary(msgspec.Struct):
@@ -116,7 +118,15 @@ def rows_of(
             trail.recent_ms() if trail and health == "up" and terms.check else None,
             copy(follower),
             (*terms.away, *windows(terms.group)) if terms.away else windows(terms.group),
+            _absent_turns(ledger, follower, account, at_ms) if health == "down" else 0,
         )
+
+
+def _absent_turns(ledger: Ledger, follower: Follower, account: Account, at_ms: int) -> int:
+    if ledger.policy is None or ledger.absence(follower) is None:
+        return 0
+    turn_ms = ledger.policy.interval_ms * ledger.policy.turn_every
+    return 1 + max(0, at_ms - max(follower.judged_at, account.since)) // turn_ms
 
 
 def _by_last_turn(follower: Follower) -> str:

@@ -15,6 +15,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 from urllib.request import urlopen
@@ -203,6 +204,15 @@ def test_web_services_are_judged_by_the_majority(demo: RunningDemo) -> None:
     eventually(lambda: "banned web-broken" in demo.output(), "the ban of a service", 30)
     away = demo.info("web-away")
     assert (away["earned"], away["state"]) == (0, "active")
+
+
+def test_it_shows_each_owner_with_its_pay_so_far(demo: RunningDemo) -> None:
+    eventually(lambda: "/o/carla-rossi" in demo.output(), "the pay so far", 30)
+    owners = re.findall(r"(\w+ \w+) +([0-9.]+) EUR +(http\S+)", demo.output())
+    assert [name for name, _, _ in owners] == ["Ann Meyer", "Bob Novak", "Carla Rossi"]
+    assert 0 < sum(Decimal(amount) for _, amount, _ in owners) <= 150
+    with urlopen(owners[0][2], timeout=10) as page:
+        assert page.status == 200
 
 
 def test_mongosh_shows_the_same(demo: RunningDemo, require_tool: Callable[[str], str]) -> None:

@@ -50,6 +50,18 @@ def test_the_history_shows_what_an_excused_turn_was() -> None:
     assert row.history() == ["up", "unknown", "maintenance", "down", "down", "down"]
 
 
+def test_the_history_goes_on_after_a_service_has_left() -> None:
+    book = Driver()
+    book.take_office(interval_ms=2000)
+    book.join("a")
+    book.round("a")
+    book.ok("FOLLOWER LEAVE", "a")
+    book.round()
+    assert scanned(book).rows[0].history() == ["up", "down", "down"]
+    book.at_ms += 10**9
+    assert scanned(book).rows[0].history() == ["down"] * 32
+
+
 def test_the_times_are_those_that_the_period_pays() -> None:
     chance, book = random.Random(37), Driver()
     book.take_office(ban_threshold=1000)

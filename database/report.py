@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from copy import copy
 from datetime import UTC, datetime, timedelta
-from itertools import chain
+from itertools import chain, pairwise
 from typing import Any, NamedTuple
 
 from pymongo import ASCENDING, DESCENDING, MongoClient
@@ -44,6 +44,9 @@ UNTIMED_NOTE = (
 # Followers whose time the ledger keeps counting. A full ledger skips absent ones that never earned points.
 _COUNTED = {"retired": False, "$or": [{"state": "active"}, {"earned": {"$gt": 0}}]}
 _NOTHING: Document = dict.fromkeys(("amount", *_SUMS, *_TURNS), 0)
+_UPTIME_FIELDS = {"_id": 0} | dict.fromkeys(
+    ("node", "day", "up_s", "down_s", "maintenance_s", "untimed", "answered", "missed"), 1
+)
 
 
 class ReportError(Exception):
@@ -197,6 +200,22 @@ class Records:
         before = [_corrected(day, corrections, begin) for day, begin in zip(before, begins, strict=True)]
         return [_line(name, old, days[0]) for old in before] if days else []
 
+    def daily_uptime(self, names: Sequence[str], begin: datetime, count: int) -> dict[str, list[tuple[int, int]]]:
+        """Return each follower's milliseconds up and down on each of `count` days from a midnight on."""
+        dates, before = [begin + n * DAY for n in range(count)], begin - DAY
+        stored: dict[str, dict[datetime, Document]] = {name: {} for name in names}
+        with self._asking():
+            wanted = {"node": {"$in": names}, "day": {"$gte": before, "$lte": dates[-1]}}
+            for each in self._in("days").find(wanted, _UPTIME_FIELDS):
+                stored[each["node"]][each["day"]] = each
+            others = [name for name in names if before not in stored[name]]
+            for name, each in (self._newest_before({"$in": others}, begin) if others else {}).items():
+                stored[name][before] = each
+            corrections = self._corrections(names, begin)
+        return {
+            name: _daily_uptime(days, [before, *dates], corrections.get(name, [])) for name, days in stored.items()
+        }
+
     def newest(self, collection: str, name: str, count: int) -> list[Document]:
         """The last so many bans, claims or adjustments of one follower; times in ms since the epoch. A
         claim also has the state of its payment."""
@@ -342,12 +361,16 @@ class Records:
         found = {each["node"]: each for each in days.find({"node": _between(names), "day": until - DAY})}
         others = [name for name in names if name not in found]
         some = _between(others) if len(others) > len(names) // 2 else {"$in": others}
+        return found | self._newest_before(some, until) if others else found
+
+    def _newest_before(self, some: Document, until: datetime) -> dict[str, Document]:
+        """Return the last document of `days` before a midnight, for the followers that `some` selects."""
         newest: list[Document] = [
             {"$match": {"node": some, "day": {"$lt": until}}},
             {"$sort": {"node": ASCENDING, "day": DESCENDING}},
             {"$group": {"_id": "$node", "day": {"$first": "$$ROOT"}}},
         ]
-        return found | {each["_id"]: each["day"] for each in (days.aggregate(newest) if others else ())}
+        return {each["_id"]: each["day"] for each in self._in("days").aggregate(newest)}
 
     def _banned_s(self, names: Sequence[str], begin: datetime, end: datetime) -> dict[str, int]:
         """For how long each was banned from begin to end."""
@@ -392,6 +415,22 @@ def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> Line:
     fields |= {each: new[each] - old[each] for each in _SUMS}
     fields |= {"opening": int(old["amount"]), "closing": int(new["amount"])}
     return Line(name, answered + missed + excused, answered, missed, excused, banned_s, **fields).checked()
+
+
+def _daily_uptime(
+    days: dict[datetime, Document], dates: Sequence[datetime], corrections: Sequence[Document]
+) -> list[tuple[int, int]]:
+    """Return the time up and down on each date but the first. Untimed turns count as in _line."""
+    untimed = days[max(days)].get("untimed") if days else None
+    turn_ms = untimed["turn_ms"] if untimed else 1
+    totals, stored = [], _NOTHING
+    for date in dates:
+        stored = days.get(date, stored)
+        day = _corrected(stored, corrections, stored["day"] + DAY) if corrections and "day" in stored else stored
+        hits, misses = _untimed(day)
+        up_ms, down_ms = round(1000 * day.get("up_s", 0)), round(1000 * day.get("down_s", 0))
+        totals.append((up_ms + hits * turn_ms, down_ms + misses * turn_ms))
+    return [(max(0, new[0] - old[0]), max(0, new[1] - old[1])) for old, new in pairwise(totals)]
 
 
 def _untimed(day: Document) -> tuple[int, int]:

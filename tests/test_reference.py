@@ -219,6 +219,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Nod
         database={"uri": server.uri, "name": "reference"},
         checks={"networks": ["127.0.0.1"]},
         payouts={"currency": "EUR", "pool": 100},
+        web={"public": True},
     )
     first: list[Planned] = []
 

@@ -29,7 +29,7 @@ _DIGITS = re.compile(r"[0-9]+")
 
 
 @lru_cache(1 << 15)  # names seldom change
-def _naturally(text: str) -> str | None:
+def naturally(text: str) -> str | None:
     """Return a key that sorts web-9 before web-10."""
     return _DIGITS.sub(lambda digits: digits[0].zfill(20), text.casefold()) or None
 
@@ -42,11 +42,11 @@ def _uptime(row: Row) -> float | None:
 # Rows whose key is None come last in either direction.
 SORTS: dict[str, Callable[[Row], Any]] = {
     "health": lambda row: _URGENCY[row.health],
-    "name": lambda row: _naturally(row.name),
+    "name": lambda row: naturally(row.name),
     "uptime": _uptime,
     "response": lambda row: row.response_ms,
-    "owner": lambda row: _naturally(row.owner),
-    "group": lambda row: _naturally(row.group),
+    "owner": lambda row: naturally(row.owner),
+    "group": lambda row: naturally(row.group),
 }
 
 
@@ -193,7 +193,7 @@ def _first(rows: Sequence[Row], sort: str, count: int) -> list[Row]:
 
 def _choices(names: set[str]) -> list[str]:
     """Return the names for a menu, or none if they are too many for one."""
-    return sorted(names - {""}, key=lambda name: _naturally(name) or "") if len(names) <= MOST_CHOICES else []
+    return sorted(names - {""}, key=lambda name: naturally(name) or "") if len(names) <= MOST_CHOICES else []
 
 
 def _shown(row: Row) -> dict[str, Any]:

@@ -29,7 +29,7 @@ from security.users import NO_AUTH, WRONG_PASS, User, Users, permitted
 from settings import PayoutSettings, WebSettings, is_loopback
 from status import NodeStatus
 from status.meter import Meter
-from web import api, for_people
+from web import api, for_people, public
 from web.boards import Boards
 from web.fleet_view import FleetView
 from web.overview import Overview
@@ -56,6 +56,7 @@ ANY_USER: Words = []
 _WHOLE_FLEET = [b"FOLLOWER", b"LIST"]
 _OF_OWNERS = ("/", api.PATH + "fleet")  # show an owner's login its own services, if it may run FLEET LIST
 _SHOWN_AT = {"/": "/static/index.html", "/cluster": "/static/cluster.html"}
+_SHOWN_AT |= dict.fromkeys(public.PAGE_PATHS, "/static/public.html")
 
 Header = Callable[[bytes], str]
 
@@ -86,6 +87,7 @@ class Site:
         self._owners = OwnerPages(
             submit, self._boards, records, payouts or PayoutSettings(), lambda: status().cluster_name
         )
+        self._public = public.PublicStatus(self._boards, status, records)
         self._files = _files()
 
     def answer(
@@ -136,6 +138,10 @@ class Site:
         logged_in = user not in (None, self._users.default)  # an open `default` accepts any password
         if method not in ("GET", "HEAD"):
             return ONLY_READING
+        if path in public.PATHS and not self._web.public:
+            return public.OFF
+        if path == public.DATA_PATH:
+            return self._public.answer(query)
         owner = user.owner if user else ""
         if path == "/" and owner:
             return Page(302, TEXT, b"", (("Location", f"/o/{owner}"),))
@@ -190,7 +196,7 @@ def needed(path: str) -> Words | None:
     a login is enough.
 
     The dashboard's own files tell nothing that is not in the program."""
-    if path.startswith(("/health/", "/static/")) or path == api.PATH + "openapi.json":
+    if path.startswith(("/health/", "/static/")) or path in (api.PATH + "openapi.json", *public.PATHS):
         return None
     if path in ("/status", "/metrics"):
         return [b"INFO"]

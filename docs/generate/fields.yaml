@@ -216,6 +216,7 @@ routes:
     The [page of one owner](../guides/owners.md#the-owners-page), by its id or name. That owner's login needs
     `FLEET LIST` instead.
   /o/{owner}/{payout}: The owner's statement of a period's payout, for the same users.
+  /public: The [public status page](../guides/status-page.md). Returns 404 unless `web.public` is true.
   /static/{file}: The scripts and styles of the pages.
   /health/live: The liveness probe. Returns 200 while the process works.
   /health/ready: >-

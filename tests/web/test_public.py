@@ -1,0 +1,206 @@
+"""The public status page: what it shows, what it hides, and what visitors cost."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from concurrent.futures import Future
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+from playwright.sync_api import Page as BrowserPage
+from playwright.sync_api import Request, Route, expect
+
+from database.report import AwayError, Records
+from ledger.outbox import DAY_MS
+from security.users import Users
+from settings import DatabaseSettings, WebSettings
+from status.meter import Meter
+from tests.ledger.findings_support import judge
+from tests.web.served_ledger import USERS, ServedLedger, scanned, small_fleet
+from tests.web.test_dashboard import EVIL, NODE, browser, page  # noqa: F401 - fixtures
+from tests.web.web_support import status
+from web import public
+from web.boards import Boards
+from web.pages import Later, Page
+from web.public import PublicStatus
+from web.site import Site
+
+
+class History(Records):
+    """Every service was down for a quarter of yesterday, and up today. `gate` holds a read back."""
+
+    def __init__(self) -> None:
+        super().__init__(DatabaseSettings())
+        self.reads, self.is_away = 0, False
+        self.gate: Future[None] | None = None
+
+    def daily_uptime(self, names: Sequence[str], begin: datetime, count: int) -> dict[str, list[tuple[int, int]]]:
+        self.reads += 1
+        if self.gate:
+            self.gate.result(60)
+        if self.is_away:
+            raise AwayError("MongoDB at mongodb://db.internal does not answer")
+        return {name: [(0, 0)] * (count - 2) + [(3, 1), (4, 0)] for name in names}
+
+
+class Visited:
+    """A PublicStatus with a clock, which counts the scans that it asks for."""
+
+    def __init__(self) -> None:
+        self.book, self.history, self.now_s, self.scans = small_fleet(), History(), 0.0, 0
+        self.status: dict[str, object] = {}
+        boards = Boards(lambda: vars(self).pop("scanned", None))  # a board is never fresh by itself
+        self.public = PublicStatus(boards, lambda: status(**self.status), self.history, lambda: self.now_s)
+
+    def step(self, later: Later) -> Page | Later:
+        if later.future is not None:
+            return later.page([later.future.result(60)])
+        self.scans, self.scanned = self.scans + 1, scanned(self.book)
+        return later.page(["OK"])
+
+    def get(self, query: str = "") -> Page:
+        found = self.public.answer(query)
+        while isinstance(found, Later):
+            found = self.step(found)
+        return found
+
+    def json(self, query: str = "") -> Any:
+        return json.loads(self.get(query).body)
+
+
+@pytest.fixture
+def visited() -> Visited:
+    return Visited()
+
+
+@pytest.mark.parametrize("user", ["", "admin"])
+def test_it_is_off_by_default(tmp_path: Path, user: str) -> None:
+    served = ServedLedger(small_fleet(), tmp_path)
+    assert {served.get(path, user).code for path in public.PATHS} == {404}
+
+
+def test_it_shows_names_groups_health_and_history_and_nothing_else(visited: Visited) -> None:
+    visited.book.ok("FOLLOWER SET", "db", "CHECK", "https://db.example/?key=hunter2")
+    shown = visited.json()
+    assert [(each["group"], each["name"], each["health"]) for each in shown["services"]] == [
+        *(("north", "api", "up"), ("north", "web-9", "up"), ("north", "web-10", "unknown")),
+        *(("south", "Main database", "down"), ("", "mail", "maintenance")),
+    ]
+    since = shown["at"] - 2000
+    assert shown["services"][3] == {
+        **{"name": "Main database", "group": "south", "health": "down", "health_since": since},
+        **{"uptime_percent": 87.5, "days": [None] * 88 + [75, 100], "outages": [{"from": since, "until": None}]},
+    }
+    assert shown["outages"] == [{"name": "Main database", "group": "south", "from": since}]
+    assert shown["counts"] == {"up": 2, "down": 1, "maintenance": 1, "unknown": 1}
+    assert shown["first_day"] == (shown["at"] // DAY_MS - 89) * DAY_MS
+    for private in ("example", "hunter2", "ann", "bob", "balance", "new disks", "networks", "node-1", "old"):
+        assert private not in json.dumps(shown)
+
+
+def test_an_outage_is_listed_until_it_is_excused_or_90_days_old(visited: Visited) -> None:
+    def outages() -> Any:
+        visited.now_s += public.FRESH_S
+        return visited.json()["services"][3]["outages"]
+
+    book = visited.book
+    for seen in ("+++", "rrr", "+++"):
+        judge(book, db=seen)
+    second, first = outages()
+    assert first["until"] - first["from"] == 2000 and second["from"] == first["until"] + 2000
+    book.do("FLEET EXCUSE", "storm", first["from"], first["until"], "a storm")
+    assert outages() == [second]
+    book.at_ms += 91 * DAY_MS
+    assert outages() == []
+
+
+def test_visitors_share_one_scan_and_one_read_whatever_they_ask(visited: Visited) -> None:
+    first = visited.get()
+    assert all(visited.get(f"page={n}&nonce={n}") is first for n in range(1, 500))
+    assert (visited.scans, visited.history.reads) == (1, 1)
+    assert dict(first.headers)["Cache-Control"] == "public, max-age=5"
+    assert {visited.get(f"page={each}").code for each in ("0", "x", "", "9" * 30)} == {400}
+    visited.now_s += public.FRESH_S
+    visited.get()
+    assert (visited.scans, visited.history.reads) == (2, 1)
+    visited.now_s += 3600
+    visited.get()
+    assert (visited.scans, visited.history.reads) == (3, 2)
+
+
+def test_pages_follow_a_renamed_group(visited: Visited, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(public, "PAGE", 2)
+
+    def names() -> list[list[str]]:
+        visited.now_s += 3600
+        return [[each["name"] for each in visited.json(f"page={n}")["services"]] for n in (1, 2, 3)]
+
+    assert names() == [["api", "web-9"], ["web-10", "Main database"], ["mail"]]
+    visited.book.ok("FOLLOWER SET", "mail", "GROUP", "east")
+    assert names() == [["mail", "api"], ["web-9", "web-10"], ["Main database"]]
+
+
+def test_without_mongodb_it_shows_the_health_and_does_not_ask_again(visited: Visited) -> None:
+    visited.history.is_away = True
+    for _ in range(3):
+        shown = visited.json()
+        assert shown["first_day"] is None and "internal" not in str(shown)
+        assert [each["days"] for each in shown["services"]] == [None] * 5 and shown["services"][3]["outages"]
+    assert visited.history.reads == 1
+
+
+def test_a_slow_mongodb_does_not_withhold_the_health(visited: Visited) -> None:
+    visited.history.gate = gate = Future()
+    scan = visited.public.answer("")
+    assert isinstance(scan, Later)
+    read = visited.step(scan)
+    assert isinstance(read, Later)
+    late = read.late()
+    assert isinstance(late, Page) and json.loads(late.body)["counts"]["down"] == 1
+    gate.set_result(None)
+    assert visited.json()["first_day"] and visited.history.reads == 1
+
+
+@pytest.mark.needs_tool("chromium")
+def test_the_page_needs_no_login_and_works_by_keyboard(
+    page: BrowserPage,  # noqa: F811
+    visited: Visited,
+    tmp_path: Path,
+) -> None:
+    (tmp_path / "users").write_text(USERS)
+    site = Site(status, Meter(), Users(str(tmp_path / "users")), web=WebSettings(public=True))
+    visited.book.ok("FOLLOWER SET", "db", "NAME", EVIL)
+
+    def fulfill(route: Route, request: Request) -> None:
+        target = request.url.removeprefix(NODE)
+        found = site.answer("GET", target, lambda _name: "")
+        if isinstance(found, Later):  # the site has admitted the request, and asks for a board
+            found = visited.get(target.partition("?")[2])
+        route.fulfill(status=found.code, body=found.body, headers={"Content-Type": found.kind, **dict(found.headers)})
+
+    def poll() -> None:
+        visited.now_s += 3600
+        page.clock.run_for(15_000)
+
+    page.clock.install()
+    page.route("**/*", fulfill)
+    page.goto(f"{NODE}/public?page=x")
+    expect(page.locator("#health")).to_have_text("1 of 5 services is down, 1 unmeasured")
+    expect(page.locator("#groups h2")).to_have_text(["north", "south", "Other services"])
+    expect(page.locator("#groups h3")).to_have_text(["api", "web-9", "web-10", EVIL, "mail"])
+    days = "No downtime: 1 day. Less than 99% up: 1 day. Not measured: 88 days"
+    expect(page.get_by_role("img", name=days)).to_have_count(5)
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    expect(page.get_by_text("still down, for 2 seconds")).to_be_visible()
+    judge(visited.book, db="+++")
+    poll()
+    expect(page.get_by_text(": down for 2 seconds")).to_be_visible()
+    visited.status, visited.history.is_away = {"leader_id": None}, True
+    poll()
+    expect(page.locator("#health")).to_have_text("The current status is unknown")
+    expect(page.locator("#key")).to_have_text("The daily uptime is unavailable at the moment.")
+    assert page.locator("a").count() == 0

@@ -1,0 +1,128 @@
+"""The documented HAProxy configuration, in front of a real node with TLS and users."""
+
+from __future__ import annotations
+
+import http.client
+import re
+import socket
+import ssl
+import subprocess
+import textwrap
+from base64 import b64encode
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from security.authority import make_ca, make_certificate
+from security.tls import node_name
+from tests.conftest import require_tool
+from tests.support.certificates import Authority
+from tests.support.cluster import ROOT
+from tests.support.nodes import Nodes
+from tests.support.ports import free_port
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.needs_tool("haproxy")
+
+HOST, SECRET = "fleet.example.org", "a-secret-of-some-length"
+USERS = f"""
+user default off
+user admin on >{SECRET} ~* &* +@all
+user ann on >{SECRET} ~owner:ann +@followers +@rewards +fleet|list
+"""
+
+
+class Port(NamedTuple):
+    """A TLS port on loopback, the CA that a client trusts, and the name under which it connects."""
+
+    number: int
+    ca: Path
+    host: str
+
+    def ask(self, request: str, login: str = "") -> tuple[int, str | None, str | None]:
+        """Return the status, and the headers that a browser acts on."""
+        headers = {"Authorization": f"Basic {b64encode(login.encode()).decode()}"} if login else {}
+        trusting = ssl.create_default_context(cafile=self.ca)
+        with closing(http.client.HTTPConnection(self.host, self.number)) as connection:
+            plain = socket.create_connection(("127.0.0.1", self.number), timeout=20)
+            connection.sock = trusting.wrap_socket(plain, server_hostname=self.host)
+            method, path = request.split()
+            connection.request(method, path, headers=headers)
+            response = connection.getresponse()
+            response.read()
+            return response.status, response.getheader("Location"), response.getheader("WWW-Authenticate")
+
+    def serves(self, request: str) -> bool:
+        with suppress(ConnectionError):
+            return self.ask(request)[0] == 200
+        return False
+
+
+def documented(directory: Path, port: int, nodes: dict[str, int]) -> str:
+    """Return the recipe with this test's files and addresses."""
+    guide = (ROOT / "docs/operating/reverse-proxy.md").read_text()
+    (recipe,) = re.findall(r"(?s)```haproxy\n(.*?)```", guide)
+    recipe = textwrap.dedent(recipe).replace("/etc/haproxy", str(directory))
+    recipe = recipe.replace("bind :443", f"bind 127.0.0.1:{port}")
+    return re.sub(r"(db\d):7301", lambda found: f"127.0.0.1:{nodes[found[1]]}", recipe)
+
+
+@pytest.fixture
+def site(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[Nodes, Port, Port]]:
+    """A cluster of `request.param` members, of which only node 1 runs, with its port and the proxy's."""
+    cert, key, ca = Authority(tmp_path, "test-cluster").files("node-1", node_name("test-cluster", 1))
+    (tmp_path / "users").write_text(USERS)
+    tls = {"cert": str(cert), "key": str(key), "ca": str(ca)}
+    security = {"tls": tls, "client_tls": True, "users_file": str(tmp_path / "users")}
+    nodes = Nodes(tmp_path, request.param, security=security, web={"url": f"https://{HOST}", "public": True})
+    node, ordinary, port = nodes.by_id[1], tmp_path / "ordinary", free_port()
+    make_ca(ordinary, "a-public-ca")
+    pem = make_certificate(ordinary, "fleet", f"https://{HOST}", [HOST])
+    (tmp_path / "fleet.pem").write_text(pem.read_text() + pem.with_suffix(".key").read_text())
+    with ExitStack() as running:
+        down = running.enter_context(socket.socket())  # a port that refuses connections
+        down.bind(("127.0.0.1", 0))
+        ports = {"db1": down.getsockname()[1], "db2": node.member.http_port, "db3": down.getsockname()[1]}
+        (tmp_path / "haproxy.cfg").write_text(documented(tmp_path, port, ports))
+        node.start()
+        running.callback(node.stop)
+        command = [require_tool("haproxy"), "-q", "-db", "-n", "100", "-f", str(tmp_path / "haproxy.cfg")]
+        running.callback(running.enter_context(subprocess.Popen(command)).kill)
+        yield nodes, Port(node.member.http_port, ca, "localhost"), Port(port, ordinary / "ca.pem", HOST)
+
+
+@pytest.mark.parametrize("site", [1], indirect=True)
+def test_the_proxy_changes_no_permission(site: tuple[Nodes, Port, Port]) -> None:
+    nodes, node, proxy = site
+    admin, ann = f"admin:{SECRET}", f"ann:{SECRET}"
+    expected = {
+        ("GET /public", ""): 200,
+        ("GET /api/v1/public", ""): 200,
+        ("GET /static/public.js", ""): 200,
+        ("GET /", ""): 401,
+        ("GET /metrics", ""): 401,
+        ("GET /api/v1/fleet", "admin:wrong"): 401,
+        ("GET /api/v1/fleet", admin): 200,
+        ("GET /api/v1/members", ""): 401,  # the previous login does not stay with a reused connection
+        ("GET /", ann): 302,
+        ("GET /o/ann", ann): 200,
+        ("GET /o/bob", ann): 403,
+        ("GET /cluster", ann): 403,
+        ("POST /api/v1/fleet", admin): 405,
+        ("DELETE /api/v1/public", ""): 405,
+    }
+    nodes.leader()
+    eventually(lambda: proxy.serves("GET /health/ready"), "the proxy")
+    proxied = {each: proxy.ask(*each) for each in expected}
+    assert proxied == {each: node.ask(*each) for each in expected}
+    assert {each: code for each, (code, *_) in proxied.items()} == expected
+
+
+@pytest.mark.parametrize("site", [3], indirect=True)
+def test_the_pages_stay_reachable_without_a_quorum(site: tuple[Nodes, Port, Port]) -> None:
+    _, node, proxy = site
+    assert node.ask("GET /health/ready")[0] == 503
+    eventually(lambda: proxy.serves("GET /api/v1/public"), "the proxy")

@@ -1,0 +1,178 @@
+"""/api/v1/public: the data of the status page, which anybody may read.
+
+It has names, groups, health and times. It has no reasons, because some quote an admin or a configuration.
+Visitors cannot load the cluster: the only parameter is the page number, each page is encoded once for a board,
+and reading MongoDB has the CPU budget of web/computations.py.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Sequence
+from functools import lru_cache, partial
+from heapq import nsmallest
+from typing import Any, NamedTuple
+from urllib.parse import parse_qsl
+
+import msgspec
+
+from commands import RefusedError
+from database.documents import to_date
+from database.report import Records, ReportError
+from ledger.board import RETIRED, Board, Row
+from ledger.outbox import DAY_MS, day_of
+from ledger.uptime import HEALTH_NAMES, Account, percent
+from status import NodeStatus
+from web.boards import Boards
+from web.computations import Computations
+from web.fleet_view import naturally
+from web.overview import health
+from web.pages import Later, Page, json_page, number, refusal
+
+PAGE_PATHS, DATA_PATH = ("/public", "/public/"), "/api/v1/public"
+PATHS = (*PAGE_PATHS, DATA_PATH)
+OFF = refusal("ERR the public status page is off: set web.public in config.yaml", 404)
+PAGE = 100  # services
+DAYS = 90
+OUTAGES = 20  # of the fleet, and of each service
+FRESH_S = 5  # of the health
+HISTORY_FRESH_S = 15.0
+HISTORY_PATIENCE_S = 2.0  # then the health is shown without the history
+_KEPT = 200  # pages
+_CACHED = ("Cache-Control", f"public, max-age={FRESH_S}")
+
+
+class _History(msgspec.Struct, frozen=True, eq=False):
+    """What MongoDB has for one page. services: by id, the uptime of all days, and that of each as JSON."""
+
+    first_day: int
+    services: dict[str, tuple[float | None, msgspec.Raw]]
+
+
+class _Fleet(NamedTuple):
+    """What all pages share until `fresh_until_s`. rows: the services in the order of the pages."""
+
+    board: Board
+    rows: Sequence[Row]
+    summary: dict[str, Any]
+    fresh_until_s: float
+
+
+class PublicStatus:
+    """Owned by the HTTP thread. records: None is without MongoDB."""
+
+    def __init__(
+        self,
+        boards: Boards,
+        status: Callable[[], NodeStatus],
+        records: Records | None,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._boards, self._status, self._records, self._clock = boards, status, records, clock
+        self._histories = Computations[_History](threading.Lock(), _KEPT, HISTORY_FRESH_S, clock=clock)
+        self._fleet: _Fleet | None = None
+        self._labels: list[tuple[str, str]] = []  # the group and name of each row of the board
+        self._order: list[int] = []
+        self._encoded = lru_cache(_KEPT)(self._encode)
+
+    def answer(self, query: str) -> Page | Later:
+        """Return the page that the query asks for."""
+        try:
+            page = number(dict(parse_qsl(query, keep_blank_values=True)), "page", 1, 1)
+        except RefusedError as refused:
+            return refusal(refused.error)
+        if self._fleet is not None and self._clock() < self._fleet.fresh_until_s:
+            return self._with_history(self._fleet, page)
+        return self._boards.with_board(lambda board: self._with_history(self._renewed(board), page))
+
+    def _renewed(self, board: Board) -> _Fleet:
+        fleet = self._fleet
+        if fleet is not None and fleet.board is board and self._clock() < fleet.fresh_until_s:
+            return fleet  # for the other requests that waited for this board
+        rows = fleet.rows if fleet is not None and fleet.board is board else self._in_order(board)
+        status = self._status()
+        down = nsmallest(OUTAGES, (row for row in rows if row.health == "down"), lambda row: -(row.since or 0))
+        summary = {
+            "cluster": status.cluster_name,
+            "at": board.at,
+            "measuring": health(status)[0] != "critical",
+            "counts": {name: board.summary.counts[name] for name in HEALTH_NAMES},
+            "outages": [{"name": row.name, "group": row.group, "from": row.since} for row in down],
+            "pages": max(1, -(-len(rows) // PAGE)),
+        }
+        self._fleet = _Fleet(board, rows, summary, self._clock() + FRESH_S)
+        self._encoded.cache_clear()
+        return self._fleet
+
+    def _in_order(self, board: Board) -> list[Row]:
+        """Return the services by group and name. Names seldom change, so the order is kept."""
+        rows = [row for row in board.rows if row.health != RETIRED]
+        labels = [(row.group, row.name) for row in rows]
+        if labels != self._labels:
+            keys = [(not group, naturally(group), group, naturally(name)) for group, name in labels]
+            self._labels, self._order = labels, sorted(range(len(keys)), key=keys.__getitem__)
+        return [rows[place] for place in self._order]
+
+    def _with_history(self, fleet: _Fleet, page: int) -> Page | Later:
+        page = min(page, fleet.summary["pages"])
+        show = partial(self._encoded, page)
+        if self._records is None or not fleet.rows:
+            return show(None)
+        names = [row.id for row in fleet.rows[(page - 1) * PAGE : page * PAGE]]
+        read = partial(_read_history, self._records, names, _first_day(fleet.board))
+
+        def unless_refused(found: Page | Later) -> Page | Later:
+            return show(None) if isinstance(found, Page) and found.code != 200 else found
+
+        found = self._histories.with_result(str(page), read, show)
+        if isinstance(found, Page):
+            return unless_refused(found)
+        later = found
+        return later._replace(
+            page=lambda replies: unless_refused(later.page(replies)),
+            late=lambda: show(None),
+            patience_s=HISTORY_PATIENCE_S,
+        )
+
+    def _encode(self, page: int, history: _History | None) -> Page:
+        fleet = self._fleet
+        assert fleet is not None
+        page, since = min(page, fleet.summary["pages"]), _first_day(fleet.board)
+        services = [_shown(row, since, history) for row in fleet.rows[(page - 1) * PAGE : page * PAGE]]
+        shown = {"page": page, "first_day": history and history.first_day, "services": services}
+        return json_page(fleet.summary | shown, 200, _CACHED)
+
+
+def _first_day(board: Board) -> int:
+    return day_of(board.at) - (DAYS - 1) * DAY_MS
+
+
+def _read_history(records: Records, names: Sequence[str], first_day: int) -> _History:
+    """Read the uptimes of these services. Raises RefusedError."""
+    try:
+        found = records.daily_uptime(names, to_date(first_day), DAYS)
+    except ReportError:
+        raise RefusedError("NODATABASE") from None
+    services = {}
+    for name, days in found.items():
+        each_day = msgspec.Raw(msgspec.json.encode([percent(*day) for day in days]))
+        services[name] = (percent(sum(up for up, _ in days), sum(down for _, down in days)), each_day)
+    return _History(first_day, services)
+
+
+def _shown(row: Row, since: int, history: _History | None) -> dict[str, Any]:
+    """Return a service. Its outages come from the ledger, which has applied the admins' corrections."""
+    account = Account.decode(row.follower.account) if row.follower.account else Account(0)
+    ended = [(begin, end) for begin, end in reversed(account.past_spans()) if end > since]
+    outages = [*([(account.since, None)] if account.outage else []), *ended]
+    uptime, days = history.services.get(row.id, (None, None)) if history else (None, None)
+    return {
+        "name": row.name,
+        "group": row.group,
+        "health": row.health,
+        "health_since": row.since,
+        "uptime_percent": uptime,
+        "days": days,
+        "outages": [{"from": begin, "until": end} for begin, end in outages[:OUTAGES]],
+    }

@@ -1,0 +1,124 @@
+// The page /public. It asks only for /api/v1/public, because everything else may need a login.
+
+import { keepAsking } from "./asking.js";
+import { element, shape, show } from "./elements.js";
+import { badge, headline } from "./health.js";
+import { ago, count, duration, number, percent, time } from "./words.js";
+
+const EVERY_MS = 15_000;
+const PATIENCE_MS = 10_000;
+const DAY_MS = 86_400_000;
+const DAYS = 90;
+const MOST_OUTAGES = 20; // that the node lists for a service
+const BAD_PERCENT = 99;
+// Each kind of day has a height as well as a color.
+const KINDS = {
+  up: { top: 10, text: "No downtime" },
+  partly: { top: 5, text: `${BAD_PERCENT}% up or more` },
+  down: { top: 0, text: `Less than ${BAD_PERCENT}% up` },
+  none: { top: 18, text: "Not measured" },
+};
+const date = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", timeZone: "UTC" });
+
+const wanted = new URLSearchParams(location.search).get("page")?.match(/^[1-9]\d{0,8}$/)?.[0] ?? 1;
+const opened = new Set(); // the services whose outages are unfolded
+let answeredAt = 0; // by this machine's clock
+let latest;
+
+keepAsking(() => `public?page=${wanted}`, EVERY_MS, draw, drawSilence, PATIENCE_MS);
+
+const groups = document.getElementById("groups");
+groups.addEventListener("toggle", ({ target }) => opened[target.open ? "add" : "delete"](target.dataset.service), true);
+// One tooltip for each strip: an element for each day would make 9,000 on a page.
+groups.addEventListener("pointermove", ({ target, clientX }) => {
+  const strip = target.closest("svg.strip");
+  if (!strip) return;
+  const { left, width } = strip.getBoundingClientRect();
+  const day = Math.min(DAYS - 1, Math.max(0, Math.floor(DAYS * (clientX - left) / width)));
+  const uptime = latest.services[strip.dataset.place].days[day];
+  strip.firstChild.textContent = `${dayName(day)}: ${uptime === null ? "not measured" : `${percent(uptime)} up`}`;
+});
+
+function draw(status) {
+  const { cluster, at, measuring, counts, outages, services, first_day, page, pages } = status;
+  [latest, answeredAt] = [status, Date.now()];
+  const [level, sentence] = measuring ? headline(counts) : ["unknown stale", "The current status is unknown"];
+  document.title = `${sentence} – ${cluster}`;
+  document.getElementById("top").className = level;
+  show("place", `${cluster}: status`);
+  show("health", sentence);
+  show("seen", at > 0 && `${measuring ? "As of" : "Last measured"} ${time(at)}`);
+  document.getElementById("current-section").hidden = !outages.length;
+  show("current", outages.map(({ name, group, from }) => element("li", {},
+    element("strong", {}, name), element("span", { class: "none" }, group), element("span", {}, from && `for ${lasted(from, at)}`))));
+  show("more-outages", counts.down > outages.length && `These are the newest ${outages.length} of ${number(counts.down)}.`);
+  show("key", services.length > 0 && (first_day === null ? "The daily uptime is unavailable at the moment." : key()));
+  drawGroups(services);
+  const link = (to, rel, text) => element("a", { href: `?page=${to}`, rel }, text);
+  show("pager", pages > 1 && [
+    page > 1 && link(page - 1, "prev", "Previous"),
+    element("span", {}, `Page ${number(page)} of ${number(pages)}`),
+    page < pages && link(page + 1, "next", "Next"),
+  ]);
+}
+
+function drawSilence() {
+  document.title = "Status unavailable";
+  document.getElementById("top").className = "unknown stale";
+  show("health", "The status cannot be loaded");
+  if (answeredAt) show("seen", `Last updated ${time(answeredAt)}, ${ago(answeredAt)}.`);
+}
+
+function drawGroups(services) {
+  const names = [...new Set(services.map(({ group }) => group))];
+  show("groups", names.map((name) => element("section", {},
+    element("h2", {}, name || (names.length > 1 ? "Other services" : "Services")),
+    element("ul", {}, services.map((each, place) => each.group === name && service(each, place))))));
+}
+
+function service({ name, group, health, uptime_percent, days, outages }, place) {
+  const id = JSON.stringify([group, name]);
+  return element("li", {},
+    element("h3", {}, name),
+    badge(health),
+    days && [strip(days, place), element("p", { class: "axis" }, element("span", {}, dayName(0)),
+      element("span", {}, uptime_percent === null ? "Not measured" : `${percent(uptime_percent)} uptime in ${DAYS} days`),
+      element("span", {}, "Today"))],
+    outages.length > 0 && element("details", { "data-service": id, open: opened.has(id) && "" },
+      element("summary", {}, outages.length < MOST_OUTAGES ? count(outages.length, "outage") : `The last ${MOST_OUTAGES} outages`,
+        element("span", { class: "unseen" }, ` of ${name}`)),
+      element("ol", {}, outages.map(({ from, until }) => element("li", {},
+        `${time(from)}: `, until ? `down for ${lasted(from, until)}` : `still down, for ${lasted(from, latest.at)}`)))));
+}
+
+function kindOf(uptime) {
+  return uptime === null ? "none" : uptime === 100 ? "up" : uptime >= BAD_PERCENT ? "partly" : "down";
+}
+
+function bars(kinds) {
+  return Object.entries(KINDS).filter(([kind]) => kinds.includes(kind)).map(([kind, { top }]) => shape("path", {
+    class: `day-${kind}`, d: kinds.map((each, n) => each === kind ? `M${n * 5} ${top}h4V20h-4z` : "").join(""),
+  }));
+}
+
+function strip(days, place) {
+  const kinds = days.map(kindOf);
+  const sums = Object.entries(KINDS).filter(([kind]) => kinds.includes(kind))
+    .map(([kind, { text }]) => `${text}: ${count(kinds.filter((each) => each === kind).length, "day")}`);
+  return shape("svg",
+    { class: "strip", viewBox: `0 0 ${DAYS * 5 - 1} 20`, preserveAspectRatio: "none", role: "img", "aria-label": sums.join(". "), "data-place": place },
+    shape("title"), bars(kinds));
+}
+
+function key() {
+  return ["One bar for each day (UTC):", Object.entries(KINDS).map(([kind, { text }]) =>
+    element("small", {}, shape("svg", { viewBox: "0 0 4 20", "aria-hidden": "true" }, bars([kind])), text))];
+}
+
+function dayName(day) {
+  return date.format(latest.first_day + day * DAY_MS);
+}
+
+function lasted(from, until) {
+  return duration(Math.max(1, Math.round((until - from) / 1000)));
+}

@@ -200,7 +200,9 @@ class Records:
         before = [_corrected(day, corrections, begin) for day, begin in zip(before, begins, strict=True)]
         return [_line(name, old, days[0]) for old in before] if days else []
 
-    def daily_uptime(self, names: Sequence[str], begin: datetime, count: int) -> dict[str, list[tuple[int, int]]]:
+    def daily_uptime(
+        self, names: Sequence[str], begin: datetime, count: int
+    ) -> dict[str, list[tuple[int, int]]]:
         """Return each follower's milliseconds up and down on each of `count` days from a midnight on."""
         dates, before = [begin + n * DAY for n in range(count)], begin - DAY
         stored: dict[str, dict[datetime, Document]] = {name: {} for name in names}
@@ -213,7 +215,8 @@ class Records:
                 stored[name][before] = each
             corrections = self._corrections(names, begin)
         return {
-            name: _daily_uptime(days, [before, *dates], corrections.get(name, [])) for name, days in stored.items()
+            name: _daily_uptime(days, [before, *dates], corrections.get(name, []))
+            for name, days in stored.items()
         }
 
     def newest(self, collection: str, name: str, count: int) -> list[Document]:
@@ -426,7 +429,11 @@ def _daily_uptime(
     totals, stored = [], _NOTHING
     for date in dates:
         stored = days.get(date, stored)
-        day = _corrected(stored, corrections, stored["day"] + DAY) if corrections and "day" in stored else stored
+        day = (
+            _corrected(stored, corrections, stored["day"] + DAY)
+            if corrections and "day" in stored
+            else stored
+        )
         hits, misses = _untimed(day)
         up_ms, down_ms = round(1000 * day.get("up_s", 0)), round(1000 * day.get("down_s", 0))
         totals.append((up_ms + hits * turn_ms, down_ms + misses * turn_ms))

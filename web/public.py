@@ -1,8 +1,8 @@
 """/api/v1/public: the data of the status page, which anybody may read.
 
 It has names, groups, health and times. It has no reasons, because some quote an admin or a configuration.
-Visitors cannot load the cluster: the only parameter is the page number, each page is encoded once for a board,
-and reading MongoDB has the CPU budget of web/computations.py.
+Visitors cannot load the cluster: the only parameter is the page number, each page is encoded once for a
+board, and reading MongoDB has the CPU budget of web/computations.py.
 """
 
 from __future__ import annotations
@@ -92,7 +92,9 @@ class PublicStatus:
             return fleet  # for the other requests that waited for this board
         rows = fleet.rows if fleet is not None and fleet.board is board else self._in_order(board)
         status = self._status()
-        down = nsmallest(OUTAGES, (row for row in rows if row.health == "down"), lambda row: -(row.since or 0))
+        down = nsmallest(
+            OUTAGES, (row for row in rows if row.health == "down"), lambda row: -(row.since or 0)
+        )
         summary = {
             "cluster": status.cluster_name,
             "at": board.at,

@@ -12,6 +12,7 @@ import pytest
 from database.documents import ensure_indexes
 from database.report import DAY, UNTIMED_NOTE, Line, Records, ReportError, notes, to_csv, total
 from database.writer import LedgerWriter
+from ledger.uptime import percent
 from runtime.rules import NEWEST, Rules
 from settings import DatabaseSettings
 from tests.ledger.findings_support import allow_maintenance
@@ -268,3 +269,27 @@ def test_a_correction_counts_for_the_days_of_its_window(story: Story, records: R
     hours = [(each.down_s / 3600, each.maintenance_s / 3600) for each in days]
     assert hours == [(22, 2), (21, 3), (24, 0), (1, 0)]
     assert [each.maintenance_s / 3600 for each in records.latest("a", (1, 3, 7))] == [0, 3, 5]
+    assert records.daily_uptime(["a", "nobody"], first - DAY, 5) == {
+        "a": [(0, hours * HOUR_MS) for hours in (0, 22, 21, 24, 1)],
+        "nobody": [(0, 0)] * 5,
+    }
+    assert records.daily_uptime(["a"], first + DAY, 1) == {"a": [(0, 21 * HOUR_MS)]}
+
+
+def test_daily_uptime_agrees_with_the_reports_across_an_upgrade(
+    client: Any, name: str, records: Records
+) -> None:
+    story = Story(client, name, rules=Rules.UPTIME - 1)
+    story.day(TODAY - 7 * DAY)
+    story.book.join("a")
+    for ago, answers in ((7, "--+"), (4, "+++-"), (3, "++"), (1, "+-"), (0, "+")):
+        story.book.rules = NEWEST if ago < 3 else story.book.rules
+        for answer in answers:
+            story.book.at_ms = max(story.book.at_ms, int((TODAY - ago * DAY).timestamp() * 1000))
+            story.book.round("node-1", *["a"] * (answer == "+"))
+        story.write()
+    days = [TODAY - ago * DAY for ago in range(5, -1, -1)]
+    lines = [next(records.lines(day, day + DAY, members=False), None) for day in days]
+    uptimes = [percent(*each) for each in records.daily_uptime(["a"], days[0], 6)["a"]]
+    assert uptimes == [line and line.uptime_percent for line in lines]
+    assert uptimes[:4] == [None, 75, 100, None] and uptimes[5] == 100

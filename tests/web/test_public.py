@@ -37,7 +37,9 @@ class History(Records):
         self.reads, self.is_away = 0, False
         self.gate: Future[None] | None = None
 
-    def daily_uptime(self, names: Sequence[str], begin: datetime, count: int) -> dict[str, list[tuple[int, int]]]:
+    def daily_uptime(
+        self, names: Sequence[str], begin: datetime, count: int
+    ) -> dict[str, list[tuple[int, int]]]:
         self.reads += 1
         if self.gate:
             self.gate.result(60)
@@ -91,8 +93,13 @@ def test_it_shows_names_groups_health_and_history_and_nothing_else(visited: Visi
     ]
     since = shown["at"] - 2000
     assert shown["services"][3] == {
-        **{"name": "Main database", "group": "south", "health": "down", "health_since": since},
-        **{"uptime_percent": 87.5, "days": [None] * 88 + [75, 100], "outages": [{"from": since, "until": None}]},
+        "name": "Main database",
+        "group": "south",
+        "health": "down",
+        "health_since": since,
+        "uptime_percent": 87.5,
+        "days": [None] * 88 + [75, 100],
+        "outages": [{"from": since, "until": None}],
     }
     assert shown["outages"] == [{"name": "Main database", "group": "south", "from": since}]
     assert shown["counts"] == {"up": 2, "down": 1, "maintenance": 1, "unknown": 1}
@@ -179,7 +186,9 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
         found = site.answer("GET", target, lambda _name: "")
         if isinstance(found, Later):  # the site has admitted the request, and asks for a board
             found = visited.get(target.partition("?")[2])
-        route.fulfill(status=found.code, body=found.body, headers={"Content-Type": found.kind, **dict(found.headers)})
+        route.fulfill(
+            status=found.code, body=found.body, headers={"Content-Type": found.kind, **dict(found.headers)}
+        )
 
     def poll() -> None:
         visited.now_s += 3600

@@ -108,7 +108,7 @@ def test_the_proxy_changes_no_permission(site: tuple[Nodes, Port, Port]) -> None
         ("GET /api/v1/fleet", admin): 200,
         ("GET /api/v1/members", ""): 401,  # the previous login does not stay with a reused connection
         ("GET /", ann): 302,
-        ("GET /o/ann", ann): 200,
+        ("GET /api/v1/fleet", ann): 200,
         ("GET /o/bob", ann): 403,
         ("GET /cluster", ann): 403,
         ("POST /api/v1/fleet", admin): 405,

@@ -189,8 +189,9 @@ security:
 
 # The pages on the HTTP port.
 web:
-  # The address at which people open the pages, such as `https://fleet.example.org`, without a path. Notifications link
-  # to it, and the nodes accept its host name in requests. With `null`, links use a node's `host` and `http_port`.
+  # The address at which people open the pages, such as `https://fleet.example.org`, without a path. Notifications and
+  # access files link to it, and the nodes accept its host name in requests. With `null`, links use a node's `host` and
+  # `http_port`.
   url: null
   # `true` serves the status page `/public` and `/api/v1/public` without a login. They show each service's name, group,
   # health, uptime and outages, and no URL, owner or balance.

@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
+from urllib.parse import urlsplit
 
 from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
@@ -154,10 +155,13 @@ def _for_all(command: str, cluster: ClusterClient, settings: Settings) -> Access
             cluster.address, ca_certs=for_openssl(file, "certificate"), timeout=REPLY_TIMEOUT_S
         )
         fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(shown)).hexdigest()
-    page = f"{'https' if ca else 'http'}://{shown_address((asked['host'], asked['http_port']))}/f/"
+    url = settings.web.url
+    if url and urlsplit(url).port not in {each["http_port"] for each in nodes}:
+        fingerprint = ""  # a reverse proxy shows its own certificate
+    url = url or f"{'https' if ca else 'http'}://{shown_address((asked['host'], asked['http_port']))}"
     wanted = settings.rewards.follower_version
     version = wanted if isinstance(wanted, str) else wanted[-1]
-    return Access(settings.cluster.name, "", "", "", connect, version, page, fingerprint, ca)
+    return Access(settings.cluster.name, "", "", "", connect, version, f"{url}/f/", fingerprint, ca)
 
 
 def _logins(names: list[str], cluster: ClusterClient, shared: Access) -> Iterator[Login]:

@@ -34,6 +34,7 @@ class Access(msgspec.Struct, frozen=True):
     """The content of an access file. `connect` has the HOST:PORT of each node.
 
     `fingerprint` is the SHA-256 of the page's certificate, and `ca` is PEM. Both are empty without TLS.
+    The fingerprint is also empty behind a reverse proxy.
     """
 
     cluster: str
@@ -71,7 +72,8 @@ def to_text(access: Access) -> str:
         f"version: {access.version}",
         "# Your uptime and points; log in there with the user and the secret above.",
         f"page: {access.page}",
-        *(browser if access.ca else ["tls: no"]),
+        *(browser if access.fingerprint else []),
+        *([] if access.ca else ["tls: no"]),
     ]
     return "\n".join([*lines, access.ca])
 

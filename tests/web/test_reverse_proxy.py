@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 import pytest
 
+import super_node
 from security.authority import make_ca, make_certificate
 from security.tls import node_name
 from tests.conftest import require_tool
@@ -77,6 +78,7 @@ def site(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[Nodes
     (tmp_path / "users").write_text(USERS)
     tls = {"cert": str(cert), "key": str(key), "ca": str(ca)}
     security = {"tls": tls, "client_tls": True, "users_file": str(tmp_path / "users")}
+    security["login"] = {"user": "admin", "secret": SECRET}
     nodes = Nodes(tmp_path, request.param, security=security, web={"url": f"https://{HOST}", "public": True})
     node, ordinary, port = nodes.by_id[1], tmp_path / "ordinary", free_port()
     make_ca(ordinary, "a-public-ca")
@@ -95,7 +97,9 @@ def site(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[Nodes
 
 
 @pytest.mark.parametrize("site", [1], indirect=True)
-def test_the_proxy_changes_no_permission(site: tuple[Nodes, Port, Port]) -> None:
+def test_the_proxy_changes_no_permission_and_access_files_link_to_it(
+    site: tuple[Nodes, Port, Port], capsys: pytest.CaptureFixture[str]
+) -> None:
     nodes, node, proxy = site
     admin, ann = f"admin:{SECRET}", f"ann:{SECRET}"
     expected = {
@@ -119,6 +123,10 @@ def test_the_proxy_changes_no_permission(site: tuple[Nodes, Port, Port]) -> None
     proxied = {each: proxy.ask(*each) for each in expected}
     assert proxied == {each: node.ask(*each) for each in expected}
     assert {each: code for each, (code, *_) in proxied.items()} == expected
+    assert super_node.main(["follower-access", "shop", "--config", str(nodes.cluster.config)]) == 0
+    access = capsys.readouterr().out
+    assert f"page: https://{HOST}/f/shop\n" in access and "BEGIN CERTIFICATE" in access
+    assert "fingerprint" not in access and "tls: no" not in access
 
 
 @pytest.mark.parametrize("site", [3], indirect=True)

@@ -35,7 +35,7 @@ from settings import NotifySettings
 AT_ONCE = 16  # places for emails, and as many for other messages; addresses that have failed may use half
 SLOW_S = 1.0  # a slower message frees its place, except an email, because all emails share one server
 MOST_IN_FLIGHT = 256
-FINISH_S = 8.0  # for the messages in flight at SIGTERM; Docker kills a container after 10 s
+FINISH_S = 6.0  # for the messages in flight at SIGTERM; Docker kills a container after 10 s
 READ_S = 1.0
 GATHER_S = 2.0  # events that follow each other within this time make one message
 FIRST_RETRY_S, LAST_RETRY_S = 5.0, 900.0

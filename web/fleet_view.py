@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from commands import RefusedError
 from ledger.board import RETIRED, Board, Row, Summary
 from ledger.uptime import HEALTH_NAMES
+from runtime.program import PROGRAM
 from status import NodeStatus
 from web.boards import Boards
 from web.overview import cluster_troubles, health
@@ -108,6 +109,11 @@ class FleetView:
         scope = self._scope(board, query.owner if query.scope == "owner" else "")
         level, text = health(status)
         troubles = [*([text] if level != "ok" else []), *cluster_troubles(status, board)]
+        if status.unmeasured:  # for several turns, so it does not depend on the latest one
+            level = "warning" if level == "ok" else level
+            troubles.append(
+                f"Services go unmeasured turn after turn. `{PROGRAM} status` has the cause and the fix"
+            )
         shown = {
             "cluster": status.cluster_name,
             "node": status.node_id,

@@ -1,18 +1,22 @@
-"""Servers of the HTTP port, and the MongoDB of the database tests."""
+"""Servers of the HTTP port, a browser, and the MongoDB of the database tests."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from queue import Queue
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
+from playwright.sync_api import Browser, Page, sync_playwright
 
+from tests.conftest import require_tool
 from tests.database.conftest import client, name, server  # noqa: F401 - fixtures
 from tests.web.web_support import status
 from web.server import HttpServer
 
 Serve = Callable[..., HttpServer]
+FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-background-networking"]
 
 
 @pytest.fixture
@@ -36,3 +40,28 @@ def serve(fatal: Queue[BaseException]) -> Iterator[Serve]:
     for each in made:
         each.stop()
     assert fatal.empty()
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    with sync_playwright() as playwright:
+        chromium = playwright.chromium.launch(executable_path=require_tool("chromium"), args=FLAGS)
+        yield chromium
+        chromium.close()
+
+
+@pytest.fixture
+def page(browser: Browser) -> Iterator[Page]:
+    """A new page. At its end nothing may stand in its console, and it may have asked nobody but its node."""
+    context = browser.new_context(viewport={"width": 1280, "height": 800}, timezone_id="Asia/Tokyo")
+    page = context.new_page()
+    errors: list[str] = []
+    asked: set[str] = set()
+    page.on("console", lambda message: errors.append(message.text) if message.type != "log" else None)
+    page.on("pageerror", lambda error: errors.append(str(error)))
+    page.on("dialog", lambda dialog: errors.append(dialog.message))
+    page.on("request", lambda request: asked.add(urlsplit(request.url).netloc.rpartition("@")[2]))
+    yield page
+    context.close()
+    assert [error for error in errors if "ERR_FAILED" not in error] == []  # what a test has cut off by itself
+    assert len(asked) == 1

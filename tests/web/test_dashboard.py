@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import pytest
-from playwright.sync_api import Browser, Page, Request, Route, expect, sync_playwright
+from playwright.sync_api import Page, Request, Route, expect
 
 from ledger.rewards import FEWEST_TURNS
 from ledger.why import KEPT_TURNS
 from runtime.rules import Rules
-from tests.conftest import require_tool
 from tests.ledger.findings_support import allow_maintenance, judge
 from tests.ledger.ledger_driver import Driver
 from tests.support.cluster import running
@@ -24,7 +23,6 @@ from tests.support.followers import join
 pytestmark = pytest.mark.needs_tool("chromium")
 
 STATIC = Path(__file__).resolve().parents[2] / "web" / "static"
-FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-background-networking"]
 POLICY = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
@@ -41,31 +39,6 @@ RULES = {
     "interval_ms": 2000, "reward": 10, "penalty": 5, "ban_threshold": 10, "ban_cooldown_s": 600,
     "max_spam": 10, "follower_version": "1.0", "turn_every": 1, "excuse_above_percent": 30,
 }  # fmt: skip
-
-
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    with sync_playwright() as playwright:
-        chromium = playwright.chromium.launch(executable_path=require_tool("chromium"), args=FLAGS)
-        yield chromium
-        chromium.close()
-
-
-@pytest.fixture
-def page(browser: Browser) -> Iterator[Page]:
-    """A new page. At its end nothing may stand in its console, and it may have asked nobody but its node."""
-    context = browser.new_context(viewport={"width": 1280, "height": 800}, timezone_id="Asia/Tokyo")
-    page = context.new_page()
-    errors: list[str] = []
-    asked: set[str] = set()
-    page.on("console", lambda message: errors.append(message.text) if message.type != "log" else None)
-    page.on("pageerror", lambda error: errors.append(str(error)))
-    page.on("dialog", lambda dialog: errors.append(dialog.message))
-    page.on("request", lambda request: asked.add(urlsplit(request.url).netloc.rpartition("@")[2]))
-    yield page
-    context.close()
-    assert [error for error in errors if "ERR_FAILED" not in error] == []  # what a test has cut off by itself
-    assert len(asked) == 1
 
 
 def member(node: int, role: str, **changes: Any) -> dict[str, Any]:

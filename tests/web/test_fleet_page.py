@@ -11,7 +11,7 @@ from playwright.sync_api import Page, Request, Route, expect
 
 from tests.ledger.findings_support import judge
 from tests.web.served_ledger import ServedLedger, small_fleet
-from tests.web.test_dashboard import EVIL, LONG, NODE, browser, page  # noqa: F401 - fixtures
+from tests.web.test_dashboard import EVIL, LONG, NODE
 
 pytestmark = pytest.mark.needs_tool("chromium")
 
@@ -19,7 +19,7 @@ POLL_MS = 3000
 NAMES = "#services tbody th"
 
 
-def visit(page: Page, served: ServedLedger, target: str = "/", user: str = "") -> None:  # noqa: F811
+def visit(page: Page, served: ServedLedger, target: str = "/", user: str = "") -> None:
     def fulfill(route: Route, request: Request) -> None:
         url = urlsplit(request.url)
         if url.path.startswith("/api/v1/records/"):  # of MongoDB
@@ -33,7 +33,7 @@ def visit(page: Page, served: ServedLedger, target: str = "/", user: str = "") -
     page.goto(NODE + target)
 
 
-def test_the_headline_is_green_only_when_nothing_is_down_or_unmeasured(page: Page) -> None:  # noqa: F811
+def test_the_headline_is_green_only_when_nothing_is_down_or_unmeasured(page: Page) -> None:
     served = ServedLedger(small_fleet())
     page.clock.install()
     visit(page, served, "/?owner=bob&health=up")
@@ -60,7 +60,7 @@ def test_the_headline_is_green_only_when_nothing_is_down_or_unmeasured(page: Pag
     shows("unknown stale", "This node is unreachable")
 
 
-def test_the_keyboard_searches_filters_and_sorts_and_the_address_keeps_it(page: Page) -> None:  # noqa: F811
+def test_the_keyboard_searches_filters_and_sorts_and_the_address_keeps_it(page: Page) -> None:
     visit(page, ServedLedger(small_fleet()), "/?sort=nonsense&page=x&health=constructor")
     expect(page.locator(NAMES)).to_have_text(["Main database", "web-10", "mail", "api", "web-9"])
     expect(page.locator("#services tbody tr").first.locator("td")).to_have_text(
@@ -83,7 +83,7 @@ def test_the_keyboard_searches_filters_and_sorts_and_the_address_keeps_it(page: 
     expect(page.get_by_role("combobox", name="Owner")).to_have_value("bob")
 
 
-def test_names_are_text_fit_a_phone_and_keep_the_focus(page: Page) -> None:  # noqa: F811
+def test_names_are_text_fit_a_phone_and_keep_the_focus(page: Page) -> None:
     served = ServedLedger(small_fleet())
     served.book.ok("FOLLOWER SET", "db", "NAME", EVIL, "GROUP", LONG)
     page.set_viewport_size({"width": 360, "height": 640})
@@ -99,7 +99,7 @@ def test_names_are_text_fit_a_phone_and_keep_the_focus(page: Page) -> None:  # n
     expect(link).to_be_focused()
 
 
-def test_a_service_tells_its_health_and_changes_and_one_time_for_a_miss(page: Page) -> None:  # noqa: F811
+def test_a_service_tells_its_health_and_changes_and_one_time_for_a_miss(page: Page) -> None:
     served = ServedLedger(small_fleet())
     served.book.by("eve", "admin", "FOLLOWER WEIGHT", "db", 3)
     page.clock.set_fixed_time(served.book.at_ms / 1000)
@@ -118,7 +118,7 @@ def test_a_service_tells_its_health_and_changes_and_one_time_for_a_miss(page: Pa
     ("user", "links"), [("admin", ["/", "/cluster", "/o/ann"]), ("ann", ["/o/ann", "/o/ann"]), ("api", [])]
 )
 def test_a_reader_gets_no_link_that_it_may_not_open(
-    page: Page,  # noqa: F811
+    page: Page,
     tmp_path: Path,
     user: str,
     links: list[str],

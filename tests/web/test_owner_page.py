@@ -8,7 +8,7 @@ from playwright.sync_api import Page, expect
 from tests.cli.payouts.test_period_payout import POOL, Office, office  # noqa: F401 - a fixture
 from tests.web.conftest import Serve
 from tests.web.owner_support import Port, login, turns
-from tests.web.test_dashboard import EVIL, LONG, browser, page  # noqa: F401 - fixtures
+from tests.web.test_dashboard import EVIL, LONG
 from web import earnings
 
 # ruff: noqa: F811 - the fixtures are imported

@@ -20,7 +20,7 @@ from settings import DatabaseSettings, WebSettings
 from status.meter import Meter
 from tests.ledger.findings_support import judge
 from tests.web.served_ledger import USERS, ServedLedger, scanned, small_fleet
-from tests.web.test_dashboard import EVIL, NODE, browser, page  # noqa: F401 - fixtures
+from tests.web.test_dashboard import EVIL, NODE
 from tests.web.web_support import status
 from web import public
 from web.boards import Boards
@@ -173,7 +173,7 @@ def test_a_slow_mongodb_does_not_withhold_the_health(visited: Visited) -> None:
 
 @pytest.mark.needs_tool("chromium")
 def test_the_page_needs_no_login_and_works_by_keyboard(
-    page: BrowserPage,  # noqa: F811
+    page: BrowserPage,
     visited: Visited,
     tmp_path: Path,
 ) -> None:

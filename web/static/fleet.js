@@ -22,7 +22,8 @@ function draw({ cluster, node, at, counts, cluster_health, cluster_troubles }) {
   show("seen", at ? `As of ${time(at)}, from node ${node}. ` : "",
     ofFleet === "unknown" && ["Add some with ", element("code", {}, "super-node fleet apply FILE"), "."]);
   show("cluster-troubles", cluster_troubles.map((trouble) =>
-    element("li", {}, element("a", { href: "/cluster" }, "Cluster"), `: ${trouble}`)));
+    element("li", {}, element("a", { href: "/cluster" }, "Cluster"), ": ",
+      trouble.split("`").map((part, n) => n % 2 ? element("code", {}, part) : part))));
 }
 
 function drawSilence(error) {

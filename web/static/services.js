@@ -43,9 +43,9 @@ export function servicesTable(container, { owner = "", answered = () => {}, fail
     const link = event.target.closest("a[data-choice]");
     if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
     event.preventDefault();
-    history.pushState(null, "", link.href);
+    history.pushState(null, "", address(JSON.parse(link.dataset.choice))); // its href may predate the last choice
     follow();
-    if (link.dataset.choice === "jump") document.getElementById("services-title").focus();
+    if ("jump" in link.dataset) document.getElementById("services-title").focus();
   });
   addEventListener("popstate", follow);
   form.elements.q.value = chosen().q ?? "";
@@ -76,7 +76,8 @@ function address(changes) {
 
 /** Returns a link that changes the choices. jump: it also moves the focus to the table. */
 function choice(changes, { jump = false, ...attributes }, ...children) {
-  return element("a", { href: address({ page: "", ...changes }), "data-choice": jump ? "jump" : "", ...attributes }, children);
+  const all = { page: "", ...changes };
+  return element("a", { href: address(all), "data-choice": JSON.stringify(all), "data-jump": jump && "", ...attributes }, children);
 }
 
 // --- what stays ---

@@ -11,10 +11,9 @@ from typing import Any, NamedTuple
 from commands import RefusedError
 from ledger.board import RETIRED, Board, Row, Summary
 from ledger.uptime import HEALTH_NAMES
-from runtime.program import PROGRAM
 from status import NodeStatus
 from web.boards import Boards
-from web.overview import cluster_troubles, health
+from web.overview import cluster_troubles, is_measuring
 from web.pages import Later, Page, json_page, number
 
 PAGE = 100  # rows
@@ -33,6 +32,11 @@ _DIGITS = re.compile(r"[0-9]+")
 def naturally(text: str) -> str | None:
     """Return a key that sorts web-9 before web-10."""
     return _DIGITS.sub(lambda digits: digits[0].zfill(20), text.casefold()) or None
+
+
+def newest_outages(rows: Sequence[Row]) -> list[Row]:
+    """Return the services that went down most recently, and still are."""
+    return nlargest(OUTAGES, (row for row in rows if row.health == "down"), key=lambda row: row.since or 0)
 
 
 def _uptime(row: Row) -> float | None:
@@ -107,17 +111,12 @@ class FleetView:
             self._result.cache_clear()
         status, period = self._status(), board.period
         scope = self._scope(board, query.owner if query.scope == "owner" else "")
-        level, text = health(status)
-        troubles = [*([text] if level != "ok" else []), *cluster_troubles(status, board)]
-        if status.unmeasured:  # for several turns, so it does not depend on the latest one
-            level = "warning" if level == "ok" else level
-            troubles.append(
-                f"Services go unmeasured turn after turn. `{PROGRAM} status` has the cause and the fix"
-            )
+        level, troubles = cluster_troubles(status, board)
         shown = {
             "cluster": status.cluster_name,
             "node": status.node_id,
             "at": board.at,
+            "measuring": is_measuring(status),
             "cluster_health": level,
             "cluster_troubles": [] if for_owner else troubles,
             "period": period and {"name": period.name, "from": period.begins_at, "until": period.until},
@@ -135,8 +134,7 @@ class _Scope:
         self.summary = summary or Summary().add(rows)
         self.owners = _choices({row.owner for row in rows})
         self.groups = _choices({row.group for row in rows})
-        down = (row for row in rows if row.health == "down")
-        self.outages = nsmallest(OUTAGES, down, key=lambda row: -(row.since or 0))
+        self.outages = newest_outages(rows)
 
     @cached_property
     def _texts(self) -> list[str]:

@@ -12,9 +12,10 @@ _EXPLANATIONS = {
     403: ("This page is not open to you", "Your login reaches only its own pages."),
     404: ("There is no such page", "Check the address. The service or the owner may have another id."),
     421: ("Unknown address", "Use a node's address, or set web.url in config.yaml to this one."),
-    503: ("The cluster is unavailable", "It has no leader, or is overloaded. Try again in a moment."),
+    503: ("The cluster is unavailable", "It has no leader, or is busy. This page reloads itself."),
 }
 _OTHER = ("This page cannot be shown", "Check the address. If it is right, the node's log has the cause.")
+_RELOAD_S = 10
 _SCRIPT = b'<script type="module" src="/static/frame.js"></script>'
 
 
@@ -23,19 +24,22 @@ def is_asked_by_person(target: str, accept: str) -> bool:
     return "text/html" in accept and not target.startswith(_FOR_PROGRAMS)
 
 
-def explained(page: Page | Later, template: Page) -> Page | Later:
-    """Return the page, with a refusal as HTML. template: static/refused.html."""
+def explained(page: Page | Later, template: Page, *, links: bool) -> Page | Later:
+    """Return the page, with a refusal as HTML. template: static/refused.html. links: whether to offer the
+    reader's other pages, which makes the browser ask for a login."""
     if isinstance(page, Later):
         later = page
         return later._replace(
-            page=lambda replies: explained(later.page(replies), template),
-            late=lambda: explained(later.late(), template),
+            page=lambda replies: explained(later.page(replies), template, links=links),
+            late=lambda: explained(later.late(), template, links=links),
         )
     if page.code < 400 or page.kind == template.kind:
         return page
     title, advice = (escape(each).encode() for each in _EXPLANATIONS.get(page.code, _OTHER))
     body = template.body.replace(b"{title}", title).replace(b"{advice}", advice)
-    if page.code in (401, 421):  # the links would need a login too
+    if not links or page.code in (401, 421):
         body = body.replace(_SCRIPT, b"")
-    policies = [(name, value) for name, value in template.headers if name.endswith("-Policy")]
-    return Page(page.code, template.kind, body, (*page.headers, *policies))
+    headers = [*page.headers, *(each for each in template.headers if each[0].endswith("-Policy"))]
+    if page.code == 503:
+        headers.append(("Refresh", str(_RELOAD_S)))
+    return Page(page.code, template.kind, body, tuple(headers))

@@ -15,6 +15,7 @@ import msgspec
 from commands import Error
 from ledger.board import Board
 from runtime.formatting import counted
+from runtime.program import PROGRAM
 from settings import Member
 from status import ENDS_SOON_DAYS, LOW_DISK_BYTES, Figures, History, NodeStatus, why_no_quorum, why_not_ready
 from status.meter import Meter
@@ -163,8 +164,24 @@ def health(status: NodeStatus) -> tuple[str, str]:
     return "ok", f"Healthy: {state}"
 
 
-def cluster_troubles(status: NodeStatus, board: Board) -> Iterator[str]:
-    """Yield what needs the operator although health() may be "ok"."""
+def is_measuring(status: NodeStatus) -> bool:
+    """Return whether this node's ledger is current: the node has a leader, and has applied its log."""
+    return health(status)[0] != "critical" and why_not_ready(status) is None
+
+
+def cluster_troubles(status: NodeStatus, board: Board) -> tuple[str, list[str]]:
+    """Return the cluster's level for the dashboard's headline, and everything that needs the operator."""
+    level, text = health(status)
+    troubles = [*([text] if level != "ok" else []), *_warnings(status)]
+    if troubles and level == "ok":
+        level = "warning"
+    # This does not change the level, because a cluster may run without MongoDB for good.
+    if board.unstored_since is not None and board.at - board.unstored_since > UNSTORED_MS:
+        troubles.append("MongoDB is not receiving the history. Measuring and payouts work without it")
+    return level, troubles
+
+
+def _warnings(status: NodeStatus) -> Iterator[str]:
     heard = {each.peer: each.figures for each in status.heard if each.peer not in status.silent}
     for node, figures in sorted({**heard, status.node_id: status.figures}.items()):
         if figures.version and figures.disk_free_bytes < LOW_DISK_BYTES:
@@ -172,5 +189,5 @@ def cluster_troubles(status: NodeStatus, board: Board) -> Iterator[str]:
         if 0 < figures.certificate_expires < time.time() + ENDS_SOON_DAYS * 86400:
             day = time.strftime("%Y-%m-%d", time.gmtime(figures.certificate_expires))
             yield f"The certificate of node {node} expires on {day}"
-    if board.unstored_since is not None and board.at - board.unstored_since > UNSTORED_MS:
-        yield "MongoDB is not receiving the history. Measuring and payouts work without it"
+    if status.unmeasured:  # for several turns, so it does not depend on the latest one
+        yield f"Services go unmeasured turn after turn. `{PROGRAM} status` has the cause and the fix"

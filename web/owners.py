@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable
 from functools import partial
 from typing import Any
-from urllib.parse import parse_qsl, unquote
+from urllib.parse import unquote
 
 import msgspec
 
@@ -25,7 +25,7 @@ from web import api
 from web.boards import Boards
 from web.computations import Computations, WorkerAsker
 from web.earnings import Earnings, EarningsReader, has_statements
-from web.pages import TEXT, Later, Page, json_page, number, refusal
+from web.pages import TEXT, Later, Page, json_page, page_number, refusal
 from web.statements import NO_STATEMENT, Statements
 
 PAGES, API = "/o/", api.PATH + "owners/"
@@ -65,7 +65,7 @@ class OwnerPages:
         fleet. file: static/owner.html."""
         if path.startswith(API):
             try:
-                page = number(dict(parse_qsl(query, keep_blank_values=True)), "page", 1, 1)
+                page = page_number(query)
             except RefusedError as refused:
                 return refusal(refused.error)
             return self._with_owner(unquote(path.removeprefix(API)), own, partial(self._figures, page))

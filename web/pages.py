@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any, NamedTuple
+from urllib.parse import parse_qsl
 
 import hiredis
 import msgspec
@@ -63,6 +64,11 @@ def number(given: dict[str, str], name: str, default: int, low: int = 0, high: i
     if not (text.isascii() and text.isdigit() and len(text) < 20 and low <= int(text) <= high):
         raise RefusedError(f"ERR {name} wants a whole number from {low} to {high}")
     return int(text)
+
+
+def page_number(query: str) -> int:
+    """Return the parameter `page` of a query, by default 1. Raises RefusedError."""
+    return number(dict(parse_qsl(query, keep_blank_values=True)), "page", 1, 1)
 
 
 ONLY_READING = json_page({"error": "ERR only GET and HEAD"}, 405, ("Allow", "GET, HEAD"))

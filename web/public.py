@@ -11,9 +11,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
-from heapq import nsmallest
 from typing import Any, NamedTuple
-from urllib.parse import parse_qsl
 
 import msgspec
 
@@ -26,16 +24,16 @@ from ledger.uptime import HEALTH_NAMES, Account, percent
 from status import NodeStatus
 from web.boards import Boards
 from web.computations import Computations
-from web.fleet_view import naturally
-from web.overview import health
-from web.pages import Later, Page, json_page, number, refusal
+from web.fleet_view import naturally, newest_outages
+from web.overview import is_measuring
+from web.pages import Later, Page, json_page, page_number, refusal
 
 PAGE_PATHS, DATA_PATH = ("/public", "/public/"), "/api/v1/public"
 PATHS = (*PAGE_PATHS, DATA_PATH)
 OFF = refusal("ERR the public status page is off: set web.public in config.yaml", 404)
 PAGE = 100  # services
 DAYS = 90
-OUTAGES = 20  # of the fleet, and of each service
+OUTAGES = 20  # of each service
 FRESH_S = 5  # of the health
 HISTORY_FRESH_S = 15.0
 HISTORY_PATIENCE_S = 2.0  # then the health is shown without the history
@@ -79,7 +77,7 @@ class PublicStatus:
     def answer(self, query: str) -> Page | Later:
         """Return the page that the query asks for."""
         try:
-            page = number(dict(parse_qsl(query, keep_blank_values=True)), "page", 1, 1)
+            page = page_number(query)
         except RefusedError as refused:
             return refusal(refused.error)
         if self._fleet is not None and self._clock() < self._fleet.fresh_until_s:
@@ -92,13 +90,11 @@ class PublicStatus:
             return fleet  # for the other requests that waited for this board
         rows = fleet.rows if fleet is not None and fleet.board is board else self._in_order(board)
         status = self._status()
-        down = nsmallest(
-            OUTAGES, (row for row in rows if row.health == "down"), lambda row: -(row.since or 0)
-        )
+        down = newest_outages(rows)
         summary = {
             "cluster": status.cluster_name,
             "at": board.at,
-            "measuring": health(status)[0] != "critical",
+            "measuring": is_measuring(status),
             "counts": {name: board.summary.counts[name] for name in HEALTH_NAMES},
             "outages": [{"name": row.name, "group": row.group, "from": row.since} for row in down],
             "pages": max(1, -(-len(rows) // PAGE)),

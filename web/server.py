@@ -322,7 +322,7 @@ class HttpServer:
     def _respond(self, fd: int, method: str, target: str, header: Header) -> Page | Later:
         client = self._clients[fd]
         named = client.sock.user(self._status().cluster_name) if isinstance(client.sock, TlsSocket) else ""
-        return self._site.answer(method, target, header, client.address, named)
+        return _unless_faulty(partial(self._site.answer, method, target, header, client.address, named))
 
     def _serve(self, client: _Client, events: int) -> None:
         """Something has happened to the client's socket."""
@@ -386,7 +386,7 @@ class HttpServer:
         now = time.monotonic()
         for client in [each for each in self._waiting if each.patience_ends_s <= now]:
             assert client.asked is not None
-            self._finish(client, client.asked.late())
+            self._finish(client, _unless_faulty(client.asked.late))
         while self._clients:
             client = next(iter(self._clients.values()))
             if client.deadline_s > now:
@@ -441,14 +441,22 @@ class HttpServer:
         while self._replies:
             client, later, replies = self._replies.popleft()
             if client in self._waiting and client.asked is later:  # else it is gone, or has its answer
-                try:
-                    page = later.page([decoded(reply) for reply in replies] if later.commands else replies)
-                except Exception:  # of one page: monitors and the node must go on
-                    log.exception("an HTTP client gets no answer to %s", [each[0] for each in later.commands])
-                    page = Page(500, TEXT, b"this node has a fault: its log says which\n")
-                self._finish(client, page)
+                self._finish(client, _unless_faulty(partial(_page_of, later, replies)))
 
     def _finish(self, client: _Client, page: Page | Later) -> None:
         del self._waiting[client]
         client.exchange.finish(page)
         self._go_on(client)
+
+
+def _page_of(later: Later, replies: list[Any]) -> Page | Later:
+    return later.page([decoded(reply) for reply in replies] if later.commands else replies)
+
+
+def _unless_faulty(make: Callable[[], Page | Later]) -> Page | Later:
+    """Return the page, or status 500 if making it raises. A fault in one page must not stop the node."""
+    try:
+        return make()
+    except Exception:
+        log.exception("a page cannot be served")
+        return Page(500, TEXT, b"this node has a fault: its log says which\n")

@@ -21,9 +21,10 @@ from urllib.parse import unquote_to_bytes, urlsplit
 from clients import cluster_commands  # noqa: F401  # has commands that needed() names
 from clients.attribution import wrapped
 from clients.request import Request
-from commands import Error, Words
+from commands import Error, RefusedError, Words
 from database.report import Records
 from ledger import audit, queries, roster  # noqa: F401  # likewise
+from ledger.arguments import follower_id
 from ledger.board import Board
 from security.users import NO_AUTH, WRONG_PASS, User, Users, permitted
 from settings import PayoutSettings, WebSettings, is_loopback
@@ -33,6 +34,7 @@ from web import api, for_people, public
 from web.boards import Boards
 from web.fleet_view import FleetView
 from web.overview import Overview
+from web.owners import PAGES as OWNER_PAGES
 from web.owners import OwnerPages, is_for_owners
 from web.pages import JSON, ONLY_READING, TEXT, Later, Page, answer, json_page, refusal
 
@@ -97,7 +99,8 @@ class Site:
         client's. certificate_user: whom its certificate names."""
         page = self._when_caught_up(method, target, header, address, certificate_user)
         if for_people.is_asked_by_person(target, header(b"accept")):
-            return for_people.explained(page, self._files["/static/refused.html"])
+            needs_login = needed(target.partition("?")[0]) is not None
+            return for_people.explained(page, self._files["/static/refused.html"], links=needs_login)
         return page
 
     def _when_caught_up(
@@ -126,7 +129,7 @@ class Site:
             return self._page(method, path, query, header, None)
         if not has_users and not is_ours(header(b"host"), status, self._web.url):
             return _NOT_OURS
-        user = self._admit(path, words, header(b"authorization"), address, certificate_user)
+        user = self._admit(path, header(b"authorization"), address, certificate_user)
         if isinstance(user, Page):
             return user
         page = partial(self._page, method, path, query, header, user)
@@ -148,8 +151,7 @@ class Site:
         if is_for_owners(path):
             return self._owners.answer(path, query, owner, self._files["/static/owner.html"])
         if path == _ME and user:
-            whole_fleet = not isinstance(permitted(user, _WHOLE_FLEET), Error)
-            return json_page({"user": user.name, "owner": owner or None, "whole_fleet": whole_fleet})
+            return self._me(user)
         if path.startswith(api.PATH) and path not in self._files:
             return self._api.answer(
                 path.removeprefix(api.PATH), query, addresses=has_users, logged_in=logged_in, owner=owner
@@ -163,22 +165,36 @@ class Site:
         kept = {tag.strip().removeprefix("W/") for tag in header(b"if-none-match").split(",")}
         return file._replace(code=304, body=b"") if kept & {"*", file.headers[0][1]} else file
 
-    def _admit(
-        self, path: str, words: Words, authorization: str, address: str, certificate_user: str
-    ) -> User | Page:
-        """Return the client's user if that user may run this command, and otherwise the refusal."""
+    def _me(self, user: User) -> Page:
+        whole_fleet = not isinstance(permitted(user, _WHOLE_FLEET), Error)
+        shown = {"user": user.name, "owner": user.owner or None, "whole_fleet": whole_fleet}
+        return json_page(shown | {"all_owners": whole_fleet and self._denial(user, OWNER_PAGES) is None})
+
+    def _admit(self, path: str, authorization: str, address: str, certificate_user: str) -> User | Page:
+        """Return the client's user if that user may see this path, and otherwise the refusal."""
         if authorization:
             user = self._users.login(*credentials(authorization), client=f"addr={address} http")
             if user is None:
                 return refusal(WRONG_PASS, 401, _LOG_IN)
         else:
             user = self._users.at_first(certificate_user)
-        words = [b"FLEET", b"LIST"] if user.owner and (path in _OF_OWNERS or is_for_owners(path)) else words
-        found = NO_AUTH if not user.logged_in else permitted(user, words) if words else None
-        if not isinstance(found, Error):
+        if (found := self._denial(user, path)) is None:
             return user
         is_anonymous = not authorization and user is self._users.default
         return refusal(found, 401, _LOG_IN) if is_anonymous else refusal(found)
+
+    def _denial(self, user: User, path: str) -> Error | None:
+        """Return why a user may not see a path that needs a login."""
+        if not user.logged_in:
+            return NO_AUTH
+        commands = [needed(path)]
+        if user.owner and (path in _OF_OWNERS or is_for_owners(path)):
+            commands = [[b"FLEET", b"LIST"]]
+        elif is_for_owners(path) and user is self._users.default:
+            # A dashboard that is open to everybody must not publish the owners' money and accounts.
+            commands.append([b"OWNER", b"LIST"])
+        found = (permitted(user, words) for words in commands if words)
+        return next((each for each in found if isinstance(each, Error)), None)
 
 
 def _for_owner(user: User, words: Words, page: Callable[[], Page | Later]) -> Page | Later:
@@ -255,5 +271,11 @@ def _file(path: Path) -> Page:
 
 
 def _shown_at(path: str) -> str:
-    """Where the file lies that is shown at this path."""
-    return "/static/follower.html" if path.startswith("/f/") else _SHOWN_AT.get(path, path)
+    """Return the key of the file that is shown at this path, if there is one."""
+    if not path.startswith("/f/"):
+        return _SHOWN_AT.get(path, path)
+    try:
+        follower_id(unquote_to_bytes(path.removeprefix("/f/")))
+    except RefusedError:
+        return path
+    return "/static/follower.html"

@@ -71,11 +71,11 @@ class ServedLedger:
     """Every request gets a new board. directory: for a users file; None serves without users. status: the
     changes to the node's status."""
 
-    def __init__(self, book: Driver, directory: Path | None = None) -> None:
+    def __init__(self, book: Driver, directory: Path | None = None, users_file: str = USERS) -> None:
         self.book, self.status = book, {}
         self._board: Board | None = None
         if directory:
-            (directory / "users").write_text(USERS)
+            (directory / "users").write_text(users_file)
         users = Users(str(directory / "users") if directory else None)
         self._site = Site(lambda: status(**self.status), Meter(), users, board=lambda: self._board)
 

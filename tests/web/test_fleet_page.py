@@ -22,7 +22,7 @@ NAMES = "#services tbody th"
 def visit(page: Page, served: ServedLedger, target: str = "/", user: str = "") -> None:
     def fulfill(route: Route, request: Request) -> None:
         url = urlsplit(request.url)
-        if url.path.startswith("/api/v1/records/"):  # of MongoDB
+        if url.path.startswith(("/api/v1/records/", "/api/v1/owners/")):  # these need other threads
             return route.abort()
         found = served.get(f"{url.path}?{url.query}", user, request.headers.get("accept", ""))
         headers = {"Content-Type": found.kind, **dict(found.headers)}
@@ -128,3 +128,26 @@ def test_a_reader_gets_no_link_that_it_may_not_open(
     expect(page.locator("#profile")).to_have_text("Owner: ann. Group: north.")
     expect(page.locator("#health")).to_contain_text("Up since")
     assert page.locator("a:not(.skip)").evaluate_all("all => all.map(a => a.pathname)") == links
+
+
+def test_an_owners_headline_is_not_green_while_the_node_replays_its_log(page: Page) -> None:
+    served = ServedLedger(small_fleet())
+    judge(served.book, api="+++", db="+++")
+    page.clock.install()
+    visit(page, served, "/o/ann")
+    expect(page.locator("#top")).to_have_class("ok")
+    served.status = {"last_log_index": 10_000}
+    page.clock.run_for(POLL_MS)
+    expect(page.locator("#health")).to_have_text("The current status is unknown")
+
+
+def test_the_links_appear_once_the_node_answers_and_omit_closed_pages(page: Page, tmp_path: Path) -> None:
+    page.clock.install()
+    visit(page, ServedLedger(small_fleet(), tmp_path, "user default on nopass ~* +@read"))
+    page.route("**/me", lambda route: route.abort(), times=1)
+    with page.expect_event("requestfailed", lambda request: request.url.endswith("/me")):
+        page.reload()
+    expect(page.locator("#services td.owner").first).to_have_text("ann")
+    page.clock.run_for(POLL_MS)
+    expect(page.locator("#links a")).to_have_text(["Fleet", "Cluster"])
+    expect(page.locator("a[href^='/o/']")).to_have_count(0)

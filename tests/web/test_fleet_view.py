@@ -8,13 +8,18 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from clients.request import BUSY
+from security.users import Users
 from status import Figures, Heard
+from status.meter import Meter
 from tests.ledger.ledger_driver import Driver
 from tests.web.served_ledger import ServedLedger, scanned, small_fleet
+from tests.web.web_support import status
 from web.boards import REST, Boards
 from web.fleet_view import PAGE
 from web.overview import UNSTORED_MS
 from web.pages import JSON, TEXT, Later, Page
+from web.site import Site
 
 BROWSER = "text/html,application/xhtml+xml,*/*;q=0.8"
 
@@ -84,9 +89,9 @@ def test_an_owner_sees_only_its_own_services(tmp_path: Path) -> None:
 def test_each_login_learns_which_pages_are_open_to_it(tmp_path: Path) -> None:
     served = ServedLedger(small_fleet(), tmp_path)
     assert [tuple(served.json("me", user).values()) for user in ("admin", "ann", "api")] == [
-        ("admin", None, True),
-        ("ann", "ann", False),
-        ("api", None, False),
+        ("admin", None, True, True),
+        ("ann", "ann", False, False),
+        ("api", None, False, False),
     ]
     assert served.get("/api/v1/me").code == 401
     home = served.get("/", "ann")
@@ -142,10 +147,52 @@ def test_a_costly_board_is_reused_for_longer(
     with monkeypatch.context() as patch:
         patch.setattr(time, "monotonic", lambda: 1000.0)
         answer = Boards(lambda: board).with_board(lambda _board: page)
-    assert isinstance(answer, Page) is reused
-    assert (answer.late() if isinstance(answer, Later) else answer) is page  # a busy worker: the old board
+        assert isinstance(answer, Page) is reused
+        assert (answer.late() if isinstance(answer, Later) else answer) is page  # the worker is busy
 
 
-def test_without_any_board_the_client_is_asked_to_try_again() -> None:
-    answer = Boards(lambda: None).with_board(lambda _board: Page(200, TEXT, b""))
-    assert isinstance(answer, Later) and isinstance(late := answer.late(), Page) and late.code == 503
+@pytest.mark.parametrize("is_old", [False, True])
+def test_without_a_recent_board_the_client_is_asked_to_try_again(is_old: bool) -> None:
+    board = replace(scanned(small_fleet()), made_s=time.monotonic() - 3600, cpu_s=0) if is_old else None
+    answer = Boards(lambda: board).with_board(lambda _board: Page(200, TEXT, b""))
+    assert isinstance(answer, Later)
+    for page in (answer.late(), answer.page([BUSY])):
+        assert isinstance(page, Page) and page.code == 503
+
+
+@pytest.mark.parametrize(
+    "figures", [Figures(version="0.9.0", disk_free_bytes=10**6), Figures(certificate_expires=86_400)]
+)
+def test_a_member_that_needs_attention_is_a_warning(figures: Figures) -> None:
+    served = ServedLedger(small_fleet())
+    served.book.at_ms += UNSTORED_MS
+    assert served.json("fleet")["cluster_health"] == "ok", "MongoDB is optional"
+    served.status = {"heard": (Heard(2, 1.0, 0.0, figures),)}
+    assert served.json("fleet")["cluster_health"] == "warning"
+
+
+@pytest.mark.parametrize(("rule", "code"), [("", 401), ("+owner|list", 200)])
+def test_an_open_dashboard_does_not_open_the_owners_pages(tmp_path: Path, rule: str, code: int) -> None:
+    served = ServedLedger(small_fleet(), tmp_path, f"user default on nopass ~* +@read {rule}")
+    assert served.get("/").code == 200
+    assert served.get("/o/ann").code == code
+    assert served.json("me")["all_owners"] is (code == 200)
+    if code == 401:
+        assert {served.get(path).code for path in ("/o/ann/first", "/api/v1/owners/ann")} == {401}
+
+
+def test_a_page_that_is_unavailable_reloads_itself() -> None:
+    site = Site(status, Meter(), Users())
+    later = site.answer("GET", "/o/ann/first", lambda name: BROWSER if name == b"accept" else "")
+    assert isinstance(later, Later) and isinstance(page := later.late(), Page)
+    assert page.code == 503 and "Refresh" in dict(page.headers)
+
+
+def test_a_visitor_of_a_status_page_that_is_off_is_not_asked_to_log_in(tmp_path: Path) -> None:
+    page = ServedLedger(small_fleet(), tmp_path).get("/public", accept=BROWSER)
+    assert page.code == 404 and b"<script" not in page.body
+
+
+@pytest.mark.parametrize("path", ["/f/", "/f/db/", "/f/%zz", "/f/%ff", "/f/x/db"])
+def test_an_address_that_cannot_be_a_service_is_not_found(path: str) -> None:
+    assert ServedLedger(small_fleet()).get(path, accept=BROWSER).code == 404

@@ -213,3 +213,9 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
     expect(page.locator("#health")).to_have_text("The current status is unknown")
     expect(page.locator("#key")).to_have_text("The daily uptime is unavailable at the moment.")
     assert page.locator("a").count() == 0
+
+
+def test_a_node_that_replays_its_log_does_not_pass_old_health_off_as_current(visited: Visited) -> None:
+    assert visited.json()["measuring"]
+    visited.status, visited.now_s = {"last_log_index": 10_000}, 3600
+    assert not visited.json()["measuring"]

@@ -22,6 +22,7 @@ from security.users import Users
 from tests.support.certificates import Authority
 from tests.web.conftest import Serve
 from tests.web.web_support import get, status
+from web import boards
 from web.server import HttpServer
 
 SECRET = "a-secret-of-some-length"
@@ -97,13 +98,30 @@ def test_noise_and_resets(server: HttpServer) -> None:
     assert get(server) == (200, b"live\n")
 
 
-def test_a_fault_of_its_own_is_fatal(serve: Serve, fatal: Queue[BaseException]) -> None:
-    def broken() -> object:
-        raise RuntimeError("no status")
+def broken(*_arguments: object) -> object:
+    raise RuntimeError("broken")
 
-    with dial(serve(broken)) as sock:
-        sock.sendall(b"GET /status HTTP/1.1\r\nHost: x\r\n\r\n")
-        assert str(fatal.get(timeout=10)) == "no status"
+
+def test_a_fault_of_its_own_is_fatal(serve: Serve, fatal: Queue[BaseException]) -> None:
+    with dial(serve(submit=broken)) as sock:
+        sock.sendall(b"GET /api/v1/members HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        assert str(fatal.get(timeout=10)) == "broken"
+
+
+@pytest.mark.parametrize("when", ["at once", "after the reply", "without a reply"])
+def test_a_fault_in_a_page_costs_only_that_page(
+    serve: Serve, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, when: str
+) -> None:
+    def submit(request: Request) -> bool:
+        if when == "after the reply":
+            request.answer(["OK"])
+        return True
+
+    monkeypatch.setattr(boards, "SCRAPE_PATIENCE_S", 0 if when == "without a reply" else 60)
+    server = serve(metrics=broken, submit=submit, board=broken if when == "at once" else lambda: None)
+    assert get(server, "/metrics")[0] == 500
+    assert "RuntimeError: broken" in caplog.text
+    assert get(server) == (200, b"live\n")
 
 
 def test_a_taken_port_is_named(server: HttpServer) -> None:

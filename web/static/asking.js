@@ -2,12 +2,17 @@
 
 const PATIENCE_MS = 3000;
 
-/** The JSON at /api/v1/<path>. Throws an Error; its `code` is the HTTP status, if there was an answer. */
+/** The JSON at /api/v1/<path>. Throws an Error for people to read; its `code` is the HTTP status, if there was an answer. */
 export async function ask(path, patienceMs = PATIENCE_MS) {
   // With the origin: fetch refuses an address with a secret, and this page's may be https://user:secret@host/.
-  const response = await fetch(`${location.origin}/api/v1/${path}`, { signal: AbortSignal.timeout(patienceMs) });
-  if (response.ok) return response.json();
+  const response = await fetch(`${location.origin}/api/v1/${path}`, { signal: AbortSignal.timeout(patienceMs) })
+    .catch(unreachable);
+  if (response.ok) return response.json().catch(unreachable);
   throw Object.assign(new Error(reason(response.status)), { code: response.status });
+}
+
+function unreachable() {
+  throw new Error("This node is unreachable");
 }
 
 function reason(code) {

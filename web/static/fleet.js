@@ -1,26 +1,28 @@
 // The page / : the fleet's health.
 
 import { element, show } from "./elements.js";
+import { drawHeader, drawStale } from "./header.js";
 import { headline } from "./health.js";
 import { servicesTable } from "./services.js";
-import { ago, time } from "./words.js";
-
-const LEVELS = ["ok", "unknown", "warning", "critical"];
-
-let answeredAt = 0; // by this machine's clock
+import { time } from "./words.js";
 
 servicesTable(document.getElementById("fleet"), { answered: draw, failed: drawSilence });
 
-function draw({ cluster, node, at, counts, cluster_health, cluster_troubles }) {
-  answeredAt = Date.now();
-  const [ofFleet, sentence] = headline(counts);
-  const text = cluster_health === "critical" ? "The cluster is not measuring" : sentence;
-  document.title = `${text} – ${cluster}`;
-  document.getElementById("top").className = LEVELS.findLast((level) => [ofFleet, cluster_health].includes(level));
+/** Returns the fleet's headline, unless the cluster is worse off. */
+function overall(fleet) {
+  if (fleet.cluster_health === "critical") return ["critical", "The cluster is not measuring"];
+  const [level, sentence] = headline(fleet);
+  return [fleet.cluster_health === "warning" && level !== "critical" ? "warning" : level, sentence];
+}
+
+function draw(fleet) {
+  const { cluster, node, at, measuring, counts, cluster_troubles } = fleet;
+  const [level, sentence] = overall(fleet);
+  const isEmpty = measuring && !Object.values(counts).some(Boolean);
+  document.title = `${sentence} – ${cluster}`;
   show("place", cluster);
-  show("health", text);
-  show("seen", at ? `As of ${time(at)}, from node ${node}. ` : "",
-    ofFleet === "unknown" && ["Add some with ", element("code", {}, "super-node fleet apply FILE"), "."]);
+  drawHeader(level, sentence, at > 0 && `As of ${time(at)}, from node ${node}. `,
+    isEmpty && ["Add some with ", element("code", {}, "super-node fleet apply FILE"), "."]);
   show("cluster-troubles", cluster_troubles.map((trouble) =>
     element("li", {}, element("a", { href: "/cluster" }, "Cluster"), ": ",
       trouble.split("`").map((part, n) => n % 2 ? element("code", {}, part) : part))));
@@ -28,8 +30,6 @@ function draw({ cluster, node, at, counts, cluster_health, cluster_troubles }) {
 
 function drawSilence(error) {
   document.title = "Unreachable – super node";
-  document.getElementById("top").className = "unknown stale";
-  show("health", error.code ? error.message : "This node is unreachable");
-  if (answeredAt) show("seen", `Last updated ${time(answeredAt)}, ${ago(answeredAt)}.`);
+  drawStale(error.message);
   show("cluster-troubles");
 }

@@ -4,8 +4,9 @@ import { ask, keepAsking } from "./asking.js";
 import { keepChanges } from "./changes.js";
 import { element, show } from "./elements.js";
 import { me, ownerPage } from "./frame.js";
+import { drawHeader, drawStale } from "./header.js";
 import { awayNow, drawFindings, drawMaintenance, drawTests } from "./terms.js";
-import { ago, change, count, duration, number, percent, time } from "./words.js";
+import { change, count, duration, number, percent, time } from "./words.js";
 
 const id = decodeURIComponent(location.pathname.split("/").pop());
 const POINTS = {
@@ -19,7 +20,6 @@ const PAGE = 100; // turns
 const RECORD_MS = 30_000; // MongoDB is asked so often
 const MOST_POINTS = 1e9; // of a turn, whatever the weight
 
-let latestAt = 0; // when the last answer came; 0: none has
 let latest = {}; // what the ledger says of the follower
 let turns = []; // newest first: those that the ledger keeps, behind them earlier ones
 let earlier = 0; // how many of those were asked for, at most
@@ -28,16 +28,13 @@ let explainedAt = 0; // when MongoDB was last asked why the turns ended as they 
 
 document.title = `${id} – super node`;
 show("place", id);
-keepAsking(() => `followers/${encodeURIComponent(id)}`, 5000, draw, drawSilence);
+keepAsking(() => `followers/${encodeURIComponent(id)}`, 5000, draw, (error) => drawStale(error.message));
 keepAsking(() => `records/${encodeURIComponent(id)}`, RECORD_MS, drawRecord, () => {});
 
 function draw(follower) {
-  if (!latestAt && "owner" in follower) keepChanges(id);
-  latestAt = Date.now();
+  if (!latest.id && "owner" in follower) keepChanges(id);
   const [level, sentence, outlook] = headline(follower);
-  document.getElementById("top").className = level;
-  show("health", sentence);
-  show("seen", `${outlook} As of ${time(latestAt)}.`);
+  drawHeader(level, sentence, `${outlook} As of ${time(Date.now())}.`);
   latest = follower;
   const name = follower.name ?? id;
   document.title = `${name} – super node`;
@@ -55,7 +52,7 @@ function draw(follower) {
 }
 
 function drawProfile({ owner, group }, reader) {
-  const mayOpen = reader.whole_fleet || reader.owner === owner;
+  const mayOpen = reader.all_owners || reader.owner === owner;
   show("profile", owner && ["Owner: ", mayOpen ? element("a", { href: ownerPage(owner) }, owner) : owner, ". "], group && `Group: ${group}.`);
 }
 
@@ -139,7 +136,7 @@ function outage({ from, until, reason }) {
 /** What MongoDB has on record. */
 function drawRecord({ problem, periods: found, adjustments, bans, claims }) {
   periods = found;
-  if (latestAt) drawPoints();
+  if (latest.id) drawPoints();
   drawUptime();
   const lines = [
     ...adjustments.map(({ at, amount, reason }) => [at, `Adjusted by ${change(amount)}: ${reason}`]),
@@ -171,12 +168,6 @@ function banned({ until, reason, ended_by: end }) {
 /** Why it was banned. */
 function cause(reason) {
   return reason === "spam" ? "it sent too many reports out of turn" : "it missed too many turns in a row";
-}
-
-function drawSilence(error) {
-  document.getElementById("top").className = "unknown stale";
-  show("health", error.code ? error.message : "The node is unreachable");
-  if (latestAt) show("seen", `Last updated ${time(latestAt)}, ${ago(latestAt)}`);
 }
 
 /** Returns a level, which gives the color, a sentence on the health, and what it means for the points. */

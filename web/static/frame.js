@@ -3,8 +3,12 @@
 import { ask } from "./asking.js";
 import { element, show } from "./elements.js";
 
-/** Resolves to /api/v1/me. If the node does not answer, the reader may open nothing. */
-export const me = ask("me").catch(() => ({ owner: null, whole_fleet: false }));
+const RETRY_MS = 3000;
+
+/** Resolves to /api/v1/me once the node answers. A reader whom the node refuses may open nothing. */
+export const me = new Promise(function attempt(resolve) {
+  ask("me").then(resolve, ({ code }) => code < 500 ? resolve({}) : setTimeout(attempt, RETRY_MS, resolve));
+});
 
 /** Returns the address of an owner's page. */
 export function ownerPage(owner) {

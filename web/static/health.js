@@ -25,7 +25,8 @@ export function strip(history) {
 }
 
 /** Returns the level and the sentence for a header. It is "ok" only if no service is down or unmeasured. */
-export function headline({ up, down, maintenance, unknown }) {
+export function headline({ measuring, counts: { up, down, maintenance, unknown } }) {
+  if (!measuring) return ["unknown stale", "The current status is unknown"];
   const all = up + down + maintenance + unknown;
   const some = (part) => part < all ? `${number(part)} of ${count(all, "service")} ${part === 1 ? "is" : "are"}`
     : all === 1 ? "The service is" : `All ${number(all)} services are`;

@@ -3,7 +3,8 @@
 import { keepAsking } from "./asking.js";
 import { SAMPLES, bar, hourChart, intervalStrip } from "./charts.js";
 import { element, followerLink, show } from "./elements.js";
-import { ago, bytes, count, duration, number, time } from "./words.js";
+import { drawHeader, drawStale } from "./header.js";
+import { bytes, count, duration, number, time } from "./words.js";
 
 const FAR_BEHIND = 1000; // entries
 const LISTED = 6; // followers in each list
@@ -11,21 +12,17 @@ const TROUBLES = 8;
 const TITLES = { ok: "Healthy", warning: "Warning", critical: "Not ready" };
 
 let latest = null; // the last overview that came
-let latestAt = 0; // when, by this machine's clock
 let history = null; // its history, grown to the last hour
 
 keepAsking(() => `overview${history ? `?since=${history.next}` : ""}`, 2000, draw, drawSilence);
 
 function draw(overview) {
   latest = overview;
-  latestAt = Date.now();
   history = grown(history, overview.history);
   const { health, cluster, node, term, at } = overview;
   document.title = `${TITLES[health.level]} – ${cluster}`;
-  document.getElementById("top").className = health.level;
   show("place", cluster);
-  show("health", health.text);
-  show("seen", `Reported by node ${node} in term ${term}, at ${time(at)}`);
+  drawHeader(health.level, health.text, `Reported by node ${node} in term ${term}, at ${time(at)}`);
   drawMembers(overview);
   drawIntervals(overview);
   if (overview.fleet) drawFleet(overview.fleet);
@@ -37,14 +34,9 @@ function draw(overview) {
 function drawSilence(error) {
   history = null; // the node may have been started anew: ask for all of it
   document.title = "Unreachable – super node";
-  document.getElementById("top").className = "unknown stale";
-  const name = latest ? `Node ${latest.node}` : "This node";
-  show("health", error.code ? error.message : `${name} is unreachable`);
-  if (!latest) return;
-  const others = latest.members.filter((member) => member.id !== latest.node);
+  const others = latest?.members.filter((member) => member.id !== latest.node) ?? [];
   const links = others.map(({ id, url }, n) => [n > 0 && " or ", element("a", { href: `${url}cluster` }, `node ${id}`)]);
-  const age = `Last updated ${time(latest.at)}, ${ago(latestAt)}. `;
-  show("seen", age, links.length > 0 && "Try ", links);
+  drawStale(latest && !error.code ? `Node ${latest.node} is unreachable` : error.message, links.length > 0 && "Try ", links);
 }
 
 /** known with the samples of news that it lacks; only news if there is a gap or the node was started anew. */

@@ -2,9 +2,10 @@
 
 import { keepAsking } from "./asking.js";
 import { element, show } from "./elements.js";
+import { drawHeader, drawStale } from "./header.js";
 import { headline } from "./health.js";
 import { servicesTable } from "./services.js";
-import { ago, number, percent, time } from "./words.js";
+import { number, percent, time } from "./words.js";
 
 const EVERY_MS = 10_000;
 const PATIENCE_MS = 15_000; // the node may have to compute the whole fleet's amounts first
@@ -17,12 +18,11 @@ const HELD = {
 const id = decodeURIComponent(location.pathname.split("/").pop());
 const byId = (name) => document.getElementById(name);
 
-let answeredAt = 0; // by this machine's clock
 let latest = null;
 let page = 1; // of the calculation
 
 show("place", id);
-servicesTable(byId("fleet"), { owner: id, answered: drawHealth, failed: drawSilence });
+servicesTable(byId("fleet"), { owner: id, answered: drawHealth, failed: (error) => drawStale(error.message) });
 const refresh = keepAsking(() => `owners/${encodeURIComponent(id)}?page=${page}`, EVERY_MS, draw, drawTrouble, PATIENCE_MS);
 byId("lines-previous").addEventListener("click", () => turn(-1));
 byId("lines-next").addEventListener("click", () => turn(1));
@@ -32,22 +32,12 @@ function turn(by) {
   refresh();
 }
 
-function drawHealth({ counts, at, cluster_health }) {
-  answeredAt = Date.now();
-  const [level, sentence] = cluster_health === "critical" ? ["critical", "The cluster is not measuring"] : headline(counts);
-  byId("top").className = level;
-  show("health", sentence);
-  show("seen", at ? `As of ${time(at)}.` : "");
-}
-
-function drawSilence(error) {
-  byId("top").className = "unknown stale";
-  show("health", error.code ? error.message : "This node is unreachable");
-  if (answeredAt) show("seen", `Last updated ${time(answeredAt)}, ${ago(answeredAt)}.`);
+function drawHealth(fleet) {
+  drawHeader(...headline(fleet), fleet.at > 0 && `As of ${time(fleet.at)}.`);
 }
 
 function drawTrouble(error) {
-  const why = error.code === 404 ? "There is no owner with this id" : error.code ? error.message : "This node is unreachable";
+  const why = error.code === 404 ? "There is no owner with this id" : error.message;
   if (!latest) show("pay-notes");
   show("pay-trouble", `These figures ${latest ? "are not being updated" : "are not available now"}. ${why}.`);
 }

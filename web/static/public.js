@@ -2,8 +2,9 @@
 
 import { keepAsking } from "./asking.js";
 import { element, shape, show } from "./elements.js";
+import { drawHeader, drawStale } from "./header.js";
 import { badge, headline } from "./health.js";
-import { ago, count, duration, number, percent, time } from "./words.js";
+import { count, lasted, number, percent, time } from "./words.js";
 
 const EVERY_MS = 15_000;
 const PATIENCE_MS = 10_000;
@@ -22,7 +23,6 @@ const date = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", 
 
 const wanted = new URLSearchParams(location.search).get("page")?.match(/^[1-9]\d{0,8}$/)?.[0] ?? 1;
 const opened = new Set(); // the services whose outages are unfolded
-let answeredAt = 0; // by this machine's clock
 let latest;
 
 keepAsking(() => `public?page=${wanted}`, EVERY_MS, draw, drawSilence, PATIENCE_MS);
@@ -41,13 +41,11 @@ groups.addEventListener("pointermove", ({ target, clientX }) => {
 
 function draw(status) {
   const { cluster, at, measuring, counts, outages, services, first_day, page, pages } = status;
-  [latest, answeredAt] = [status, Date.now()];
-  const [level, sentence] = measuring ? headline(counts) : ["unknown stale", "The current status is unknown"];
+  const [level, sentence] = headline(status);
+  latest = status;
   document.title = `${sentence} – ${cluster}`;
-  document.getElementById("top").className = level;
   show("place", `${cluster}: status`);
-  show("health", sentence);
-  show("seen", at > 0 && `${measuring ? "As of" : "Last measured"} ${time(at)}`);
+  drawHeader(level, sentence, at > 0 && `${measuring ? "As of" : "Last measured"} ${time(at)}`);
   document.getElementById("current-section").hidden = !outages.length;
   show("current", outages.map(({ name, group, from }) => element("li", {},
     element("strong", {}, name), element("span", { class: "none" }, group), element("span", {}, from && `for ${lasted(from, at)}`))));
@@ -64,9 +62,7 @@ function draw(status) {
 
 function drawSilence() {
   document.title = "Status unavailable";
-  document.getElementById("top").className = "unknown stale";
-  show("health", "The status cannot be loaded");
-  if (answeredAt) show("seen", `Last updated ${time(answeredAt)}, ${ago(answeredAt)}.`);
+  drawStale("The status cannot be loaded");
 }
 
 function drawGroups(services) {
@@ -117,8 +113,4 @@ function key() {
 
 function dayName(day) {
   return date.format(latest.first_day + day * DAY_MS);
-}
-
-function lasted(from, until) {
-  return duration(Math.max(1, Math.round((until - from) / 1000)));
 }

@@ -3,13 +3,15 @@
 
 import { keepAsking } from "./asking.js";
 import { element, followerLink, show } from "./elements.js";
-import { ownerPage } from "./frame.js";
+import { me, ownerPage } from "./frame.js";
 import { HEALTH, badge, strip } from "./health.js";
-import { count, duration, number, percent, time } from "./words.js";
+import { count, lasted, number, percent, time } from "./words.js";
 
 const EVERY_MS = 3000;
 const TYPING_MS = 200; // a pause in which the search runs
 const SORTS = { health: "Health", name: "Service", uptime: "Uptime", response: "Response", owner: "Owner", group: "Group" };
+
+let mayOpenOwners = false;
 
 /**
  * Draws the services into the container and keeps them current. owner: show only that owner's. answered and failed
@@ -19,11 +21,18 @@ export function servicesTable(container, { owner = "", answered = () => {}, fail
   const form = filters(owner);
   container.append(...sections(form));
   container.hidden = true;
+  let latest;
+  const redraw = () => keepingFocus(container, () => draw(latest, form, owner));
   const refresh = keepAsking(() => `fleet?${query(owner ? { owner, scope: "owner" } : {})}`, EVERY_MS, (fleet) => {
+    latest = fleet;
     container.hidden = false;
-    keepingFocus(container, () => draw(fleet, form, owner));
+    redraw();
     answered(fleet);
   }, failed);
+  me.then((reader) => {
+    mayOpenOwners = reader.all_owners;
+    if (latest) redraw();
+  });
   const follow = () => {
     for (const field of form.elements) if (field.name) field.value = chosen()[field.name] ?? "";
     refresh();
@@ -61,7 +70,7 @@ function chosen() {
     health: health === "retired" || Object.hasOwn(HEALTH, health) ? health : "",
     owner,
     group,
-    sort: Object.hasOwn(SORTS, sort?.replace(/^-/, "")) ? sort : "",
+    sort: sort !== "health" && Object.hasOwn(SORTS, sort?.replace(/^-/, "")) ? sort : "",
     page: /^[1-9]\d*$/.test(page) ? Math.min(page, 200) : "",
   };
 }
@@ -140,7 +149,7 @@ function draw(fleet, form, owner) {
 }
 
 function drawMenu(menu, options, value) {
-  const all = options.some(([each]) => each === value) ? options : [...options, [value, SORTS[value] ?? value]];
+  const all = options.some(([each]) => each === value) ? options : [...options, [value, value]];
   show(menu.id, all.map(([each, text]) => element("option", { value: each }, text)));
   if (menu.value !== value) menu.value = value;
   menu.parentNode.hidden = all.length === 1;
@@ -168,10 +177,6 @@ function drawOutages({ outages, counts, at }) {
   ]);
 }
 
-function lasted(since, at) {
-  return duration(Math.max(1, Math.round((at - since) / 1000)));
-}
-
 function drawTable({ services, period, at }, sort, owner) {
   const columns = {
     name: ({ id, name }) => followerLink(id, name),
@@ -184,7 +189,7 @@ function drawTable({ services, period, at }, sort, owner) {
     uptime: ({ uptime_percent: up, unmeasured_percent: unmeasured }) =>
       [percent(up), unmeasured >= 10 && element("small", {}, `${number(unmeasured)}% unmeasured`)],
     response: ({ response_ms: ms }) => ms === 0 ? "< 1 ms" : number(ms, " ms"),
-    owner: (service) => service.owner ? element("a", { href: ownerPage(service.owner) }, service.owner) : number(null),
+    owner: ({ owner: id }) => id && mayOpenOwners ? element("a", { href: ownerPage(id) }, id) : id || number(null),
     group: ({ group }) => group || number(null),
   };
   const keys = Object.keys(columns).filter((key) => key !== "owner" || !owner);

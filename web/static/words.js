@@ -58,3 +58,8 @@ export function ago(ms) {
 export function percent(value) {
   return value === null || value === undefined ? UNKNOWN : `${value.toFixed(2)}%`;
 }
+
+/** Returns the duration between two moments, and at least a second. */
+export function lasted(from, until) {
+  return duration(Math.max(1, Math.round((until - from) / 1000)));
+}

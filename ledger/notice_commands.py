@@ -29,7 +29,7 @@ from ledger.arguments import integer
 from ledger.balances import claim_of
 from ledger.claims import key
 from ledger.followers import MEMBER
-from ledger.notices import OF_FOLLOWER, Notice, request_lease
+from ledger.notices import MOST_WATCHED, OF_FOLLOWER, PLACE_MARK, Notice, request_lease
 from ledger.owners import MAIL, abbreviated, email_of
 from ledger.payments import Page
 from ledger.state import Context, Ledger
@@ -42,7 +42,6 @@ LONGEST_ADDRESS = 1024
 MOST_ADDRESSES = 100_000
 MOST_MARKS, LONGEST_MARK = 500_000, 32 << 10
 NOTICES_A_PAGE, FOLLOWERS_A_PAGE, MARKS_A_PAGE = 200, 1000, 500
-MOST_FAILING = 25_000  # followers that NOTICE FAILING looks at
 
 _command = partial(command, on=Ledger, group="followers", admin=True, rules=Rules.NOTICES)
 
@@ -156,10 +155,10 @@ def list_followers(ledger: Ledger, _context: Context, words: Words) -> Reply:
     help="Returns up to 1000 followers that failed their latest turn, with their notification addresses",
 )
 def list_failing(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    """The latest outages come first. Of each follower: name, address, when its outage began, whether that is
-    announced, and the time between its turns."""
+    """The latest outages come first. A row has the follower's id, its address, when its outage began,
+    whether that is announced, and the time between its turns."""
     watched, policy = ledger.notices.watched, ledger.policy_in_force()
-    most = min(len(watched), MOST_FAILING)
+    most = min(len(watched), MOST_WATCHED)
     begin = min(integer(words[2], "cursor", low=0), most)
     end, turn_ms = begin + FOLLOWERS_A_PAGE, policy.interval_ms * policy.turn_every
     found: list[Reply] = [
@@ -179,7 +178,6 @@ def list_failing(ledger: Ledger, _context: Context, words: Words) -> Reply:
     help="Returns a page of the amounts in a period's payout, with the addresses to notify",
 )
 def list_payments(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    """A follower that has been transferred since is left out: its address is no longer the payee's."""
     number, payout = integer(words[2], "cursor", low=0), arguments.claim_id(words[3], "payout")
     record = ledger.payout_records.get(payout)
     of_period = record.of_period if record else None
@@ -191,11 +189,11 @@ def list_payments(ledger: Ledger, _context: Context, words: Words) -> Reply:
         email = ledger.owners[each.owner].email if each.owner in ledger.owners else ""
         money = [of_period.totals.currency, each.amount, each.carried, each.held]
         payments.append([each.owner, each.name, email, *money])
-    followers: list[Reply] = [
-        [line.follower, _address_of(ledger, line.follower)[0], line.payee]
-        for line in page.lines
-        if ledger.terms.of(line.follower).owner == line.owner
-    ]
+    followers: list[Reply] = []
+    for line in page.lines:
+        address, _ = _address_of(ledger, line.follower)
+        is_transferred = ledger.terms.of(line.follower).owner != line.owner
+        followers.append([line.follower, address, line.payee, line.amount, int(is_transferred)])
     return [number + 1 if number + 1 < of_period.pages else 0, payments, followers]
 
 
@@ -217,7 +215,7 @@ def lease(ledger: Ledger, context: Context, words: Words) -> Reply:
     words=(5, ANY),
     help="Stores marks, in which the notifier records what it has sent",
 )
-def mark(ledger: Ledger, _context: Context, words: Words) -> Reply:
+def mark(ledger: Ledger, context: Context, words: Words) -> Reply:
     if len(words) % 2 == 0:
         raise RefusedError(wrong_use(COMMANDS[b"NOTICE MARK"]))
     turn, notices = integer(words[2], "turn", low=1), ledger.notices
@@ -230,6 +228,8 @@ def mark(ledger: Ledger, _context: Context, words: Words) -> Reply:
     more = sum(bool(value) - (name in notices.marks) for name, value in new.items())
     if len(notices.marks) + more > MOST_MARKS:
         raise RefusedError(f"ERR the ledger keeps at most {MOST_MARKS} marks")
+    if new.get(PLACE_MARK) and PLACE_MARK not in notices.marks:  # the first start skips all earlier notices
+        notices.repeat_all(context, ledger.terms)
     for name, value in new.items():
         if value:
             notices.marks[name] = value

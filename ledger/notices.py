@@ -8,7 +8,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     flapping   follower  when the latest began   its reason       likewise
     up         follower  when the outage began   its length, ms   likewise
     stable     follower  when flapping ended                      likewise
-    certificate follower days that it still passes the check      likewise
+    certificate follower days until it fails                      likewise
     warning    follower  misses in a row         that bring a ban `outage` in an announced outage
     ban        follower  when it ends            1: likewise      misses or spam
     ban over   follower                          1: as its ban
@@ -16,7 +16,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     payout     payout                                             its period; likewise `paid` and `undone`
     excused    -         the interval            intervals in a row   how many missed it
     counted    -         the interval after them
-    unmeasured a cause   services of an interval that were probed some of their ids
+    unmeasured a cause   affected services       probed services  some of their ids
     measured   a cause
     outbox     -
     expired    a period  how many periods are kept
@@ -29,6 +29,7 @@ from __future__ import annotations
 from bisect import bisect_left, insort
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
+from itertools import islice
 from typing import Annotated, Protocol
 
 import msgspec
@@ -43,8 +44,9 @@ from runtime.rules import Rules
 
 LONGEST_LEASE_MS = 600_000
 MOST_NOTICES = 50_000  # the oldest go
+MOST_WATCHED = 25_000  # followers that one command looks at; those with the latest outages
 EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator is notified
-DOWN_AFTER_MARK = "down after"  # the mark in which `notify` keeps the setting notify.down_after
+PLACE_MARK, DOWN_AFTER_MARK = "place", "down after"  # see notify/marks.py
 IN_OUTAGE = "outage"
 
 WARNING, BAN, BAN_OVER, PARDON = "warning", "ban", "ban over", "pardon"
@@ -110,6 +112,7 @@ class Notices:
         self.excused = 0
         self.watched: dict[str, Watch] = {}  # by follower; the one whose outage began last is at the end
         self.unmeasured: dict[str, unmeasured.Unmeasured] = {}  # by cause
+        self.probed = 0  # services, since the current turn of `unmeasured` began
         self.outbox_at = 0
         self.addresses: dict[str, tuple[str, bool]] = {}
         self.lease: Lease | None = None
@@ -159,12 +162,16 @@ class Notices:
                 watch.since = account.since
                 self.watched.pop(follower.id, None)
                 self.watched[follower.id] = watch
+            watch.reason = measured.reason
             if kind := watch.missed(self.down_after):
-                self.add(when, kind, follower.id, watch.since, measured.reason, terms.of(follower.id).name)
+                self.add(when, kind, follower.id, watch.since, watch.reason, terms.of(follower.id).name)
         elif measured.health == uptime.UP and (watch or days):
+            account = uptime.Account.decode(follower.account)
+            if account.retired or account.health == uptime.DOWN:  # it has left, or was banned, in this turn
+                return
             watch = self.watched.setdefault(follower.id, watch or Watch())
             if kind := watch.passed():
-                ended = uptime.Account.decode(follower.account).since
+                ended = account.since
                 numbers = (watch.since, max(ended - watch.since, 0)) if kind == UP else (ended, 0)
                 self.add(when, kind, follower.id, *numbers, terms.of(follower.id).name)
             if watch.certificate_is_due(days, len(findings or ())):
@@ -237,21 +244,40 @@ class Notices:
         self, when: When, number: int, turn_every: int, undecided: Mapping[str, Sequence[str]], probed: int
     ) -> None:
         """Note which of an interval's probed services were not measured. undecided: their ids by cause."""
+        self.probed += probed
         for cause, names in undecided.items():
-            if not unmeasured.is_significant(cause, len(names), probed):
-                continue
-            its = self.unmeasured.setdefault(cause, unmeasured.Unmeasured(1, number))
-            its.interval, its.services, its.probed = number, len(names), probed
-            if number >= its.counted_at + turn_every:
-                its.turns, its.counted_at = its.turns + 1, number
-                if its.turns == unmeasured.LASTING_TURNS:
-                    examples = " ".join(names[: unmeasured.EXAMPLES])
-                    self.add(when, UNMEASURED, cause, len(names), probed, examples)
+            if names:
+                self.unmeasured.setdefault(cause, unmeasured.Unmeasured()).add(names)
+        if number % turn_every:
+            return
         for cause, its in list(self.unmeasured.items()):
-            if number >= its.interval + unmeasured.LASTING_TURNS * turn_every:
+            was_lasting = its.is_lasting
+            its.end_turn(cause, self.probed)
+            if its.turns_without >= unmeasured.LASTING_TURNS:
                 del self.unmeasured[cause]
-                if its.is_lasting:
+                if was_lasting:
                     self.add(when, MEASURED, cause)
+            elif not was_lasting:
+                self._announce_unmeasured(when, cause)
+        self.probed = 0
+
+    def _announce_unmeasured(self, when: When, cause: str) -> None:
+        if (its := self.unmeasured[cause]).is_lasting:
+            self.add(when, UNMEASURED, cause, its.services, its.probed, " ".join(its.examples))
+
+    def repeat(self, when: When, name: str, terms: AllTerms) -> None:
+        """Announce an outage again, for a new recipient. The next turn repeats a certificate's notice."""
+        if watch := self.watched.get(name):
+            watch.certificate_notices = 0
+            if watch.announced:
+                self.add(when, watch.announced, name, watch.since, watch.reason, terms.of(name).name)
+
+    def repeat_all(self, when: When, terms: AllTerms) -> None:
+        """Announce again all that still lasts, because nobody has received the earlier notices."""
+        for name in islice(reversed(self.watched), MOST_WATCHED):
+            self.repeat(when, name, terms)
+        for cause in self.unmeasured:
+            self._announce_unmeasured(when, cause)
 
     def lasting_unmeasured(self) -> str:
         """Return the announced causes as RAFT INFO shows them, such as "forbidden=2/300,dark=9/300"."""
@@ -269,8 +295,8 @@ class Notices:
     def count_as_sent(self) -> None:
         """`notify` is to send none of those that are kept. notify/marks.py explains the marks."""
         self.marks = {name: value for name, value in self.marks.items() if not name.startswith("waits ")}
-        if "place" in self.marks:
-            self.marks["place"] = str(self.newest)
+        if PLACE_MARK in self.marks:
+            self.marks[PLACE_MARK] = str(self.newest)
 
     def forget(self, follower: Follower) -> None:
         """The ledger forgets a follower."""

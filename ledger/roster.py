@@ -73,6 +73,8 @@ def set_follower(ledger: Ledger, context: Context, words: Words) -> Reply:
     # The owner comes first: the former owner may read the audit entries up to the transfer.
     ledger.set_terms(follower, context, owner=changes.pop("owner", before.owner))
     ledger.set_terms(follower, context, **changes)
+    if ledger.terms.of(follower_id).owner not in ("", before.owner):
+        ledger.notices.repeat(context, follower_id, ledger.terms)
     return OK
 
 

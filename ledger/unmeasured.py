@@ -29,19 +29,33 @@ _CAUSES: dict[int, str] = {
 
 
 class Unmeasured(msgspec.Struct, array_like=True, gc=False):
-    """The recent history of one cause. `interval` is the latest with it, and `services` of that interval's
-    `probed` services were affected. `turns` counts the turns with it, the latest from `counted_at` on."""
+    """The recent history of one cause. A turn is the `turn_every` intervals that probe each service once."""
 
-    turns: int
-    counted_at: int
-    interval: int = 0
-    services: int = 0
-    probed: int = 0
+    so_far: int = 0  # affected services in the current turn
+    examples: list[str] = []  # their ids; until the first of them, those of the turn before
+    turns: int = 0  # with this cause
+    turns_without: int = 0  # consecutive
+    services: int = 0  # affected in the latest turn with this cause
+    probed: int = 0  # in that turn
 
     @property
     def is_lasting(self) -> bool:
         """Whether the operator has been notified."""
         return self.turns >= LASTING_TURNS
+
+    def add(self, names: Sequence[str]) -> None:
+        """Count the affected services of an interval."""
+        self.examples = [*self.examples[: self.so_far], *names[:EXAMPLES]][:EXAMPLES]
+        self.so_far += len(names)
+
+    def end_turn(self, cause: str, probed: int) -> None:
+        """Count the turn as one with this cause if enough services were affected."""
+        if self.so_far and (cause not in _BY_CHANCE or 100 * self.so_far >= _MIN_PERCENT * probed):
+            self.turns, self.turns_without = self.turns + 1, 0
+            self.services, self.probed = self.so_far, probed
+        else:
+            self.turns_without += 1
+        self.so_far = 0
 
 
 def by_cause(findings: Findings, cut_off: Sequence[int], outcomes: Mapping[str, int]) -> dict[str, list[str]]:
@@ -62,8 +76,3 @@ def by_cause(findings: Findings, cut_off: Sequence[int], outcomes: Mapping[str, 
         if outcomes[name] == EXCUSED and not name.startswith(MEMBER_PREFIX):
             found.setdefault(cause_of(codes), []).append(name)
     return found
-
-
-def is_significant(cause: str, services: int, probed: int) -> bool:
-    """Whether so many unmeasured services in one interval point to a fault."""
-    return services > 0 and (cause not in _BY_CHANCE or 100 * services >= _MIN_PERCENT * probed)

@@ -15,7 +15,7 @@ from ledger.findings import FINDING, Saw, split_status
 DOWN, UP, FLAPPING, STABLE, CERTIFICATE = "down", "up", "flapping", "stable", "certificate"
 DOWN_AFTER = 2  # consecutive misses, unless notify.down_after is set
 STEADY_TURNS = 15  # consecutive turns with the same result end flapping
-# Without STEADY_TURNS in between, so many announced outages are flapping, and so many of any length.
+# A follower flaps after 3 announced outages, or 5 of any length, without STEADY_TURNS in between.
 FLAPPING_ANNOUNCED, FLAPPING_OUTAGES = 3, 5
 REMINDER_DAYS = 3  # the second notice of a certificate comes this long before it fails the check
 
@@ -28,6 +28,7 @@ class Watch(msgspec.Struct, array_like=True, gc=False):
     renewed_turns: int = 0  # consecutive passed turns without an expiring certificate
     up_turns: int = 0  # consecutive
     since: int = 0  # when the latest outage began
+    reason: int = 0  # of the latest miss
     outages: int = 0  # since the follower was last steady
     long_outages: int = 0  # those among them that reached `down_after`
     certificate_notices: int = 0
@@ -77,6 +78,6 @@ class Watch(msgspec.Struct, array_like=True, gc=False):
 
 
 def certificate_days(findings: Mapping[int, bytes]) -> list[int]:
-    """Return, of each node that saw an expiring certificate, for how many more days that passes the check."""
+    """Return the days until the certificate fails the check, from each node that saw it expire soon."""
     numbers = [FINDING.unpack(each)[1] for each in findings.values() if each[0] == Saw.STATUS]
     return [days for _, days in map(split_status, numbers) if days is not None]

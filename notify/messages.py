@@ -40,7 +40,9 @@ _CALL = re.compile(r"(?<![^\W_])@|@(?=everyone|here)|<(?=[!@#])")
 
 
 class Payment(NamedTuple):
-    """A row of NOTICE PAYMENTS. `payee` is an owner's id, or UNOWNED and a follower's id."""
+    """A row of NOTICE PAYMENTS. `payee` is an owner's id, or UNOWNED and a follower's id.
+
+    With a `follower`, the amount is what that follower has earned, and the payee's sums are not shown."""
 
     payee: str
     name: str
@@ -49,6 +51,7 @@ class Payment(NamedTuple):
     amount: str
     carried: str
     held: str
+    follower: str = ""
 
 
 class Event(NamedTuple):
@@ -232,6 +235,13 @@ def _told_about_payment(event: Event, payment: Payment) -> tuple[str, list[str]]
     payout = f"payout {as_text(event.about)}"
     payee = as_text(payment.name or payment.payee.removeprefix(UNOWNED))
     money, period = f"{payment.amount} {as_text(payment.currency)}", f"Period: {event.text}."
+    if payment.follower:
+        earned = f"{as_text(payment.follower)} has earned {money}"
+        if event.kind == notices.PAYOUT:
+            return f"{earned} in {payout}", [period]
+        return f"{payout}, in which {earned}, was {'paid' if event.kind == notices.PAID else 'canceled'}", [
+            period
+        ]
     if event.kind == notices.UNDONE:
         return f"{payout} of {money} to {payee} was canceled", [period, "A later payout can replace it."]
     if event.kind == notices.PAID:

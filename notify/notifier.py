@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from ledger.notices import DOWN_AFTER_MARK, MOST_NOTICES, OF_FOLLOWER, OF_PAYOUT
+from ledger.notices import DOWN_AFTER_MARK, MOST_NOTICES, OF_FOLLOWER, OF_PAYOUT, PLACE_MARK
 from ledger.outbox import DAY_MS
 from ledger.watch import DOWN, DOWN_AFTER, UP
 from notify import messages, payments, shared_outages
@@ -231,9 +231,9 @@ class Notifier:
 
     def _read_notices(self, *, reread: bool) -> None:
         marks = self._marks
-        if "place" not in marks.values:  # the first run ever: what has happened before is old
-            marks.put("place", str(marks.read(tuple[int, list[Event]], "LIST", NO_NOTICE)[0]))
-        place = after = int(marks.values["place"])
+        if PLACE_MARK not in marks.values:  # the first run ever; the ledger then repeats what still lasts
+            marks.put(PLACE_MARK, str(marks.read(tuple[int, list[Event]], "LIST", NO_NOTICE)[0]))
+        place = after = int(marks.values[PLACE_MARK])
         if reread:
             after = min([place, *map(int, marks.named("waits").values())])
         found, newest = self._events_after(after, place)
@@ -248,7 +248,7 @@ class Notifier:
                 self._queue(address, _whose(events[0])).events += events
                 if (name := f"waits {key_of(address)}") not in marks.values:
                     marks.put(name, str(place))
-        marks.put("place", str(newest))  # last: until then the addresses without a mark wait too
+        marks.put(PLACE_MARK, str(newest))  # last: until then the addresses without a mark wait too
         for address in [*self._queues] if reread else ():
             self._drop_if_empty(address)
 

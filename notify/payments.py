@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ledger.notices import PAYOUT
@@ -12,12 +12,22 @@ from notify.marks import Marks
 from notify.messages import Event, FollowerState, Payment, is_zero
 
 
+class _Line(NamedTuple):
+    """What a follower has earned for a payee. After a transfer, its addresses are no longer the payee's."""
+
+    follower: str
+    address: str
+    payee: str
+    amount: str
+    is_transferred: int
+
+
 class _Page(NamedTuple):
-    """A reply to NOTICE PAYMENTS. Of each follower: its id, its address and its payee."""
+    """A reply to NOTICE PAYMENTS."""
 
     cursor: int
     payments: list[Payment]
-    followers: list[tuple[str, str, str]]
+    lines: list[_Line]
 
 
 def in_points(marks: Marks, addresses: Addresses, notice: Event) -> Iterator[tuple[str, Event]]:
@@ -28,21 +38,39 @@ def in_points(marks: Marks, addresses: Addresses, notice: Event) -> Iterator[tup
 
 
 def in_money(marks: Marks, addresses: Addresses, notice: Event) -> list[tuple[str, Event]]:
-    """Return each payee's event for the owner's email address and for the addresses of its followers."""
+    """Return each payee's events for the owner's email address and for the addresses of its followers."""
     payments: list[Payment] = []
-    recipients: defaultdict[str, dict[str, bool]] = defaultdict(dict)
+    lines: defaultdict[str, list[_Line]] = defaultdict(list)
     cursor = 0
     while True:
-        cursor, some, followers = marks.read(_Page, "PAYMENTS", str(cursor), notice.about)
-        payments += some
-        for name, address, payee in followers:
-            recipients[payee] |= addresses.of(name, address)
-        if not cursor:
+        page = marks.read(_Page, "PAYMENTS", str(cursor), notice.about)
+        payments += page.payments
+        for line in page.lines:
+            lines[line.payee].append(line)
+        if not (cursor := page.cursor):
             break
     return [
-        (address, notice._replace(payment=each))
+        (address, notice._replace(payment=shown))
         for each in payments
         if notice.kind == PAYOUT or not is_zero(each.amount)
-        for address in dict.fromkeys((each.email, *recipients[each.payee]))
-        if address
+        for address, shown in _by_address(each, lines[each.payee], addresses)
     ]
+
+
+def _by_address(
+    payment: Payment, lines: Sequence[_Line], addresses: Addresses
+) -> Iterator[tuple[str, Payment]]:
+    """Yield what each address may see. An address of only some of the followers must not get the total."""
+    found = defaultdict(list)
+    for line in lines:
+        for address in () if line.is_transferred else addresses.of(line.follower, line.address):
+            found[address].append(line)
+    if payment.email:
+        found[payment.email] = [*lines]
+    for address, its in found.items():
+        if len(its) == len(lines):
+            yield address, payment
+        else:
+            yield from (
+                (address, payment._replace(follower=each.follower, amount=each.amount)) for each in its
+            )

@@ -58,7 +58,7 @@ def explain_unmeasured(cause: str) -> tuple[str, str]:
 
 
 class UnmeasuredServices(msgspec.Struct, frozen=True):
-    """So many of the `probed` services of the latest affected interval were not measured for this cause."""
+    """The number of `services` that this cause left unmeasured, out of all that were `probed`."""
 
     cause: str
     services: int

@@ -52,7 +52,7 @@ shared:
         document format
       unmeasured: >-
         (string) Why [services cannot be measured](../guides/notifications.md#services-that-cannot-be-measured), with the
-        affected and the probed services of an interval, as in `forbidden=2/300,overloaded=40/300`; normally empty
+        affected and the probed services, as in `forbidden=2/300,overloaded=40/300`; normally empty
       pending_requests: (integer) Client commands in flight
       keys: (integer) The number of keys in the key-value store
       keys_with_expiry: (integer) The number of keys that have an expiry
@@ -740,7 +740,7 @@ commands:
       | `payout`, `paid`, `undone` | A payout was completed, paid or undone | payout | | | its period, if it has one |
       | `excused` | Too many followers missed several intervals in a row | | interval | intervals in a row | the excuse |
       | `counted` | Misses count again | | interval | | |
-      | `unmeasured` | Services cannot be measured | the [cause](../guides/notifications.md#services-that-cannot-be-measured) | affected services in an interval | probed services in it | up to five ids |
+      | `unmeasured` | Services cannot be measured | the [cause](../guides/notifications.md#services-that-cannot-be-measured) | affected services | probed services | up to five ids |
       | `measured` | That cause is over | the cause | | | |
       | `outbox` | The queue for MongoDB overflowed | | | | |
       | `expired` | A period that has no payout has expired | The period | How many periods are kept | | |
@@ -804,7 +804,7 @@ commands:
     arguments:
       cursor: *cursor
       payout: The payout's name.
-    reply: "[cursor, [[payee, name, email, currency, amount, carried, held], ...], [[follower, address, payee], ...]]"
+    reply: "[cursor, [[payee, name, email, currency, amount, carried, held], ...], [[follower, address, payee, earned, transferred], ...]]"
     fields:
       cursor: *next_cursor
       payee: (string) An owner's id, or `service:` and the id of a follower without an owner
@@ -814,8 +814,10 @@ commands:
       amount: (string) What is paid, as a decimal
       carried: (string) What is carried to the next payout, as a decimal
       held: (string) `no account` or `below minimum` if everything is carried; otherwise empty
-      follower: (string) The id of a follower in the payout that still belongs to the payee
+      follower: (string) The id of a follower in the payout
       address: *address
+      earned: (string) What the follower has earned for the payee, as a decimal
+      transferred: (integer) 1 if the follower no longer belongs to the payee, otherwise 0
     errors: *invalid
   NOTICE LEASE:
     notes: The lease ensures that only one notifier sends at a time.

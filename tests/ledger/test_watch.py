@@ -92,6 +92,15 @@ def test_a_service_that_is_steady_or_retired_is_forgotten() -> None:
     assert book.read("NOTICE FAILING", 0) == [0, []]
 
 
+def test_a_service_that_leaves_in_its_turn_is_not_up_again() -> None:
+    book = service()
+    kinds(book, "55")
+    book.open()
+    book.ok("FOLLOWER LEAVE", "a")
+    close(book, {"a": "+++"})
+    assert (book.info("a")["health"], kinds(book)) == ("down", "down")
+
+
 def test_version_8_notes_none_of_this() -> None:
     book = service(rules=8)
     assert kinds(book, "55+ffff") == ""
@@ -135,11 +144,22 @@ def test_in_a_large_fleet_one_forbidden_address_is_noted_and_one_busy_probe_is_n
     assert [row[2:7] for row in rows(book)] == [["unmeasured", "forbidden", 1, 32, "a"]]
 
 
-def test_a_cause_lasts_between_the_turns_of_its_service() -> None:
+def spread_fleet(seen: dict[str, str]) -> Driver:
+    """Run five turns of 50 services, of which each interval probes 10. All others are up."""
     book = Driver()
     book.take_office(turn_every=5)
-    check(book, "a")
-    for _ in range(30):
+    check(book, *(f"s{n}" for n in range(50)))
+    for _ in range(25):
         book.open()
-        close(book, dict.fromkeys(book.ledger.intervals.open.turns, "fff"))
-    assert kinds(book) == "unmeasured"
+        close(book, {name: seen.get(name, "+++") for name in book.ledger.intervals.open.turns})
+    return book
+
+
+def test_unmeasured_services_are_counted_over_all_intervals_of_a_turn() -> None:
+    book = spread_fleet(dict.fromkeys(("s0", "s1", "s2"), "fff"))
+    assert [row[2:7] for row in rows(book)] == [["unmeasured", "forbidden", 3, 50, "s0 s1 s2"]]
+    assert restored(book).ledger.notices.lasting_unmeasured() == "forbidden=3/50"
+
+
+def test_one_busy_probe_in_a_small_interval_is_not_noted() -> None:
+    assert kinds(spread_fleet({"s0": "bbb"})) == ""

@@ -152,12 +152,15 @@ def test_a_warning_says_what_the_nodes_saw_and_what_to_do(world: World) -> None:
 
 
 def test_the_first_start_tells_no_history_and_a_later_one_what_it_has_missed(world: World) -> None:
+    world.miss(2, "a2", "b")
     world.miss(2, "a1", "a2")
     world.start()
+    world.wait()
+    assert world.take() == {"bob": ["b is down: it did not report"]}
     world.runs.clear()
     world.miss(2, "a1", "b")
     world.restart()
-    assert world.take() == {"ann": ["a2 is down: it did not report"], "bob": ["b is up again after 4 s"]}
+    assert world.take() == {"ann": ["a2 is down: it did not report"], "bob": ["b is up again after 10 s"]}
 
 
 @pytest.mark.parametrize("writes", range(9))

@@ -124,6 +124,31 @@ def test_a_late_message_does_not_call_a_recovered_service_down(world: World) -> 
     assert world.take() == {"ann": ["a1 is up again after 2 min 1 s (+1 more)"]}
 
 
+def test_the_first_start_reports_what_still_lasts(world: World) -> None:
+    run(world, "rrrrrr", "rr++++", "ffffff")
+    world.start()
+    titles = run(world, "r", b="f")
+    assert titles.pop("ann") == ["a1 is down: connection refused"] and [*titles] == ["ops"]
+    assert "1 of 3 services cannot be measured" in titles["ops"][0]
+    world.restart()
+    assert run(world, "r", b="f") == {}
+
+
+def test_a_new_owner_is_notified_of_an_outage_and_a_certificate(world: World) -> None:
+    world.rows = []
+    for owner in ("ann", "bob"):
+        world.book.ok("OWNER SET", owner, "EMAIL", f"{owner}@example.org")
+    world.start()
+    for owner in ("ann", "bob"):
+        for name in ("a1", "a2"):
+            world.book.ok("FOLLOWER SET", name, "OWNER", owner)
+        titles = run(world, "rr", "cc")
+        assert [*titles] == [f"{owner}@example.org"]
+        assert "a1 is down: connection refused" in str(titles) and "certificate of a2" in str(titles)
+    world.book.ok("FOLLOWER SET", "a1", "OWNER", "bob", "GROUP", "shops")
+    assert run(world, "r", "c") == {}
+
+
 def test_a_certificate_is_announced_before_it_costs_points(world: World) -> None:
     world.book.ok("FOLLOWER SET", "a1", "NAME", "Shop @all")
     world.start()
@@ -144,14 +169,15 @@ def test_the_operator_is_notified_of_a_forbidden_address_and_of_the_end(world: W
     assert "measured again" in run(world, "+++")["ops"][0] and "/f/" not in world.bodies["ops"]
 
 
-def pay_period(world: World) -> None:
-    """Pay Ann 12.50 for a1, and for b before it went to Bob. The pay of a2, which has no owner, is held."""
+def pay_period(world: World, owner_of_b: str = "bob") -> None:
+    """Pay Ann 12.50: 10.00 for a1, and 2.50 for b. The pay of a2, which has no owner, is held."""
     book = world.book
     book.ok("OWNER SET", "ann", "NAME", "Ann", "EMAIL", "ann@example.org")
     book.ok("OWNER SET", "bob")
     book.ok("FOLLOWER SET", "a1", "OWNER", "ann")
-    book.ok("FOLLOWER SET", "b", "OWNER", "bob")
+    book.ok("FOLLOWER SET", "b", "OWNER", owner_of_b)
     world.rows = [(name, f"of {name}", False) for name in ("a1", "a2", "b")]
+    world.rows += [("a1", "of both", False), ("b", "of both", False)] * (owner_of_b == "ann")
     periods_support.plan(book, 5000)
     world.start()
     for _ in range(3):
@@ -160,7 +186,11 @@ def pay_period(world: World) -> None:
     periods_support.claim_points(book, "dec/1", 0)
     replace, example = msgspec.structs.replace, msgspec.json.decode(periods_support.page("12.50"), type=Page)
     (line,), (paid,) = example.lines, example.payments
-    lines = replace(line, follower="a1"), replace(line, follower="b"), replace(line, follower="a2", owner="")
+    lines = (
+        replace(line, follower="a1", amount="10.00"),
+        replace(line, follower="b", amount="2.50"),
+        replace(line, follower="a2", owner=""),
+    )
     held = replace(paid, owner="service:a2", name="a2", amount="0.00", held="no account")
     pages = Page(lines=lines), Page(payments=(replace(paid, carried="0.00"), held))
     for number, page in enumerate(pages):
@@ -171,24 +201,37 @@ def pay_period(world: World) -> None:
 
 
 @pytest.mark.parametrize(
-    ("then", "title"),
+    ("then", "title", "state"),
     [
-        (("PAID", "dec/1"), "has paid 12.50 EUR to Ann"),
-        (("UNDO", "dec/1", 0), "of 12.50 EUR to Ann was canceled"),
+        (("PAID", "dec/1"), "has paid 12.50 EUR to Ann", "paid"),
+        (("UNDO", "dec/1", 0), "of 12.50 EUR to Ann was canceled", "canceled"),
     ],
 )
-def test_a_payout_has_the_amount_and_the_statement(world: World, then: tuple[str, ...], title: str) -> None:
+def test_a_payout_has_the_amount_and_the_statement(
+    world: World, then: tuple[str, ...], title: str, state: str
+) -> None:
     pay_period(world)
     assert world.take() == {
         "ann@example.org": ["payout dec/1 will pay 12.50 EUR to Ann"],
-        "of a1": ["payout dec/1 will pay 12.50 EUR to Ann"],
+        "of a1": ["a1 has earned 10.00 EUR in payout dec/1"],
         "of a2": ["payout dec/1 will pay 0.00 EUR to a2"],
     }
     assert "http://n/o/ann/dec%2F1" in world.bodies["ann@example.org"]
     assert "12.50 EUR is carried" in world.bodies["of a2"] and "no account" in world.bodies["of a2"]
     world.book.do("REWARD", *then)
     world.wait()
-    assert world.take() == {each: [f"payout dec/1 {title}"] for each in ("ann@example.org", "of a1")}
+    assert world.take() == {
+        "ann@example.org": [f"payout dec/1 {title}"],
+        "of a1": [f"payout dec/1, in which a1 has earned 10.00 EUR, was {state}"],
+    }
+
+
+def test_only_an_address_of_all_its_services_gets_an_owner_s_total(world: World) -> None:
+    pay_period(world, owner_of_b="ann")
+    titles = world.take()
+    assert titles["of both"] == titles["ann@example.org"] == ["payout dec/1 will pay 12.50 EUR to Ann"]
+    assert titles["of b"] == ["b has earned 2.50 EUR in payout dec/1"]
+    assert "12.50" not in world.bodies["of a1"] + world.bodies["of b"]
 
 
 def test_a_user_of_release_0_8_0_still_sends_payouts(world: World) -> None:

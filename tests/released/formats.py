@@ -63,7 +63,8 @@ SINCE = {
         ("Period", "PageRow", "OfPeriod", "Sums", "FiguresRow", "Figures", "Part", "Cut", "Tally"), 9
     ),
     **dict.fromkeys(("Page", "Line", "BackPay", "Payment"), 9),
-    **dict.fromkeys(("Watch", "Unmeasured", "ledger.notices.watched", "ledger.notices.unmeasured"), 9),
+    **dict.fromkeys(("Watch", "Unmeasured"), 9),
+    **dict.fromkeys(("ledger.notices.watched", "ledger.notices.unmeasured", "ledger.notices.probed"), 9),
 }
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 from urllib.parse import quote
@@ -106,21 +105,22 @@ def of_events(cluster: str, site: str, events: Sequence[Event]) -> Message:
         elif event in latest:
             lines[-1] = f"{lines[-1]} {_link(site, event)}".rstrip()
     if len(events) > LISTED:
-        lines.append(f"And {len(events) - LISTED:,} more.")
-    alarming = any(each.kind in _ALARMING for each in events)
-    return Message(_title(cluster, *_headline(events)), "\n".join(lines).strip(), alarming)
+        lines.append(f"And {len(events) - LISTED:,} more. {site}/")
+    # A service that has recovered since is not named as down.
+    health = {each.about: each for each in events if each.kind in (*_OF_MANY, watch.STABLE)}
+    current = [each for each in events if each.kind not in _OF_MANY or health[each.about] is each]
+    what, covered = _headline(current)
+    alarming = any(each.kind in _ALARMING for each in current)
+    return Message(_title(cluster, what, len(events) - covered), "\n".join(lines).strip(), alarming)
 
 
 def _headline(events: Sequence[Event]) -> tuple[str, int]:
-    """Return the most urgent news, and how many events it leaves out. A service that has recovered since is
-    not named as down."""
-    health = {each.about: each for each in events if each.kind in (*_OF_MANY, watch.STABLE)}
-    current = [each for each in events if each.kind not in _OF_MANY or health[each.about] is each]
-    worst = next((each for kind in _FOR_TITLE for each in current if each.kind == kind), current[0])
-    alike = Counter(each.kind for each in current)[worst.kind]
+    """Return the most urgent news, and how many events it covers."""
+    worst = next((each for kind in _FOR_TITLE for each in events if each.kind == kind), events[0])
+    alike = sum(each.kind == worst.kind for each in events)
     if alike > 1 and worst.kind in _OF_MANY:
-        return f"{alike:,} services {_OF_MANY[worst.kind]}", len(events) - alike
-    return _told(worst)[0], len(events) - 1
+        return f"{alike:,} services {_OF_MANY[worst.kind]}", alike
+    return _told(worst)[0], 1
 
 
 def _link(site: str, event: Event) -> str:
@@ -156,7 +156,7 @@ def _advice(event: Event) -> str:
         return "Check that the service is running, and that the nodes can reach it."
     if event.about.startswith(MEMBER_PREFIX):
         return "Check that the node is running, and that the other nodes can reach it."
-    return "Check that its program is running, and that it can reach the cluster."
+    return "Check that its program is running and can reach the cluster. After a ban, it must JOIN again."
 
 
 def _told(event: Event) -> tuple[str, list[str]]:

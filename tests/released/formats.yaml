@@ -1958,7 +1958,9 @@ state in a snapshot 11:
   ledger.terms.at_open: dict[str, Terms]
   ledger.terms.away_rules: AwayRules | None
   ledger.trails: dict[str, Trail]
-  ledger.notices.unmeasured: int
+  ledger.notices.watched: dict[str, Watch]
+  ledger.notices.unmeasured: dict[str, Unmeasured]
+  ledger.notices.probed: int
   ledger.timeline: Timeline
   ledger.owners: dict[str, Owner]
   ledger.audit_trail.entries: list[AuditEntry]
@@ -2376,6 +2378,13 @@ state in a snapshot 11:
   - latest tuple[bytes, ...]
   - last_miss bytes
   - points bytes
+  Unmeasured:
+  - so_far int
+  - examples list[str]
+  - turns int
+  - turns_without int
+  - services int
+  - probed int
   Untimed:
   - answered int
   - missed int
@@ -2384,6 +2393,17 @@ state in a snapshot 11:
   - closed ClosedInterval
   - mass bool
   - pinged list[str]
+  Watch:
+  - announced str
+  - misses int
+  - renewed_turns int
+  - up_turns int
+  - since int
+  - reason int
+  - outages int
+  - long_outages int
+  - certificate_notices int
+  - in_ban bool
   Why:
   - interval int
   - opened_at int

@@ -37,6 +37,7 @@ import msgspec
 from commands import Words
 from ledger import arguments, unmeasured, uptime
 from ledger.followers import Follower
+from ledger.intervals import OpenInterval
 from ledger.outbox import DAY_MS
 from ledger.terms import AllTerms
 from ledger.watch import CERTIFICATE, DOWN, DOWN_AFTER, FLAPPING, STABLE, UP, Watch, certificate_days
@@ -241,14 +242,23 @@ class Notices:
             self.excused = 0
 
     def services_probed(
-        self, when: When, number: int, turn_every: int, undecided: Mapping[str, Sequence[str]], probed: int
+        self,
+        when: When,
+        interval: OpenInterval,
+        undecided: Mapping[str, Sequence[str]],
+        probed: int,
+        in_maintenance: set[str],
     ) -> None:
         """Note which of an interval's probed services were not measured. undecided: their ids by cause."""
         self.probed += probed
-        for cause, names in undecided.items():
-            if names:
-                self.unmeasured.setdefault(cause, unmeasured.Unmeasured()).add(names)
-        if number % turn_every:
+        for cause in filter(undecided.get, undecided):
+            self.unmeasured.setdefault(cause, unmeasured.Unmeasured())
+        not_probed = in_maintenance.union(undecided.get(unmeasured.OVERLOADED, ()))
+        for cause, its in self.unmeasured.items():
+            its.add(
+                undecided.get(cause, ()), in_maintenance if cause == unmeasured.OVERLOADED else not_probed
+            )
+        if interval.number % interval.policy.turn_every:
             return
         for cause, its in list(self.unmeasured.items()):
             was_lasting = its.is_lasting

@@ -136,11 +136,12 @@ def decide(
     }
     if "" in interval.windows:
         outcomes |= {name: EXCUSED for name in turns if not name.startswith(arguments.MEMBER_PREFIX)}
-    probed, secrets_lost = 0, []
+    probed, secrets_lost, in_maintenance = 0, [], set()
     for terms in ledger.terms.in_force_for(turns):
         name = terms.node
         if (terms.away or interval.windows) and terms.excuse_in(interval):
             outcomes[name] = EXCUSED
+            in_maintenance.add(name)
         elif terms.check is not None:
             outcomes[name] = tested.get(name, EXCUSED)
             probed += 1
@@ -151,9 +152,7 @@ def decide(
             outcomes[name] = HIT if is_member or turns[name] is not None else MISSED
     if context.rules >= Rules.OUTAGE_NOTICES:
         undecided = unmeasured.by_cause(findings, cut_off, tested) | {unmeasured.SECRETS: secrets_lost}
-        ledger.notices.services_probed(
-            context, interval.number, interval.policy.turn_every, undecided, probed
-        )
+        ledger.notices.services_probed(context, interval, undecided, probed, in_maintenance)
     banned = {name: outcomes.get(name, HIT if name in answered else EXCUSED) for name in interval.banned}
     return Decided(outcomes | dict.fromkeys(banned, EXCUSED), findings, cut_off, banned)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from functools import cache
 
 import msgspec
@@ -32,30 +32,33 @@ class Unmeasured(msgspec.Struct, array_like=True, gc=False):
     """The recent history of one cause. A turn is the `turn_every` intervals that probe each service once."""
 
     so_far: int = 0  # affected services in the current turn
-    examples: list[str] = []  # their ids; until the first of them, those of the turn before
+    first: list[str] = []  # some of their ids
+    not_probed: int = 0  # `examples` that have had no probe in the current turn
     turns: int = 0  # with this cause
     turns_without: int = 0  # consecutive
     services: int = 0  # affected in the latest turn with this cause
     probed: int = 0  # in that turn
+    examples: list[str] = []  # of that turn
 
     @property
     def is_lasting(self) -> bool:
         """Whether the operator has been notified."""
         return self.turns >= LASTING_TURNS
 
-    def add(self, names: Sequence[str]) -> None:
+    def add(self, names: Sequence[str], not_probed: Container[str]) -> None:
         """Count the affected services of an interval."""
-        self.examples = [*self.examples[: self.so_far], *names[:EXAMPLES]][:EXAMPLES]
         self.so_far += len(names)
+        self.first += names[: EXAMPLES - len(self.first)]
+        self.not_probed += sum(each in not_probed for each in self.examples)
 
     def end_turn(self, cause: str, probed: int) -> None:
-        """Count the turn as one with this cause if enough services were affected."""
+        """Count the turn. If none of the examples was probed, it does not show that the cause is over."""
         if self.so_far and (cause not in _BY_CHANCE or 100 * self.so_far >= _MIN_PERCENT * probed):
             self.turns, self.turns_without = self.turns + 1, 0
-            self.services, self.probed = self.so_far, probed
-        else:
+            self.services, self.probed, self.examples = self.so_far, probed, self.first
+        elif not self.examples or self.not_probed < len(self.examples):
             self.turns_without += 1
-        self.so_far = 0
+        self.so_far, self.first, self.not_probed = 0, [], 0
 
 
 def by_cause(findings: Findings, cut_off: Sequence[int], outcomes: Mapping[str, int]) -> dict[str, list[str]]:

@@ -7,6 +7,7 @@ import smtplib
 import ssl
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from functools import cache
 from typing import Any
 
 from apprise import NotifyFormat
@@ -36,9 +37,7 @@ def send_mail(service: Any, title: str, body: str) -> None:
             for name in ("cc", "bcc", "reply_to", "smtp_host", "names", "pgp", "pgp_mode", "tzinfo")
         },
     )
-    context = ssl.create_default_context()
-    if not service.verify_certificate:
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context = tls_context(verify=bool(service.verify_certificate))
     server = (
         smtplib.SMTP_SSL(service.smtp_host, service.port, timeout=STEP_S, context=context)
         if service.secure_mode == "ssl"
@@ -60,6 +59,15 @@ def send_mail(service: Any, title: str, body: str) -> None:
         with suppress(OSError):
             server.sock.settimeout(_QUIT_S)
             server.quit()
+
+
+@cache
+def tls_context(*, verify: bool) -> ssl.SSLContext:
+    """Return a shared context, because loading the system's CAs takes longer than sending a mail."""
+    context = ssl.create_default_context()
+    if not verify:
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
 
 
 def _log_in(server: smtplib.SMTP, user: str, password: str) -> None:

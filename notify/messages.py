@@ -17,6 +17,7 @@ from notify.alerts import Alert
 from notify.delivery import Message
 from remote.reports import UnmeasuredServices, explain_unmeasured
 from runtime.formatting import counted, duration, utc_minute
+from runtime.program import PROGRAM
 
 DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how many
 IN_FULL, LISTED = 10, 200  # different events of one message that get advice; events in all
@@ -285,7 +286,9 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
                 f"{explain_unmeasured(event.about)[1]}.",
             ]
         case notices.MEASURED:
-            return f"services are measured again (before, {explain_unmeasured(event.about)[0]})", []
+            return f"services are measured again (before, {explain_unmeasured(event.about)[0]})", [
+                f"`{PROGRAM} status` shows whether other causes remain."
+            ]
         case notices.OUTBOX:
             return "MongoDB will lack some outcomes, days or bans", [
                 "It was away or behind for too long. Balances, claims and payouts are whole.",

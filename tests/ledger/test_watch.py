@@ -136,6 +136,14 @@ def test_unmeasured_services_are_noted_once_and_so_is_the_end(
     assert kinds(book) == "unmeasured measured" and book.ledger.notices.lasting_unmeasured() == ""
 
 
+def test_a_cause_is_not_over_while_its_services_are_not_probed() -> None:
+    book = service()
+    assert kinds(book, "fffbbb") == "unmeasured unmeasured"
+    book.ok("FLEET ANNOUNCE", "upgrade", "now", 8, "new disks")
+    assert kinds(book, "????") == "unmeasured unmeasured"
+    assert kinds(book, "++++") == "unmeasured unmeasured measured measured"
+
+
 def test_in_a_large_fleet_one_forbidden_address_is_noted_and_one_busy_probe_is_not() -> None:
     book, others = service(), {f"s{n}": "+++" for n in range(30)}
     check(book, "b", *others)

@@ -250,8 +250,11 @@ def test_port_465_begins_with_tls(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
         with pytest.raises(AddressError, match="certificate is rejected"):
             send("ann@example.org", server, HELLO)
         monkeypatch.setenv("SSL_CERT_FILE", str(files.ca))
+        mail.tls_context.cache_clear()
         send("ann@example.org", server, HELLO)
-    assert [each.to for each in mails.got] == ["ann@example.org"]
+        files.ca.unlink()  # the CAs are not loaded again for each mail
+        send("bob@example.org", server, HELLO)
+    assert [each.to for each in mails.got] == ["ann@example.org", "bob@example.org"]
 
 
 def test_a_plain_url_is_sent_as_it_is_written() -> None:

@@ -437,7 +437,8 @@ def test_a_crowds_events_make_one_message_that_is_not_too_long() -> None:
     world.wait()
     assert len(world.take()["many"]) == 1
     assert (
-        world.bodies["many"].endswith("http://n/f/w199\nAnd 50 more.") and "NAME" not in world.bodies["many"]
+        world.bodies["many"].endswith("http://n/f/w199\nAnd 50 more. http://n/")
+        and "NAME" not in world.bodies["many"]
     )
 
 

@@ -6,7 +6,6 @@ import msgspec
 import pytest
 
 from ledger.payments import Page, Sums
-from notify.messages import LISTED, Event, of_events
 from remote.cluster import NoPermissionError
 from settings import NotifySettings
 from tests.ledger import periods_support
@@ -132,11 +131,6 @@ def test_the_owner_of_a_self_reporting_follower_learns_that_it_must_join_after_a
     world.miss(3, "a1", "a2")
     world.wait()
     assert world.take() == {"bob": ["b is down: it did not report"]} and "JOIN" in world.bodies["bob"]
-
-
-def test_a_message_that_cannot_list_all_services_links_to_them() -> None:
-    events = [Event(n, 0, "down", f"s{n}") for n in range(LISTED + 1)]
-    assert of_events("c", "http://n", events).body.endswith("And 1 more. http://n/")
 
 
 def test_the_first_start_reports_what_still_lasts(world: World) -> None:

@@ -2380,11 +2380,13 @@ state in a snapshot 11:
   - points bytes
   Unmeasured:
   - so_far int
-  - examples list[str]
+  - first list[str]
+  - not_probed int
   - turns int
   - turns_without int
   - services int
   - probed int
+  - examples list[str]
   Untimed:
   - answered int
   - missed int

@@ -289,7 +289,7 @@ def http(cluster: Cluster) -> Tree:
                     errors="replace"
                 )
         except urllib.error.HTTPError as error:
-            return f"{error.code} {error.headers.get_content_type()}", ""
+            return f"{error.code} {error.headers.get_content_type()}", error.read().decode(errors="replace")
 
     found: Tree = {}
     described = json.loads(get("/api/v1/openapi.json")[1])["paths"]

@@ -299,7 +299,7 @@ def http(cluster: Cluster) -> Tree:
     ):
         kind, text = get(path)
         found[path] = {"answers": kind}
-        if kind.endswith("json"):
+        if kind.endswith("json") and text:
             found[path]["with"] = shape(json.loads(text))
         elif kind.endswith("csv"):
             columns = text.split("\n")[0].split(",")

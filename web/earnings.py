@@ -74,7 +74,7 @@ class Earnings:
     def __init__(self, cluster: Asker, board: Board, past: list[_Past]) -> None:
         self._at = round(1000 * time.time())
         self._past = past
-        self._names = {row.id: row.name for row in board.rows}
+        self._names = {(row.owner, row.id): row.name for row in board.rows}
         owners = read_owners(cluster)
         alike = Counter(each.name for each in owners)
         self.ids_by_name = {each.name: each.id for each in owners if alike[each.name] == 1}
@@ -148,7 +148,7 @@ class Earnings:
         pay = None
         if self._pay and isinstance(share, Line):
             pay = {"amount": share.amount, "flagged": share.flagged, **self._pay[1].of(share)._asdict()}
-        name = self._names.get(share.follower, share.follower)
+        name = self._names.get((share.owner, share.follower), share.follower)  # a former owner gets the id
         return {"id": share.follower, "name": name, **_figures([share]), "pay": pay}
 
 

@@ -197,3 +197,12 @@ def test_without_a_leader_the_page_opens_for_those_who_may_see_it(office: Office
     port.error = Error("CLUSTERDOWN no leader")
     assert [port.get("/o/ann", user).code for user in ("ann", "viewer", "bob")] == [200, 200, 503]
     assert [port.get(path).code for path in ("/api/v1/owners/ann", "/o/ann/first")] == [503, 503]
+
+
+def test_a_former_owner_does_not_learn_the_new_name_of_a_service(office: Office, serve: Serve) -> None:
+    turns(office, 2)
+    office.cluster.ok("FOLLOWER", "SET", "a", "OWNER", "bob", "NAME", "Bob's barn")
+    turns(office, 2)
+    port = Port(office, serve)
+    assert [each["name"] for each in port.owner("ann", "ann")["services"]] == ["a"]
+    assert "Bob's barn" in [each["name"] for each in port.owner("bob", "bob")["services"]]

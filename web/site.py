@@ -23,7 +23,7 @@ from clients.attribution import wrapped
 from clients.request import Request
 from commands import Error, RefusedError, Words
 from database.report import Records
-from ledger import audit, queries, roster  # noqa: F401  # likewise
+from ledger import audit, period_commands, queries, roster  # noqa: F401  # likewise
 from ledger.arguments import follower_id
 from ledger.board import Board
 from security.users import NO_AUTH, WRONG_PASS, User, Users, permitted
@@ -190,9 +190,10 @@ class Site:
         commands = [needed(path)]
         if user.owner and (path in _OF_OWNERS or is_for_owners(path)):
             commands = [[b"FLEET", b"LIST"]]
-        elif is_for_owners(path) and user is self._users.default:
-            # A dashboard that is open to everybody must not publish the owners' money and accounts.
-            commands.append([b"OWNER", b"LIST"])
+        elif is_for_owners(path):
+            commands.append([b"PERIOD", b"SHARES", b"", b""])  # the figures from which the amounts follow
+            if user is self._users.default:  # an open dashboard must not publish money and accounts
+                commands.append([b"OWNER", b"LIST"])
         found = (permitted(user, words) for words in commands if words)
         return next((each for each in found if isinstance(each, Error)), None)
 

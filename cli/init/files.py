@@ -43,8 +43,8 @@ _USERS = f"""\
 user default off
 # May do everything. It has no secret: certs/client-{ADMIN}.pem and its key log it in.
 {operator_user(ADMIN)}
-# May read the dashboard and the followers' pages. Its password is in {LOGIN}.
-user {VIEWER} on #{{viewer_hash}} ~* +info +follower|list +follower|info +follower|audit
+# May read the dashboard and the pages of services and owners. Its password is in {LOGIN}.
+user {VIEWER} on #{{viewer_hash}} ~* +info +follower|list +follower|info +follower|audit +period|shares
 """
 _SAMPLE_FLEET = """\
 name,url,owner,email,account,weight,group,text

@@ -213,8 +213,8 @@ routes:
   /cluster: The cluster's members, load and recent problems.
   /f/{id}: The page of one service.
   /o/{owner}: >-
-    The [page of one owner](../guides/owners.md#the-owners-page), by its id or name. That owner's login needs
-    `FLEET LIST` instead.
+    The [page of one owner](../guides/owners.md#the-owners-page), by its id or name. Users also need
+    `PERIOD SHARES`. That owner's login needs only `FLEET LIST`.
   /o/{owner}/{payout}: The owner's statement of a period's payout, for the same users.
   /public: The [public status page](../guides/status-page.md). Returns 404 unless `web.public` is true.
   /static/{file}: The scripts and styles of the pages.

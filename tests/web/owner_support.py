@@ -21,7 +21,7 @@ from tests.web.web_support import status
 SECRET = "a-secret-of-some-length"
 _USERS = f"""
 user default off
-user viewer on >{SECRET} ~* +follower|list +follower|info
+user viewer on >{SECRET} ~* +follower|list +follower|info +period|shares
 user ann on >{SECRET} ~owner:ann +@followers +@rewards +fleet|list
 user bob on >{SECRET} ~owner:bob +@followers +@rewards +fleet|list
 user service on >{SECRET} ~follower:a +@followers +@rewards +fleet|list

@@ -171,7 +171,7 @@ def test_a_member_that_needs_attention_is_a_warning(figures: Figures) -> None:
     assert served.json("fleet")["cluster_health"] == "warning"
 
 
-@pytest.mark.parametrize(("rule", "code"), [("", 401), ("+owner|list", 200)])
+@pytest.mark.parametrize(("rule", "code"), [("", 401), ("+owner|list", 200), ("+owner|list -period", 401)])
 def test_an_open_dashboard_does_not_open_the_owners_pages(tmp_path: Path, rule: str, code: int) -> None:
     served = ServedLedger(small_fleet(), tmp_path, f"user default on nopass ~* +@read {rule}")
     assert served.get("/").code == 200

@@ -276,6 +276,7 @@ def _raft_info(connection: Connection, _words: Words) -> Reply:
         "database_lag": status.database_lag,
         "database_state": status.database_state,
         "unmeasured": status.unmeasured,
+        "excused_intervals": status.excused_intervals,
         "disk_free_bytes": status.figures.disk_free_bytes,
         "certificate_expires": status.figures.certificate_expires,
         "users_digest": status.figures.users_digest,

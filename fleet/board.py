@@ -9,7 +9,7 @@ from commands import NODE, OK, command
 from ledger.board import Board, Row, Summary, rows_of
 from machine.machine import Machine
 
-SCANNED = 500  # followers per iteration
+SCANNED = 1000  # followers per iteration
 
 
 class BoardScan:

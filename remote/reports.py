@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import msgspec
 
 from ledger import unmeasured
+from ledger.notices import EXCUSED_IN_ROW
 from remote.link import OPEN, Address, Failure, Link, LinkLost, client_address, error_text, whole_number
 from runtime.formatting import counted
 from runtime.program import PROGRAM
@@ -127,6 +128,12 @@ class ClusterReport(msgspec.Struct, frozen=True):
         older = [str(report.member.id) for report in members if report.newest_rules < newest]
         if older and newest > self._rules:
             found.append(f"the rules of the newer release wait for node {', '.join(older)}: update it")
+        excused = max((report.number("excused_intervals") or 0 for report in members), default=0)
+        if excused >= EXCUSED_IN_ROW:
+            found.append(
+                f"the last {excused:,} intervals are excused, because too many followers missed them: check "
+                "their network. Self-reporting followers are unmeasured while no report at all arrives"
+            )
         if self.database_state == "away":
             found.append(
                 "MongoDB is away: start it, or correct database.uri. Followers are paid without it, and it "

@@ -119,6 +119,7 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     database_lag: int = 0  # ledger rows that are not yet known to be in MongoDB
     database_state: str = "ok"  # of this node's projector: see Projector
     unmeasured: str = ""  # why services cannot be measured: see Notices.lasting_unmeasured
+    excused_intervals: int = 0  # consecutive intervals that too many followers have missed
     pending_requests: int = 0  # client operations taken and not yet answered
     keys: int = 0  # keys in the database
     keys_with_expiry: int = 0

@@ -11,7 +11,7 @@ from ledger.board import Board
 from web.pages import Later, Page, refusal
 
 MIN_FRESH_S = 1.0
-REST = 50  # a result is reused for this many times its CPU time, so renewing it takes at most 2 %
+REST = 100  # a result is reused for this many times its CPU time, so renewing it takes at most 1%
 PATIENCE_S = 2.0  # then the previous board is shown
 MAX_OVERDUE_S = 15.0  # unless it has been stale for this long
 SCRAPE_PATIENCE_S = 0.5  # the metrics matter most when the worker hangs

@@ -53,6 +53,7 @@ shared:
       unmeasured: >-
         (string) Why [services cannot be measured](../guides/notifications.md#services-that-cannot-be-measured), with the
         affected and the probed services, as in `forbidden=2/300,overloaded=40/300`; normally empty
+      excused_intervals: (integer) How many consecutive intervals too many followers have missed; normally 0
       pending_requests: (integer) Client commands in flight
       keys: (integer) The number of keys in the key-value store
       keys_with_expiry: (integer) The number of keys that have an expiry
@@ -878,6 +879,7 @@ commands:
       database_lag:
       database_state:
       unmeasured:
+      excused_intervals:
       disk_free_bytes: *disk_free
       certificate_expires: *expires
       users_digest: *users

@@ -128,6 +128,7 @@ class StatusBoard:
             database_lag=lag,
             database_state=self._meter.database_state,
             unmeasured=machine.ledger.notices.lasting_unmeasured(),
+            excused_intervals=machine.ledger.notices.excused,
             pending_requests=pending,
             figures=figures,
             heard=tuple(each for each in heard if configuration.has(each.peer)),

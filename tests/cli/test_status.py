@@ -143,6 +143,12 @@ def test_services_that_cannot_be_measured_are_shown_with_the_fix() -> None:
     assert "1 of 300 services cannot be measured" in shown(cluster) and "checks.networks" in shown(cluster)
 
 
+@pytest.mark.parametrize("excused", [2, 3])
+def test_a_fleet_that_stays_silent_is_shown(excused: int) -> None:
+    cluster = judge(reports(f"{info(1, 'leader')}\r\nexcused_intervals:{excused}", info(2), None))
+    assert any("the last 3 intervals are excused" in each for each in cluster.notes(0)) is (excused == 3)
+
+
 def test_the_table_fits_into_80_columns() -> None:
     """With long addresses and numbers, and a node that is away: nothing is cut off, numbers least of all."""
     member = Member(id=1, host="192.168.100.200", raft_port=1, client_port=27201, http_port=3)

@@ -228,7 +228,13 @@ def nodes(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Nod
         return first[0] if at_ms < first[0].until else period_at(at_ms, *calendar)
 
     try:
-        with mock.patch("fleet.calendar.period_at", with_short_first_period):
+        with (
+            mock.patch("fleet.calendar.period_at", with_short_first_period),
+            # Each round of the scenario must see new results on the pages.
+            mock.patch("web.boards.REST", 0),
+            mock.patch("web.computations.REST", 0),
+            mock.patch.multiple("web.public", FRESH_S=0, HISTORY_FRESH_S=0),
+        ):
             made.start()
             eventually(
                 lambda: isinstance(ask(made.leader(), "INTERVAL SHOW 2")[0], dict), "a closed interval"

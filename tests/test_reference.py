@@ -132,7 +132,7 @@ FOLLOWER AUDIT no
 OWNER SET a EMAIL a{round}@example.org / OWNER SET b / FOLLOWER SET tls OWNER a / FOLLOWER SET no GROUP g
 FLEET APPLY other OWNER SET b / FLEET LEASE run 9 / FLEET APPLY run FOLLOWER SET tls OWNER b GROUP g
 FLEET ANNOUNCE a +1d 1h a WEEKLY UTC / FLEET ANNOUNCE b +1d 1h a GROUP g / FLEET WINDOWS / FLEET CANCEL b
-FLEET EXCUSE e{round} -1s now a FOLLOWER rpc / FLEET EXCUSE no -1s now a FOLLOWER no / FLEET APPLY a GET a
+FLEET EXCUSE e{round} -1s now a FOLLOWER banned / FLEET EXCUSE no -1s now a FOLLOWER no / FLEET APPLY a GET a
 PERIOD LIST / PERIOD SHARES 2026-01 0 OUTAGES / {payout} / REWARD START p 1 all run / PERIOD PAGE p 0
 NOTICE FAILING 0 / FOLLOWER SET tls OWNER a / NOTICE PAYMENTS 0 p
 """
@@ -334,6 +334,9 @@ def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes
     def compare() -> bool:
         node = nodes.leader()
         run_scenario(node, comparison, next(rounds))
+        # Rounds without a pause would leave the nodes' threads no time to close an interval and to store it.
+        opened = ask(node, "INTERVAL CURRENT")[0]["interval"]
+        eventually(lambda: database["summary"].find_one({"_id": {"$gte": opened}}), "a stored interval", 10)
         for path in filter(responses.get, responses):
             for url in {path.format(id=name, owner="a") for name in FOLLOWERS}:
                 comparison.add(f"GET {path}", "", json.loads(get(node, url)))

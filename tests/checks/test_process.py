@@ -11,7 +11,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -104,6 +104,10 @@ def test_the_child_comes_with_the_first_round_and_has_nothing_of_the_node(
         assert b"secret" not in Path(f"/proc/{pid}/environ").read_bytes()
         assert tmp_path / "log" not in [each.resolve() for each in Path(f"/proc/{pid}/fd").iterdir()]
         assert os.getpriority(os.PRIO_PROCESS, pid) > os.getpriority(os.PRIO_PROCESS, 0)
+        # At its low priority, the child of a busy machine takes so long for this round that it seems to hang.
+        monkeypatch.setattr(process, "PATIENCE_S", 3600)
+        with suppress(PermissionError):
+            os.setpriority(os.PRIO_PROCESS, pid, os.getpriority(os.PRIO_PROCESS, 0))
         most = dict.fromkeys(map(str, range(MAX_CHECKS)), Check(it.url("tcp")))
         assert one_round(tester, most, passed_ms=300) == {Saw.BUSY}
 

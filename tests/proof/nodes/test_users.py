@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 import shlex
 import shutil
 import socket
@@ -253,7 +254,7 @@ def test_an_owner_needs_nothing_but_the_text(cluster: Cluster, capsys: pytest.Ca
                 owner: Any = {"username": told["user"], "password": told["secret"]}
                 page = chromium.new_context(ignore_https_errors=True, http_credentials=owner).new_page()
                 page.goto(told["page"])
-                expect(page.get_by_role("status")).to_contain_text("Active")
+                expect(page.get_by_role("status")).to_contain_text(re.compile("since|first turn"))
                 chromium.close()
             assert follower.poll() is None
             assert super_node.main([*command, "--new-secret"]) == 0

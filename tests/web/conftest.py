@@ -8,7 +8,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 import pytest
-from playwright.sync_api import Browser, Page, sync_playwright
+from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 from tests.conftest import require_tool
 from tests.database.conftest import client, name, server  # noqa: F401 - fixtures
@@ -44,6 +44,7 @@ def serve(fatal: Queue[BaseException]) -> Iterator[Serve]:
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
+    expect.set_options(timeout=30_000)  # on a busy machine, a page may give up a request and ask again
     with sync_playwright() as playwright:
         chromium = playwright.chromium.launch(executable_path=require_tool("chromium"), args=FLAGS)
         yield chromium

@@ -39,7 +39,7 @@ def test_the_headline_is_green_only_when_nothing_is_down_or_unmeasured(page: Pag
     visit(page, served, "/?owner=bob&health=up")
 
     def shows(level: str, sentence: str) -> None:
-        page.clock.run_for(POLL_MS)
+        page.clock.fast_forward(POLL_MS)
         expect(page.locator("#health")).to_have_text(sentence)
         expect(page.locator("#top")).to_have_class(level)
 
@@ -69,11 +69,14 @@ def test_the_keyboard_searches_filters_and_sorts_and_the_address_keeps_it(page: 
     page.get_by_label("Search").focus()
     page.keyboard.type("web")
     expect(page.locator(NAMES)).to_have_text(["web-10", "web-9"])
-    page.route(re.compile(r"owner=\w+$"), lambda _route: None)  # the filter's answer is slow
+    held: list[Route] = []
+    page.route(re.compile(r"owner=\w+$"), lambda route: held.append(route))  # the filter's answer is slow
     for key in ("Tab", "Tab", "ArrowDown", "ArrowDown", "Tab", "Tab", "Enter"):  # owner bob, then by name
         page.keyboard.press(key)
     expect(page.locator(NAMES)).to_have_text(["web-9", "web-10"])
     expect(page).to_have_url(f"{NODE}/?q=web&owner=bob&sort=name")
+    for route in held:
+        route.abort()
     page.reload()
     expect(page.locator("[aria-sort=ascending]")).to_have_text("Service")
     expect(page.get_by_label("Search")).to_have_value("web")
@@ -95,7 +98,7 @@ def test_names_are_text_fit_a_phone_and_keep_the_focus(page: Page) -> None:
     assert page.locator("img").count() == 0
     assert page.evaluate("document.documentElement.scrollWidth") <= 360
     judge(served.book, api="rrr", db="+++", **{"web-10": "+++", "web-9": "+++"})
-    page.clock.run_for(POLL_MS)
+    page.clock.fast_forward(POLL_MS)
     expect(page.locator(NAMES).first).to_have_text("api")
     expect(link).to_be_focused()
 
@@ -137,7 +140,7 @@ def test_an_owners_headline_is_not_green_while_the_node_replays_its_log(page: Pa
     visit(page, served, "/o/ann")
     expect(page.locator("#top")).to_have_class("ok")
     served.status = {"last_log_index": 10_000}
-    page.clock.run_for(POLL_MS)
+    page.clock.fast_forward(POLL_MS)
     expect(page.locator("#health")).to_have_text("The current status is unknown")
 
 
@@ -148,6 +151,6 @@ def test_the_links_appear_once_the_node_answers_and_omit_closed_pages(page: Page
     with page.expect_event("requestfailed", lambda request: request.url.endswith("/me")):
         page.reload()
     expect(page.locator("#services td.owner").first).to_have_text("ann")
-    page.clock.run_for(POLL_MS)
+    page.clock.fast_forward(POLL_MS)
     expect(page.locator("#links a")).to_have_text(["Fleet", "Cluster"])
     expect(page.locator("a[href^='/o/']")).to_have_count(0)

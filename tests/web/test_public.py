@@ -192,7 +192,7 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
 
     def poll() -> None:
         visited.now_s += 3600
-        page.clock.run_for(15_000)
+        page.clock.fast_forward(15_000)
 
     page.clock.install()
     page.route("**/*", fulfill)

@@ -40,10 +40,14 @@ class Row(msgspec.Struct, frozen=True, gc=False):
     away: Sequence[Away]
     absent_turns: int = 0  # that it would have had since it left or was banned
 
+    @property
+    def account(self) -> Account:
+        """The follower's account; an empty one if no time has been counted yet."""
+        return Account.decode(self.follower.account) if self.follower.account else Account(0)
+
     def history(self) -> list[str]:
         """Return the health at each of the latest turns, oldest first. An excused turn may be downtime."""
-        follower = self.follower
-        account = Account.decode(follower.account) if follower.account else Account(0)
+        account = self.account
         outages = account.past_spans() + ([(account.since, account.until)] if account.outage else [])
 
         def excused(at_ms: int) -> str:
@@ -52,7 +56,7 @@ class Row(msgspec.Struct, frozen=True, gc=False):
             in_window = any(each.begins_at < at_ms <= each.until for each in self.away)
             return "maintenance" if in_window else "unknown"
 
-        turns = reversed(follower.latest_outcomes())
+        turns = reversed(self.follower.latest_outcomes())
         had = [_BY_OUTCOME.get(each.outcome) or excused(each.closed_at) for each in turns]
         return (had + ["down"] * min(self.absent_turns, KEPT_OUTCOMES))[-KEPT_OUTCOMES:]
 

@@ -103,6 +103,11 @@ class Totals(msgspec.Struct, frozen=True, array_like=True, gc=False):
     unmeasured_ms: int = 0
     untimed: Untimed | None = None
 
+    def uptime_ratio(self) -> float | None:
+        """Return up ÷ (up + down) without rounding, or None if nothing was measured."""
+        measured_ms = self.up_ms + self.down_ms
+        return self.up_ms / measured_ms if measured_ms else None
+
     def seconds(self) -> dict[str, float]:
         """Return the four times under their public names."""
         return {

@@ -307,7 +307,7 @@ class Notifier:
         return payments.in_points(self._marks, self.addresses, notice)
 
     def _read_day(self, now_ms: int) -> None:
-        """Queue a summary for each address that wants one, and has got none today.
+        """Queue a summary for each subscribed address that has not received one today.
 
         An address that is new at a start, or in a changed file, gets its first summary after midnight."""
         today, is_midnight = now_ms // DAY_MS, self._day_at > 0

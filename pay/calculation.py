@@ -1,6 +1,7 @@
 """Explains in plain text how an owner's amount comes about, for its statement and its page.
 
-Of other owners, the texts reveal only the two sums that set the price: all scores and all back pay.
+The texts reveal nothing about other owners except the two sums that set the price: all scores and all back
+pay.
 """
 
 from __future__ import annotations

@@ -39,16 +39,11 @@ def newest_outages(rows: Sequence[Row]) -> list[Row]:
     return nlargest(OUTAGES, (row for row in rows if row.health == "down"), key=lambda row: row.since or 0)
 
 
-def _uptime(row: Row) -> float | None:
-    measured_ms = row.times.up_ms + row.times.down_ms
-    return row.times.up_ms / measured_ms if measured_ms else None
-
-
 # Rows whose key is None come last in either direction.
 SORTS: dict[str, Callable[[Row], Any]] = {
     "health": lambda row: _URGENCY[row.health],
     "name": lambda row: naturally(row.name),
-    "uptime": _uptime,
+    "uptime": lambda row: row.times.uptime_ratio(),
     "response": lambda row: row.response_ms,
     "owner": lambda row: naturally(row.owner),
     "group": lambda row: naturally(row.group),

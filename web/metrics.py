@@ -130,8 +130,8 @@ def _fleet(summary: Summary) -> Iterator[Metric]:
     }
     yield _labelled("services_period_seconds", {health: ms / 1000 for health, ms in counted_ms.items()})
     uptime = _family("services_uptime_ratio")
-    if measured_ms := times.up_ms + times.down_ms:
-        uptime.add_metric([], times.up_ms / measured_ms)
+    if (ratio := times.uptime_ratio()) is not None:
+        uptime.add_metric([], ratio)
     yield uptime
 
 

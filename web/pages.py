@@ -92,7 +92,7 @@ class Later(NamedTuple):
 
 
 def decoded(reply: bytes) -> Any:
-    """The value of one reply in RESP3, as Later wants it."""
+    """Decode one RESP3 reply into the values that Later.page receives."""
     reader = hiredis.Reader(encoding="utf-8", errors="backslashreplace", replyError=Error)  # type: ignore[arg-type]
     reader.feed(reply)
     return reader.gets()

@@ -20,7 +20,7 @@ from database.documents import to_date
 from database.report import Records, ReportError
 from ledger.board import RETIRED, Board, Row
 from ledger.outbox import DAY_MS, day_of
-from ledger.uptime import HEALTH_NAMES, Account, percent
+from ledger.uptime import HEALTH_NAMES, percent
 from status import NodeStatus
 from web.boards import Boards
 from web.computations import Computations
@@ -161,7 +161,7 @@ def _read_history(records: Records, names: Sequence[str], first_day: int) -> _Hi
 
 def _shown(row: Row, since: int, history: _History | None) -> dict[str, Any]:
     """Return a service. Its outages come from the ledger, which has applied the admins' corrections."""
-    account = Account.decode(row.follower.account) if row.follower.account else Account(0)
+    account = row.account
     ended = [(begin, end) for begin, end in reversed(account.past_spans()) if end > since]
     outages = [*([(account.since, None)] if account.outage else []), *ended]
     uptime, days = history.services.get(row.id, (None, None)) if history else (None, None)

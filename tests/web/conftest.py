@@ -53,7 +53,7 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture
 def page(browser: Browser) -> Iterator[Page]:
-    """A new page. At its end nothing may stand in its console, and it may have asked nobody but its node."""
+    """Yield a new page. Fail if it logs an error, or sends a request to any host except its node."""
     context = browser.new_context(viewport={"width": 1280, "height": 800}, timezone_id="Asia/Tokyo")
     page = context.new_page()
     errors: list[str] = []

@@ -29,11 +29,11 @@ from clients.connection import shown_address
 from commands import RefusedError
 from follower.access_file import Access, file_name, to_text
 from ledger.arguments import outside_id
-from remote.cluster import REPLY_TIMEOUT_S, ClusterClient, ClusterError, TryNextNode, UnavailableError
+from remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError, connect
 from remote.link import (
+    REPLY_TIMEOUT_S,
     TRY_AGAIN,
     Link,
-    client_address,
     client_settings,
     error_text,
     fields,
@@ -258,7 +258,7 @@ def give_access(
     settings = client_settings(options.config)
     made: list[Access] = []
     exit_code = 0
-    cluster = ClusterClient(map(client_address, settings.cluster.nodes), settings.security, RETRY_S)
+    cluster = connect(settings, RETRY_S, wait_for_nodes=False)
     directory = options.dir
     try:
         logins = list(logins_of(cluster, _for_all(command, cluster, settings)))

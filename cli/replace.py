@@ -31,8 +31,8 @@ from raft.storage import confirmed, identity
 from raft.storage.disk import Disk, ensure_directory
 from raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
 from raft.storage.identity import DirectoryLock
-from remote.cluster import REPLY_TIMEOUT_S, ClusterClient, UnavailableError
-from remote.link import Link, LinkLost, client_address, error_text, fields, is_not_a_member
+from remote.cluster import ClusterClient, UnavailableError
+from remote.link import REPLY_TIMEOUT_S, Link, LinkLost, client_address, error_text, fields, is_not_a_member
 from remote.reports import ask_cluster, ask_node
 from runtime.program import PROGRAM
 from runtime.sockets import try_port

@@ -19,23 +19,17 @@ from cli.deployment import database_is_local, install_line, start_line
 from cli.options import Between, add_config, add_json, command_line
 from cli.output import console, print_json
 from ledger.arguments import MEMBER_PREFIX
-from remote.link import (
-    Failure,
-    Link,
-    LinkLost,
-    client_address,
-    client_settings,
-    whole_number,
-)
-from remote.reports import TIMEOUT_S, ClusterReport, NodeReport, ask_cluster
+from remote.link import Failure, client_settings, whole_number
+from remote.reports import ClusterReport, NodeReport, ask_cluster
 from runtime.formatting import duration
-from settings import DatabaseSettings, Member, Settings, is_loopback
+from settings import DatabaseSettings, Settings, is_loopback
 
 _SETTLED_S = 5
+_SOME_FOLLOWERS = ("FOLLOWER", "LIST", "0", "COUNT", "100")
 
 
 def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[str]:
-    """What the cluster lacks to be whole and to pay followers, with what to type. Asks the leader."""
+    """What the cluster lacks to be whole and to pay followers, with what to type."""
     found = []
     for report in cluster.nodes:
         if report.problem is not None and cluster.healthy and not cluster.lists(report):
@@ -65,9 +59,9 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
             "no MongoDB for all nodes: with this database.uri each leader writes to its own machine.\n"
             "  Pay works without one; for `rewards`, name one in each config.yaml and restart the nodes"
         )
-    leader = next((report.member for report in running if report.member.id == cluster.leader), None)
-    if leader is not None and _has_no_follower(leader, settings):
-        address = f"{leader.host}:{leader.client_port}"
+    leader = next((report for report in running if report.member.id == cluster.leader), None)
+    if leader is not None and _has_no_follower(leader):
+        address = f"{leader.member.host}:{leader.member.client_port}"
         words, does = ["follower", "--id", "NAME", "--connect", address], "runs a self-reporting one"
         if settings.security.users_file:
             words, does = ["follower-access", "NAME"], "lets a self-reporting one in"
@@ -93,14 +87,9 @@ def _how_to_start(report: NodeReport, config: Path) -> str | None:
     return None
 
 
-def _has_no_follower(leader: Member, settings: Settings) -> bool:
+def _has_no_follower(leader: NodeReport) -> bool:
     """Return whether the only followers are the nodes themselves. False if this user may not list them."""
-    try:
-        with Link(client_address(leader), TIMEOUT_S, settings.security) as link:
-            answer = link.ask("FOLLOWER", "LIST", "0", "COUNT", "100")
-    except LinkLost:
-        return False
-    match answer:
+    match leader.leader_reply:
         case ["0" | 0, [*names]]:
             return all(str(name).startswith(MEMBER_PREFIX) for name in names)
     return False
@@ -241,7 +230,7 @@ def run(options: argparse.Namespace) -> int:
     settings = client_settings(options.config)
 
     def ask() -> tuple[ClusterReport, list[str]]:
-        cluster = ask_cluster(settings.cluster.nodes, settings.security)
+        cluster = ask_cluster(settings.cluster.nodes, settings.security, if_leader=_SOME_FOLLOWERS)
         return cluster, missing(cluster, settings, options.config)
 
     cluster, steps = ask()

@@ -1,8 +1,8 @@
 """Before some commands about the connection a node catches up with the log: it reads ~VERSION, which is
 answered once all that was committed before is applied.
 
-Success counts for the next command alone. A failure counts for all that were read with it, so that a pipeline
-does not wait for a majority once for each.
+Success counts for the next command alone, and for a run of RAFT BACKUP that was read with it. A failure
+counts for all commands that were read with it. So a pipeline does not wait for a majority once for each.
 
 Owner: the worker.
 """

@@ -324,7 +324,7 @@ class _Plan:
                 return False
             if self._need is Need.MUST and isinstance(connection.caught_up, Error):
                 found = connection.caught_up
-        if connection.caught_up is OK:
+        if connection.caught_up is OK and connection.last_command != b"RAFT BACKUP":
             connection.caught_up = None
         if not isinstance(found, Error) and found.reach is Reach.MESSAGE:
             found = pubsub.why_not_published(connection, words) or found

@@ -20,10 +20,9 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from remote.link import OPEN, TRY_AGAIN, Address, Link, LinkLost, error_text, login_options
+from remote.link import OPEN, REPLY_TIMEOUT_S, TRY_AGAIN, Address, Link, LinkLost, error_text, login_options
 from settings import ConfigError, SecuritySettings
 
-ANSWER_S = 3.0  # a node that takes longer for an answer is left
 LATE_S = 0.05  # after an interval should be open, its followers begin to answer: it opens a little late
 AGAIN_S = 0.5  # after a turn that it does not answer, a follower asks for its next one this often
 PAUSE_S = 0.2  # before the next node is tried
@@ -168,7 +167,7 @@ class FollowerPool:
         while not self._stopping.is_set() and not self.refused:
             node = next(self._nodes)
             try:
-                with Link(node, ANSWER_S, self._security) as link:
+                with Link(node, REPLY_TIMEOUT_S, self._security) as link:
                     self._serve(link)
             except (LinkLost, NodeUnfitError, ConfigError) as reason:  # ConfigError: a file is away
                 text, cause = str(reason), error_text(reason.__cause__) or ""
@@ -242,7 +241,7 @@ class FollowerPool:
         while time.monotonic() < deadline:
             node = next(self._nodes)
             try:
-                with Link(node, ANSWER_S, self._security) as link:
+                with Link(node, REPLY_TIMEOUT_S, self._security) as link:
                     errors = [error for answer in link.ask_all(commands) if (error := error_text(answer))]
             except (LinkLost, ConfigError) as reason:
                 errors = [str(reason)]

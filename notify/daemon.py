@@ -12,11 +12,12 @@ from pathlib import Path
 from clients.connection import shown_address
 from notify.addresses import OPERATOR, Addresses, read_addresses
 from notify.alerts import Alert, AlertTracker, cluster_alerts
-from notify.delivery import AddressError, DaemonThreads, send
+from notify.delivery import AddressError, send
 from notify.marks import Marks
 from notify.notifier import Notifier
 from remote.cluster import connect
 from remote.reports import ClusterReport, ask_cluster
+from runtime.threads import DaemonThreads
 from settings import Member, Settings
 
 POLL_S = 5.0  # how often the nodes and the address file are polled

@@ -10,11 +10,9 @@ import re
 import smtplib
 import socket
 import ssl
-import threading
-from collections.abc import Callable
-from concurrent.futures import Executor, Future, wait
+from concurrent.futures import Future, wait
 from http.client import HTTPException
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
 
 from apprise import Apprise, AppriseAsset, NotifyBase, NotifyFormat, NotifyType
@@ -26,6 +24,7 @@ from apprise.plugins.email import NotifyEmail
 from ledger.owners import MAIL
 from notify import mail, webhook
 from runtime.formatting import counted
+from runtime.threads import DaemonThreads
 
 ANSWER_S = 60.0  # for the response to an HTTP request
 SEND_S = 120.0  # for one message in all; an email has mail.ACCEPT_S more
@@ -43,7 +42,6 @@ _ENCODING = "in a password, write / as %2F, ? as %3F, & as %26 and % as %25"
 _LATE = "its server does not answer in time"
 _NAME = "super node"
 _ASSET = AppriseAsset(app_id=_NAME, app_desc=_NAME, http_redirects=False)
-_Result = TypeVar("_Result")
 
 logging.getLogger("apprise").addHandler(logging.NullHandler())
 logging.getLogger("apprise").propagate = False
@@ -65,23 +63,6 @@ class Message(NamedTuple):
     title: str
     body: str
     alarming: bool = False
-
-
-class DaemonThreads(Executor):
-    """Runs each call in its own thread, so that no call delays another or the exit of the program."""
-
-    def submit(self, call: Callable[..., _Result], /, *arguments: Any, **options: Any) -> Future[_Result]:
-        """Start the call at once."""
-        future: Future[_Result] = Future()
-
-        def run() -> None:
-            try:
-                future.set_result(call(*arguments, **options))
-            except Exception as error:  # noqa: BLE001  # the caller receives it
-                future.set_exception(error)
-
-        threading.Thread(target=run, daemon=True).start()
-        return future
 
 
 class _Webhook(NotifyJSON):

@@ -9,22 +9,30 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, TypeVar
+from contextlib import ExitStack
+from functools import partial
+from typing import Any, NamedTuple, TypeVar
 
 from clients.connection import shown_address
-from remote.link import TRY_AGAIN, Address, Link, LinkLost, error_text, is_unknown_command
-from remote.reports import client_addresses
+from remote.link import (
+    REPLY_TIMEOUT_S,
+    TRY_AGAIN,
+    Address,
+    Link,
+    LinkLost,
+    client_address,
+    error_text,
+    is_unknown_command,
+)
+from remote.link import TryNextNode as TryNextNode
+from remote.nearest import nearest
+from remote.reports import NodeReport, report_of
 from runtime.asking import ClusterError as ClusterError
-from settings import SecuritySettings, Settings
+from settings import Member, SecuritySettings, Settings
 
-REPLY_TIMEOUT_S = 5.0
 ROUND_PAUSE_S = 0.2  # after every node has failed once
 
 _Result = TypeVar("_Result")
-
-
-class TryNextNode(Exception):
-    """The node replied, but another node or a later attempt may succeed."""
 
 
 class OldRulesError(ClusterError):
@@ -76,8 +84,9 @@ def try_nodes(
 class ClusterClient:
     """Keeps a connection to one node, and moves on to the next node when a request fails there.
 
-    `retry_s` and `wait_for_nodes` apply to each request; see try_nodes. A client belongs to one thread.
-    Requests raise ConfigError if a file that `security` names cannot be read.
+    `retry_s` and `wait_for_nodes` apply to each request; see try_nodes. `link` is an open connection to the
+    first node. A client belongs to one thread. Requests raise ConfigError if a file that `security` names
+    cannot be read.
     """
 
     def __init__(
@@ -87,11 +96,12 @@ class ClusterClient:
         retry_s: float = 0.0,
         *,
         wait_for_nodes: bool = False,
+        link: Link | None = None,
     ) -> None:
         self._nodes = deque(nodes)  # the current node comes first
-        self._security = security
+        self.security = security
         self._retry_s, self._wait_for_nodes = retry_s, wait_for_nodes
-        self._link: Link | None = None
+        self._link = link
 
     def __enter__(self) -> ClusterClient:
         return self
@@ -109,7 +119,7 @@ class ClusterClient:
 
         def attempt(node: Address) -> _Result:
             if self._link is None:
-                self._link = Link(node, REPLY_TIMEOUT_S, self._security)
+                self._link = Link(node, REPLY_TIMEOUT_S, self.security)
             try:
                 return request(self._link)
             except (LinkLost, TryNextNode):
@@ -147,9 +157,50 @@ class ClusterClient:
             self._link = None
 
 
-def connect(settings: Settings, retry_s: float, *, leader_first: bool = False) -> ClusterClient:
-    """Return a client for the configured nodes that waits up to `retry_s` for them. Raises ConfigError.
+class _Candidate(NamedTuple):
+    """An open connection to a node, and the node's RAFT INFO."""
 
-    leader_first: for bulk writes, which are slower if another node forwards them."""
-    nodes = client_addresses(settings, leader_first=leader_first)
-    return ClusterClient(nodes, settings.security, retry_s, wait_for_nodes=True)
+    link: Link
+    report: NodeReport
+
+    def close(self) -> None:
+        """Close the connection."""
+        self.link.close()
+
+
+def _candidate(security: SecuritySettings, member: Member) -> _Candidate:
+    """Connect to a node. Raises LinkLost, TryNextNode if it knows no leader, and ConfigError."""
+    with ExitStack() as unless_suitable:
+        link = unless_suitable.enter_context(Link(client_address(member), REPLY_TIMEOUT_S, security))
+        report = report_of(member, link.ask("RAFT", "INFO"))
+        # A user without the permission for RAFT INFO can use the node all the same.
+        is_suitable = report.number("leader_id") or (report.problem or "").startswith("NOPERM")
+        if not is_suitable or report.info.get("role") == "removed":
+            raise TryNextNode
+        unless_suitable.pop_all()
+    return _Candidate(link, report)
+
+
+def connect(
+    settings: Settings, retry_s: float, *, leader_first: bool = False, wait_for_nodes: bool = True
+) -> ClusterClient:
+    """Return a client that starts at the nearest node with a leader. Raises ConfigError.
+
+    Among equally near nodes it prefers a Raft follower, because the leader has enough to do. leader_first
+    reverses that for bulk writes, which are slower if another node forwards them."""
+    best, failures = nearest(
+        settings.cluster.nodes,
+        partial(_candidate, settings.security),
+        lambda each: (each.report.info.get("role") == "leader") != leader_first,
+    )
+    first = best and best.report.member
+    members = sorted(
+        settings.cluster.nodes, key=lambda each: (each != first, isinstance(failures.get(each), LinkLost))
+    )
+    return ClusterClient(
+        map(client_address, members),
+        settings.security,
+        retry_s,
+        wait_for_nodes=wait_for_nodes,
+        link=best.link if best else None,
+    )

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import argparse
 import errno
+import inspect
 import os
 import re
 import socket
 import time
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
 from enum import Enum, auto
 from pathlib import Path
 from typing import Any
@@ -29,10 +30,21 @@ from settings import ConfigError, Member, SecuritySettings, Settings, load_setti
 
 Address = tuple[str, int]
 OPEN = SecuritySettings()  # no TLS, no login
+# For each wait. With a round trip of 400 ms, TCP needs about 4 s for a packet that is lost twice.
+REPLY_TIMEOUT_S = 5.0
+NO_REPLY = "no answer in time"
 # Errors that settle nothing: certainly not done, or nobody knows. What counts once may be sent again.
 TRY_AGAIN = ("CLUSTERDOWN", "BUSY", "INDETERMINATE")
 
+_SPEAKS_TLS = "this port speaks TLS"  # how a node replies to a client without TLS, before it disconnects
+_NEEDS_TLS = "speaks TLS: security.client_tls has to be true here too"
 _WHOLE = re.compile(r"-?[0-9]{1,18}")
+# Without these options, redis-py spends a round trip on CLIENT SETINFO. Later releases have renamed them.
+_NO_SETINFO: dict[str, Any] = (
+    {"driver_info": None}
+    if "driver_info" in inspect.signature(redis.Redis).parameters
+    else {"lib_name": None, "lib_version": None}
+)
 # redis-py takes these codes off the text of an error and keeps them as a class.
 _CODES: tuple[tuple[type[Exception], str], ...] = (
     (redis.exceptions.ClusterDownError, "CLUSTERDOWN"),
@@ -56,6 +68,10 @@ class LinkLost(Exception):
     def __init__(self, reason: str, failure: Failure = Failure.OTHER) -> None:
         super().__init__(reason)
         self.failure = failure
+
+
+class TryNextNode(Exception):
+    """The node replied, but another node or a later attempt may succeed."""
 
 
 class Link:
@@ -88,8 +104,11 @@ class Link:
             protocol=2,
             decode_responses=text,
             encoding_errors="replace",  # a server may send text that is no UTF-8
+            **_NO_SETINFO,
             **login_options(security),
         )
+        # Not from the pool, which would silently connect twice to a node that rejects the certificate.
+        self._connection: Any = self._client.connection_pool.make_connection()
         self._pubsub: Any = None
 
     def __enter__(self) -> Link:
@@ -100,6 +119,7 @@ class Link:
 
     def close(self) -> None:
         """Closes both connections; never raises."""
+        self._connection.disconnect()
         for closing in (self._pubsub, self._client):
             if closing is not None:
                 try:
@@ -113,18 +133,40 @@ class Link:
 
     def ask_all(self, commands: Sequence[Sequence[str]]) -> list[Any]:
         """The answers to several commands sent at once, in order. Raises LinkLost: then any may have run."""
-        pipeline = self._client.pipeline(transaction=False)
-        for words in commands:
-            pipeline.execute_command(*words)
+        return list(self.stream(commands, len(commands))) if commands else []
+
+    def stream(self, commands: Sequence[Sequence[str]], window: int) -> Generator[Any, None, None]:
+        """Yield the replies in order, while up to `window` commands are in flight. Raises LinkLost.
+
+        Closing the generator early closes the connection, and the next command opens a new one."""
+        connection, awaited = self._connection, 0
         try:
-            answers: list[Any] = pipeline.execute(raise_on_error=False)
+            if self._answered and self._was_closed():
+                connection.disconnect()  # sending connects again
+            for at, words in enumerate(commands):
+                if more := commands[at + awaited : at + window]:
+                    awaited += len(more)
+                    connection.send_packed_command(connection.pack_commands(more))
+                try:
+                    reply = self._client.parse_response(connection, words[0])
+                except redis.ResponseError as error:
+                    if str(error).startswith(_SPEAKS_TLS):
+                        raise LinkLost(_NEEDS_TLS) from error
+                    reply = error
+                awaited, self._answered = awaited - 1, True
+                yield reply
         except (redis.RedisError, OSError) as error:
             raise self._lost(error) from error
-        for answer in answers:
-            if isinstance(answer, redis.ConnectionError):
-                raise self._lost(answer)
-        self._answered = True
-        return answers
+        finally:
+            if awaited:
+                connection.disconnect()
+
+    def _was_closed(self) -> bool:
+        """Return whether the node has closed the idle connection, for example in a restart."""
+        try:
+            return bool(self._connection.can_read())
+        except redis.ConnectionError:
+            return True
 
     def subscribe(self, channels: Sequence[str]) -> None:
         """Subscribes, and returns when the node confirmed it. Raises LinkLost."""
@@ -177,7 +219,7 @@ class Link:
         if isinstance(error, redis.ResponseError):  # the node's own answer to a login or to SUBSCRIBE
             return str(error_text(error))
         if isinstance(error, redis.TimeoutError):
-            return "no answer in time"
+            return NO_REPLY
         cause = error.__cause__ or error.__context__
         if (
             tls
@@ -187,7 +229,7 @@ class Link:
             return problem
         refused = isinstance(cause, ConnectionRefusedError)
         if not (tls or refused or self._answered) and shown_at(self.address, self._timeout_s):
-            return "speaks TLS: security.client_tls has to be true here too"
+            return _NEEDS_TLS
         if isinstance(cause, OSError) and cause.strerror:
             return cause.strerror.lower()
         return str(error) or type(error).__name__

@@ -4,20 +4,35 @@ from __future__ import annotations
 
 import re
 import time
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Sequence
+from concurrent.futures import wait
+from contextlib import suppress
+from typing import Any
 
 import msgspec
 
 from ledger import unmeasured
 from ledger.notices import EXCUSED_IN_ROW
-from remote.link import OPEN, Address, Failure, Link, LinkLost, client_address, error_text, whole_number
+from remote.link import (
+    NO_REPLY,
+    OPEN,
+    REPLY_TIMEOUT_S,
+    Failure,
+    Link,
+    LinkLost,
+    client_address,
+    error_text,
+    whole_number,
+)
 from runtime.formatting import counted
 from runtime.program import PROGRAM
 from runtime.rules import FIRST
-from settings import Member, SecuritySettings, Settings
+from runtime.threads import DaemonThreads
+from settings import Member, SecuritySettings
 from status import ENDS_SOON_DAYS
 
-TIMEOUT_S = 1.5
+SILENT_S = 1.5  # how long to wait for a node that the other nodes do not hear either
+_POLL_S = 0.1
 _DATABASE_PROBLEMS = {
     "refused": "MongoDB refuses what the leader writes: its log says why",
     "foreign": "MongoDB has another cluster's ledger: set database.name to a new name on every node",
@@ -82,6 +97,7 @@ class NodeReport(msgspec.Struct, frozen=True):
     info: dict[str, str]
     problem: str | None = None
     failure: Failure | None = None  # None if the node replied, even with an error
+    leader_reply: Any = None  # to `if_leader` of ask_node
 
     def number(self, name: str) -> int | None:
         """A field as a whole number; None when it is missing or is none."""
@@ -192,38 +208,62 @@ class ClusterReport(msgspec.Struct, frozen=True):
         return self.healthy and not self.refusals and self.database_problem is None
 
 
-def ask_node(member: Member, security: SecuritySettings = OPEN, timeout_s: float = TIMEOUT_S) -> NodeReport:
-    """Asks one node for its RAFT INFO. Any thread; never raises for what a node does."""
+def ask_node(
+    member: Member,
+    security: SecuritySettings = OPEN,
+    timeout_s: float = REPLY_TIMEOUT_S,
+    if_leader: Sequence[str] = (),
+) -> NodeReport:
+    """Ask one node for its RAFT INFO. Any thread; never raises for what a node does.
+
+    if_leader: a command to send over the same connection if the node leads."""
     try:
         with Link(client_address(member), timeout_s, security) as link:
-            answer = link.ask("RAFT", "INFO")
+            report = report_of(member, link.ask("RAFT", "INFO"))
+            if if_leader and report.info.get("role") == "leader":
+                with suppress(LinkLost):
+                    return msgspec.structs.replace(report, leader_reply=link.ask(*if_leader))
+            return report
     except LinkLost as reason:
         return NodeReport(member, {}, str(reason), reason.failure)
-    if (error := error_text(answer)) is not None:
+
+
+def report_of(member: Member, reply: Any) -> NodeReport:
+    """Return the report for a node's reply to RAFT INFO."""
+    if (error := error_text(reply)) is not None:
         return NodeReport(member, {}, error)
-    info = parse_info(str(answer))
+    info = parse_info(str(reply))
     if info.get("node_id") not in (None, str(member.id)):
         return NodeReport(member, {}, f"node {info['node_id']} answers at this address")
     return NodeReport(member, info)
 
 
 def ask_cluster(
-    members: tuple[Member, ...], security: SecuritySettings = OPEN, timeout_s: float = TIMEOUT_S
+    members: tuple[Member, ...],
+    security: SecuritySettings = OPEN,
+    timeout_s: float = REPLY_TIMEOUT_S,
+    if_leader: Sequence[str] = (),
 ) -> ClusterReport:
-    """Asks all nodes at the same time and judges whether they have a leader with a quorum."""
-    with ThreadPoolExecutor(max_workers=min(32, len(members))) as pool:
-        reports = tuple(pool.map(lambda member: ask_node(member, security, timeout_s), members))
-    return judge(reports)
+    """Ask all nodes at once, as ask_node does, and judge whether they have a leader with a quorum.
 
-
-def client_addresses(settings: Settings, *, leader_first: bool = False) -> list[Address]:
-    """Where clients reach the nodes, by default followers first: the leader has enough to do."""
-    reports = ask_cluster(settings.cluster.nodes, settings.security).nodes
-    best = sorted(
-        reports,
-        key=lambda each: (each.problem is not None, (each.info.get("role") == "leader") != leader_first),
+    A timeout that suits a distant node would make every dead node cost as much. So a node gets only SILENT_S
+    if all nodes that have replied report it as silent."""
+    asked = {DaemonThreads().submit(ask_node, each, security, timeout_s, if_leader): each for each in members}
+    done, pending = wait(asked, SILENT_S)
+    while pending and not {str(asked[each].id) for each in pending} <= _silent([f.result() for f in done]):
+        done, pending = wait(asked, _POLL_S)
+    return judge(
+        tuple(
+            each.result() if each in done else NodeReport(member, {}, NO_REPLY, Failure.UNREACHABLE)
+            for each, member in asked.items()
+        )
     )
-    return [client_address(each.member) for each in best]
+
+
+def _silent(reports: Sequence[NodeReport]) -> set[str]:
+    """Return the ids of the nodes that none of these nodes hears, if they have a leader."""
+    views = [set(each.info.get("silent", "").split(",")) for each in reports if each.number("leader_id")]
+    return set.intersection(*views) if views else set()
 
 
 def parse_info(text: str) -> dict[str, str]:

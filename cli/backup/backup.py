@@ -13,7 +13,7 @@ import contextlib
 import shlex
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -28,9 +28,11 @@ from raft.storage.disk import Disk, ensure_directory
 from raft.storage.errors import CorruptFileError, DiskFullError, StorageError
 from raft.storage.snapshot_format import SnapshotHeader
 from raft.storage.snapshots import NewSnapshotFile, SnapshotFile
-from remote.cluster import ClusterClient, TryNextNode, UnavailableError
+from raft.worker.admin import PIECE_BYTES
+from remote.cluster import ClusterClient, TryNextNode, UnavailableError, connect
 from remote.link import (
     OPEN,
+    REPLY_TIMEOUT_S,
     TRY_AGAIN,
     Address,
     Link,
@@ -40,15 +42,15 @@ from remote.link import (
     error_text,
     whole_number,
 )
-from remote.reports import client_addresses, parse_info
+from remote.reports import parse_info
 from runtime.program import PROGRAM
 from settings import SecuritySettings
 
-ASK_S = 5.0  # for one answer
 TAKE_S = 660.0  # for a snapshot: the node gives its own child ten minutes
 RESUMES = 6  # in a row without a new byte, then it is given up
 RESUME_PAUSE_S = 0.5
 TAKES = 3
+PIECES_IN_FLIGHT = 32  # 8 MiB, which is more than Linux lets TCP have in flight by default
 
 
 class BackupError(Exception):
@@ -114,9 +116,16 @@ class Source:
         index, term, size = answer
         return index, term, size
 
-    def read(self, index: int, offset: int) -> bytes:
-        """The next piece; empty at the end. Raises NotOpenError, and LinkLost when the connection broke."""
-        answer = self._connected().ask("RAFT", "BACKUP", "READ", str(index), str(offset))
+    def read(self, index: int, offset: int, size: int) -> Iterator[bytes]:
+        """Yield the pieces from `offset` on, up to the first short one. Raises NotOpenError and LinkLost."""
+        reads = [("RAFT", "BACKUP", "READ", str(index), str(at)) for at in range(offset, size, PIECE_BYTES)]
+        with contextlib.closing(self._connected().stream(reads, PIECES_IN_FLIGHT)) as replies:
+            for piece in map(self._piece, replies):
+                yield piece
+                if len(piece) != PIECE_BYTES:
+                    return
+
+    def _piece(self, answer: Any) -> bytes:
         # A well-formed READ gets the generic code ERR for one reason only: a disk error stops the node.
         if (error := error_text(answer)) is not None and not error.startswith((*TRY_AGAIN, "NOPERM")):
             raise NotOpenError(error)
@@ -132,7 +141,7 @@ class Source:
 
     def _connected(self) -> Link:
         if self._link is None:
-            self._link = Link(self.address, ASK_S, self._security, text=False)
+            self._link = Link(self.address, REPLY_TIMEOUT_S, self._security, text=False)
         return self._link
 
     def _judge(self, command: str, answer: Any) -> Any:
@@ -145,16 +154,15 @@ class Source:
 # --- which node
 
 
-def find_source(addresses: Sequence[Address], security: SecuritySettings = OPEN) -> tuple[Source, int]:
-    """The first node that answers a linearizable read, and an entry that covers all that was acknowledged
-    before. Raises BackupError naming each node and why it did not."""
+def find_source(cluster: ClusterClient) -> tuple[Source, int]:
+    """Return the first node that answers a linearizable read, and an entry that covers all that was
+    acknowledged before. Raises BackupError, which names each node and its failure."""
     try:
-        with ClusterClient(addresses, security) as cluster:
-            info = cluster.run(_info_after_read)
+        info = cluster.run(_info_after_read)
     except UnavailableError as error:
         raise BackupError(f"no node answers a read: {error}") from error
     applied = max(0, whole_number(info.get("applied_index", "")) or 0)
-    return Source(cluster.address, info.get("node_id", "?"), security), applied
+    return Source(cluster.address, info.get("node_id", "?"), cluster.security), applied
 
 
 def _info_after_read(link: Link) -> dict[str, str]:
@@ -168,20 +176,12 @@ def _info_after_read(link: Link) -> dict[str, str]:
 # --- the backup
 
 
-def back_up(
-    file: Path,
-    addresses: Sequence[Address],
-    security: SecuritySettings = OPEN,
-    *,
-    force: bool,
-    stage: Stage,
-    advance: Advance,
-) -> Backup:
+def back_up(file: Path, cluster: ClusterClient, *, force: bool, stage: Stage, advance: Advance) -> Backup:
     """Writes the backup. Raises BackupError, also for a file that is there already unless force."""
     started = time.monotonic()
     _check_target(file, force)
     stage("asking", None)
-    source, floor = find_source(addresses, security)
+    source, floor = find_source(cluster)
     try:
         stage(f"snapshot on node {source.node}", None)
         index, term, size = source.take(floor)
@@ -231,9 +231,13 @@ def _pieces(source: Source, opened: tuple[int, int, int]) -> Iterator[bytes]:
     """The file's bytes in order. A connection that breaks is taken up again where it broke."""
     index, _, size = opened
     offset = failures = 0
-    while True:
+    while offset < size:
         try:
-            piece = source.read(index, offset)
+            for piece in source.read(index, offset, size):
+                offset, failures = offset + len(piece), 0
+                if not piece or offset > size:
+                    raise BackupError(f"{source}: its snapshot ends at byte {offset}, it said {size}")
+                yield piece
         except (LinkLost, NotOpenError) as reason:
             if failures == RESUMES:
                 raise BackupError(
@@ -246,14 +250,6 @@ def _pieces(source: Source, opened: tuple[int, int, int]) -> Iterator[bytes]:
             else:
                 source.close()
                 time.sleep(RESUME_PAUSE_S * failures)
-            continue
-        if not piece and offset == size:
-            return
-        offset += len(piece)
-        if not piece or offset > size:
-            raise BackupError(f"{source}: its snapshot ends at byte {offset}, it said {size}")
-        failures = 0
-        yield piece
 
 
 def _open_again(source: Source, opened: tuple[int, int, int]) -> None:
@@ -326,8 +322,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "--connect",
         type=addresses,
         metavar="HOST:PORT[,HOST:PORT…]",
-        help="client addresses of the nodes; the first available node is used (default: the nodes in the "
-        "configuration)",
+        help="client addresses of the nodes; the first available node is used (default: the nearest node in "
+        "the configuration)",
     )
     parser.add_argument("--force", action="store_true", help="overwrite FILE if it exists")
     add_json(parser)
@@ -341,11 +337,13 @@ def run(options: argparse.Namespace) -> int:
     try:
         with ended_by_sigterm(), progress_bar() as (stage, advance):
             settings = client_settings(options.config, needed=options.connect is None)
-            nodes = options.connect or client_addresses(settings)
             file = options.file or _dated_file(options.dir)
-            backup = back_up(
-                file, nodes, settings.security, force=options.force, stage=stage, advance=advance
-            )
+            with (
+                ClusterClient(options.connect, settings.security)
+                if options.connect
+                else connect(settings, 0, wait_for_nodes=False)
+            ) as cluster:
+                backup = back_up(file, cluster, force=options.force, stage=stage, advance=advance)
         if options.keep is not None:
             backup = _keep_newest(backup, options.keep)
     except BackupError as error:

@@ -14,11 +14,10 @@ from typing import Any
 import hiredis
 
 from clients.resp import encode_reply
-from remote.link import Link, LinkLost, client_address, login_options
+from remote.link import NO_REPLY, REPLY_TIMEOUT_S, Link, LinkLost, client_address, login_options
 from remote.tls_problems import shown_at
 from settings import Member, SecuritySettings
 
-CONNECT_S = 2.0
 ANSWER_S = 30.0
 QUIET_S = 10.0  # without a message, until a PING; as long for its answer
 
@@ -29,13 +28,14 @@ class Session:
     def __init__(self, member: Member, security: SecuritySettings) -> None:
         self.member = member
         address, options = client_address(member), login_options(security)
-        if security.tls.migrating and not shown_at(address, CONNECT_S):
+        if security.tls.migrating and not shown_at(address, REPLY_TIMEOUT_S):
             options = {}  # this node was not started with the new settings yet
         self._reader = hiredis.Reader()
         try:
-            self._socket = socket.create_connection(address, CONNECT_S)
+            self._socket = socket.create_connection(address, REPLY_TIMEOUT_S)
         except (OSError, UnicodeError) as error:
             raise LinkLost(_reason(error)) from error
+        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # HELLO follows TLS's last message
         hello = ["HELLO", "3"]
         if "password" in options:
             hello += ["AUTH", options["username"], options["password"]]
@@ -46,12 +46,12 @@ class Session:
                     context.load_cert_chain(options["ssl_certfile"], options["ssl_keyfile"], password="")
                 self._socket = context.wrap_socket(self._socket, server_hostname=member.host)
             self.send([word.encode() for word in hello])
-            if not isinstance(greeting := self.receive(CONNECT_S), dict):
+            if not isinstance(greeting := self.receive(REPLY_TIMEOUT_S), dict):
                 raise LinkLost(str(greeting))
         except (OSError, LinkLost) as error:
             self.close()
             if not isinstance(error.__cause__ or error, TimeoutError):
-                with Link(address, CONNECT_S, security) as link:
+                with Link(address, REPLY_TIMEOUT_S, security) as link:
                     link.ask("PING")  # a Link finds out which key of config.yaml is wrong
             raise LinkLost(_reason(error)) from error
 
@@ -96,5 +96,5 @@ class Session:
 
 def _reason(error: Exception) -> str:
     if isinstance(error, TimeoutError):
-        return "no answer in time"
+        return NO_REPLY
     return error.strerror.lower() if isinstance(error, OSError) and error.strerror else str(error)

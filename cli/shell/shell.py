@@ -13,6 +13,7 @@ import os
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress
+from functools import partial
 from importlib import import_module
 from typing import Any
 
@@ -20,8 +21,9 @@ from cli.options import add_config, add_json, command_line, whole_number
 from cli.output import failed
 from cli.shell.session import Session
 from cli.shell.text import escape_unprintable, in_one_line, split_line, to_json, to_text
-from remote.cluster import UnavailableError, try_nodes
+from remote.cluster import UnavailableError
 from remote.link import LinkLost, client_address, client_settings
+from remote.nearest import nearest
 from runtime.program import PROGRAM
 from settings import ConfigError, Member, SecuritySettings
 
@@ -33,13 +35,13 @@ class ShellError(Exception):
 
 
 class ShellClient:
-    """Connects to the first node that is available, and stays there.
+    """Connects to the nearest node that is available, and stays there.
 
     A transaction, a login or a subscription belongs to its connection. `status` is the command line to
     suggest if no node is available. Raises ShellError."""
 
     def __init__(self, nodes: Sequence[Member], security: SecuritySettings, status: str) -> None:
-        self._untried = {client_address(each): each for each in nodes}
+        self._untried = list(nodes)
         self._security = security
         self._used = False
         self.in_transaction = False
@@ -57,8 +59,13 @@ class ShellClient:
         self.session.close()
 
     def _next_session(self) -> Session:
-        """Connect to a node that has not been tried yet. Raises UnavailableError."""
-        return try_nodes([*self._untried], lambda node: Session(self._untried.pop(node), self._security))
+        """Connect to the nearest node that has not been tried yet. Raises UnavailableError."""
+        connect, untried = partial(Session, security=self._security), self._untried
+        session, failures = nearest(untried, connect, lambda each: untried.index(each.member))
+        if session is None:
+            raise UnavailableError({client_address(node): str(why) for node, why in failures.items()})
+        self._untried = [each for each in untried if each != session.member and each not in failures]
+        return session
 
     def replies(self, words: Sequence[bytes]) -> Iterator[Any]:
         """The command's reply; after SUBSCRIBE all messages, without an end. Raises ShellError."""
@@ -107,7 +114,10 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add_config(parser)
     add_json(parser)
     parser.add_argument(
-        "--node", type=whole_number, metavar="N", help="connect to node N (default: the first available node)"
+        "--node",
+        type=whole_number,
+        metavar="N",
+        help="connect to node N (default: the nearest available node)",
     )
     parser.add_argument(
         "words",

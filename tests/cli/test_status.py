@@ -251,8 +251,7 @@ def test_it_says_what_to_type_on_which_machine(uri: str, local: bool) -> None:
     assert "7101" not in str(missing(judge((first, just_started, away)), settings, Path("config.yaml")))
 
 
-def test_it_does_not_ask_to_start_a_node_that_was_removed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cli.status._has_no_follower", lambda *_: False)
+def test_it_does_not_ask_to_start_a_node_that_was_removed() -> None:
     cluster = judge(reports(info(1, "leader", voters="1,2"), info(2, voters="1,2"), None))
     (step,) = missing(cluster, settings_from({}), Path("config.yaml"))
     assert "node 3 is no member" in step
@@ -276,10 +275,7 @@ def test_it_says_that_no_follower_has_come_yet(
 
 
 @pytest.mark.parametrize("state", ["ok", "away"])
-def test_nodes_may_have_their_mongodb_from_the_environment(
-    state: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("cli.status._has_no_follower", lambda *_: False)
+def test_nodes_may_have_their_mongodb_from_the_environment(state: str) -> None:
     nodes = [Member(n, f"host-{n}", 7101, 7201, 7301) for n in (1, 2, 3)]
     settings = settings_from({"cluster": {"nodes": nodes}}, check_security=False)
     cluster = judge(reports(f"{info(1, 'leader')}\r\ndatabase_state:{state}", info(2), info(3)))

@@ -28,7 +28,7 @@ Start = Callable[..., FollowerPool]
 
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("follower.pool.ANSWER_S", 1.0)
+    monkeypatch.setattr("follower.pool.REPLY_TIMEOUT_S", 1.0)
     monkeypatch.setattr("follower.pool.PAUSE_S", 0.01)
     monkeypatch.setattr("follower.pool.AGAIN_S", 0.05)
     monkeypatch.setattr("follower.pool.LISTEN_S", 0.05)
@@ -118,7 +118,7 @@ def test_goes_to_the_next_node_when_its_node_dies(cluster: FakeCluster, start: S
 def test_goes_on_when_the_first_nodes_are_dead_from_the_start(
     cluster: FakeCluster, start: Start, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("follower.pool.ANSWER_S", 0.2)
+    monkeypatch.setattr("follower.pool.REPLY_TIMEOUT_S", 0.2)
     cluster.nodes[0].kill()
     cluster.nodes[1].silent = True
     start(Follower("a"))

@@ -11,6 +11,7 @@ import pytest
 from raft.worker.requests import UNKNOWN_COMMAND
 from remote.link import Failure, Link, LinkLost, error_text, is_unknown_command
 from tests.support.fake_nodes import FakeError, fake_cluster
+from tests.support.waiting import eventually
 
 
 @pytest.mark.parametrize(
@@ -38,3 +39,14 @@ def test_the_reply_of_a_cluster_with_older_rules_is_recognised() -> None:
     with fake_cluster(1) as cluster, Link(cluster.nodes[0].address, 5.0) as link:
         cluster.script = lambda _node, words: FakeError(UNKNOWN_COMMAND) if words == ("NEW",) else ...
         assert is_unknown_command(error_text(link.ask("NEW")) or "")
+
+
+def test_a_stream_keeps_its_window_in_flight_and_drops_unread_replies() -> None:
+    with fake_cluster(1) as cluster, Link(cluster.nodes[0].address, 30.0) as link:
+        cluster.script = lambda _node, words: words[1]
+        replies = link.stream([("ECHO", str(number)) for number in range(10)], 3)
+        assert [next(replies), next(replies)] == ["0", "1"]
+        eventually(lambda: len(cluster.received) == 4, "two more commands are in flight")
+        replies.close()
+        assert link.ask("ECHO", "next") == "next"
+        assert len(cluster.received) == 5

@@ -152,6 +152,7 @@ class FakeNode:
         self.node_id = node_id
         self.info: str | None = None  # the text of RAFT INFO
         self.silent = False  # takes requests and does not answer
+        self._commands: dict[socket.socket, list[tuple[str, ...]]] = {}
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.address: tuple[str, int] = self._listener.getsockname()[:2]
         self._subscribers: set[socket.socket] = set()
@@ -169,6 +170,11 @@ class FakeNode:
     def die_after_this(self) -> None:
         """For scripts (they run in the node's thread): the node is gone once the script raised an OSError."""
         self._stop.set()
+
+    @property
+    def conversations(self) -> list[list[tuple[str, ...]]]:
+        """The commands that each connection has sent."""
+        return list(self._commands.values())
 
     @property
     def subscribers(self) -> int:
@@ -200,6 +206,7 @@ class FakeNode:
             return
         reader.feed(data)
         while (words := reader.gets()) is not False:
+            self._commands.setdefault(connection, []).append(tuple(words))
             if self.silent:
                 continue
             try:

@@ -94,7 +94,7 @@ class SnapshotNode:
             return len(self.data.machine.kv.values)
         if words == ("RAFT", "INFO"):
             applied = self.data.machine.applied_index
-            return f"node_id:{self.node_id}\r\nrole:{self.role}\r\napplied_index:{applied}\r\n"
+            return f"node_id:{self.node_id}\r\nrole:{self.role}\r\nleader_id:1\r\napplied_index:{applied}\r\n"
         if words == ("RAFT", "SNAPSHOT"):
             write_snapshot(self.store, self.data.machine)
             self.store.prune()

@@ -22,7 +22,8 @@ from raft.storage.disk import Disk
 from raft.storage.snapshot_format import SnapshotEncoder, SnapshotHeader
 from raft.storage.snapshots import SnapshotFile
 from raft.worker.admin import PIECE_BYTES
-from remote.link import Address
+from remote.cluster import ClusterClient
+from remote.link import OPEN, Address
 from tests.cli.backup.backup_support import SnapshotNode, write_snapshot
 from tests.support.cluster import ROOT
 from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, fake_cluster
@@ -50,7 +51,8 @@ def file(tmp_path: Path) -> Path:
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cli.backup.backup, "RESUME_PAUSE_S", 0.001)
-    monkeypatch.setattr(cli.backup.backup, "ASK_S", 2.0)
+    monkeypatch.setattr(cli.backup.backup, "REPLY_TIMEOUT_S", 2.0)
+    monkeypatch.setattr("remote.nearest.EQUALLY_NEAR_S", 60.0)
 
 
 def take(file: Path, *addresses: Address, force: bool = False) -> Any:
@@ -61,7 +63,10 @@ def take(file: Path, *addresses: Address, force: bool = False) -> Any:
         assert more > 0
         done[1] += more
 
-    backup = back_up(file, addresses, force=force, stage=lambda *stage: stages.append(stage), advance=advance)
+    with ClusterClient(addresses, OPEN) as client:
+        backup = back_up(
+            file, client, force=force, stage=lambda *stage: stages.append(stage), advance=advance
+        )
     assert done[1] == sum(total for _, total in stages if total is not None), "the bar comes to its end"
     return backup
 
@@ -144,10 +149,10 @@ def test_a_connection_that_breaks_is_taken_up_where_it_broke(node: SnapshotNode,
         return ...
 
     node.on_read(cut)
-    cli.backup.backup.ASK_S = 0.2
+    cli.backup.backup.REPLY_TIMEOUT_S = 0.2
     take(file, node.address)
     assert load(file).digest() == digest
-    assert reads[:4] == [0, PIECE_BYTES, PIECE_BYTES, PIECE_BYTES]
+    assert reads.count(0) == 1 and reads.count(PIECE_BYTES) > 1
 
 
 @pytest.mark.parametrize("same", [True, False])

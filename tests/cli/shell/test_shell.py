@@ -44,6 +44,7 @@ def bench(
         code = super_node.main(["cli", "--config", str(config), *words])
         return code, *capsys.readouterr()
 
+    monkeypatch.setattr("remote.nearest.EQUALLY_NEAR_S", 60.0)
     with fake_cluster(nodes=3) as cluster:
         config = cluster.config(tmp_path)
         yield Bench(cluster, type_in)

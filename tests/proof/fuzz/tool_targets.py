@@ -75,6 +75,7 @@ class ScriptedLink(Link):
     def __init__(self, address: tuple[str, int], timeout_s: float, *security: Any, text: bool = True) -> None:
         super().__init__(address, min(timeout_s, WAIT_S), *security, text=text)
         self._client.connection_pool.connection_class = Scripted
+        self._connection = self._client.connection_pool.make_connection()
 
 
 @contextlib.contextmanager

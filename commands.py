@@ -117,6 +117,7 @@ class Command(NamedTuple):
     group: str
     help: str
     slow: bool | Callable[[Words], bool]
+    bulk: bool
     check: Callable[[Words], Error | None] | None
     nested: bool
     alone: bool
@@ -180,6 +181,7 @@ def command(
     reach: Reach | None = None,
     admin: bool = False,
     slow: bool | Callable[[Words], bool] = False,
+    bulk: bool = False,
     check: Callable[[Words], Error | None] | None = None,
     nested: bool = True,
     alone: bool = False,
@@ -200,6 +202,8 @@ def command(
     group: as in COMMAND DOCS.
     slow: whether this read goes through many keys or followers, or a function that says so of its words; the
     worker answers one such read a turn. A slow command about the connection gets a thread of its own.
+    bulk: whether one call can work through many keys, followers or clients. Every slow command can. A
+    transaction may hold only a few such commands, and a node passes them to the log one request at a time.
     check(words): why it cannot go into the log.
     nested: whether it may stand inside another command: in MULTI and, a read or a write, in ONCE. A read that
     may not never goes into the log.
@@ -225,8 +229,8 @@ def command(
     def note(function: _Function) -> _Function:
         _note(
             Command(
-                name, use, kind, function, on, fewest, most, keys, reach, admin, group, help, slow, check,
-                nested, alone, quick, at_once, subscribed, rules, calls,
+                name, use, kind, function, on, fewest, most, keys, reach, admin, group, help, slow,
+                bulk or slow is not False, check, nested, alone, quick, at_once, subscribed, rules, calls,
             )
         )  # fmt: skip
         return function
@@ -252,7 +256,7 @@ def _note(new: Command) -> None:
             )
             about(_explain)
         CONTAINERS[container][second] = new
-    elif table is COMMANDS and new.kind in (READ, WRITE) and new.slow is False and new.check is None:
+    elif table is COMMANDS and new.kind in (READ, WRITE) and not new.bulk and new.check is None:
         PLAIN[new.name] = PLAIN[new.name.lower()] = (new.fewest, new.most, new.kind is WRITE)
 
 
@@ -295,6 +299,12 @@ def unwrapped(words: Words) -> Words:
     while words[0] in (b"~AS", b"~BY", b"~FOR"):
         words = words[3:]
     return words
+
+
+def is_bulk(found: Command, words: Words) -> bool:
+    """Whether this is a bulk command, or ONCE around one."""
+    inner = lookup(words[3:]) if found.reach is Reach.COMMAND else found
+    return isinstance(inner, Command) and inner.bulk
 
 
 def wrong_use(found: Command) -> Error:
@@ -356,51 +366,101 @@ def integer(word: bytes) -> int:
 # --- Redis' glob patterns: * ? [a-z] [^a] and backslash. Any thread ---
 
 LONGEST_PATTERN = 4096  # bytes; compiling takes about a microsecond a byte
+MOST_EFFORT = 64  # see Glob
 
 
 Matcher = Callable[[bytes], object]  # true when the whole word matches
 
 
-@lru_cache(maxsize=128)
+class Glob(NamedTuple):
+    """A compiled pattern. effort: how often matching may look at each byte of a word. It is 0 if the pattern
+    only compares the word's beginning and end."""
+
+    matches: Matcher
+    effort: int
+
+
+class _Piece(NamedTuple):
+    """What is before, between or after the stars. It matches exactly `length` bytes."""
+
+    expression: bytes
+    length: int
+    is_literal: bool
+
+
 def glob_matcher(pattern: bytes) -> Matcher:
-    """A function that says whether a whole word matches. Raises RefusedError."""
+    """Return a function that says whether a whole word matches. Raises RefusedError."""
+    return compile_glob(pattern).matches
+
+
+def admitted_glob(pattern: bytes) -> Glob:
+    """Compile a pattern that a client has sent. Raises RefusedError, also if matching could take long.
+
+    The state machine must not call this function: older logs may contain such patterns.
+    """
+    glob = compile_glob(pattern)
+    if glob.effort > MOST_EFFORT:
+        raise RefusedError(
+            f"ERR a part of a pattern that is between two * and contains ? or [] may match at most "
+            f"{MOST_EFFORT} bytes: shorten that part"
+        )
+    return glob
+
+
+@lru_cache(maxsize=128)
+def compile_glob(pattern: bytes) -> Glob:
+    """Raises RefusedError.
+
+    A piece has a fixed length, so its leftmost occurrence is always good enough, and nothing backtracks. `re`
+    searches for a literal piece in linear time (Knuth-Morris-Pratt), and tries any other at every position.
+    """
     if len(pattern) > LONGEST_PATTERN:
         raise RefusedError(f"ERR pattern is longer than {LONGEST_PATTERN} bytes")
-    return re.compile(_regular_expression(pattern), re.DOTALL).fullmatch
-
-
-def _regular_expression(pattern: bytes) -> bytes:
-    """The same for `re`: the first piece, (?>.*?piece) for each further one, the last at the end.
-
-    A piece has a fixed length, so the leftmost place where it fits is always good enough. The atomic groups
-    keep `re` from trying others: no pattern can make it take exponential time.
-    """
     first, *rest = _pieces(pattern)
     if not rest:
-        return first
-    middle = b"".join(b"(?>.*?" + piece + b")" for piece in rest[:-1] if piece)
-    return first + middle + b".*" + rest[-1]
+        return Glob(re.compile(first.expression, re.DOTALL).fullmatch, 0)
+    last, middle = rest[-1], [piece for piece in rest[:-1] if piece.length]
+    least = last.length + sum([piece.length for piece in middle])
+    expression = b"%b.{%d,}+(?<=%b)" % (first.expression, least, last.expression)
+    ends_match = re.compile(expression, re.DOTALL).match
+    if not middle:
+        return Glob(ends_match, 0)
+    searches = [re.compile(piece.expression, re.DOTALL).search for piece in middle]
+    has_ends = bool(first.length or last.length)
+
+    def matches(word: bytes) -> bool:
+        if has_ends and not ends_match(word):
+            return False
+        at, end = first.length, len(word) - last.length
+        for search in searches:
+            found = search(word, at, end)
+            if found is None:
+                return False
+            at = found.end()
+        return True
+
+    return Glob(matches, max([1 if piece.is_literal else piece.length for piece in middle]))
 
 
-def _pieces(pattern: bytes) -> list[bytes]:
-    """What stands before, between and after the stars, each as a regular expression of fixed length."""
-    pieces = [b""]
-    at = 0
+def _pieces(pattern: bytes) -> list[_Piece]:
+    pieces: list[_Piece] = []
+    parts: list[bytes] = []
+    at, is_literal = 0, True
     while at < len(pattern):
         char = pattern[at : at + 1]
         if char == b"*":
-            pieces.append(b"")
-        elif char == b"?":
-            pieces[-1] += b"."
-        elif char == b"[":
-            at, expression = _character_class(pattern, at + 1)
-            pieces[-1] += expression
+            pieces.append(_Piece(b"".join(parts), len(parts), is_literal))
+            parts, is_literal = [], True
+        elif char in b"?[":
+            at, expression = (at, b".") if char == b"?" else _character_class(pattern, at + 1)
+            parts.append(expression)
+            is_literal = False
         else:
             if char == b"\\" and at + 1 < len(pattern):
                 at += 1
-            pieces[-1] += re.escape(pattern[at : at + 1])
+            parts.append(re.escape(pattern[at : at + 1]))
         at += 1
-    return pieces
+    return [*pieces, _Piece(b"".join(parts), len(parts), is_literal)]
 
 
 def _character_class(pattern: bytes, at: int) -> tuple[int, bytes]:
@@ -410,20 +470,19 @@ def _character_class(pattern: bytes, at: int) -> tuple[int, bytes]:
     """
     negated = pattern[at : at + 1] == b"^"
     at += negated
-    members: set[int] = set()
+    listed = b""
     while at < len(pattern) and pattern[at] != ord("]"):
         left = len(pattern) - at
         if pattern[at] == ord("\\") and left >= 2:
             at += 1
-            members.add(pattern[at])
+            listed += b"\\x%02x" % pattern[at]
         elif left >= 3 and pattern[at + 1] == ord("-"):
             low, high = sorted((pattern[at], pattern[at + 2]))
-            members.update(range(low, high + 1))
+            listed += b"\\x%02x-\\x%02x" % (low, high)
             at += 2
         else:
-            members.add(pattern[at])
+            listed += b"\\x%02x" % pattern[at]
         at += 1
-    if not members:
+    if not listed:
         return at, b"." if negated else b"(?!)"
-    listed = b"".join(b"\\x%02x" % member for member in sorted(members))
     return at, (b"[^" if negated else b"[") + listed + b"]"

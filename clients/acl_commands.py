@@ -65,13 +65,13 @@ def _generate(_connection: Connection, words: Words) -> Reply:
     return secrets.token_hex((bits + 7) // 8)[: (bits + 3) // 4]
 
 
-@_admin("ACL USERS", words=2, help="Lists the user names")
+@_admin("ACL USERS", words=2, bulk=True, help="Lists the user names")
 def _users(connection: Connection, _words: Words) -> Reply:
     users = connection.server.users
     return [*users.by_name, *[name for name in list(users.of_cluster or ()) if name not in users.by_name]]
 
 
-@_admin("ACL LIST", words=2, help="Lists the users and their permissions in ACL file format")
+@_admin("ACL LIST", words=2, bulk=True, help="Lists the users and their permissions in ACL file format")
 def _list(connection: Connection, _words: Words) -> Reply:
     users = connection.server.users
     of_cluster = dict(users.of_cluster or {})  # in one step: the worker may change it

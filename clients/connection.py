@@ -213,14 +213,16 @@ LocalCommands = dict[int, tuple[Command, Words]]
 
 class Queue:
     """What was queued since MULTI. commands: for the log. local: those that the handler answers, by their
-    place among all. size: bytes. aborted: EXEC will refuse, so nothing more is kept. subscribes: one does."""
+    place among all. size: bytes. aborted: EXEC will refuse, so nothing more is kept. subscribes: one does.
+    bulk: how many are bulk commands."""
 
-    __slots__ = ("aborted", "commands", "local", "size", "subscribes")
+    __slots__ = ("aborted", "bulk", "commands", "local", "size", "subscribes")
 
     def __init__(self, size: int) -> None:
         self.commands: list[list[bytes]] = []
         self.local: LocalCommands = {}
         self.size = size
+        self.bulk = 0
         self.aborted = self.subscribes = False
 
     def abort(self, error: Error) -> Error:

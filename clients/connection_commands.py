@@ -80,6 +80,7 @@ def describe(connection: Connection) -> str:
 
 @_connection(
     "CLIENT LIST [TYPE NORMAL|MASTER|REPLICA|PUBSUB | ID client-id [client-id ...]]",
+    bulk=True,
     words=(2, ANY),
     admin=True,
     help="Lists this node's connections",

@@ -18,6 +18,7 @@ from typing import Final
 
 from clients import attribution, catching_up, logins, private_fields, pubsub, tracking, validation
 from clients.acl_commands import make_fit_for_log
+from clients.bulk_queue import BulkQueue
 from clients.catching_up import Need
 from clients.connection import (
     LARGE_ANSWERS,
@@ -32,7 +33,21 @@ from clients.handler import Handler, carry_out
 from clients.request import Request
 from clients.resp import NULL_ARRAY, array_items, encode_reply
 from clients.transactions import AskWorker, queue_instead, refused, unfit
-from commands import CONNECTION, LEADER, NODE, OK, PLAIN, READ, WRITE, Command, Error, Reach, Reply, Words
+from commands import (
+    CONNECTION,
+    LEADER,
+    NODE,
+    OK,
+    PLAIN,
+    READ,
+    WRITE,
+    Command,
+    Error,
+    Reach,
+    Reply,
+    Words,
+    is_bulk,
+)
 from machine.users import CHANGED, UserTable
 from runtime.sockets import Buffer, receive_bytes
 from security.users import permitted
@@ -59,6 +74,7 @@ class ClientPort:
         # When to close the refused and those who have not logged in: time.monotonic(), the earliest first.
         self._until: dict[Connection, float] = {}
         self._repeats = tracking.Repeats()
+        self._bulk = BulkQueue(server.poller.wake)
 
     def receive(self, events: list[tuple[int, int]]) -> list[Request]:
         """Serves the connections of which the poller tells, and the poked ones, for SERVE_S at most. Returns
@@ -97,6 +113,8 @@ class ClientPort:
             else:
                 if request is not None:
                     requests.append(request)
+        if self._bulk.waiting:
+            requests += self._bulk.take()
         return requests
 
     def close(self) -> None:
@@ -176,12 +194,12 @@ class ClientPort:
         connection.busy = True
         connection.backlog = []
         if connection.queue is not None or connection.subscribed or connection.tracking:
-            return _Plan(connection, self._handler, self._repeats).make(commands)
+            return _Plan(connection, self._handler, self._repeats, self._bulk).make(commands)
         plain, writes = connection.user.plain, False
         for words in commands:
             row = plain.get(words[0])
             if row is None or not row[0] <= len(words) <= row[1]:
-                return _Plan(connection, self._handler, self._repeats).make(commands)
+                return _Plan(connection, self._handler, self._repeats, self._bulk).make(commands)
             writes = writes or row[2]
         self._server.note_commands(commands)
         connection.last_command = commands[-1][0]
@@ -265,10 +283,14 @@ class _Plan:
     command, or several that publish.
     """
 
-    def __init__(self, connection: Connection, handler: Handler, repeats: tracking.Repeats) -> None:
+    def __init__(
+        self, connection: Connection, handler: Handler, repeats: tracking.Repeats, bulk: BulkQueue
+    ) -> None:
         self._connection = connection
         self._handler = handler
         self._repeats = repeats
+        self._bulk = bulk
+        self._has_bulk = False  # the last of asked is, or holds, a bulk command
         self._user = connection.user
         self._answers: list[bytes | AskWorker | None] = []
         self._asked: list[Words] = []
@@ -308,6 +330,9 @@ class _Plan:
             request.stays, request.on_done = True, self._answered_unless_changed
         elif self._user.mark and not self._past_the_log:
             request.commands = [[b"~AS", self._user.name.encode(), self._user.mark, *a] for a in self._asked]
+        if self._has_bulk and self._writes:
+            self._bulk.waiting.append(request)
+            return None
         return request
 
     def _take(self, words: Words) -> bool:
@@ -328,7 +353,7 @@ class _Plan:
             connection.caught_up = None
         if not isinstance(found, Error) and found.reach is Reach.MESSAGE:
             found = pubsub.why_not_published(connection, words) or found
-        elif not isinstance(found, Error) and found.kind is WRITE:
+        elif not isinstance(found, Error) and (found.kind is WRITE or found.bulk):
             found = validation.why_not_logged(connection, found, words) or found
         answer: Reply
         if isinstance(found, Error):
@@ -349,7 +374,7 @@ class _Plan:
         if found.kind is CONNECTION:
             alone = found.alone or not found.quick
         else:  # a batch of its own: past the log, or one a turn
-            alone = found.kind is LEADER or found.kind is NODE or found.is_slow(words)
+            alone = found.kind is LEADER or found.kind is NODE or is_bulk(found, words)
         if alone and self._asked:
             return False
         wraps = attribution.is_wrapped(self._connection, found, words)
@@ -357,6 +382,7 @@ class _Plan:
             self._keys_read += tracking.keys_read(self._connection, found, words)
         if found.kind is not CONNECTION:
             self._past_the_log = found.kind is LEADER or found.kind is NODE
+            self._has_bulk = alone and not self._past_the_log
             writes, hides = found.kind is not READ, private_fields.must_hide(self._connection, words)
             self._ask(words, writes, AskWorker(words, writes, private_fields.hide) if hides else None, wraps)
         elif not found.quick:
@@ -364,7 +390,8 @@ class _Plan:
             return found.reach is Reach.MESSAGE
         elif isinstance(answer := carry_out(self._connection, found, words), AskWorker):
             self._ask(answer.words, answer.writes, answer, wraps)
-            return not alone and not answer.local
+            self._has_bulk = answer.bulk
+            return not (alone or answer.local or answer.bulk)
         else:
             self._answers.append(answer)
         return not alone

@@ -10,7 +10,7 @@ from functools import partial
 from clients.connection import Connection, Raw
 from clients.mailbox import why_unfit
 from clients.subscriptions import Sort
-from commands import ALL, ANY, CONNECTION, ONE, Error, Reach, Reply, Words, command, glob_matcher
+from commands import ALL, ANY, CONNECTION, ONE, Error, Reach, Reply, Words, admitted_glob, command
 from machine.users import CHANGED
 from runtime.rules import Rules
 
@@ -87,13 +87,18 @@ def _asked_about(words: Words) -> Sort:
     return Sort.SHARD if words[1].upper().startswith(b"SHARD") else Sort.CHANNEL
 
 
-@_pubsub("PUBSUB CHANNELS [pattern]", words=(2, ANY), help="Lists this node's active channels")
-@_pubsub("PUBSUB SHARDCHANNELS [pattern]", words=(2, ANY), help="Lists this node's active shard channels")
+@_pubsub("PUBSUB CHANNELS [pattern]", words=(2, ANY), bulk=True, help="Lists this node's active channels")
+@_pubsub(
+    "PUBSUB SHARDCHANNELS [pattern]",
+    words=(2, ANY),
+    bulk=True,
+    help="Lists this node's active shard channels",
+)
 def _channels(connection: Connection, words: Words) -> Reply:
     if len(words) > 3:
         name = words[1].decode("ascii")
         return Error(f"ERR unknown subcommand or wrong number of arguments for '{name}'. Try PUBSUB HELP.")
-    matches = glob_matcher(words[2] if len(words) == 3 else b"*")
+    matches = admitted_glob(words[2] if len(words) == 3 else b"*").matches
     return [name for name in connection.server.subscriptions.of(_asked_about(words)) if matches(name)]
 
 

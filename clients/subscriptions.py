@@ -7,11 +7,14 @@ from enum import Enum
 from typing import Protocol
 
 from clients.resp import encode_push
-from commands import LONGEST_PATTERN, Matcher, RefusedError, Reply, glob_matcher
+from commands import LONGEST_PATTERN, Glob, RefusedError, Reply, admitted_glob
 from security.users import User
 
 MAX_SUBSCRIPTIONS = 10_000  # of one connection
 MAX_NAME_BYTES = LONGEST_PATTERN  # of a channel or pattern: they are kept
+# Every message is compared with all patterns on the node, so these two limits bound the cost of a PUBLISH.
+MAX_PATTERN_BYTES = 1024 * 1024
+MAX_PATTERN_EFFORT = 16_384  # see commands.Glob
 
 
 class Sort(Enum):
@@ -46,7 +49,8 @@ class Subscriptions:
         self.channels: dict[bytes, set[Listener]] = {}
         self.patterns: dict[bytes, set[Listener]] = {}
         self.shards: dict[bytes, set[Listener]] = {}
-        self._matchers: dict[bytes, Matcher] = {}
+        self._globs: dict[bytes, Glob] = {}
+        self._pattern_bytes = self._pattern_effort = 0
 
     def wants(self, channel: bytes) -> bool:
         """Whether a message on this channel may have a listener. Any thread: it may be a moment old."""
@@ -62,14 +66,30 @@ class Subscriptions:
             raise RefusedError(f"ERR a client may have at most {MAX_SUBSCRIPTIONS} subscriptions")
         if any(len(name) > MAX_NAME_BYTES for name in names):
             raise RefusedError(f"ERR a channel's name may have at most {MAX_NAME_BYTES} bytes")
+        if sort is Sort.PATTERN:
+            self._add_patterns([name for name in dict.fromkeys(names) if name not in self._globs])
         held, listeners, confirmations = _held(connection, sort), self.of(sort), []
         for name in names:
-            if sort is Sort.PATTERN and name not in self._matchers:
-                self._matchers[name] = glob_matcher(name)
             held.add(name)
             listeners.setdefault(name, set()).add(connection)
             confirmations.append(_confirm(connection, sort, b"subscribe", name))
         return b"".join(confirmations)
+
+    def _add_patterns(self, new: list[bytes]) -> None:
+        """Compile patterns that have no subscriber yet. Raises RefusedError, and then adds none."""
+        size, effort = self._pattern_bytes + sum(map(len, new)), self._pattern_effort
+        if size > MAX_PATTERN_BYTES:
+            raise RefusedError(
+                f"ERR the patterns on a node may have at most {MAX_PATTERN_BYTES} bytes in all: use SUBSCRIBE"
+            )
+        globs = {}
+        for name in new:
+            globs[name] = admitted_glob(name)
+            effort += globs[name].effort
+            if effort > MAX_PATTERN_EFFORT:
+                raise RefusedError("ERR this node has too many patterns with several *: use a single *")
+        self._globs.update(globs)
+        self._pattern_bytes, self._pattern_effort = size, effort
 
     def unsubscribe(self, connection: Listener, names: list[bytes], sort: Sort) -> bytes:
         """Ends subscriptions, all of this sort when none is named: the confirmations, encoded."""
@@ -102,7 +122,8 @@ class Subscriptions:
         if not listeners[name]:
             del listeners[name]
             if sort is Sort.PATTERN:
-                del self._matchers[name]
+                self._pattern_bytes -= len(name)
+                self._pattern_effort -= self._globs.pop(name).effort
 
     def deliver(self, channel: bytes, payload: bytes, sharded: bool = False) -> tuple[int, int]:
         """Sends a message to all subscribers of the channel, once for each subscription that matches. Returns
@@ -113,8 +134,8 @@ class Subscriptions:
             count += len(listeners)
             size += _push(listeners, [b"smessage" if sharded else b"message", channel, payload])
         if not sharded:
-            for pattern, matches in self._matchers.items():
-                if matches(channel):
+            for pattern, glob in self._globs.items():
+                if glob.matches(channel):
                     count += len(self.patterns[pattern])
                     size += _push(self.patterns[pattern], [b"pmessage", pattern, channel, payload])
         return count, size

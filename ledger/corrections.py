@@ -33,6 +33,7 @@ _PIECE, _CHANGE, _ACCOUNT_BYTES = 2000, 20, 150
     admin=True,
     group="fleet",
     rules=Rules.OWNERS,
+    bulk=True,
     help="Turns past downtime into maintenance, once per id; repeat it until done equals total",
 )
 def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:

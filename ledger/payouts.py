@@ -54,6 +54,7 @@ def start(ledger: Ledger, context: Context, words: Words) -> Reply:
     "REWARD PAYOUT name from [min]",
     kind=WRITE,
     words=(4, 5),
+    bulk=True,
     help="Claims the balances of the next 1000 followers for a payout",
 )
 def payout(ledger: Ledger, context: Context, words: Words) -> Reply:
@@ -115,6 +116,7 @@ def due(ledger: Ledger, context: Context, words: Words) -> Reply:
     kind=WRITE,
     words=4,
     rules=Rules.PAYOUT_RECORDS,
+    bulk=True,
     help="Refunds the claims of an unpaid payout to the next 1000 followers",
 )
 def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
@@ -170,6 +172,7 @@ def paid(ledger: Ledger, context: Context, words: Words) -> Reply:
     kind=READ,
     words=(2, 3),
     rules=Rules.PAYOUT_RECORDS,
+    bulk=True,
     help="Returns the last 1000 payouts, newest first, or the named payout",
 )
 def payouts(ledger: Ledger, context: Context, words: Words) -> Reply:

@@ -56,6 +56,7 @@ def parse_options(words: Words) -> dict[str, bytes]:
     "FLEET ANNOUNCE id from seconds reason [GROUP text] [WEEKLY zone]",
     WRITE,
     words=(6, 10),
+    bulk=True,
     help="Announces a maintenance window for a group or all followers, once or weekly",
 )
 def announce(ledger: Ledger, context: Context, words: Words) -> Reply:

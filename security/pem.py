@@ -5,6 +5,7 @@ joined from several files, or in DER. OpenSSL alone refuses some of these, and s
 from __future__ import annotations
 
 import ctypes
+import errno
 import functools
 import os
 import re
@@ -16,6 +17,9 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 
+from settings import read_limited
+
+MAX_FILE_BYTES = 4 * 1024 * 1024  # several times a system's bundle of CAs
 # PEM is ASCII. Without these bytes it reads the same in every encoding, even where a file mixes them.
 _NOT_TEXT = bytes([0, *range(0x80, 0xA0), *range(0xA1, 0x100)])
 _SPACES = bytes.maketrans(b"\r\xa0", b"\n ")
@@ -34,7 +38,7 @@ class UnfitFileError(OSError):
 
 def read_certificates(path: Path) -> list[x509.Certificate]:
     """All certificates in the file, at least one. Raises OSError."""
-    pem = _as_pem(path, path.read_bytes(), "certificate")
+    pem = _as_pem(path, _read(path), "certificate")
     try:
         return x509.load_pem_x509_certificates(pem)
     except (ValueError, x509.InvalidVersion):
@@ -43,7 +47,7 @@ def read_certificates(path: Path) -> list[x509.Certificate]:
 
 def read_key(path: Path) -> PrivateKeyTypes:
     """The private key in the file. Raises OSError."""
-    pem = _as_pem(path, path.read_bytes(), "key")
+    pem = _as_pem(path, _read(path), "key")
     try:
         return serialization.load_pem_private_key(pem, password=None)
     except (ValueError, UnsupportedAlgorithm):
@@ -53,7 +57,7 @@ def read_key(path: Path) -> PrivateKeyTypes:
 def for_openssl(path: Path, what: str) -> str:
     """The name under which OpenSSL, which takes keys from files alone, finds the file's content as it wants
     it. what: "certificate" or "key". Raises OSError."""
-    data = path.read_bytes()
+    data = _read(path)
     pem = _as_pem(path, data, what)
     return str(path) if pem == data else _in_memory(pem)
 
@@ -63,6 +67,15 @@ def kept_in_memory(path: Path, data: bytes) -> Path:
     kept = Path(_in_memory(_as_pem(path, data, "certificate")))
     read_certificates(kept)
     return kept
+
+
+def _read(path: Path) -> bytes:
+    try:
+        return read_limited(path, MAX_FILE_BYTES)
+    except OSError as error:
+        if error.errno == errno.EFBIG:
+            raise UnfitFileError(f"{path} cannot be used: {error.strerror}") from None
+        raise
 
 
 @functools.cache

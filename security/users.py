@@ -48,15 +48,17 @@ from commands import (
     Error,
     Matcher,
     Reach,
+    RefusedError,
     Reply,
     Words,
+    admitted_glob,
     glob_matcher,
     lookup,
     up_to_url,
 )
 from security.redis_rights import ONLY_IN_REDIS
 from security.rights import HASH, NAME, Rights, UnknownRuleError, mark_of, rights_of
-from settings import NOT_UTF_8, decode_text, is_misread
+from settings import NOT_UTF_8, decode_text, is_misread, read_limited
 
 SHORTEST_SECRET = 20  # characters; ACL GENPASS makes 64
 NO_AUTH = Error("NOAUTH Authentication required.")
@@ -66,6 +68,8 @@ _OPEN, _KEYS = Reach.OPEN, Reach.KEYS  # to look a member up takes as long as to
 _Plain = dict[bytes, tuple[int, int, bool]]
 _Item = TypeVar("_Item")
 _OWNER = re.compile(r"owner:([A-Za-z0-9_.-]+)")
+MAX_FILE_BYTES = 256 * 1024 * 1024  # about a million users
+MAX_LINE = 1024 * 1024  # characters
 _MOST_PROBLEMS = 50  # that are told of one file
 _WORK_S, _PAUSE_S = 0.0005, 0.0001
 
@@ -76,7 +80,7 @@ class UsersError(ValueError):
     def __init__(self, problems: list[str]) -> None:
         self.problems = problems[:_MOST_PROBLEMS]
         if len(problems) > _MOST_PROBLEMS:
-            self.problems.append(f"and {len(problems) - _MOST_PROBLEMS} more")
+            self.problems.append("and more")
         super().__init__(" | ".join(self.problems))
 
 
@@ -171,6 +175,8 @@ class User:
                 rights.take(checked_rule(word, in_file=True))
             except ValueError as error:
                 problems.append(f"word {place}: {error}")
+                if len(problems) > _MOST_PROBLEMS:
+                    break
         if problems:
             raise UsersError(problems)
         self.active, self.open, self.hashes = rights.active, rights.open, rights.hashes
@@ -325,7 +331,13 @@ def checked_rule(word: str, *, in_file: bool = False) -> str:
             raise ValueError(f"{wants}; a comment wants a space behind #" if in_file else wants)
     elif sign in "+-":
         return word if rest.lower() == "@all" else sign + _known(rest.lower())
-    elif sign not in "~&":
+    elif sign in "~&":
+        try:
+            if rest.count("*") > 1:  # others are always cheap, and compiling takes long
+                admitted_glob(rest.encode("utf-8", "surrogateescape"))
+        except RefusedError as refused:
+            raise ValueError(refused.error.removeprefix("ERR ")) from None
+    else:
         try:
             Rights().take(word)
         except UnknownRuleError:
@@ -408,7 +420,7 @@ class Users:
             raise ValueError("there is no users file: security.users_file in config.yaml names one")
         with self._lock:
             try:
-                data = Path(self._path).read_bytes()
+                data = read_limited(Path(self._path), MAX_FILE_BYTES)
             except OSError as error:
                 raise ValueError(f"{self._path}: cannot be read: {error.strerror or error}") from None
             old = self.by_name
@@ -501,9 +513,13 @@ def read_users(data: bytes, path: str, known: Mapping[str, User] | None = None) 
     problems: list[str] = []
     lines = re.finditer("(?m)^.*", text if "\n" in text else text.replace("\r", "\n"))
     for number, line in enumerate(_with_pauses(lines), 1):
-        if not (words := _words(line[0])):
-            continue
+        if len(problems) > _MOST_PROBLEMS:
+            break
         try:
+            if line.end() - line.start() > MAX_LINE:
+                raise ValueError(f"is longer than {MAX_LINE:,} characters: check that this is the users file")
+            if not (words := _words(line[0])):
+                continue
             if is_misread("".join(words)):
                 raise ValueError(NOT_UTF_8)
             if words[0].lower() != "user":

@@ -14,6 +14,7 @@ from settings.files import (
     decode_text,
     is_misread,
     parse_yaml,
+    read_limited,
     shipped_file,
     yaml_problem,
 )
@@ -83,6 +84,7 @@ __all__ = [
     "load_settings",
     "meant_path",
     "parse_yaml",
+    "read_limited",
     "redact_uri",
     "settings_from",
     "shipped_file",

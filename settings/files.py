@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import re
@@ -15,9 +16,25 @@ from runtime.program import PROGRAM, ROOT
 from settings.keys import ConfigError
 
 SERVICE_CONFIG = Path("/etc/super-node/config.yaml")  # where deploy/install.sh puts it
+MAX_CONFIG_BYTES = 256 * 1024  # PyYAML needs seconds for a megabyte
+_BLOCK_BYTES = 1024 * 1024
 NOT_UTF_8 = "is not UTF-8 text: have your editor save the file as UTF-8"
 ODD_SPACE = "[\t\u00a0\u2000-\u200a\u202f\u3000]"
 _QUOTED = r"""(?<![^\s\[{,])("[^"\n]*"|'[^'\n]*')"""
+
+
+def read_limited(path: Path, most_bytes: int) -> bytes:
+    """Return the content of a file or a pipe. Raises OSError, with EFBIG if there are more bytes."""
+    content = bytearray()
+    with path.open("rb") as file:
+        size = os.fstat(file.fileno()).st_size  # 0 for a pipe or a device
+        while size <= most_bytes and (block := file.read(_BLOCK_BYTES)):
+            content += block
+            size = len(content)
+    if size > most_bytes:
+        limit = f"{most_bytes >> 20} MiB" if most_bytes >> 20 else f"{most_bytes >> 10} KiB"
+        raise OSError(errno.EFBIG, f"it is larger than {limit}; check that this is the right file", str(path))
+    return bytes(content)
 
 
 def decode_text(data: bytes) -> str:
@@ -91,7 +108,7 @@ def shipped_file() -> Path:
 def read_yaml(path: Path) -> dict[str, Any]:
     """The mapping in a YAML file ({} when empty). Raises ConfigError naming the file, and the line if any."""
     try:
-        text = re.sub("\r\n?", "\n", decode_text(path.read_bytes()))
+        text = re.sub("\r\n?", "\n", decode_text(read_limited(path, MAX_CONFIG_BYTES)))
         tree = parse_yaml(text)
     except FileNotFoundError:
         cure = f"go to your cluster's folder, or make a new cluster with `{PROGRAM} init`"

@@ -246,6 +246,14 @@ def test_no_pattern_takes_exponential_time(piece: bytes) -> None:
         assert not matcher(b"a" * 2000 + b"b")
 
 
+@pytest.mark.parametrize("form", [b"*%b*", b"*%b", b"*a*?%b", b"%b*"])
+def test_a_long_literal_takes_linear_time(form: bytes) -> None:
+    """Trying the literal at every position would exceed the test's CPU limit."""
+    literal, word = b"a" * 2000 + b"b" + b"a" * 2000, b"a" * 20_000_000
+    assert not glob_matcher(form % literal)(word)
+    assert glob_matcher(form % literal)(literal if form == b"%b*" else word + literal)
+
+
 def _slowly(pattern: bytes, text: bytes) -> bool:
     """The plain definition, for stars and question marks."""
     if not pattern:

@@ -11,6 +11,8 @@ from commands import Error
 from machine.machine import Machine
 from raft.storage.errors import DamageError
 from raft.storage.identity import decode_identity
+from security.pem import UnfitFileError, read_certificates, read_key
+from security.users import Users
 from settings import ConfigError, load_settings, parse_yaml, settings_from
 from tests.proof.fuzz import samples
 
@@ -50,3 +52,17 @@ def test_expire_knows_no_condition_always() -> None:
         1, 1, 1, [[b"SET", b"a", b"1"], [b"EXPIRE", b"a", b"5", b"ALWAYS"]]
     )
     assert replies[1] == Error("ERR Unsupported option ALWAYS")
+
+
+def test_a_huge_file_is_refused_as_settings_users_or_certificate(tmp_path: Path) -> None:
+    huge = tmp_path / "disk.img"
+    with huge.open("wb") as file:
+        file.truncate(2**30)
+    for path in (huge, Path("/dev/zero")):
+        with pytest.raises(ConfigError, match="larger than 256 KiB"):
+            load_settings(path)
+        for read in (read_certificates, read_key):
+            with pytest.raises(UnfitFileError, match=f"{path} .* larger than 4 MiB"):
+                read(path)
+    with pytest.raises(ValueError, match="larger than 256 MiB"):
+        Users(str(huge))

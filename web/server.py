@@ -8,6 +8,7 @@ or read costs memory only, which is bounded.
 from __future__ import annotations
 
 import logging
+import os
 import re
 import select
 import socket
@@ -44,6 +45,7 @@ MAX_CONNECTIONS = 128
 DEADLINE_S = 10.0  # for a request and the reading of its answer, and between two requests
 MAX_HEAD_BYTES = 8 << 10  # request line and headers
 MAX_BODY_BYTES = 64 << 10  # of a request; nothing here wants one
+LEAST_CHUNK_BYTES = 64  # what a shorter chunk of a body counts as, because parsing it takes as long
 MAX_UNSENT_BYTES = 1 << 20  # answers to pipelined requests that the client does not read
 _BACKLOG = 64
 _READ_BYTES = 16 << 10
@@ -60,9 +62,9 @@ class Exchange:
     """One HTTP connection without its socket: bytes in, bytes out.
 
     respond(method, target, header) gives each answer, as Site.answer does. h11 knows the protocol, this
-    class the bounds. closing: nothing more is read; the connection ends once `unsent` is sent. later: the
-    answer that is awaited; receive() must not be called before finish() has given it. Owned by the server's
-    thread.
+    class the bounds. closing: nothing more is read; the connection ends once `unsent` is sent. refused: it is
+    closing although the client may still be sending. later: the answer that is awaited; receive() must not be
+    called before finish() has given it. Owned by the server's thread.
     """
 
     def __init__(self, respond: Respond) -> None:
@@ -72,7 +74,7 @@ class Exchange:
         self._body_bytes = 0
         self._wrong_secrets = 0
         self.unsent = bytearray()
-        self.closing = False
+        self.closing = self.refused = False
         self.later: Later | None = None
         self.answered = 0  # requests
 
@@ -114,9 +116,9 @@ class Exchange:
             if self._protocol.they_are_waiting_for_100_continue:
                 self.unsent += self._protocol.send(_CONTINUE) or b""
         elif isinstance(event, h11.Data):
-            self._body_bytes += len(event.data)
+            self._body_bytes += max(len(event.data), LEAST_CHUNK_BYTES * event.chunk_start)
             if self._body_bytes > MAX_BODY_BYTES:
-                self.refuse(413, "the request has too large a body")
+                self.refuse(413, "the request has too large a body, or too many chunks")
         elif isinstance(event, h11.EndOfMessage):
             self._answer()
         else:  # ConnectionClosed, or PAUSED behind a request that was the last one
@@ -154,7 +156,7 @@ class Exchange:
 
     def refuse(self, code: int, reason: str) -> None:
         """The client broke the protocol or a bound: say so if it can still be said, and end."""
-        self.closing = True
+        self.closing = self.refused = True
         if self._protocol.our_state in (h11.IDLE, h11.SEND_RESPONSE):
             self._send(Page(code, TEXT, f"{reason}\n".encode("utf-8", "replace"), (("Connection", "close"),)))
 
@@ -184,6 +186,7 @@ class _Client:
     deadline_s: float
     answered: int = 0
     is_new: bool = True  # it has said nothing yet, so that TLS may begin
+    lingers: bool = False  # it has been sent a refusal, and what it still sends is discarded
     asked: Later | None = None  # what the worker was asked for
     patience_ends_s: float = 0.0
 
@@ -327,6 +330,9 @@ class HttpServer:
     def _serve(self, client: _Client, events: int) -> None:
         """Something has happened to the client's socket."""
         exchange = client.exchange
+        if client.lingers:
+            self._discard_input(client)
+            return
         if exchange.later is not None and events & (select.EPOLLERR | select.EPOLLHUP):
             self._close(client)  # nobody waits for the answer any more
             return
@@ -371,6 +377,9 @@ class HttpServer:
         except OSError:
             self._close(client)
             return
+        if exchange.refused and not exchange.unsent:
+            self._linger(client)
+            return
         if exchange.closing and (not exchange.unsent or events & (select.EPOLLERR | select.EPOLLHUP)):
             self._close(client)
             return
@@ -381,6 +390,25 @@ class HttpServer:
             self._clients[fd] = self._clients.pop(fd)  # now the last in line
         reading = 0 if exchange.later is not None else select.EPOLLIN
         self._poller.epoll.modify(fd, select.EPOLLOUT if exchange.unsent else reading)
+
+    def _linger(self, client: _Client) -> None:
+        """Close only the sending side, until the client closes or its deadline passes (RFC 9112, 9.6).
+
+        Closing a socket with unread input resets the connection, and the client would lose the response.
+        """
+        client.lingers = True
+        with suppress(OSError):
+            client.sock.shutdown(socket.SHUT_WR)
+        self._poller.epoll.modify(client.sock.fileno(), select.EPOLLIN)
+
+    def _discard_input(self, client: _Client) -> None:
+        try:
+            if not os.read(client.sock.fileno(), _SEND_BYTES):  # TLS records need no decryption
+                self._close(client)
+        except BlockingIOError:
+            pass
+        except OSError:
+            self._close(client)
 
     def _expire(self) -> None:
         now = time.monotonic()

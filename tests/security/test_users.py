@@ -12,7 +12,7 @@ import pytest
 from redis.lock import Lock
 
 import raft.node  # noqa: F401  # all commands are known
-from commands import COMMANDS, CONNECTION, PLAIN, Command, Error, Reach, glob_matcher
+from commands import COMMANDS, CONNECTION, PLAIN, Command, Error, Reach, compile_glob
 from machine.script_table import sha_of
 from security.users import NO_AUTH, Denied, Refusals, User, Users, categories, permitted, read_users
 from tests.machine.machine_support import RealRedis
@@ -108,8 +108,18 @@ def test_the_file_takes_comments_and_means_the_same_however_it_is_saved(saved: s
     ]
 
 
+def test_a_large_file_of_something_else_is_not_worked_through() -> None:
+    with pytest.raises(ValueError, match=r"users\.acl:1: is longer than [^|]*\| users\.acl:2: .*and more$"):
+        read_users(b"user a " + b"x " * 1_000_000 + b"\nx" * 10_000_000, "users.acl")
+
+
+def test_a_costly_pattern_is_a_mistake() -> None:
+    with pytest.raises(ValueError, match="word 4: a part of a pattern"):
+        read_users(b"user a on ~*" + b"?" * 100 + b"*", "users.acl")
+
+
 def test_of_very_many_mistakes_the_first_are_told() -> None:
-    with pytest.raises(ValueError, match=r"users\.acl:50: [^|]*\| and 950 more$"):
+    with pytest.raises(ValueError, match=r"users\.acl:50: [^|]*\| and more$"):
         read_users(b"bob\n" * 1000, "users.acl")
 
 
@@ -343,9 +353,9 @@ def test_a_users_channels_are_compiled_once() -> None:
     """They may be more than glob_matcher keeps, and the worker asks for each PUBLISH."""
     publisher = user(" ".join(["+publish", *(f"&tenant-{number}:*" for number in range(200))]))
     assert may(publisher, "PUBLISH tenant-199:a x")
-    compiled = glob_matcher.cache_info().misses
+    compiled = compile_glob.cache_info().misses
     assert may(publisher, "PUBLISH tenant-199:b x") and not may(publisher, "PUBLISH other x")
-    assert glob_matcher.cache_info().misses == compiled
+    assert compile_glob.cache_info().misses == compiled
 
 
 UNLOCK = "EVALSHA c3f8721cbb97f72bc19e972846bd7aaf91901658"  # GET, DEL

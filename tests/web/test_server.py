@@ -423,3 +423,15 @@ def test_not_modified_tells_a_cache_no_other_length(server: HttpServer, form: st
 
 def test_head_with_a_broken_body_is_refused(server: HttpServer) -> None:
     assert said(server, "HEAD / HTTP/1.1\nHost: localhost\nTransfer-Encoding: chunked\n\nxyz\n").status == 400
+
+
+@pytest.mark.parametrize(
+    ("chunks", "size", "code"), [(500, 1, 405), (200_000, 1, 413), (2000, 1, 413), (10, 1_000_000, 413)]
+)
+def test_a_client_that_sends_its_whole_body_first_gets_the_response(
+    server: HttpServer, chunks: int, size: int, code: int
+) -> None:
+    with dial(server) as sock:
+        sock.sendall(b"POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n")
+        sock.sendall(b"%x\r\n%b\r\n" % (size, b"x" * size) * chunks + b"0\r\n\r\n")
+        assert sock.recv(12) == b"HTTP/1.1 %d" % code

@@ -30,7 +30,9 @@ services:
     volumes: ["./machine-3:/etc/super-node:ro,z", "node-3:/data"]
     ports: ["127.0.0.1:7203:7201", "127.0.0.1:7303:7301"]
   mongodb:
-    image: mongo:8.0
+    # MongoDB 8 does not start on Linux 6.19 to 7.0.13 (SERVER-121912). Version 7 cannot open a volume that
+    # version 8 has written: for such a volume, write MONGODB_IMAGE=mongo:8.0 into .env.
+    image: ${MONGODB_IMAGE:-mongo:7.0}
     environment:
       MONGO_INITDB_ROOT_USERNAME: super-node
       MONGO_INITDB_ROOT_PASSWORD: ${MONGODB_PASSWORD:?write it into .env}

@@ -55,7 +55,7 @@ check_machine() {
 }
 
 check_program() {
-  cure="sudo PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install --force ./super_node-*.whl"
+  cure="sudo PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install --force --pip-args=--force-reinstall ./super_node-*.whl"
   [ -x "$PROGRAM" ] || fail "$PROGRAM is missing. Install the program for all users:" "$cure"
   python=$(sed -n '1s/^#! *\([^ ]*\).*/\1/p' "$PROGRAM")
   for path in "$(readlink -f "$PROGRAM")" "$python" "$(readlink -f "$python")"; do

@@ -8,17 +8,19 @@ ours.
 
 from __future__ import annotations
 
+import dis
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
+from itertools import pairwise
 from types import CodeType, ModuleType
 
 from runtime.program import own_module
 
-_OFFERED = {"raft", "database.client", "load_settings", "NodeStatus"}
+_OFFERED = {"raft", "database.client", "settings.load_settings", "status.NodeStatus"}
 _MOVED = {"meter": "status.meter", "sockets": "runtime.sockets"}
 
 
@@ -47,7 +49,7 @@ def find(asking: MetaPathFinder, name: str, path: Sequence[str] | None) -> Modul
         return None
     real_name = own_module(_MOVED.get(name, name))
     importer = _importer()
-    if first == "raft" or name != first or _is_alias("raft") or _OFFERED.intersection(importer.co_names):
+    if first == "raft" or name != first or _is_alias("raft") or not _OFFERED.isdisjoint(_uses(importer)):
         real = find_spec(real_name)
         is_package = real is not None and real.submodule_search_locations is not None
         return real and ModuleSpec(name, _Alias(real_name), is_package=is_package)
@@ -57,11 +59,52 @@ def find(asking: MetaPathFinder, name: str, path: Sequence[str] | None) -> Modul
 
 
 def _importer() -> CodeType:
-    """The code that has asked find() for a module. Its co_names has the names in its import statements."""
+    """Return the code that has asked find() for a module."""
     frame = sys._getframe(3)  # above this function, find() and the finder
     while "importlib._bootstrap" in frame.f_code.co_filename and frame.f_back is not None:
         frame = frame.f_back
     return frame.f_code
+
+
+def _uses(code: CodeType) -> set[str]:
+    """Return the modules that the code imports, and the names that it takes from them as `module.name`.
+
+    A name alone proves nothing: a program may have a `load_settings` of its own.
+    """
+    steps = [step for step in _instructions(code) if step.opname != "EXTENDED_ARG"]
+    pairs = list(pairwise(steps))
+    modules = {
+        _names(step)[0]: before.argval
+        for before, step in pairs
+        if before.opname == "IMPORT_NAME" and step.opname.startswith("STORE_")
+    }
+    loaded = {step.argval for step in steps if step.opname in ("LOAD_NAME", "LOAD_GLOBAL")}
+    undefined = loaded - {step.argval for step in steps if step.opname in ("STORE_NAME", "STORE_GLOBAL")}
+    found, module = set(), ""
+    for before, step in pairs:
+        if step.opname == "IMPORT_NAME":
+            module = step.argval
+            found |= {module, module.partition(".")[0]}
+            if before.argval == ("*",):
+                found |= {f"{module}.{name}" for name in undefined}
+        elif step.opname == "IMPORT_FROM":
+            found.add(f"{module}.{step.argval}")
+        elif step.opname in ("LOAD_ATTR", "LOAD_METHOD") and _names(before)[-1] in modules:
+            found.add(f"{modules[_names(before)[-1]]}.{step.argval}")
+    return found
+
+
+def _instructions(code: CodeType) -> Iterator[dis.Instruction]:
+    """Yield the code's instructions, and those of the functions and classes in it."""
+    yield from dis.get_instructions(code)
+    for inner in code.co_consts:
+        if isinstance(inner, CodeType):
+            yield from _instructions(inner)
+
+
+def _names(step: dis.Instruction) -> list[str]:
+    """From Python 3.13 on, one instruction can name two local variables."""
+    return [str(name) for name in step.argval] if step.opname.count("_FAST") == 2 else [str(step.argval)]
 
 
 def _is_alias(name: str) -> bool:

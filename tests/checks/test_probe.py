@@ -84,6 +84,7 @@ RESPONSES: dict[str, tuple[Answer, dict[str, Any], tuple[Saw, int]]] = {
         (Saw.WRONG_JSON, Fault.WRONG_VALUE),
     ),
     "endless body": (endless(CHUNKED, b"400\r\n" + b"." * 1024 + b"\r\n"), {}, UP),
+    "200,000 chunks": (CHUNKED + b"1\r\n.\r\n" * 200_000 + b"0\r\n\r\n", {"text": "..."}, UP),
     "endless single bytes": (endless(CHUNKED, b"1\r\n.\r\n" * 1000), {"text": "x"}, (Saw.NO_TEXT, 200)),
     "endless head": (endless(b"HTTP/1.1 200 OK\r\nA: ", b"a" * 1000), {}, (Saw.GARBLED, Fault.HTTP)),
     "endless 100": (endless(b"", b"HTTP/1.1 100 Continue\r\n\r\n" * 40), {}, (Saw.GARBLED, Fault.HTTP)),

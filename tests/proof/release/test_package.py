@@ -160,6 +160,15 @@ def test_elsewhere_an_old_name_is_missing_and_says_what_to_import(installed: Env
     assert installed.python("import sys; print('super_node' in sys.modules)") == "False\n"
 
 
+def test_a_program_with_a_load_settings_of_its_own_does_not_get_our_settings(installed: Environment) -> None:
+    own = """
+def load_settings(): pass
+try: import settings
+except ImportError: print("missing")
+"""
+    assert installed.python(own) == "missing\n"
+
+
 def test_usage_and_errors_name_the_command_as_it_was_typed(installed: Environment) -> None:
     (installed.folder / "bin").symlink_to(installed.prefix / "bin")
     for typed in ("super-node", "bin/super-node", "python -m super_node", "python3 -m super_node"):

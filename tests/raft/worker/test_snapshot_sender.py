@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import deque
+
 import pytest
 
 from raft.core.messages import AppendEntriesResponse, InstallSnapshot, InstallSnapshotResponse, RequestVote
@@ -51,7 +53,7 @@ class Sending:
     def pulled_to(self, offset: int) -> None:
         """Node 3 has all before that byte, and the next chunk is on its way."""
         self.bench.turn()
-        assert offsets(self.chunks() + self.pull(offset)) == [0, offset]
+        assert offsets(self.chunks() + self.pull(offset))[:2] == [0, offset]
 
     def wait(self, ms: float, *, answering: bool) -> list[InstallSnapshot]:
         """answering: node 3 refuses each heartbeat, as one does that lacks the entry before it."""
@@ -74,16 +76,16 @@ def sending() -> Sending:
     return Sending()
 
 
-def test_each_pull_brings_one_chunk_and_duplicates_do_not_multiply(sending: Sending) -> None:
+def test_each_chunk_is_sent_once_and_duplicates_do_not_multiply(sending: Sending) -> None:
     info, received = sending.info, b""
     sending.bench.turn()
     chunks = sending.chunks()
     while len(received) < info.bytes:
-        (chunk,) = chunks
+        chunk = chunks.pop(0)
         data = sending.disk.file(info.path)[len(received) :][:CHUNK]
         assert chunk == InstallSnapshot(1, 1, 20, 1, len(received), info.bytes, data)
         received += data
-        chunks = sending.pull(len(received)) + sending.pull(len(received))
+        chunks += sending.pull(len(received)) + sending.pull(len(received))
     assert sending.bench.network.take(InstallSnapshot) == [], "node 2 needs none"
     assert sending.sender.pinned_index() == 20
     sending.bench.ack(3)
@@ -93,7 +95,36 @@ def test_each_pull_brings_one_chunk_and_duplicates_do_not_multiply(sending: Send
 def test_the_peer_is_believed_whichever_way_it_moves(sending: Sending) -> None:
     sending.pulled_to(4 * CHUNK + 100)  # it had this from before
     assert offsets(sending.pull(0)) == [0], "it has restarted"
-    assert offsets(sending.pull(CHUNK)) == [CHUNK]
+    assert offsets(sending.pull(CHUNK)) == [CHUNK, 2 * CHUNK]
+
+
+def transfer(sending: Sending, round_trip_ms: float, chunk_ms: float) -> tuple[float, float]:
+    """Send 400 chunks over a link that needs chunk_ms for each.
+
+    Return the time for all, and the longest time for which a heartbeat would have queued behind them."""
+    sending.sender.chunk_bytes = size = sending.info.bytes // 400
+    now = link_free_at = longest_queue_ms = 0.0
+    replies: deque[tuple[float, int]] = deque()
+    sending.sender.advance(now)
+    while True:
+        for chunk in sending.chunks():
+            link_free_at = max(link_free_at, now) + chunk_ms
+            replies.append((link_free_at + round_trip_ms, chunk.offset + len(chunk.data)))
+        longest_queue_ms = max(longest_queue_ms, link_free_at - now)
+        now, wanted = replies.popleft()
+        if wanted >= 400 * size:
+            return now, longest_queue_ms
+        sending.sender.on_response(3, InstallSnapshotResponse(1, 20, wanted), now)
+
+
+def test_a_distant_peer_needs_few_round_trips(sending: Sending) -> None:
+    took_ms, _ = transfer(sending, round_trip_ms=200, chunk_ms=0.1)
+    assert took_ms < 12 * 200
+
+
+def test_a_slow_link_stays_busy_and_heartbeats_wait_only_a_few_round_trips(sending: Sending) -> None:
+    took_ms, longest_queue_ms = transfer(sending, round_trip_ms=200, chunk_ms=20)
+    assert took_ms < 1.1 * 400 * 20 and longest_queue_ms < 3 * 200
 
 
 @pytest.mark.parametrize("stale", [{"index": 10}, {"term": 0}, {"peer": 2}], ids=str)
@@ -136,8 +167,8 @@ def test_a_peer_goes_on_with_its_snapshot_while_newer_ones_are_taken_and_pruned(
     for entries in (30, 40, 50):
         sending.snapshot(entries)
     assert not sending.disk.exists(sending.info.path)
-    (chunk,) = sending.pull(2 * CHUNK)
-    assert (chunk.last_index, chunk.data) == (20, content[2 * CHUNK : 3 * CHUNK])
+    chunk, _ = sending.pull(2 * CHUNK)
+    assert (chunk.last_index, chunk.data) == (20, content[3 * CHUNK : 4 * CHUNK])
     assert sending.sender.pinned_index() == 20
     (chunk,) = sending.pull(0)
     assert (chunk.last_index, chunk.offset) == (50, 0), "who has to begin again gets the newest"

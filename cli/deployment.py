@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os
-import re
 from pathlib import Path
 
 from cli.options import command_line
-from settings import SERVICE_CONFIG, Settings, is_loopback, redact_uri
+from settings import SERVICE_CONFIG, Settings, is_loopback, is_loopback_uri
 
 _UNIT_FOLDERS = (Path("/etc/systemd/system"), Path("/usr/lib/systemd/system"))
 UNIT = "super-node@.service"
@@ -51,6 +50,4 @@ def give_to_node(path: Path, settings: Settings) -> None:
 def database_is_local(settings: Settings) -> bool:
     """Whether the nodes are on several machines, each of which takes database.uri for itself."""
     machines = {each.host for each in settings.cluster.nodes if not is_loopback(each.host)}
-    servers = redact_uri(settings.database.uri).partition("://")[2].rpartition("@")[2].partition("/")[0]
-    hosts = [re.sub(r":[0-9]+\Z", "", each).strip("[]") for each in servers.split(",")]
-    return len(machines) > 1 and all(map(is_loopback, hosts))
+    return len(machines) > 1 and is_loopback_uri(settings.database.uri)

@@ -21,7 +21,7 @@ from pymongo.uri_parser import parse_uri, split_options
 
 from security.tls import reason as why
 from security.tls import stamp
-from settings import redact_uri
+from settings import is_loopback_uri, redact_uri
 
 logger = logging.getLogger(__name__)
 
@@ -36,6 +36,12 @@ _DEFAULTS: dict[str, Any] = {
     "wTimeoutMS": 10_000,  # a majority that does not come is reported before the socket gives up
     "w": "majority",
     "journal": True,
+}
+# In addition, for a MongoDB on another machine, which may be on another continent.
+_REMOTE_DEFAULTS: dict[str, Any] = {
+    "serverSelectionTimeoutMS": 5_000,  # three round trips of 400 ms with TLS, and retransmissions
+    "connectTimeoutMS": 5_000,
+    "compressors": "zlib",  # with packet loss, TCP carries little over a long distance
 }
 
 _MAY_HOLD_A_SECRET = re.compile(r"(?i)@|password|authMechanismProperties")
@@ -53,8 +59,9 @@ def new_client(
     """Return a thread-safe pymongo client for the URI. The client connects on its first operation.
 
     Unless the URI overrides them, writes use w=majority with the journal, selecting a server and connecting
-    time out after 2 seconds, and a socket times out after 20 seconds. `timeout_ms` replaces these three
-    timeouts, including those in the URI. `event_listeners` are pymongo.monitoring listeners.
+    time out after 2 seconds, and a socket times out after 20 seconds. A MongoDB on another machine gets 5
+    seconds instead of 2, and compressed messages. `timeout_ms` replaces the three timeouts, including those
+    in the URI. `event_listeners` are pymongo.monitoring listeners.
 
     Raises DatabaseConfigError if the URI is invalid or requests unacknowledged writes (w=0).
     """
@@ -63,7 +70,8 @@ def new_client(
         raise DatabaseConfigError(
             f"database.uri: w=0 (unacknowledged writes) would lose outcomes; leave w out: {redact_uri(uri)}"
         )
-    options = {name: value for name, value in _DEFAULTS.items() if name.lower() not in given}
+    defaults = _DEFAULTS if is_loopback_uri(uri) else _DEFAULTS | _REMOTE_DEFAULTS
+    options = {name: value for name, value in defaults.items() if name.lower() not in given}
     if "fsync" in given:  # the older word for it; MongoDB takes one of the two
         options.pop("journal", None)
     if timeout_ms is not None:

@@ -9,7 +9,6 @@ from itertools import chain
 from typing import Any, NamedTuple, TypeVar
 
 import msgspec
-from pymongo import ASCENDING, DESCENDING
 from pymongo.database import Database
 from pymongo.errors import PyMongoError
 from pymongo.read_preferences import Primary
@@ -17,6 +16,7 @@ from pymongo.read_preferences import Primary
 from database.client import DatabaseConfigError, Document, new_client
 from database.documents import FORMAT, plain, spans_of, summary_document, to_date, totals_of
 from database.faults import fault_of
+from database.queries import Query, run_together
 from ledger import versioned
 from ledger.check_types import Check
 from ledger.claims import Adjustment, Claim, OfPeriod, OwnClaim, PaidClaim, PayoutClaim, PayoutRecord
@@ -38,10 +38,16 @@ from settings import DatabaseSettings, redact_uri
 LONGEST_WAIT_S = 180.0
 MOST_OUTCOMES = 1_000_000  # read in half a minute
 _CHUNK = 1000  # followers asked for at once
+_QUERIES_AT_ONCE = 200  # an aggregation may have 1,000 stages, and each query is one
 _SAME = 10  # intervals that are compared
 
 # The entry, and the fields of PastOutcome in their order.
 _OF_OUTCOMES = ("applied_index", "interval", "outcome", "delta", "amount", "closed_at")
+
+_READ_WHOLE = (
+    *("rewards", "adjustments", "payouts", "bans", "outages", "claims", "terms", "paid_claims", "owners"),
+    *("windows", "corrections", "periods", "shares", "payments"),
+)
 
 _Row = TypeVar("_Row", bound=msgspec.Struct)
 
@@ -157,19 +163,24 @@ def _read(
 ) -> Later:
     projected_index = int(checkpoint["applied_index"])
     newer = {"applied_index": {"$gt": backup.last_index}}
-    found = {name: list(database[name].find(newer)) for name in ("rewards", "adjustments", "payouts", "bans")}
+    queries = [Query(name, newer) for name in _READ_WHOLE]
+    queries += [
+        Query("audit", newer, "-_id", MAX_AUDIT_ENTRIES),
+        Query("summary", {}, "-_id", KEPT_CLOSED),
+        Query("intervals", {}, "-closed_at", 1),
+    ]
+    found = dict(zip((each.collection for each in queries), run_together(database, queries), strict=True))
     followers = [_row(FollowerRow, each) for each in found["rewards"]]
     adjustments = [_row(Adjustment, each, id=each["_id"]["adjust"]) for each in found["adjustments"]]
     payouts = [_payout(each) for each in found["payouts"]]
     bans = sorted((_row(BanRow, each) for each in found["bans"]), key=lambda each: each.begun_at)
-    outages = [_row(OutageRow, each) for each in database["outages"].find(newer)]
-    claims = [_claim(each) for each in database["claims"].find(newer)]
-    terms = [_terms(each) for each in database["terms"].find(newer)]
-    records = _read_records(database, newer)
-    summary = database["summary"].find().sort("_id", DESCENDING).limit(KEPT_CLOSED)
-    closed = [_row(ClosedInterval, each) for each in summary][::-1]
+    outages = [_row(OutageRow, each) for each in found["outages"]]
+    claims = [_claim(each) for each in found["claims"]]
+    terms = [_terms(each) for each in found["terms"]]
+    records = _records(found)
+    closed = [_row(ClosedInterval, each) for each in found["summary"]][::-1]
     # The outcomes of an interval are written before its summary.
-    newest = database["intervals"].find_one(sort=[("closed_at", DESCENDING)]) or {}
+    newest = found["intervals"][0] if found["intervals"] else {}
     last_interval = max(newest.get("interval", 0), closed[-1].number if closed else 0)
     names = sorted(
         {each.id for each in (*backup.ledger.followers.in_order, *followers)} | {each.node for each in terms}
@@ -203,23 +214,20 @@ def _read(
     )
 
 
-def _read_records(database: Database[Document], newer: Document) -> dict[str, Any]:
+def _records(found: dict[str, list[Document]]) -> dict[str, Any]:
     """Return the later paid claims, owners, windows, corrections, periods and audit entries, by field."""
-    newest_first = database["audit"].find(newer).sort("_id", DESCENDING).limit(MAX_AUDIT_ENTRIES)
     encode = msgspec.json.encode
     return {
-        "paid_claims": [_row(PaidClaim, each) for each in database["paid_claims"].find(newer)],
-        "owners": [_row(Owner, each) for each in database["owners"].find(newer)],
-        "windows": [_row(Window, each, spans=spans_of(each)) for each in database["windows"].find(newer)],
-        "corrections": [
-            _row(CorrectionRow, each, spans=spans_of(each)) for each in database["corrections"].find(newer)
-        ],
-        "periods": [_row(Period, each) for each in database["periods"].find(newer)],
-        "figures": [_figures(each) for each in database["shares"].find(newer)],
-        "pay_pages": [_page(each) for each in database["payments"].find(newer)],
+        "paid_claims": [_row(PaidClaim, each) for each in found["paid_claims"]],
+        "owners": [_row(Owner, each) for each in found["owners"]],
+        "windows": [_row(Window, each, spans=spans_of(each)) for each in found["windows"]],
+        "corrections": [_row(CorrectionRow, each, spans=spans_of(each)) for each in found["corrections"]],
+        "periods": [_row(Period, each) for each in found["periods"]],
+        "figures": [_figures(each) for each in found["shares"]],
+        "pay_pages": [_page(each) for each in found["payments"]],
         "audit": [
             _row(AuditEntry, each, old=encode(plain(each["old"])), new=encode(plain(each["new"])))
-            for each in newest_first
+            for each in found["audit"]
         ][::-1],
     }
 
@@ -234,7 +242,7 @@ def _read_turns(
     """The newest day of each follower, and its last outcomes, as many as REWARD HISTORY shows.
 
     One query finds the outcomes of the last intervals. A follower that has had fewer turns in them, because
-    it left or was banned, gets a query of its own."""
+    it left or was banned, gets a query of its own. Those queries are sent together."""
     ledger, newer = backup.ledger, {"applied_index": {"$gt": backup.last_index}}
     first_day = {"$gte": to_date(backup.at_ms - backup.at_ms % DAY_MS)}
     depth = max(1, min(KEPT_OUTCOMES, MOST_OUTCOMES // max(1, len(names))))
@@ -242,27 +250,27 @@ def _read_turns(
     first_interval = max(ledger.intervals.last, last_interval - depth * turn_every + 1)
     keeps_hits = ledger.policy is None or ledger.policy.outcomes == "all"
     has_earlier = keeps_hits and first_interval > ledger.intervals.last
-    intervals, fields = database["intervals"], ["node", *_OF_OUTCOMES]
+    fields = [{"$project": dict.fromkeys(("node", *_OF_OUTCOMES), 1)}]
     days: dict[str, DayRow] = {}
     outcomes: dict[str, list[tuple[int, PastOutcome]]] = {}
     for begin in range(0, len(names), _CHUNK):
         some = names[begin : begin + _CHUNK]
         query = {"node": {"$in": some}, **newer}
-        for each in database["days"].find({**query, "day": first_day}).sort("day", ASCENDING):
-            days[each["node"]] = _row(DayRow, each)
-        _add_outcomes(outcomes, intervals.find(query | {"interval": {"$gte": first_interval}}, fields))
+        recent = Query("intervals", query | {"interval": {"$gte": first_interval}}, then=fields)
+        stored_days, turns = run_together(
+            database, [Query("days", {**query, "day": first_day}, "day"), recent]
+        )
+        days.update((each["node"], _row(DayRow, each)) for each in stored_days)
+        _add_outcomes(outcomes, turns)
+        earlier = {"interval": {"$gte": ledger.intervals.last, "$lt": first_interval}, **newer}
+        queries = []
         for name in some if has_earlier else ():
             lacking = min(depth, _turns(days.get(name)) - _turns(ledger.followers.by_id.get(name)))
             lacking -= len(outcomes.get(name, ()))
             if lacking > 0:
-                earlier = {
-                    "node": name,
-                    "interval": {"$gte": ledger.intervals.last, "$lt": first_interval},
-                    **newer,
-                }
-                _add_outcomes(
-                    outcomes, intervals.find(earlier, fields).sort("interval", DESCENDING).limit(lacking)
-                )
+                queries.append(Query("intervals", {"node": name, **earlier}, "-interval", lacking, fields))
+        for at in range(0, len(queries), _QUERIES_AT_ONCE):
+            _add_outcomes(outcomes, chain(*run_together(database, queries[at : at + _QUERIES_AT_ONCE])))
         on_followers(len(some))
     return days, outcomes
 

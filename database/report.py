@@ -10,19 +10,18 @@ import io
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
 from copy import copy
 from datetime import UTC, datetime, timedelta
 from itertools import chain, pairwise
 from typing import Any, NamedTuple
 
 from pymongo import ASCENDING, DESCENDING, MongoClient
-from pymongo.collection import Collection
 from pymongo.errors import PyMongoError
 
 from database.client import Connection, DatabaseConfigError, Document, new_client
 from database.documents import plain, spans_of, to_date, totals_of
 from database.faults import brief, fault_of
+from database.queries import Query, run_together
 from ledger.claims import payment_state
 from ledger.uptime import Totals, overlap_ms, percent
 from runtime.program import PROGRAM
@@ -33,6 +32,7 @@ AWAY_S = 5.0  # after a failure MongoDB counts as away so long: nobody waits for
 CHECKPOINT_S = 2.0
 _FIRST_DAY = datetime(2000, 1, 1, tzinfo=UTC)  # no cluster is older
 _CHUNK = 1000  # followers asked for at once
+RECORD_KINDS = ("adjustments", "bans", "claims")
 _SUMS = ("earned", "penalties", "adjusted", "claimed")
 _TURNS = ("answered", "missed", "excused")
 _NOT_SUMMED = ("follower", "uptime_percent", "unmeasured_percent", "uptime_basis")
@@ -101,6 +101,14 @@ class Line(NamedTuple):
         return self
 
 
+class FollowerRecord(NamedTuple):
+    """One follower's history. periods: empty if MongoDB does not know the follower. newest: its documents for
+    each kind, with times in ms since the epoch. A claim also has the state of its payment."""
+
+    periods: list[Line]
+    newest: dict[str, list[Document]]
+
+
 def lines_as_csv(lines: Iterable[Line], *, all_columns: bool) -> Iterator[str]:
     """Return the lines of a CSV report. By default it ends with `closing`, as programs expect since 0.1.0."""
     width = len(Line._fields) if all_columns else Line._fields.index("closing") + 1
@@ -137,7 +145,9 @@ def midnight(at: datetime) -> datetime:
 
 class Records:
     """Reads one database. Any thread. Every method may wait for MongoDB, and raise ReportError: also if the
-    database holds the ledger of another cluster than the one of this name and id. "": nobody knows it."""
+    database holds the ledger of another cluster than the one of this name and id. "": nobody knows it.
+
+    MongoDB may be far away, so queries that do not depend on each other are sent together."""
 
     def __init__(
         self, settings: DatabaseSettings, cluster_name: str = "", cluster_id: Callable[[], str] = str
@@ -152,53 +162,78 @@ class Records:
         """End the connections."""
         self._connection.close()
 
-    def written_until(self) -> datetime | None:
-        """When the last interval ended of which MongoDB knows."""
-        with self._asking():
-            newest = self._in("summary").find_one(sort=[("closed_at", DESCENDING)])
-        return None if newest is None else newest["closed_at"]
-
     def has_all_until(self, end: datetime) -> bool:
         """Whether MongoDB has every change from before end: so it is once the checkpoint vouches for a later
         one, and every follower's time is counted that far. Waits a little for a checkpoint that is just to be
         written."""
         deadline = time.monotonic() + CHECKPOINT_S
         own = {"_id": self._cluster_name} if self._cluster_name else {}
-        with self._asking():
-            later = self._in("rewards").find_one({"updated_at": {"$gte": end}})
-            while later is not None and time.monotonic() < deadline:
-                checkpoint = self._in("projection").find_one(own)
-                if checkpoint is not None and checkpoint["applied_index"] >= later["applied_index"]:
-                    return self._in("rewards").find_one({"counted_until": {"$lt": end}, **_COUNTED}) is None
-                time.sleep(0.05)
+        (later,) = self._ask(Query("rewards", {"updated_at": {"$gte": end}}, limit=1))
+        while later:
+            (checkpoints,) = self._ask(Query("projection", own, limit=1))
+            if checkpoints and checkpoints[0]["applied_index"] >= later[0]["applied_index"]:
+                return not self._ask(Query("rewards", {"counted_until": {"$lt": end}, **_COUNTED}, limit=1))[
+                    0
+                ]
+            if time.monotonic() >= deadline:
+                break
+            time.sleep(0.05)
         return False
+
+    def report(
+        self, begin: datetime, end: datetime, *, members: bool = True
+    ) -> tuple[datetime | None, Iterator[Line]]:
+        """Return when the last interval in MongoDB ended, and the lines that `lines` yields."""
+        newest, followers = self._ask(Query("summary", {}, "-closed_at", 1), _followers_after("", members))
+        lines = self._lines(followers, max(begin, _FIRST_DAY), end, members)
+        return newest[0]["closed_at"] if newest else None, lines
 
     def lines(self, begin: datetime, end: datetime, *, members: bool = True) -> Iterator[Line]:
         """Each follower that had time, turns or points from begin to end, both midnights, by name.
         members: with the cluster's own nodes."""
-        begin, now = max(begin, _FIRST_DAY), min(end, datetime.now(UTC))
-        with self._asking():
-            kinds = {} if members else {"kind": "outside"}
-            everybody = self._in("rewards").find(kinds, {"_id": 1}).sort("_id", ASCENDING)
-            for some in _chunks(everybody):
-                names = [each["_id"] for each in some]
-                banned = self._banned_s(names, begin, now)
-                for name, (old, new) in self._changes(names, begin, end).items():
-                    line = _line(name, old, new, banned.get(name, 0))
-                    if line.turns or line.unmeasured_percent is not None or any(line[7:13]):
-                        yield line
+        return self.report(begin, end, members=members)[1]
 
-    def latest(self, name: str, lengths: Sequence[int]) -> list[Line]:
-        """One follower in the last so many days, today included; [] if MongoDB does not know it."""
-        with self._asking():
+    def _lines(
+        self, followers: list[Document], begin: datetime, end: datetime, members: bool
+    ) -> Iterator[Line]:
+        now = min(end, datetime.now(UTC))
+        while names := [each["_id"] for each in followers]:
+            some = _between(names)
+            bans, first_days, last_days, corrections, followers = self._ask(
+                Query("bans", {"node": some, "from": {"$lt": now}, "until": {"$gt": begin}}),
+                _last_days(some, begin),
+                _last_days(some, end),
+                _corrections(some, begin),
+                _followers_after(names[-1], members),
+            )
+            banned, corrected = _by_follower(bans), _by_follower(corrections)
+            before, after = ({each["node"]: each for each in days} for days in (first_days, last_days))
+            for name in filter(after.__contains__, names):
+                old = _corrected(before.get(name, _NOTHING), corrected.get(name, ()), begin)
+                new = _corrected(after[name], corrected.get(name, ()), end)
+                line = _line(name, old, new, _banned_s(banned.get(name, ()), begin, now))
+                if line.turns or line.unmeasured_percent is not None or any(line[7:13]):
+                    yield line
+
+    def record(self, name: str, lengths: Sequence[int], count: int) -> FollowerRecord:
+        """Return one follower's last so many days, today included, and its last `count` of each kind."""
+        begins = [midnight(datetime.now(UTC)) - (length - 1) * DAY for length in lengths]
+        own, shown = {"node": name}, [{"$project": {"node": 0, "applied_index": 0}}]
+        days, corrections, *found = self._ask(
             # There is a document a day at most, so these reach as far back as is needed.
-            newest_first = self._in("days").find({"node": name}).sort("day", DESCENDING)
-            days = list(newest_first.limit(max(lengths) + 1))
-            begins = [midnight(datetime.now(UTC)) - (length - 1) * DAY for length in lengths]
-            corrections = self._corrections([name], min(begins)).get(name, [])
+            Query("days", own, "-day", max(lengths) + 1),
+            _corrections(name, min(begins)),
+            *(Query(kind, own, "-from" if kind == "bans" else "-at", count, shown) for kind in RECORD_KINDS),
+        )
         before = [next((each for each in days if each["day"] < begin), _NOTHING) for begin in begins]
         before = [_corrected(day, corrections, begin) for day, begin in zip(before, begins, strict=True)]
-        return [_line(name, old, days[0]) for old in before] if days else []
+        newest = dict(zip(RECORD_KINDS, found, strict=True))
+        if newest["claims"]:
+            self._add_payments(name, newest["claims"])
+        return FollowerRecord(
+            [_line(name, old, days[0]) for old in before] if days else [],
+            {kind: [_with_id(each) for each in documents] for kind, documents in newest.items()},
+        )
 
     def daily_uptime(
         self, names: Sequence[str], begin: datetime, count: int
@@ -206,39 +241,26 @@ class Records:
         """Return each follower's milliseconds up and down on each of `count` days from a midnight on."""
         dates, before = [begin + n * DAY for n in range(count)], begin - DAY
         stored: dict[str, dict[datetime, Document]] = {name: {} for name in names}
-        with self._asking():
-            wanted = {"node": {"$in": names}, "day": {"$gte": before, "$lte": dates[-1]}}
-            for each in self._in("days").find(wanted, _UPTIME_FIELDS):
-                stored[each["node"]][each["day"]] = each
-            others = [name for name in names if before not in stored[name]]
-            for name, each in (self._newest_before({"$in": others}, begin) if others else {}).items():
-                stored[name][before] = each
-            corrections = self._corrections(names, begin)
+        some, fields = {"$in": names}, {"$project": _UPTIME_FIELDS}
+        within, earlier, found = self._ask(
+            Query("days", {"node": some, "day": {"$gte": begin, "$lte": dates[-1]}}, then=[fields]),
+            _last_days(some, begin),
+            _corrections(some, begin),
+        )
+        for each in (*within, *earlier):
+            stored[each["node"]][max(each["day"], before)] = each
+        corrections = _by_follower(found)
         return {
             name: _daily_uptime(days, [before, *dates], corrections.get(name, []))
             for name, days in stored.items()
         }
 
-    def newest(self, collection: str, name: str, count: int) -> list[Document]:
-        """The last so many bans, claims or adjustments of one follower; times in ms since the epoch. A
-        claim also has the state of its payment."""
-        with self._asking():
-            at = "from" if collection == "bans" else "at"
-            found = self._in(collection).find({"node": name}, {"node": 0, "applied_index": 0})
-            documents = list(found.sort(at, DESCENDING).limit(count))
-            if collection == "claims":
-                self._add_payments(name, documents)
-        for each in documents:
-            key = each.pop("_id")
-            each["id"] = key.get("claim") or key.get("adjust")
-        return [{field: plain(value) for field, value in each.items()} for each in documents]
-
     def _add_payments(self, name: str, claims: Sequence[Document]) -> None:
         """Add `paid_at`, `undone_at` and `state` to a follower's claims. Only an OwnClaim has `owner`."""
         names = [each["payout"] for each in claims if each.get("payout")]
-        payouts = {each["_id"]: each for each in self._in("payouts").find({"_id": {"$in": names}})}
         own = {"node": name, "id": {"$in": [each["_id"]["claim"] for each in claims if "owner" in each]}}
-        marks = {each["id"]: each["at"] for each in self._in("paid_claims").find(own)}
+        found, paid = self._ask(Query("payouts", {"_id": {"$in": names}}), Query("paid_claims", own))
+        payouts, marks = {each["_id"]: each for each in found}, {each["id"]: each["at"] for each in paid}
         for each in claims:
             payout = payouts.get(each.setdefault("payout", ""), {})
             paid_at = marks.get(each["_id"]["claim"], payout.get("paid_at"))
@@ -250,12 +272,11 @@ class Records:
     def turns(self, name: str, before: int, count: int) -> list[Document]:
         """The last so many turns of one follower in earlier intervals than that, newest first, as ~FOLLOWER
         tells those that the ledger keeps."""
-        with self._asking():
-            found = self._in("intervals").find({"node": name, "interval": {"$lt": before}})
-            documents = list(found.sort("interval", DESCENDING).limit(count))
-            excused = [each["interval"] for each in documents if each["outcome"] == "excused"]
-            summaries = self._in("summary").find({"_id": {"$in": excused}})
-            excuses = {each["_id"]: each["excuse"] for each in summaries}
+        earlier = {"node": name, "interval": {"$lt": before}}
+        (documents,) = self._ask(Query("intervals", earlier, "-interval", count))
+        excused = [each["interval"] for each in documents if each["outcome"] == "excused"]
+        summaries = self._ask(Query("summary", {"_id": {"$in": excused}}))[0] if excused else []
+        excuses = {each["_id"]: each["excuse"] for each in summaries}
         return [
             {
                 **{
@@ -295,24 +316,20 @@ class Records:
         return found
 
     def _of_followers(self, collection: str, names: Sequence[str], query: Document) -> Iterator[Document]:
-        with self._asking():
-            for at in range(0, len(names), _CHUNK):
-                yield from self._in(collection).find({"node": {"$in": names[at : at + _CHUNK]}, **query})
+        for at in range(0, len(names), _CHUNK):
+            yield from self._ask(Query(collection, {"node": {"$in": names[at : at + _CHUNK]}, **query}))[0]
 
     def _client(self) -> MongoClient[Document]:
         with self._lock:
             return self._connection.client()
 
-    def _in(self, collection: str) -> Collection[Document]:
-        return self._client()[self._settings.name][collection]
-
-    @contextmanager
-    def _asking(self) -> Iterator[None]:
+    def _ask(self, *queries: Query) -> list[list[Document]]:
+        """Return the documents of each query, in one round trip that also checks whose database this is."""
         if time.monotonic() < self._away_until:
             raise copy(self._problem)
         try:
-            self._check_owner()
-            yield
+            database = self._client()[self._settings.name]
+            checkpoints, *found = run_together(database, [Query("projection", {}), *queries])
         except DatabaseConfigError as problem:
             raise ReportError(str(problem)) from problem
         except PyMongoError as problem:
@@ -324,13 +341,15 @@ class Records:
                 self._problem = AwayError(f"{who} does not answer: {brief(problem)}")
             self._away_until = time.monotonic() + AWAY_S
             raise copy(self._problem) from problem
+        self._check_owner(checkpoints)
+        return found
 
-    def _check_owner(self) -> None:
+    def _check_owner(self, checkpoints: Iterable[Document]) -> None:
         """Raises ReportError if another cluster writes here. Releases before 0.3.0 wrote no id."""
         if not self._cluster_name:
             return
         name, cluster_id = self._cluster_name, self._cluster_id()
-        owners = {each["_id"]: each.get("cluster_id") for each in self._in("projection").find()}
+        owners = {each["_id"]: each.get("cluster_id") for each in checkpoints}
         if owners and name not in owners:
             owner = f"of the cluster {min(owners)}, not of {name}"
         elif cluster_id and owners.get(name, cluster_id) not in (None, cluster_id):
@@ -340,49 +359,44 @@ class Records:
         cure = "set database.name in config.yaml to a database of this cluster's own"
         raise ReportError(f"the database {self._settings.name} holds the ledger {owner}; {cure}")
 
-    def _changes(
-        self, names: Sequence[str], begin: datetime, end: datetime
-    ) -> dict[str, tuple[Document, Document]]:
-        """The sums of each when the period began and when it ended."""
-        before, after = self._last_day(names, begin), self._last_day(names, end)
-        for name, corrections in self._corrections(names, begin).items():
-            for days, at in ((before, begin), (after, end)):
-                if name in days:
-                    days[name] = _corrected(days[name], corrections, at)
-        return {name: (before.get(name, _NOTHING), after[name]) for name in names if name in after}
 
-    def _corrections(self, names: Sequence[str], since: datetime) -> dict[str, list[Document]]:
-        """Return each follower's corrections that were made from that moment on."""
-        found: dict[str, list[Document]] = {}
-        for each in self._in("corrections").find({"node": _between(names), "at": {"$gte": since}}):
-            found.setdefault(each["node"], []).append(each)
-        return found
+def _followers_after(name: str, members: bool) -> Query:
+    """Return the query for the next ids. members: with the cluster's own nodes."""
+    kinds = {} if members else {"kind": "outside"}
+    return Query("rewards", {"_id": {"$gt": name}, **kinds}, "_id", _CHUNK, [{"$project": {"_id": 1}}])
 
-    def _last_day(self, names: Sequence[str], until: datetime) -> dict[str, Document]:
-        """The last document of each from before that midnight: most have one of the day before it."""
-        days = self._in("days")
-        found = {each["node"]: each for each in days.find({"node": _between(names), "day": until - DAY})}
-        others = [name for name in names if name not in found]
-        some = _between(others) if len(others) > len(names) // 2 else {"$in": others}
-        return found | self._newest_before(some, until) if others else found
 
-    def _newest_before(self, some: Document, until: datetime) -> dict[str, Document]:
-        """Return the last document of `days` before a midnight, for the followers that `some` selects."""
-        newest: list[Document] = [
-            {"$match": {"node": some, "day": {"$lt": until}}},
-            {"$sort": {"node": ASCENDING, "day": DESCENDING}},
-            {"$group": {"_id": "$node", "day": {"$first": "$$ROOT"}}},
-        ]
-        return {each["_id"]: each["day"] for each in self._in("days").aggregate(newest)}
+def _corrections(some: Document | str, since: datetime) -> Query:
+    """Return the query for some followers' corrections that were made from that moment on."""
+    return Query("corrections", {"node": some, "at": {"$gte": since}})
 
-    def _banned_s(self, names: Sequence[str], begin: datetime, end: datetime) -> dict[str, int]:
-        """For how long each was banned from begin to end."""
-        found: dict[str, int] = {}
-        overlaps = {"node": _between(names), "from": {"$lt": end}, "until": {"$gt": begin}}
-        for each in self._in("bans").find(overlaps):
-            length = min(each["until"], end) - max(each["from"], begin)
-            found[each["node"]] = found.get(each["node"], 0) + int(length.total_seconds())
-        return found
+
+def _last_days(some: Document, until: datetime) -> Query:
+    """Return the query for the last document of `days` before a midnight, for each of some followers."""
+    newest: list[Document] = [
+        {"$sort": {"node": ASCENDING, "day": DESCENDING}},
+        {"$group": {"_id": "$node", "day": {"$first": "$$ROOT"}}},
+        {"$replaceRoot": {"newRoot": "$day"}},
+    ]
+    return Query("days", {"node": some, "day": {"$lt": until}}, then=newest)
+
+
+def _by_follower(documents: Iterable[Document]) -> dict[str, list[Document]]:
+    found: dict[str, list[Document]] = {}
+    for each in documents:
+        found.setdefault(each["node"], []).append(each)
+    return found
+
+
+def _banned_s(bans: Iterable[Document], begin: datetime, end: datetime) -> int:
+    """Return how much of these bans lies between begin and end."""
+    return sum(int((min(each["until"], end) - max(each["from"], begin)).total_seconds()) for each in bans)
+
+
+def _with_id(document: Document) -> Document:
+    key = document.pop("_id")
+    shown = {field: plain(value) for field, value in document.items()}
+    return shown | {"id": key.get("claim") or key.get("adjust")}
 
 
 def _between(names: Sequence[str]) -> Document:
@@ -444,17 +458,6 @@ def _untimed(day: Document) -> tuple[int, int]:
     """Return how many turns a follower had answered and missed, up to that day, before time was counted."""
     turns = day.get("untimed", day) or _NOTHING
     return turns["answered"], turns["missed"]
-
-
-def _chunks(found: Iterable[Document]) -> Iterator[list[Document]]:
-    some: list[Document] = []
-    for each in found:
-        some.append(each)
-        if len(some) == _CHUNK:
-            yield some
-            some = []
-    if some:
-        yield some
 
 
 def to_csv(head: Sequence[str], rows: Iterable[Sequence[Any]]) -> Iterator[str]:

@@ -9,9 +9,8 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import ExitStack
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 from clients.connection import shown_address
 from remote.link import (
@@ -26,9 +25,9 @@ from remote.link import (
 )
 from remote.link import TryNextNode as TryNextNode
 from remote.nearest import nearest
-from remote.reports import NodeReport, report_of
+from remote.reports import NodeReport, open_if
 from runtime.asking import ClusterError as ClusterError
-from settings import Member, SecuritySettings, Settings
+from settings import SecuritySettings, Settings
 
 ROUND_PAUSE_S = 0.2  # after every node has failed once
 
@@ -157,28 +156,11 @@ class ClusterClient:
             self._link = None
 
 
-class _Candidate(NamedTuple):
-    """An open connection to a node, and the node's RAFT INFO."""
-
-    link: Link
-    report: NodeReport
-
-    def close(self) -> None:
-        """Close the connection."""
-        self.link.close()
-
-
-def _candidate(security: SecuritySettings, member: Member) -> _Candidate:
-    """Connect to a node. Raises LinkLost, TryNextNode if it knows no leader, and ConfigError."""
-    with ExitStack() as unless_suitable:
-        link = unless_suitable.enter_context(Link(client_address(member), REPLY_TIMEOUT_S, security))
-        report = report_of(member, link.ask("RAFT", "INFO"))
-        # A user without the permission for RAFT INFO can use the node all the same.
-        is_suitable = report.number("leader_id") or (report.problem or "").startswith("NOPERM")
-        if not is_suitable or report.info.get("role") == "removed":
-            raise TryNextNode
-        unless_suitable.pop_all()
-    return _Candidate(link, report)
+def _has_leader(report: NodeReport) -> bool:
+    """A user without the permission for RAFT INFO cannot tell, and can use the node all the same."""
+    if (report.problem or "").startswith("NOPERM"):
+        return True
+    return bool(report.number("leader_id")) and report.info.get("role") != "removed"
 
 
 def connect(
@@ -190,7 +172,7 @@ def connect(
     reverses that for bulk writes, which are slower if another node forwards them."""
     best, failures = nearest(
         settings.cluster.nodes,
-        partial(_candidate, settings.security),
+        partial(open_if, _has_leader, settings.security),
         lambda each: (each.report.info.get("role") == "leader") != leader_first,
     )
     first = best and best.report.member

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import wait
-from contextlib import suppress
-from typing import Any
+from contextlib import ExitStack, suppress
+from functools import partial
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -20,10 +21,12 @@ from remote.link import (
     Failure,
     Link,
     LinkLost,
+    TryNextNode,
     client_address,
     error_text,
     whole_number,
 )
+from remote.nearest import nearest
 from runtime.formatting import counted
 from runtime.program import PROGRAM
 from runtime.rules import FIRST
@@ -219,7 +222,7 @@ def ask_node(
     if_leader: a command to send over the same connection if the node leads."""
     try:
         with Link(client_address(member), timeout_s, security) as link:
-            report = report_of(member, link.ask("RAFT", "INFO"))
+            report = _report_of(member, link.ask("RAFT", "INFO"))
             if if_leader and report.info.get("role") == "leader":
                 with suppress(LinkLost):
                     return msgspec.structs.replace(report, leader_reply=link.ask(*if_leader))
@@ -228,7 +231,7 @@ def ask_node(
         return NodeReport(member, {}, str(reason), reason.failure)
 
 
-def report_of(member: Member, reply: Any) -> NodeReport:
+def _report_of(member: Member, reply: Any) -> NodeReport:
     """Return the report for a node's reply to RAFT INFO."""
     if (error := error_text(reply)) is not None:
         return NodeReport(member, {}, error)
@@ -264,6 +267,40 @@ def _silent(reports: Sequence[NodeReport]) -> set[str]:
     """Return the ids of the nodes that none of these nodes hears, if they have a leader."""
     views = [set(each.info.get("silent", "").split(",")) for each in reports if each.number("leader_id")]
     return set.intersection(*views) if views else set()
+
+
+class OpenNode(NamedTuple):
+    """An open connection to a node, and the node's report."""
+
+    link: Link
+    report: NodeReport
+
+    def close(self) -> None:
+        """Close the connection."""
+        self.link.close()
+
+
+def open_if(
+    is_suitable: Callable[[NodeReport], bool], security: SecuritySettings, member: Member
+) -> OpenNode:
+    """Connect to a node. Raises LinkLost, ConfigError, and TryNextNode if its report is not suitable."""
+    with ExitStack() as on_failure:
+        link = on_failure.enter_context(Link(client_address(member), REPLY_TIMEOUT_S, security))
+        report = _report_of(member, link.ask("RAFT", "INFO"))
+        if not is_suitable(report):
+            raise TryNextNode
+        on_failure.pop_all()
+    return OpenNode(link, report)
+
+
+def ask_nearest(members: Sequence[Member], security: SecuritySettings) -> dict[str, str]:
+    """Return the RAFT INFO of the first node that replies with a cluster's name. Empty if none does."""
+    connect = partial(open_if, lambda report: "cluster_name" in report.info, security)
+    node, _ = nearest(members, connect, lambda _node: 0)
+    if node is None:
+        return {}
+    node.close()
+    return node.report.info
 
 
 def parse_info(text: str) -> dict[str, str]:

@@ -7,7 +7,7 @@ file or the variable, the key, what it wants and what it got. No value that may 
 A key's type decides what its value means, and not YAML: 07101 is the port 7101, 1.10 the version "1.10".
 """
 
-from settings.conflicts import is_loopback
+from settings.conflicts import is_loopback, is_loopback_uri
 from settings.files import (
     NOT_UTF_8,
     SERVICE_CONFIG,
@@ -80,6 +80,7 @@ __all__ = [
     "WebSettings",
     "decode_text",
     "is_loopback",
+    "is_loopback_uri",
     "is_misread",
     "load_settings",
     "meant_path",

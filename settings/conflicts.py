@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
+import re
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from itertools import pairwise
@@ -10,7 +11,7 @@ from urllib.parse import urlsplit
 
 from runtime.program import PROGRAM
 from runtime.zones import zone_named
-from settings.keys import A_NETWORK, PUBLIC, ConfigError, Settings
+from settings.keys import A_NETWORK, PUBLIC, ConfigError, Settings, redact_uri
 
 _MAKE_CERTS = (
     f"`{PROGRAM} init` writes all files of a new cluster; for this one, `{PROGRAM} certs init`, "
@@ -42,6 +43,12 @@ def is_loopback(host: str) -> bool:
     except ValueError:
         name = host.lower().rstrip(".")
         return name == "localhost" or name.endswith(".localhost")
+
+
+def is_loopback_uri(uri: str) -> bool:
+    """Return whether all hosts of a MongoDB URI can only mean this machine."""
+    servers = redact_uri(uri).partition("://")[2].rpartition("@")[2].partition("/")[0]
+    return all(is_loopback(re.sub(r":[0-9]+\Z", "", each).strip("[]")) for each in servers.split(","))
 
 
 def _check_members(settings: Settings) -> Iterator[ConfigError]:

@@ -13,7 +13,18 @@ from urllib.parse import parse_qsl, unquote_to_bytes
 import msgspec
 
 from commands import Error, RefusedError
-from database.report import DAY, AwayError, Line, Records, ReportError, lines_as_csv, midnight, notes, total
+from database.report import (
+    DAY,
+    RECORD_KINDS,
+    AwayError,
+    Line,
+    Records,
+    ReportError,
+    lines_as_csv,
+    midnight,
+    notes,
+    total,
+)
 from database.xlsx import to_xlsx
 from ledger.arguments import follower_id
 from ledger.check_types import PRIVATE_FIELDS
@@ -30,7 +41,6 @@ ON_RECORD = 10  # of each kind, for the owner of a follower
 CSV = "text/csv; charset=utf-8"
 XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
 LATE = "CLUSTERDOWN this node's worker does not answer"
-_KINDS = ("adjustments", "bans", "claims")
 _NOT_HERE = ("follower", "banned_s")
 
 
@@ -118,7 +128,6 @@ class Api:
             [],
             partial(_unless_refused, lambda page: page),
             lambda: refusal("NODATABASE MongoDB does not answer in time"),
-            patience_s=8.0,
             read=partial(_try, read, records),
         )
 
@@ -166,13 +175,13 @@ def _audit_for_anybody(text: str) -> Page:
 def _record(records: Records, name: str) -> Page:
     """What MongoDB has on one follower, for its owner. problem: why there is nothing."""
     found: dict[str, Any] = {"id": name, "problem": None, "periods": []}
-    found |= {kind: [] for kind in _KINDS}
+    found |= {kind: [] for kind in RECORD_KINDS}
     try:
-        for days, line in zip(PERIODS, records.latest(name, PERIODS), strict=False):
+        record = records.record(name, PERIODS, ON_RECORD)
+        for days, line in zip(PERIODS, record.periods, strict=False):
             shown = {"days": days, "points": line.points, **line._asdict()}
             found["periods"].append({key: shown[key] for key in shown if key not in _NOT_HERE})
-        for kind in _KINDS:
-            found[kind] = records.newest(kind, name, ON_RECORD)
+        found |= record.newest
     except ReportError as problem:
         found["problem"] = _told(problem)
     return json_page(found)

@@ -23,6 +23,8 @@ JSON = "application/json"
 TEXT = "text/plain; charset=utf-8"
 PATHS = ("/", "/status", "/health/live", "/health/ready", "/metrics", "/api/v1/openapi.json")
 MAX_NUMBER = 2**62
+# Longer than a read takes between continents, with retransmissions, and below DEADLINE_S of web/server.py.
+PATIENCE_S = 8.0
 _CODES = {
     "CLUSTERDOWN": 503,
     "BUSY": 503,
@@ -85,7 +87,7 @@ class Later(NamedTuple):
     commands: list[list[bytes]]
     page: Callable[[list[Any]], Page | Later]
     late: Callable[[], Page | Later]
-    patience_s: float = 5.0
+    patience_s: float = PATIENCE_S
     writes: bool = False  # True for a command for the worker itself
     read: Callable[[], Any] | None = None
     future: Future[Any] | None = None  # in place of commands: its result is the one reply

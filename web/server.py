@@ -383,13 +383,15 @@ class HttpServer:
         if exchange.closing and (not exchange.unsent or events & (select.EPOLLERR | select.EPOLLHUP)):
             self._close(client)
             return
-        fd = client.sock.fileno()
         if exchange.answered > client.answered and not exchange.unsent:
             client.answered = exchange.answered
-            client.deadline_s = time.monotonic() + self._deadline_s
-            self._clients[fd] = self._clients.pop(fd)  # now the last in line
+            self._renew_deadline(client)
         reading = 0 if exchange.later is not None else select.EPOLLIN
-        self._poller.epoll.modify(fd, select.EPOLLOUT if exchange.unsent else reading)
+        self._poller.epoll.modify(client.sock.fileno(), select.EPOLLOUT if exchange.unsent else reading)
+
+    def _renew_deadline(self, client: _Client) -> None:
+        fd, client.deadline_s = client.sock.fileno(), time.monotonic() + self._deadline_s
+        self._clients[fd] = self._clients.pop(fd)  # now the last in line
 
     def _linger(self, client: _Client) -> None:
         """Close only the sending side, until the client closes or its deadline passes (RFC 9112, 9.6).
@@ -431,6 +433,7 @@ class HttpServer:
     # --- answers that need the worker -------------------------------------------------------------------
 
     def _ask(self, client: _Client, later: Later) -> None:
+        self._renew_deadline(client)  # the idle time before this request must not shorten the wait
         client.asked = later
         client.patience_ends_s = time.monotonic() + later.patience_s
         self._waiting[client] = None

@@ -25,8 +25,9 @@ from database.report import (
     total,
 )
 from remote.link import client_settings
-from remote.reports import ask_cluster
+from remote.reports import ask_nearest
 from runtime.numbers import parse_whole
+from runtime.threads import DaemonThreads
 from settings import DEMO_CLUSTER, ConfigError, Settings
 
 
@@ -106,9 +107,9 @@ def run(options: argparse.Namespace) -> int:
             check_target(options.xlsx, "rewards")
         with ended_by_sigterm(), progress_bar() as (stage, advance):
             stage("reading MongoDB", None)
-            until, lines = records.written_until(), []
-            until = until and min(until, end)
-            for line in records.lines(begin, end, members=not options.no_members):
+            until, found = records.report(begin, end, members=not options.no_members)
+            until, lines = until and min(until, end), []
+            for line in found:
                 lines.append(line)
                 advance(1)
             together = total(lines)
@@ -121,7 +122,7 @@ def run(options: argparse.Namespace) -> int:
     except (ReportError, SpreadsheetError) as error:
         return failed("rewards", error)
     finally:
-        records.close()
+        DaemonThreads().submit(records.close)  # ending MongoDB's sessions takes a round trip
     if options.json:
         followers = [{**line._asdict(), "points": line.points} for line in lines]
         print_json({"since": begin, "until": until, "followers": followers})
@@ -152,11 +153,10 @@ def open_records(settings: Settings, command: str) -> Records:
 
 
 def _which_cluster(settings: Settings) -> tuple[str, str]:
-    """Its name and id, as a node tells them; the name of config.yaml and "" if none answers."""
+    """Its name and id, as the nearest node reports them; the name of config.yaml and "" if none answers."""
     with contextlib.suppress(ConfigError):  # no login here: MongoDB alone is enough
-        for node in ask_cluster(settings.cluster.nodes, settings.security).nodes:
-            if "cluster_name" in node.info:
-                return node.info["cluster_name"], node.info.get("cluster_id", "")
+        if info := ask_nearest(settings.cluster.nodes, settings.security):
+            return info["cluster_name"], info.get("cluster_id", "")
     return settings.cluster.name, ""
 
 

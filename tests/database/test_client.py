@@ -64,9 +64,9 @@ def test_writes_wait_for_a_majority_and_its_journal_unless_the_uri_says_otherwis
 
 
 def test_every_wait_is_bounded_and_dates_are_aware() -> None:
-    options = new_client("mongodb://h").options
-    assert options.server_selection_timeout == 2
-    assert options.pool_options.connect_timeout == 2
+    for host, timeout_s in (("localhost", 2), ("h", 5)):
+        options = new_client(f"mongodb://{host}").options
+        assert options.server_selection_timeout == options.pool_options.connect_timeout == timeout_s
     assert options.pool_options.socket_timeout == 20
     assert options.codec_options.tz_aware
     assert new_client("mongodb://h/?socketTimeoutMS=7000").options.pool_options.socket_timeout == 7

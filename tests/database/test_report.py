@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
+from pymongo.monitoring import CommandListener
 
+from database.client import new_client
 from database.documents import ensure_indexes
 from database.report import DAY, UNTIMED_NOTE, Line, Records, ReportError, notes, to_csv, total
 from database.writer import LedgerWriter
@@ -88,7 +93,7 @@ def test_a_period_is_the_difference_of_two_days(story: Story, records: Records) 
     assert total(found.values()).closing == 70 + 34 + 40 + 40 + found["node-1"].closing
     assert not list(records.lines(datetime(2020, 1, 1, tzinfo=UTC), datetime(2023, 1, 1, tzinfo=UTC)))
     assert records.has_all_until(days[4]) and not records.has_all_until(days[4] + DAY)
-    until = records.written_until()
+    until = records.report(TODAY, TODAY)[0]
     assert until is not None and until.timestamp() * 1000 == story.book.at_ms
 
 
@@ -182,15 +187,37 @@ def test_an_owner_sees_today_and_the_last_days(story: Story, records: Records) -
         story.day(TODAY - ago * DAY, "a")
         story.book.do("REWARD CLAIM", "a", 1, f"c-{ago}")
     story.write()
-    assert [(line.answered, line.points, line.closing) for line in records.latest("a", (1, 7, 30))] == [
+    assert [
+        (line.answered, line.points, line.closing) for line in records.record("a", (1, 7, 30), 1).periods
+    ] == [
         (4, 40, 156),
         (8, 80, 156),
         (12, 120, 156),
     ]
-    assert records.latest("nobody", (1,)) == []
-    newest, before = records.newest("claims", "a", 2)
+    assert records.record("nobody", (1,), 1).periods == []
+    newest, before = records.record("a", (1,), 2).newest["claims"]
     assert (newest["id"], newest["amount"], newest["at"]) == ("c-0", 1, story.book.at_ms)
     assert before["id"] == "c-3"
+
+
+def test_a_report_needs_few_round_trips(
+    story: Story, server: Any, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    names = [f"f-{number:03}" for number in range(150)]  # more than MongoDB's default first batch
+    story.day(TODAY - DAY, rounds=0)
+    story.book.join(*names)
+    story.day(TODAY - DAY, *names, rounds=1)
+    story.write()
+    listener = Mock(spec=CommandListener)
+    monkeypatch.setattr("database.report.new_client", partial(new_client, event_listeners=[listener]))
+    with closing(Records(DatabaseSettings(uri=server.uri, name=name), "test")) as records:
+        lines = list(records.lines(TODAY - DAY, TODAY, members=False))
+        assert ([each.follower for each in lines], listener.started.call_count) == (names, 2)
+        assert records.record("f-000", (7,), 10).periods[0].answered == 1
+        assert len(records.turns("f-000", 99, 10)) == 1
+        assert listener.started.call_count == 4
+        monkeypatch.setattr("database.report._CHUNK", 40)
+        assert list(records.lines(TODAY - DAY, TODAY, members=False)) == lines
 
 
 def test_sums_that_do_not_add_up_are_no_report(
@@ -209,24 +236,24 @@ def test_another_clusters_ledger_is_no_report(story: Story, server: Any, client:
     settings, cluster_id = DatabaseSettings(uri=server.uri, name=name), ""
     ours, mine = Records(settings, "test", lambda: cluster_id), Records(settings, "mine")
     try:
-        assert ours.written_until() is mine.written_until() is None
+        assert ours.report(TODAY, TODAY)[0] is mine.report(TODAY, TODAY)[0] is None
         story.write()
-        assert ours.latest("node-1", (7,)) and ours.has_all_until(TODAY) is False
+        assert ours.record("node-1", (7,), 1).periods and ours.has_all_until(TODAY) is False
         questions: list[Callable[[Records], object]] = [
-            lambda records: records.written_until(),
+            lambda records: records.report(TODAY, TODAY)[0],
             lambda records: records.has_all_until(TODAY),
             lambda records: list(records.lines(TODAY - DAY, TODAY)),
-            lambda records: records.latest("node-1", (7,)),
-            lambda records: records.newest("claims", "node-1", 1),
+            lambda records: records.record("node-1", (7,), 1).periods,
+            lambda records: records.turns("node-1", 9, 1),
         ]
         for question in questions:
             with pytest.raises(ReportError, match=f"{name} holds .* the cluster test, not of mine"):
                 question(mine)
         cluster_id = "b"
-        assert ours.written_until(), "release 0.1.0 wrote no id"
+        assert ours.report(TODAY, TODAY)[0], "release 0.1.0 wrote no id"
         client[name]["projection"].update_one({}, {"$set": {"cluster_id": "a"}})
         with pytest.raises(ReportError, match="another cluster named test: its id is a, this one's b"):
-            ours.written_until()
+            ours.report(TODAY, TODAY)
     finally:
         ours.close()
         mine.close()
@@ -238,11 +265,11 @@ def test_an_absent_mongodb_is_named_in_time() -> None:
     with pytest.raises(
         ReportError, match=r"MongoDB at mongodb://\*\*\*@127.0.0.1:\d+ does not answer"
     ) as error:
-        away.written_until()
+        away.report(TODAY, TODAY)
     assert "secret" not in str(error.value) and time.monotonic() - began < 20
     began = time.monotonic()
     with pytest.raises(ReportError):
-        away.latest("a", (1,))
+        away.record("a", (1,), 1)
     assert time.monotonic() - began < 1, "it was asked again at once"
     away.close()
 
@@ -268,7 +295,7 @@ def test_a_correction_counts_for_the_days_of_its_window(story: Story, records: R
     days = [next(records.lines(first + n * DAY, first + (n + 1) * DAY, members=False)) for n in range(4)]
     hours = [(each.down_s / 3600, each.maintenance_s / 3600) for each in days]
     assert hours == [(22, 2), (21, 3), (24, 0), (1, 0)]
-    assert [each.maintenance_s / 3600 for each in records.latest("a", (1, 3, 7))] == [0, 3, 5]
+    assert [each.maintenance_s / 3600 for each in records.record("a", (1, 3, 7), 1).periods] == [0, 3, 5]
     assert records.daily_uptime(["a", "nobody"], first - DAY, 5) == {
         "a": [(0, hours * HOUR_MS) for hours in (0, 22, 21, 24, 1)],
         "nobody": [(0, 0)] * 5,

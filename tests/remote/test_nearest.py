@@ -54,7 +54,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeCluster]:
 def test_a_client_needs_one_connection_and_one_command_and_waits_for_no_other_node(
     cluster: FakeCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, leader_first: bool, expected: int
 ) -> None:
-    monkeypatch.setattr("remote.cluster.REPLY_TIMEOUT_S", FOREVER_S)
+    monkeypatch.setattr("remote.reports.REPLY_TIMEOUT_S", FOREVER_S)
     cluster.nodes[2].silent = True
     with connect(load_settings(cluster.config(tmp_path)), 0, leader_first=leader_first) as client:
         assert client.ask("WORK") == expected

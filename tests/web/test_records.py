@@ -14,7 +14,7 @@ from typing import Any
 import openpyxl
 import pytest
 
-from database.report import DAY, Records, ReportError
+from database.report import DAY, FollowerRecord, Records, ReportError
 from settings import DatabaseSettings
 from status.meter import Meter
 from tests.database.test_report import TODAY, Story
@@ -205,7 +205,7 @@ def test_a_refused_login_is_not_told_as_silence(tmp_path: Path) -> None:
         with closing(Records(DatabaseSettings(uri=uri), "test")) as records:
             for _ in range(2):
                 with pytest.raises(ReportError, match="correct user, password"):
-                    records.written_until()
+                    records.turns("a", 1, 1)
 
 
 class HangingRecords(Records):
@@ -216,13 +216,10 @@ class HangingRecords(Records):
         self.asked = threading.Semaphore(0)
         self.ends = threading.Event()
 
-    def latest(self, _name: str, _lengths: Any) -> Any:
+    def record(self, *_: Any) -> Any:
         self.asked.release()
         self.ends.wait(30)
-        return []
-
-    def newest(self, *_: Any) -> Any:
-        return []
+        return FollowerRecord([], {})
 
 
 @pytest.fixture

@@ -1,6 +1,6 @@
 // Asks the node that this page came from, and no other.
 
-const PATIENCE_MS = 3000;
+const PATIENCE_MS = 10_000; // the node waits up to 8 s for a distant leader or MongoDB
 
 /** The JSON at /api/v1/<path>. Throws an Error for people to read; its `code` is the HTTP status, if there was an answer. */
 export async function ask(path, patienceMs = PATIENCE_MS) {

@@ -61,7 +61,7 @@ async function explain() {
   const tested = latest.check || latest.response_times?.length;
   if (!tested || turns.every(({ why }) => why) || Date.now() - explainedAt < RECORD_MS) return;
   explainedAt = Date.now();
-  const page = await ask(`turns/${encodeURIComponent(id)}?count=${PAGE}`, 10_000).catch(() => ({ turns: [] }));
+  const page = await ask(`turns/${encodeURIComponent(id)}?count=${PAGE}`).catch(() => ({ turns: [] }));
   turns = explained(turns, page.turns);
   drawTurns();
 }
@@ -89,7 +89,7 @@ document.getElementById("more").addEventListener("click", async () => {
   earlier += PAGE;
   const before = turns.at(-1)?.interval ?? 0;
   const path = `turns/${encodeURIComponent(id)}?before=${before}&count=${PAGE}`;
-  const page = await ask(path, 10_000).catch(() => ({ problem: "the node cannot read MongoDB now", turns: [] }));
+  const page = await ask(path).catch(() => ({ problem: "the node cannot read MongoDB now", turns: [] }));
   turns.push(...page.turns.filter(({ interval }) => interval < turns.at(-1).interval));
   drawTurns();
   show("kept",

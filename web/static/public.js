@@ -7,7 +7,6 @@ import { badge, headline } from "./health.js";
 import { count, lasted, number, percent, time } from "./words.js";
 
 const EVERY_MS = 15_000;
-const PATIENCE_MS = 10_000;
 const DAY_MS = 86_400_000;
 const DAYS = 90;
 const MOST_OUTAGES = 20; // that the node lists for a service
@@ -25,7 +24,7 @@ const wanted = new URLSearchParams(location.search).get("page")?.match(/^[1-9]\d
 const opened = new Set(); // the services whose outages are unfolded
 let latest;
 
-keepAsking(() => `public?page=${wanted}`, EVERY_MS, draw, drawSilence, PATIENCE_MS);
+keepAsking(() => `public?page=${wanted}`, EVERY_MS, draw, drawSilence);
 
 const groups = document.getElementById("groups");
 groups.addEventListener("toggle", ({ target }) => opened[target.open ? "add" : "delete"](target.dataset.service), true);

@@ -1,0 +1,56 @@
+"""Sends several queries to MongoDB in one round trip, as one aggregation with `$unionWith`.
+
+A connection cannot pipeline commands, and each further connection would cost its own handshakes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from operator import itemgetter
+from typing import NamedTuple
+
+from pymongo import ASCENDING, DESCENDING
+from pymongo.database import Database
+
+from database.client import Document
+
+_WHOLE_BATCH = 2**31 - 1  # MongoDB ends a batch at 16 MiB; by default the first has only 101 documents
+
+
+class Query(NamedTuple):
+    """Selects documents of one collection.
+
+    sort: a field, with "-" before it for descending order. limit: 0 means all. then: further stages."""
+
+    collection: str
+    match: Document
+    sort: str = ""
+    limit: int = 0
+    then: Sequence[Document] = ()
+
+
+def run_together(database: Database[Document], queries: Sequence[Query]) -> list[list[Document]]:
+    """Return the documents of each query. Raises PyMongoError."""
+    found: list[list[Document]] = [[] for _ in queries]
+    if not queries:
+        return found
+    pipeline = _pipeline(queries[0], 0)
+    for number, query in enumerate(queries[1:], 1):
+        pipeline.append({"$unionWith": {"coll": query.collection, "pipeline": _pipeline(query, number)}})
+    for each in database[queries[0].collection].aggregate(pipeline, batchSize=_WHOLE_BATCH):
+        found[each["query"]].append(each["document"])
+    for query, documents in zip(queries, found, strict=True):
+        if query.sort:  # the order of a union is unspecified
+            documents.sort(key=itemgetter(query.sort.lstrip("-")), reverse=query.sort.startswith("-"))
+    return found
+
+
+def _pipeline(query: Query, number: int) -> list[Document]:
+    stages: list[Document] = [{"$match": query.match}]
+    if query.sort:
+        direction = DESCENDING if query.sort.startswith("-") else ASCENDING
+        stages.append({"$sort": {query.sort.lstrip("-"): direction}})
+    if query.limit:
+        stages.append({"$limit": query.limit})
+    labeled = {"_id": 0, "query": {"$literal": number}, "document": "$$ROOT"}
+    return [*stages, *query.then, {"$project": labeled}]

@@ -14,17 +14,19 @@ cluster:
   listen: null
   # The founding members. `id` is a unique number, from 1. `host` is the address at which peers and clients reach
   # the node. `raft_port` carries traffic between nodes, `client_port` serves the Redis protocol, and `http_port`
-  # serves the dashboard, the HTTP API, `/status`, `/metrics`, `/health/live` and `/health/ready`.
+  # serves the dashboard, the HTTP API, `/status`, `/metrics`, `/health/live` and `/health/ready`. Add `priority: 1`
+  # to prefer a node as the leader. The highest priority wins, from -1000 to 1000, and the default is 0. Each node
+  # reads only its own priority. Among equals, the node nearest to a majority leads.
   nodes:
     - {id: 1, host: 127.0.0.1, raft_port: 7101, client_port: 7201, http_port: 7301}
     - {id: 2, host: 127.0.0.1, raft_port: 7102, client_port: 7202, http_port: 7302}
     - {id: 3, host: 127.0.0.1, raft_port: 7103, client_port: 7203, http_port: 7303}
 
-# Timing of the Raft consensus.
+# Timing of the Raft consensus. These values are the floor: each node extends them for the round trips that it
+# measures, and `status` shows the result.
 raft:
   # The election timeout in milliseconds, as `[shortest, longest]`. A node starts an election when it has received
-  # nothing from a leader for a random time in this range. On a slow or wide-area network, raise both values to at
-  # least ten times the round-trip time.
+  # nothing from a leader for a random time in this range. Use the same value on all nodes.
   election_timeout_ms: [300, 600]
   # Milliseconds between the leader's heartbeats. Must be less than half of the shortest election timeout.
   heartbeat_interval_ms: 60

@@ -180,7 +180,8 @@ def _members(settings: Settings, listed: tuple[Member, ...], node_id: int) -> tu
     try:
         with Link(client_address(best.member), REPLY_TIMEOUT_S, settings.security) as link:
             answer = link.ask("RAFT", "MEMBERS")
-        told = [{name: fields(each)[name] for name in Member.__struct_fields__} for each in answer]
+        names = [field.name for field in msgspec.structs.fields(Member) if field.required]
+        told = [{name: fields(each)[name] for name in names} for each in answer]
         members = msgspec.convert(told, tuple[Member, ...])
     except (LinkLost, TypeError, KeyError, msgspec.ValidationError) as error:
         raise ReplaceError(f"node {best.member.id} does not say who the members are: {error}") from error

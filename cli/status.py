@@ -18,6 +18,7 @@ from rich.text import Text
 from cli.deployment import database_is_local, install_line, start_line
 from cli.options import Between, add_config, add_json, command_line
 from cli.output import console, print_json
+from cli.status_timing import timing_table
 from ledger.arguments import MEMBER_PREFIX
 from remote.link import Failure, client_settings, whole_number
 from remote.reports import ClusterReport, NodeReport, ask_cluster
@@ -126,7 +127,8 @@ def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> Group:
     for report in cluster.nodes:
         table.add_row(*_row(report, max(commits, default=0)))
     notes = [Text(line, "bold yellow") for line in (*steps, *cluster.notes(time.time()))]
-    return Group(table, *(Text(line, "bold red") for line in lost), *notes)
+    tables = filter(None, (table, timing_table(cluster)))
+    return Group(*tables, *(Text(line, "bold red") for line in lost), *notes)
 
 
 _COLUMNS = (

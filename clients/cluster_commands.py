@@ -272,6 +272,10 @@ def _raft_info(connection: Connection, _words: Words) -> Reply:
         "voters": _ids(status.voters),
         "learners": _ids(status.learners),
         "silent": _ids(status.silent),
+        "priority": status.priority,
+        "election_timeout_ms": "{}-{}".format(*status.timing.election_timeout_ms),
+        "heartbeat_interval_ms": status.timing.heartbeat_interval_ms,
+        "request_deadline_ms": status.timing.request_deadline_ms,
         "pending_requests": status.pending_requests,
         "database_lag": status.database_lag,
         "database_state": status.database_state,
@@ -288,6 +292,10 @@ def _raft_info(connection: Connection, _words: Words) -> Reply:
         "threads": ",".join(sorted(thread.name for thread in threading.enumerate())),
     }
     fields.update({f"match_{peer}": index for peer, index in status.match})
+    answering = sorted(
+        (each.peer, each.round_trip_ms) for each in status.heard if each.peer not in status.silent
+    )
+    fields.update({f"round_trip_ms_{peer}": round(ms) for peer, ms in answering})
     return lines(fields)
 
 

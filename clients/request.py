@@ -91,4 +91,4 @@ class Request:
 
 class BriefRead(Request):
     """A read that its client can do without: it waits for no leader, and for the others only a quarter of
-    an election timeout."""
+    the request deadline."""

@@ -57,6 +57,7 @@ from raft.core.messages import (
     InstallSnapshotResponse,
     Message,
     RequestVote,
+    TimeoutNow,
 )
 from raft.core.state import Role
 from raft.peers.confirmations import Confirmations
@@ -84,7 +85,7 @@ from security.users import Users
 from server.assembly import Assembly
 from server.reload import reload_users
 from settings import Member, Settings, load_settings
-from status import NodeStatus
+from status import NodeStatus, is_recovering
 from status.meter import Meter
 
 log = logging.getLogger(__name__)
@@ -96,6 +97,7 @@ JOIN_S = 5.0
 CLIENTS_S = 2.0  # how long a stopping node continues to answer the requests that it has accepted
 HURRY_S = 0.2  # the same when its disk hangs
 ELECTION_POLL_MS = 100.0  # the longest sleep of the election thread
+DIGEST_EVERY_PINGS = 5  # a digest is repeated because it may have been lost
 
 Event = Callable[[float], None]
 
@@ -242,7 +244,7 @@ class RaftNode:
         if not self.is_raft_leader(self.node_id) or not self._peers():
             return
         self.post(self._transfer)
-        deadline = time.monotonic() + self.settings.raft.election_timeout_ms[1] / 1000
+        deadline = time.monotonic() + self.status().timing.election_timeout_ms[1] / 1000
         while self.is_raft_leader(self.node_id) and time.monotonic() < deadline:
             if self._stopping.wait(0.005):
                 return
@@ -366,8 +368,7 @@ class RaftNode:
         # Peers first, then time: a heartbeat that has arrived prevents an election.
         for sender, message in messages:
             self._receive(sender, message)
-        if parts.network.broken or parts.network.refused or self._posted:
-            self._take_events()
+        self._take_events()
         self._notice_role()
         housekeeping = now >= self.housekeeping_ms
         if housekeeping:
@@ -384,7 +385,7 @@ class RaftNode:
             router.proposals.flush(now, self._stamp())
         if router.reads.gathered:
             router.reads.flush(now)
-        if state.role is Role.LEADER and now >= state.left_out_due_ms:
+        if state.role is Role.LEADER and now >= state.round_due_ms():
             self.send_heartbeat()
 
         # Send, write and sync; then apply what is committed, and reply.
@@ -416,7 +417,7 @@ class RaftNode:
         if self.mailbox.outgoing:
             until = min(until, self.parts.relay.next_deadline())
         if state.role is Role.LEADER:
-            until = min(until, state.left_out_due_ms, now + 1 if router.proposals.gathered else NEVER)
+            until = min(until, state.round_due_ms(), now + 1 if router.proposals.gathered else NEVER)
         return max(until - now, 0.0) / 1000
 
     def _stamp(self) -> int:
@@ -463,27 +464,48 @@ class RaftNode:
             self.parts.snapshot_receiver.on_chunk(sender, message, self.now)
         elif isinstance(message, InstallSnapshotResponse):
             self.parts.snapshot_sender.on_response(sender, message, self.now)
+        elif isinstance(message, TimeoutNow):
+            self.parts.placement.hold(self.now)
 
     def _answer_ping(self, sender: int, ping: Ping) -> None:
         parts, state = self.parts, self.core.state
         confirmed = parts.storage.hard_state.term, min(state.commit_index, state.durable_index)
         figures, wall_ms, moved_to = self.meter.figures, self.clock.wall_ms(), parts.own_membership.moved_to()
-        pong = Pong(ping.nonce, ping.sent_ms, figures, wall_ms, state.identity, confirmed, moved_to)
+        is_unfit = state.log.low or parts.log_clock.error_ms != 0 or is_recovering(parts.board.current)
+        standing = None if is_unfit else parts.placement.standing()
+        pong = Pong(ping.nonce, ping.sent_ms, figures, wall_ms, state.identity, confirmed, moved_to, standing)
         parts.network.send(sender, pong)
-        parts.digests.tell(sender)
+        if ping.nonce % DIGEST_EVERY_PINGS == 0:
+            parts.digests.tell(sender)
 
     def _take_pong(self, sender: int, pong: Pong) -> None:
         self.parts.pings.answered(sender, pong.nonce, self.now, pong.figures, pong.wall_ms)
         self.confirmations.note(pong.identity, pong.confirmed)
         self.router.membership.moved(pong.moved_to)
         self.parts.relay.ask_again(sender)
-        better_leader = self.parts.clock_check.check(self.now)
+        self._follow_round_trips()
+        self.parts.placement.note(sender, pong.standing)
+        better_leader = self.parts.clock_check.check(self.now) or self.parts.placement.check(self.now)
         if better_leader is not None:
             self._transfer(self.now, better_leader)
 
+    def _follow_round_trips(self) -> None:
+        """Adapt the timeouts, and the threshold for a slow command, to the farthest member that answers."""
+        round_trip_ms = self.parts.pings.farthest_ms(self.core.state.configuration.peers(self.node_id))
+        if round_trip_ms is not None:
+            self.core.set_round_trip(round_trip_ms)
+            self.meter.allow_for_distance(round_trip_ms)
+
     def _take_events(self) -> None:
-        """Handle broken connections and the events that other threads have posted."""
-        network, self.housekeeping_ms = self.parts.network, self.now
+        """Handle unfinished messages, broken connections and the events that other threads have posted."""
+        network = self.parts.network
+        while network.receiving:
+            if (peer := network.receiving.pop()) == self.core.state.leader_id:
+                self.parts.pings.forgive(peer)  # its pongs queue behind the long message
+                self.core.receiving(peer, self.now)
+        if not (network.broken or network.refused or self._posted):
+            return
+        self.housekeeping_ms = self.now
         broken, refused, network.broken, network.refused = network.broken, network.refused, [], []
         for peer in broken:
             self.core.disconnected(peer, self.now)

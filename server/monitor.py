@@ -35,8 +35,7 @@ class Monitor:
         self._clients = clients
         self._confirmed = confirmed
         self._certificates = certificates
-        # A quorum counts as lost once it has been missing for longer than an election takes.
-        self._samples_until_lost = 2 + int(2 * node.settings.raft.election_timeout_ms[1] / 1000 / LOOK_S)
+        self._samples_until_lost = 0
         self._samples_without_quorum = 0
         self._advice: str | None = None
 
@@ -53,6 +52,9 @@ class Monitor:
                 return
 
     def _check_quorum(self, status: NodeStatus) -> None:
+        if not self._samples_without_quorum:
+            # A quorum counts as lost once it has been missing for longer than an election takes.
+            self._samples_until_lost = 2 + int(2 * status.timing.request_deadline_ms / 1000 / LOOK_S)
         meter, state, limit = self._node.meter, self._parts.core.state, self._samples_until_lost
         reason = None if status.role == "removed" else why_no_quorum(status)
         if reason is None and self._samples_without_quorum >= limit:

@@ -89,7 +89,7 @@ class Section(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
     """What every part of the settings is: immutable, and without room for a misspelt key."""
 
 
-class Member(Section, frozen=True):
+class Member(Section, frozen=True, omit_defaults=True):
     """One node of the cluster: `host` is where the others and clients reach its three ports."""
 
     id: Annotated[int, Meta(ge=1, le=2**31 - 1)]
@@ -97,6 +97,7 @@ class Member(Section, frozen=True):
     raft_port: Port
     client_port: Port
     http_port: Port
+    priority: Annotated[int, Meta(ge=-1000, le=1000)] = 0
 
 
 class ClusterSettings(Section, frozen=True):

@@ -44,6 +44,15 @@ class Heard(msgspec.Struct, frozen=True):
     figures: Figures
 
 
+class Timing(msgspec.Struct, frozen=True, kw_only=True):
+    """The times that are in force on a node, in ms: the configured ones, extended for `round_trip_ms`."""
+
+    round_trip_ms: int = 0
+    election_timeout_ms: tuple[int, int] = (0, 0)  # shortest, longest
+    heartbeat_interval_ms: int = 0
+    request_deadline_ms: int = 0
+
+
 class Trouble(msgspec.Struct, frozen=True):
     """Something that the node's operator should know."""
 
@@ -125,6 +134,8 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     keys_with_expiry: int = 0
     expired_keys: int = 0  # in the entries that this process has applied
 
+    priority: int = 0
+    timing: Timing = Timing()
     figures: Figures = Figures()
     heard: tuple[Heard, ...] = ()  # of the peers that have ever answered a ping
 
@@ -137,6 +148,16 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
         return next((member for member in self.members if member.id == node_id), None)
 
 
+def entries_under_way(round_trip_ms: float) -> float:
+    """Return how many entries current writes can account for, at one entry per millisecond."""
+    return APPLYING + round_trip_ms
+
+
+def is_recovering(status: NodeStatus) -> bool:
+    """Return whether the node has more of its log to apply than current writes explain."""
+    return status.last_log_index - status.applied_index > entries_under_way(status.timing.round_trip_ms)
+
+
 def why_not_ready(status: NodeStatus) -> str | None:
     """Why clients should not be sent to this node now; None: they may."""
     if status.role == "removed":
@@ -144,8 +165,8 @@ def why_not_ready(status: NodeStatus) -> str | None:
     reason = why_no_quorum(status)
     if reason is not None:
         return reason
-    left = status.last_log_index - status.applied_index
-    if left > APPLYING:  # if it came to lead now, all clients would have to wait
+    if is_recovering(status):  # if it came to lead now, all clients would have to wait
+        left = status.last_log_index - status.applied_index
         return f"node {status.node_id} has {left} entries of its log to apply"
     return None
 

@@ -107,6 +107,7 @@ class Meter:
         self.log_bytes = 0
         self.round_trips: dict[int, Histogram] = {}  # by peer
         self.leader_changes = 0
+        self.slow_command_s = SLOW_S
         # The projector.
         self.database_written_s = 0.0  # wall clock; 0: this node has written nothing there
         self.database_state = "ok"  # see Projector
@@ -156,8 +157,12 @@ class Meter:
         self.tell(kind, f"{what} ({hidden} more before it)" if hidden else what)
         self._quiet[kind] = (now_s, self.told[kind])
 
+    def allow_for_distance(self, round_trip_ms: float) -> None:
+        """Raise the threshold for a slow command by two round trips and a retransmission in each."""
+        self.slow_command_s = SLOW_S + 5 * round_trip_ms / 1000
+
     def slow_command(self, name: str, words: list[bytes], took_s: float, address: str, client: bytes) -> None:
-        """A client has waited for longer than SLOW_S. words: without secrets."""
+        """A client has waited for longer than slow_command_s. words: without secrets."""
         if len(words) > _SHOWN_WORDS:
             words = [*words[: _SHOWN_WORDS - 1], b"... (%d more arguments)" % (len(words) - _SHOWN_WORDS + 1)]
         shown = [

@@ -77,7 +77,9 @@ GROUPS = {
         "raft_commit_index": _gauge("Index of the last log entry that this node knows to be committed"),
         "raft_applied_index": _gauge("Index of the last log entry that this node has applied"),
         "raft_snapshot_index": _gauge("Index of the last log entry in this node's newest snapshot"),
-        "raft_recovering": _gauge(f"1 if more than {APPLYING} entries of this node's log are not applied"),
+        "raft_recovering": _gauge(
+            f"1 if more than {APPLYING} log entries, plus one per ms of round trip, are not applied here"
+        ),
         "raft_peer_lag_entries": _gauge("Log entries that a peer lacks; only the leader has series", "peer"),
     },
     "Clients": {

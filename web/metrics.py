@@ -19,7 +19,7 @@ from ledger.board import Board, Summary
 from ledger.state import Ledger
 from ledger.uptime import HEALTH_NAMES
 from security.users import Users
-from status import APPLYING, NodeStatus
+from status import NodeStatus, is_recovering
 from status.meter import Histogram, Meter, by_shown_name
 from web.metric_table import METRICS, PREFIX
 from web.pages import Page
@@ -105,7 +105,7 @@ def _raft(status: NodeStatus) -> Iterator[Metric]:
     yield _metric("raft_commit_index", status.commit_index)
     yield _metric("raft_applied_index", status.applied_index)
     yield _metric("raft_snapshot_index", status.snapshot_index)
-    yield _metric("raft_recovering", status.last_log_index - status.applied_index > APPLYING)
+    yield _metric("raft_recovering", is_recovering(status))
     lags = {str(peer): max(0, status.last_log_index - index) for peer, index in status.match}
     yield _labelled("raft_peer_lag_entries", lags)
 

@@ -84,7 +84,7 @@ def config_text(settings: Settings) -> str:
 
 def node_line(member: Member) -> str:
     """A node as it stands in cluster.nodes."""
-    pairs = (f"{key}: {_in_yaml(value)}" for key, value in msgspec.structs.asdict(member).items())
+    pairs = (f"{key}: {_in_yaml(value)}" for key, value in msgspec.to_builtins(member).items())
     return f"{{{', '.join(pairs)}}}"
 
 

@@ -267,8 +267,7 @@ def _print_json(
 ) -> None:
     directory = directory.absolute()
     listed = [
-        msgspec.structs.asdict(each)
-        | {"folder": str(directory / machine_folder(each.id)) if machines else None}
+        msgspec.to_builtins(each) | {"folder": str(directory / machine_folder(each.id)) if machines else None}
         for each in nodes
     ]
     print_json(

@@ -69,6 +69,12 @@ shared:
       figures.applied_index: &applied (integer) The applied index at the time of the measurement
       figures.certificate_expires: &expires (integer) When the node's certificate expires, in Unix seconds; 0 without TLS
       figures.users_digest: &users (string) A hash of the node's users file; empty without a users file
+      priority: (integer) This node's `priority` in `cluster.nodes`
+      timing: (object) The [timeouts in force](../operating/sites.md#timeouts) on this node
+      timing.round_trip_ms: (integer) The round trip to the farthest member, for which the timeouts are extended
+      timing.election_timeout_ms: (array) The shortest and the longest election timeout
+      timing.heartbeat_interval_ms: &heartbeat (integer) The interval between heartbeats that is in force when this node leads
+      timing.request_deadline_ms: &deadline (integer) How long a read waits before it fails with `CLUSTERDOWN`. A forwarded write waits twice as long
       heard: (object) The statistics that each peer sent with its last ping reply
       heard.ID: (object) The statistics of the peer with this id
       heard.ID.seconds_ago: (number) The age of the reply
@@ -112,6 +118,7 @@ NodeStatus:
   started_monotonic_s: The value of `time.monotonic()` when the process started
   members: All members, including this node. Each has `id`, `host`, `raft_port`, `client_port` and `http_port`
   match: Pairs of a peer's id and the index of the last log entry that it has; empty unless this node is the leader
+  timing: The timeouts in force, with the attributes of `timing` in [/status](http-api.md#get-status)
   figures: This node's statistics, with the attributes of `figures` in [/status](http-api.md#get-status)
   heard: The last ping reply of each peer, with the attributes `peer`, `round_trip_ms`, `heard_monotonic_s` and `figures`
 
@@ -875,6 +882,10 @@ commands:
       voters: (string) The ids of the voting members, separated by commas
       learners: (string) The ids of the members that do not vote, separated by commas
       silent: (string) The ids of the peers that do not answer this node's pings, separated by commas
+      priority:
+      election_timeout_ms: (string) The shortest and the longest election timeout in force, such as `300-600`
+      heartbeat_interval_ms: *heartbeat
+      request_deadline_ms: *deadline
       pending_requests:
       database_lag:
       database_state:
@@ -890,6 +901,7 @@ commands:
       run_id:
       threads: (string) The names of the process's live threads, separated by commas
       match_ID: (integer) Only on the leader, for each peer's id, the index of the last log entry that the peer has
+      round_trip_ms_ID: (integer) For the id of each peer that answers pings, the latest round trip
   RAFT LEADER:
     reply: "[id, host, client_port]"
     reply note: Null if this node knows no leader.

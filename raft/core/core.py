@@ -6,6 +6,8 @@
     core.read(request_id, now)           a client wants to read
     core.disk_done(index, term, now)     the log up to there is on disk
     core.suspect(peer, now)              the peer's process seems dead
+    core.receiving(peer, now)            a part of the peer's next message has arrived
+    core.set_round_trip(ms)              the farthest peer is this far away
     core.disconnected(peer, now)         messages to the peer may have been lost
     core.change_configuration(c, now)    a member comes or goes
     core.snapshot_installed(i, t, c, now)    a received snapshot is durable and loaded
@@ -86,7 +88,7 @@ class RaftCore:
         state = self._at(now)
         if state.role is Role.LEADER:
             election.check_quorum(state)
-            if state.role is Role.LEADER and now >= min(state.heartbeat_due_ms, state.left_out_due_ms):
+            if state.role is Role.LEADER and now >= min(state.heartbeat_due_ms, state.round_due_ms()):
                 replication.broadcast_append_entries(state, heartbeat=True)
             return
         reads.give_up_old_reads(state)
@@ -151,6 +153,15 @@ class RaftCore:
         """Pings or the transport say that the peer's process is gone."""
         election.suspect_leader(self._at(now), peer)
 
+    def receiving(self, peer: int, now: float) -> None:
+        """Bytes from the peer have arrived, but its message is not complete yet."""
+        replication.hear_unfinished_message(self._at(now), peer)
+
+    def set_round_trip(self, round_trip_ms: float) -> None:
+        """Extend the configured timeouts for this round trip. Only liveness depends on the value."""
+        if round_trip_ms != self.state.options.round_trip_ms:
+            self.state.options = self.state.options.for_distance(round_trip_ms)
+
     def not_sent(self, peer: int, now: float) -> None:
         """A message to the peer did not leave: there is no connection, or its outbox is full."""
         replication.on_message_lost(self._at(now), peer)
@@ -196,7 +207,7 @@ class RaftCore:
         return effects
 
     def next_deadline_ms(self) -> float:
-        """When tick() has something to do at the latest, but for a leader's left_out_due_ms: that is so near
+        """When tick() has something to do at the latest, but for a leader's round_due_ms(): that is so near
         that no other thread is woken for it."""
         state = self.state
         if state.role is Role.LEADER:
@@ -204,12 +215,10 @@ class RaftCore:
             return due if state.transfer_target is None else min(due, state.transfer_deadline_ms)
         return min(state.election_deadline_ms, reads.follower_read_deadline_ms(state))
 
-    def lease_ended(self, now: float) -> bool:
-        """Leader, right after a read of the machine: whether the lease that it may rest on is over by now. A
-        lease that a transfer has made void is none: no read was confirmed by it since (thesis 6.4.1)."""
-        state = self.state
-        leads = state.role is Role.LEADER
-        return leads and not state.lease_void and now >= reads.lease_until_ms(state)
+    def check_lease(self, clock_ms: float) -> None:
+        """Drop the lease if it has ended by clock_ms, a reading of the clock that may be later than `now`."""
+        if clock_ms >= reads.lease_until_ms(self.state):
+            self.state.lease_from_ms = float("-inf")
 
     def _at(self, now: float) -> CoreState:
         state = self.state

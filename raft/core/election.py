@@ -127,16 +127,36 @@ def keeps_its_promises(state: CoreState, request: RequestVote) -> bool:
 
 
 def answer_pre_vote(state: CoreState, sender: int, request: RequestVote) -> None:
-    """Would this node vote so? Nothing changes by being asked (thesis 9.6)."""
-    granted = (
+    """Would this node vote so? Neither term nor vote changes by being asked (thesis 9.6)."""
+    willing = (
         request.term > state.term
         and keeps_its_promises(state, request)
         and not state.lease_forbids_vote()
         and not keeps_its_leader(state, sender)
-        and state.log.is_up_to_date(request.last_log_index, request.last_log_term)
     )
+    granted = willing and state.log.is_up_to_date(request.last_log_index, request.last_log_term)
     term = request.term if granted else state.term
     state.effects.messages.append((sender, RequestVoteResponse(term, granted, True)))
+    if granted:
+        _give_way(state, sender, request)
+    elif willing and (state.role is Role.PRE_CANDIDATE or state.leader_id is not None):
+        # Both nodes have lost the leader, and only this one has the log to succeed it.
+        state.election_deadline_ms = state.now
+
+
+def _give_way(state: CoreState, rival: int, request: RequestVote) -> None:
+    """Withdraw from a pre-vote for a rival with a longer log, or with an equal log and a lower id.
+
+    Distant nodes often begin within one round trip of each other. Both would win the pre-vote, and then split
+    the vote. The rival's request arrives before its reply, so that only one of the two goes on.
+
+    A rival that reaches no majority must not block this node for ever, so this rule applies only to the first
+    attempts after the loss of a leader."""
+    if state.now - state.last_leader_contact_ms > 2 * state.options.election_timeout_max_ms:
+        return
+    same_log = (request.last_log_index, request.last_log_term) == (state.log.last_index, state.log.last_term)
+    if state.role is Role.PRE_CANDIDATE and (rival < state.node_id or not same_log):
+        state.become_follower(state.term, None, f"giving way to node {rival} in term {state.term}")
 
 
 def handle_request_vote_response(state: CoreState, sender: int, response: RequestVoteResponse) -> None:

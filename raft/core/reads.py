@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from raft.core.messages import ReadIndexRequest, ReadIndexResponse
 from raft.core.replication import broadcast_append_entries
-from raft.core.state import CoreState, PendingRead, Role
+from raft.core.state import ROUND_GAP_MS, CoreState, PendingRead, Role
 
 
 def request_read(state: CoreState, request_id: int) -> None:
@@ -67,8 +67,8 @@ def add_read(state: CoreState, origin: int | None, request_id: int) -> None:
 
 def lease_until_ms(state: CoreState) -> float:
     """Until when nobody else can have been elected: a quorum acknowledged a round sent at lease_from, and
-    gives no vote for an election timeout from then (thesis 6.4.1). Monotonic time, less clock drift."""
-    return state.lease_from_ms + state.options.election_timeout_min_ms * (1 - state.options.lease_drift)
+    gives no vote for promise_ms from then (thesis 6.4.1). Monotonic time, less clock drift."""
+    return state.lease_from_ms + state.options.promise_ms * (1 - state.options.lease_drift)
 
 
 def advance_reads(state: CoreState) -> None:
@@ -79,9 +79,9 @@ def advance_reads(state: CoreState) -> None:
         state.reads.extend(state.early_reads)
         state.early_reads.clear()
     _confirm_rounds(state)
-    idle = state.quorum_round >= state.round
-    if state.reads and state.reads[-1].needed_round > state.round and idle:
-        # One round at a time: reads that arrive meanwhile share the next one.
+    # Reads that arrive during a round share the next one. They do not wait for a distant quorum's replies.
+    may_begin = state.quorum_round >= state.round or state.now >= state.round_began_ms + ROUND_GAP_MS
+    if state.reads and state.reads[-1].needed_round > state.round and may_begin:
         broadcast_append_entries(state, heartbeat=True)
         _confirm_rounds(state)  # a single voter is its own quorum
 

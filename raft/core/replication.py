@@ -22,6 +22,7 @@ def broadcast_append_entries(state: CoreState, *, heartbeat: bool) -> None:
     """
     now, options = state.now, state.options
     state.round += 1
+    state.round_began_ms = now
     state.broadcast_index = state.log.last_index
     if options.lease_reads:
         state.rounds_sent.append((state.round, now))
@@ -238,6 +239,18 @@ def hear_leader(state: CoreState, sender: int, term: int) -> None:
     state.last_leader_contact_ms = state.now
     state.leader_suspected = False
     state.reset_election_timeout()
+
+
+def hear_unfinished_message(state: CoreState, sender: int) -> None:
+    """Count a part of a message from the leader as a heartbeat, and reply to it.
+
+    On a slow link a large entry takes longer than an election timeout, and the heartbeats queue behind it.
+    The reply confirms no round and only what is committed, so it proves nothing for a read or a commit."""
+    is_due = state.now - state.last_leader_contact_ms >= state.options.heartbeat_interval_ms
+    if is_due and state.role is Role.FOLLOWER and state.leader_id == sender:
+        hear_leader(state, sender, state.term)
+        reply = AppendEntriesResponse(state.term, True, state.commit_index, full=state.log.low)
+        state.effects.messages.append((sender, reply))
 
 
 def check_contiguous(request: AppendEntries) -> None:

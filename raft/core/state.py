@@ -9,7 +9,8 @@ The transitions (paper figure 4, with PreVote from thesis 9.6 and CheckQuorum fr
     PRE_CANDIDATE,
     CANDIDATE       PRE_CANDIDATE  become_pre_candidate  the election timeout passed again (split vote)
     any             FOLLOWER       become_follower       a higher term was seen, a leader of this term spoke,
-                                                         or a leader lost its quorum (then within its term)
+                                                         or a leader lost its quorum (then within its term),
+                                                         or a pre-candidate gives way to a rival
 
 The term only grows; the vote changes only from nobody to somebody, or with a new term. Everything here is
 owned by one thread; `now` is monotonic milliseconds handed in with each event.
@@ -20,7 +21,7 @@ from __future__ import annotations
 import random
 from collections import deque
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final
 
@@ -31,6 +32,7 @@ from raft.core.log import LogReader, RaftLog
 from raft.core.messages import Entry, EntryKind, ReadIndexResponse
 
 NEVER: Final[float] = float("inf")
+ROUND_GAP_MS: Final[float] = 2.0  # the longest that a read waits for a round to begin
 
 
 class Role(Enum):
@@ -44,7 +46,7 @@ class Role(Enum):
 
 @dataclass(frozen=True, slots=True)
 class CoreOptions:
-    """Times in ms, sizes in bytes of entry data."""
+    """Times in ms, sizes in bytes of entry data. for_distance() derives the times that are in force."""
 
     election_timeout_min_ms: float = 300
     election_timeout_max_ms: float = 600
@@ -58,6 +60,38 @@ class CoreOptions:
     max_inflight_messages: int = 128
     leave_out_ms: float = 0  # for so long a peer may be left out that no majority needs: replication.py
     cache_bytes: int = 0  # of the newest durable entries, which stay in memory
+    round_trip_ms: float = 0  # that the times allow for
+    configured: CoreOptions | None = None  # from which for_distance() has derived these options
+
+    def for_distance(self, round_trip_ms: float) -> CoreOptions:
+        """Return the configured options with their times extended for a peer this far away.
+
+        A lost packet silences a TCP connection for up to two heartbeats and about one round trip, which the
+        shortest election timeout must outlast. A peer may have measured nothing yet, so the heartbeat
+        interval stays within half of the configured election timeout. A lease needs every heartbeat."""
+        floor = self.configured or self
+        heartbeat_ms = floor.heartbeat_interval_ms
+        if not floor.lease_reads:
+            heartbeat_ms = max(heartbeat_ms, min(round_trip_ms, floor.election_timeout_min_ms / 2))
+        return replace(
+            floor,
+            election_timeout_min_ms=floor.election_timeout_min_ms + 1.5 * round_trip_ms,
+            election_timeout_max_ms=floor.election_timeout_max_ms + 2 * round_trip_ms,
+            heartbeat_interval_ms=heartbeat_ms,
+            round_trip_ms=round_trip_ms,
+            configured=floor,
+        )
+
+    @property
+    def promise_ms(self) -> float:
+        """With leases: how long a node gives no vote after a heartbeat. Leader and follower must agree on it,
+        so it never depends on a measurement."""
+        return (self.configured or self).election_timeout_min_ms
+
+    @property
+    def request_deadline_ms(self) -> float:
+        """How long a request may wait: for an election, or for two round trips with retransmissions."""
+        return self.election_timeout_max_ms + 8 * self.round_trip_ms
 
 
 @dataclass(slots=True)
@@ -145,7 +179,7 @@ class CoreState:
         self.leader_suspected = False
         self.election_deadline_ms = 0.0
         # With leases a restarted server may have promised a leader its silence just before (thesis 6.4.1).
-        self.no_votes_before_ms = now + options.election_timeout_min_ms if options.lease_reads else now
+        self.no_votes_before_ms = now + options.promise_ms if options.lease_reads else now
         # Candidates: who answered, and how. A dict, not a count: an answer may come twice.
         self.votes: dict[int, bool] = {}
         # Leaders, anew in each term.
@@ -155,6 +189,7 @@ class CoreState:
         self.left_out_due_ms = NEVER  # when those who were left out have to hear, if no broadcast comes
         self.quorum_near_until_ms = float("-inf")  # see quorum_is_near()
         self.round = self.quorum_round = 0
+        self.round_began_ms = now
         self.rounds_sent: deque[tuple[int, float]] = deque()  # and when, for a lease
         self.lease_from_ms = float("-inf")
         self.term_first_index = 0
@@ -254,6 +289,12 @@ class CoreState:
         low, high = self.options.election_timeout_min_ms, self.options.election_timeout_max_ms
         self.election_deadline_ms = self.now + low + (high - low) * self.rng.random()
 
+    def round_due_ms(self) -> float:
+        """Leader: when reads, or peers that were left out, need a round before the next heartbeat."""
+        if self.reads and self.reads[-1].needed_round > self.round:
+            return min(self.left_out_due_ms, self.round_began_ms + ROUND_GAP_MS)
+        return self.left_out_due_ms
+
     def quorum_contact_ms(self) -> float:
         """When a quorum was last in contact with this leader, itself included."""
         return self.configuration.quorum_value(
@@ -297,7 +338,7 @@ class CoreState:
         (thesis 6.4.1). The word stands until its time is over, whatever is heard of newer terms meanwhile."""
         if not self.options.lease_reads or self.role is Role.LEADER:
             return False
-        promised = self.last_leader_contact_ms + self.options.election_timeout_min_ms
+        promised = self.last_leader_contact_ms + self.options.promise_ms
         return self.now < max(self.no_votes_before_ms, promised)
 
     # --- transitions ----------------------------------------------------------------------------------

@@ -24,6 +24,13 @@ class Ping(msgspec.Struct, frozen=True, array_like=True, tag="pi", gc=False):
     sent_ms: int
 
 
+class Standing(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """How well a node is placed to lead: see raft/worker/placement.py."""
+
+    priority: int
+    majority_ms: int  # the round trip to the nearest majority of the voters
+
+
 class Pong(msgspec.Struct, frozen=True, array_like=True, tag="po", gc=False):
     """Answer to Ping: nonce and sent_ms are echoed, so that the sender can take the round-trip time."""
 
@@ -34,6 +41,7 @@ class Pong(msgspec.Struct, frozen=True, array_like=True, tag="po", gc=False):
     identity: str = ""  # of its data directory
     confirmed: tuple[int, int] = (0, 0)  # the term and the last committed entry that are safe in there
     moved_to: Server | None = None  # its addresses, if its log has others
+    standing: Standing | None = None  # None: it should not lead now
 
 
 class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):
@@ -71,7 +79,7 @@ class DigestReport(msgspec.Struct, frozen=True, array_like=True, tag="dr", gc=Fa
     """The digest of the sender's replicated state right after the entry at index: raft/worker/digests.py.
 
     digest: SHA-256 in hex. Release 0.1.0 also asks for the receiver's own (wanted) and may answer "" or "?":
-    both are ignored, for each answer to a ping brings a report.
+    both are ignored, because reports accompany the answers to pings.
     """
 
     index: int

@@ -58,7 +58,8 @@ class PeerNetwork:
 
     peers: who belongs; any thread may ask and tell it. poller: the worker waits in it. For the worker to take
     out: `broken`, peers one of whose connections has ended, so that their process may have died (connections
-    that this node dropped do not count), and `refused`, peers at whose address nobody listened.
+    that this node dropped do not count), and `refused`, peers at whose address nobody listened. `receiving`
+    has the peers whose bytes have arrived without completing a message.
     """
 
     def __init__(
@@ -100,6 +101,7 @@ class PeerNetwork:
         self._by_fd: dict[int, IncomingLink | OutgoingLink] = {}
         self.broken: list[int] = []
         self.refused: list[int] = []
+        self.receiving: set[int] = set()
         self.poller = Poller()
         self._handover = Handover(self.poller.wake)
         self.peers = Peers(
@@ -151,7 +153,10 @@ class PeerNetwork:
                 continue
             try:
                 if isinstance(link, IncomingLink):
-                    for message in link.read(self._buffer, self._codec):
+                    complete = link.read(self._buffer, self._codec)
+                    if not complete:
+                        self.receiving.add(link.peer_id)
+                    for message in complete:
                         messages.append((link.peer_id, message))  # noqa: PERF401 - compiled, this is faster
                 elif mask & ~select.EPOLLOUT:
                     link.check()

@@ -274,9 +274,9 @@ class Membership:
                 if not request.done:  # else it was given up
                     self._begin(request, now)
             except _NotYetError as refused:
-                # A change has two election timeouts. It waits during the first, so that the reason for a
+                # A change has two request deadlines. It waits during the first, so that the reason for a
                 # refusal still reaches a client of another node.
-                if now < request.deadline - state.options.election_timeout_max_ms:
+                if now < request.deadline - self._requests.hold_ms:
                     return
                 request.fail(refused.error)
             except RefusedError as refused:

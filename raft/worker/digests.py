@@ -3,7 +3,7 @@
 Replication makes the logs alike. That the same log makes the same state relies on a deterministic machine and
 on memory that keeps what it was given; this finds out when either fails. At intervals the leader proposes
 ~DIGEST. Each member that applies it, and is not catching up, takes the digest of its state right after that
-entry. It tells all others, and again with each answer to a ping. Each judges its own latest digest by those
+entry. It tells all others, and again with some answers to pings. Each judges its own latest digest by those
 that the others have last told of the same entry:
 
 * a majority of the voters has one digest and this node another: this node has diverged;

@@ -102,7 +102,7 @@ class FullDisk:
     a leader       hands over to a voter that has space. Until one has taken over, or if none has, it refuses
                    writes, and goes on serving reads.
     any leader     refuses writes while a majority of the voters has no space: nothing could be committed.
-                   What is in the log already is answered INDETERMINATE after two election timeouts.
+                   What is in the log already is answered INDETERMINATE after two request deadlines.
 
     Once there is space again all go on by themselves, at most a second later. What gets past all this (one
     command as large as a log file, a file system that needs room to overwrite a file) makes the worker wait
@@ -114,7 +114,6 @@ class FullDisk:
         self._stored = stored
         self._router = router
         self._meter = meter
-        self._patience_ms = core.state.options.election_timeout_max_ms
         self._blocked_since: float | None = None
         self._hand_over_at = 0.0
         self._note_room()
@@ -138,10 +137,10 @@ class FullDisk:
             whose = "this leader" if low else "a voter that the majority needs"
             what = f"the disk of {whose} is full: writes are refused until there is space"
             self._meter.tell(FULL_DISK, what, logging.ERROR, log)
-        if now - self._blocked_since >= 2 * self._patience_ms:
+        if now - self._blocked_since >= 2 * state.options.request_deadline_ms:
             self._router.give_up_uncommitted()
         if low and now >= self._hand_over_at:
-            self._hand_over_at = now + 2 * self._patience_ms
+            self._hand_over_at = now + 2 * state.options.request_deadline_ms
             self._core.transfer(None, now)
 
     def _note_room(self) -> bool:

@@ -77,6 +77,7 @@ class Network(Protocol):
 
     broken: list[int]
     refused: list[int]
+    receiving: set[int]
 
     @property
     def peers(self) -> Members: ...

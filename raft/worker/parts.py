@@ -19,6 +19,7 @@ from raft.worker.disk_writer import DiskWriter
 from raft.worker.interfaces import Network, Storage
 from raft.worker.own_membership import OwnMembership
 from raft.worker.pings import PingBoard
+from raft.worker.placement import Placement
 from raft.worker.relay import Relay
 from raft.worker.router import RequestRouter
 from raft.worker.snapshot_receiver import SnapshotReceiver
@@ -90,6 +91,7 @@ class Parts:
         self.disk = DiskWriter(storage, node.clock, while_full, meter, node.worker_ends)
         self.full_disk = FullDisk(core, storage.log, router, meter)
         self.pings = PingBoard(meter)
+        self.placement = Placement(state, self.pings, settings.member(node.node_id).priority)
         self.relay = Relay(state, network, node.mailbox, int(node.run_id[:12], 16) << 14)
         self.digests = DigestComparison(core, machine, network, interval_s=settings.raft.digest_interval_s)
         self.applier = Applier(

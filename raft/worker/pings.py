@@ -1,16 +1,23 @@
-"""Which members answer pings. The ping thread asks for pings, the worker sends them and hears the answers."""
+"""Which members answer pings, and how far away they are."""
 
 from __future__ import annotations
 
 import time
+from collections import deque
 from collections.abc import Container, Iterable
 from dataclasses import dataclass, field
+from math import inf
 
 from status import Figures, Heard
 from status.meter import Histogram, Meter
 
 REMEMBERED_PINGS = 32  # per peer; an answer to an older ping comes too late to count
 MISSED_PINGS = 2  # unanswered in a row before a member counts as silent
+# The shortest of several round trips is the distance: the others include queues, pauses and retransmissions.
+TIMEOUT_SAMPLES = 3  # timeouts must follow a longer route quickly
+DISTANCE_SAMPLES = 30  # the leadership must not move because a node is busy
+STEP_MS = 10  # timeouts follow round trips in such steps, so that a local network leaves them as configured
+LONGEST_ROUND_TRIP_MS = 1000  # that timeouts follow
 _UNKNOWN = Figures()
 
 
@@ -24,6 +31,8 @@ class PeerPings:
     answered_ping_sent_ms: float = float("-inf")  # when the latest answered ping had been sent
     round_trip_ms: float | None = None
     clock_ms: float | None = None  # the peer's wall clock, less our monotonic one
+    samples_ms: deque[float] = field(default_factory=deque)  # round trips that do not overlap, newest last
+    sampled_ms: float = float("-inf")  # when the newest of them ended
 
 
 class PingBoard:
@@ -63,6 +72,11 @@ class PingBoard:
         pings.answered_ping_sent_ms = max(pings.answered_ping_sent_ms, sent_ms)
         pings.round_trip_ms = now - sent_ms
         pings.clock_ms = wall_ms + pings.round_trip_ms / 2 - now if wall_ms else None
+        if sent_ms >= pings.sampled_ms:  # one pause delays many pongs, but must count as one sample
+            pings.sampled_ms = now
+            pings.samples_ms.append(now - sent_ms)
+            if len(pings.samples_ms) > DISTANCE_SAMPLES:
+                pings.samples_ms.popleft()
         if peer not in self._round_trips:
             self._round_trips[peer] = Histogram(0.0001, 16)
         self._round_trips[peer].add(pings.round_trip_ms / 1000)
@@ -90,6 +104,15 @@ class PingBoard:
         """Whether this peer answered one of the latest pings."""
         pings = self._peers.get(peer)
         return pings is not None and pings.round_trip_ms is not None and pings.unanswered <= MISSED_PINGS
+
+    def distance_ms(self, peer: int, samples: int = DISTANCE_SAMPLES) -> float:
+        """Return the shortest of the latest round trips to a peer, or infinity if it does not answer."""
+        return min(list(self._peers[peer].samples_ms)[-samples:]) if self.responded(peer) else inf
+
+    def farthest_ms(self, peers: Iterable[int]) -> float | None:
+        """Return the round trip that the timeouts must allow for, or None if no peer answers."""
+        distances = [self.distance_ms(peer, TIMEOUT_SAMPLES) for peer in peers if self.responded(peer)]
+        return min(max(distances) // STEP_MS * STEP_MS, LONGEST_ROUND_TRIP_MS) if distances else None
 
     def answered_since(self, since_ms: float) -> set[int]:
         """Peers that answered a ping which was sent at or after since_ms."""

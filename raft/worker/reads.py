@@ -62,7 +62,6 @@ class Reads:
         self._requests = requests
         self._clock = clock
         self._ids = itertools.count(first_request_id)
-        self._void = False  # a transfer has ended this leadership's lease
         self._met_expired: list[Request] = []
         self._asked: dict[int, deque[Request]] = {}  # by the id under which the core was asked
 
@@ -74,7 +73,10 @@ class Reads:
 
     def flush(self, now: float) -> None:
         """One read index for all that has gathered."""
-        self._notice_transfer()
+        if self._core.state.options.lease_reads:
+            # The lease must hold at a moment after all these reads arrived (thesis 6.4.1). `now` is no such
+            # moment: the process may have been paused since, and another thread may have submitted a read.
+            self._core.check_lease(self._clock.monotonic_ms())
         request_id = next(self._ids)
         self._asked[request_id], self.gathered = self.gathered, deque()
         self._core.read(request_id, now)
@@ -89,19 +91,6 @@ class Reads:
         for request_id in failed:
             for request in self._asked.pop(request_id, ()):
                 self._requests.hold(request)
-
-    def leadership_lost(self) -> None:
-        """With lease reads, what this leader confirmed must be asked again: the lease that is looked at after
-        the read would be another one, or none, and the confirmation may date from before a pause."""
-        self._void = False
-        if self._core.state.options.lease_reads:
-            self._ask_again()
-
-    def _ask_again(self) -> None:
-        confirmed = [request for _, requests in self.confirmed for request in requests]
-        self.confirmed.clear()
-        for request in confirmed:
-            self._requests.hold(request)
 
     def serve(self, wall_ms: int) -> bool:
         """Answer what the machine has reached. wall_ms: the log's time as this node's clock has it. Returns
@@ -120,16 +109,7 @@ class Reads:
                 request.expiry_by = ExpiryBy.CLOCK if answers == [_NO_SPACE] else ExpiryBy.LOG
                 self.gathered.append(request)
 
-    def _notice_transfer(self) -> None:
-        if self._core.state.options.lease_reads and self._core.state.lease_void != self._void:
-            self._void = self._core.state.lease_void
-            if self._void:
-                # A transfer has begun: who is told to campaign waits for no lease. What was confirmed until
-                # now may rest on one; what is confirmed from now on, in this leadership, a quorum has.
-                self._ask_again()
-
     def _answer_confirmed(self, wall_ms: int) -> bool:
-        self._notice_transfer()
         room = READS_PER_TURN
         for _ in range(len(self.confirmed)):
             read_index, requests = self.confirmed.popleft()
@@ -156,11 +136,7 @@ class Reads:
         elif request.expiry_by is ExpiryBy.LOG:
             wall_ms = machine.at_ms
         replies: list[Reply] = [machine.read(words, wall_ms) for words in request.commands]
-        if self._core.state.options.lease_reads and self._core.lease_ended(self._clock.monotonic_ms()):
-            # The process may have been paused between the check of the lease and the read (thesis 6.4.1).
-            self._requests.hold(request)
-        else:
-            request.answer(replies)
+        request.answer(replies)
 
     def advance(self) -> None:
         """Forget what was given up; let the leader answer what this follower's machine cannot answer soon."""

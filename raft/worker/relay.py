@@ -2,8 +2,9 @@
 
 They share a connection with Raft's messages, so little of them may be under way: a member confirms what it
 has given to its subscribers, and gets at most WINDOW more. While one has no room, messages stay in the
-mailbox, and once that is full publishers wait. A member that has confirmed nothing for PATIENCE_MS is not
-waited for. It loses what it has no room for, as does one that is not connected. Nothing is sent twice.
+mailbox, and once that is full publishers wait. A member that has confirmed nothing for PATIENCE_MS and four
+round trips is not waited for. It loses what it has no room for, as does one that is not connected. Nothing is
+sent twice.
 
 Sizes are weights: clients/mailbox.py.
 """
@@ -77,7 +78,7 @@ class Relay:
             if not self._reaches(peer):
                 due = max(due, self._connected_by_ms)
             elif (window := self._window(peer)).full:
-                due = max(due, window.since_ms + PATIENCE_MS)
+                due = max(due, window.since_ms + PATIENCE_MS + 4 * self._state.options.round_trip_ms)
         return due
 
     def _send_parcel(self, now: float) -> None:

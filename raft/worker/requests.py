@@ -1,6 +1,6 @@
 """Every request that this node has taken and not answered yet: their number is limited, none is forgotten.
 
-A request has an election timeout from its arrival; whoever may need longer moves its deadline. Without a
+A request has hold_ms from its arrival; a part that may need longer moves the deadline. Without a
 leader it is held meanwhile, so that an election is a pause and not an error. What nobody has answered by its
 deadline, or when the node stops, is given up here; its holder then drops it.
 """
@@ -43,7 +43,6 @@ class Requests:
 
     def __init__(self, state: CoreState, machine: Machine, limit: int, poller: Poller) -> None:
         self.now = state.now
-        self.hold_ms = state.options.election_timeout_max_ms
         self.submitted: list[Request] = []
         self.late_index = 0
         self._state = state
@@ -58,6 +57,11 @@ class Requests:
         self._held: list[Request] = []
         self._held_under: tuple[int, int | None] = (0, None)  # the term and leader that did not take them
         self._retry_at = 0.0
+
+    @property
+    def hold_ms(self) -> float:
+        """The request deadline that is in force."""
+        return self._state.options.request_deadline_ms
 
     def submit(self, request: Request) -> bool:
         """Has the worker take a request in its next turn. Any thread. False: too many wait, or the node
@@ -118,7 +122,7 @@ class Requests:
         self._held_under = (self._state.term, self._state.leader_id)
 
     def refuse_unknown(self, request: Request) -> None:
-        """The rules in force lack one of its commands. It waits half an election timeout first: a leader that
+        """The rules in force lack one of its commands. It waits half its deadline first: a leader that
         has just begun may be about to raise them."""
         if request.unknown_until == NEVER:
             request.unknown_until = self.now + self.hold_ms / 2

@@ -130,7 +130,6 @@ class RequestRouter:
         """This node led and does not any more."""
         self.proposals.give_up()
         self.membership.leadership_lost()
-        self.reads.leadership_lost()
         self.requests.retry_at_once()
 
     def expire(self) -> None:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from machine.machine import Machine
 from raft.core.configuration import Configuration
 from raft.core.core import RaftCore
-from raft.core.state import CoreState, Role
+from raft.core.state import CoreOptions, CoreState, Role
 from raft.peers.confirmations import Confirmations
 from raft.peers.members import SET_BACK, how_to_replace
 from raft.worker.digests import DigestComparison
@@ -20,7 +20,7 @@ from raft.worker.pings import PingBoard
 from raft.worker.requests import Requests
 from raft.worker.snapshots import Snapshots
 from settings import Member, Settings
-from status import NodeStatus
+from status import NodeStatus, Timing
 from status.meter import Meter
 
 _logger = logging.getLogger(__name__)
@@ -48,6 +48,7 @@ class StatusBoard:
         has_responded: Callable[[int], bool],
     ) -> None:
         self._settings = settings
+        self._priority = settings.member(core.state.node_id).priority
         self._run_id = run_id
         self._started_s = time.monotonic()
         self._state = core.state
@@ -89,7 +90,7 @@ class StatusBoard:
             *(silent, quorum, configuration, snapshot_index, first, self._digests.agreed_index),
             *(state.role, state.term, state.leader_id, state.voted_for, log.last_index, state.commit_index),
             *(machine.applied_index, lag, pending, match, snapshotting, refusal, figures, heard),
-            self._meter.database_state,
+            *(self._meter.database_state, state.options.round_trip_ms),
         )
         if key == self._key:
             return
@@ -130,6 +131,8 @@ class StatusBoard:
             unmeasured=machine.ledger.notices.lasting_unmeasured(),
             excused_intervals=machine.ledger.notices.excused,
             pending_requests=pending,
+            priority=self._priority,
+            timing=_timing_of(state.options),
             figures=figures,
             heard=tuple(each for each in heard if configuration.has(each.peer)),
         )
@@ -162,6 +165,15 @@ class StatusBoard:
             )
             self._members = (configuration, members)
         return self._members[1]
+
+
+def _timing_of(options: CoreOptions) -> Timing:
+    return Timing(
+        round_trip_ms=int(options.round_trip_ms),
+        election_timeout_ms=(int(options.election_timeout_min_ms), int(options.election_timeout_max_ms)),
+        heartbeat_interval_ms=int(options.heartbeat_interval_ms),
+        request_deadline_ms=int(options.request_deadline_ms),
+    )
 
 
 def _role_of(state: CoreState) -> str:

@@ -40,7 +40,7 @@ NEVER = float("-inf")
 
 _STATE = """node_id identity founded configurations options rng term voted_for log role leader_id commit_index
     durable_index now last_leader_contact_ms leader_suspected election_deadline_ms no_votes_before_ms votes
-    progress heartbeat_due_ms quorum_near_until_ms round quorum_round rounds_sent lease_from_ms
+    progress heartbeat_due_ms quorum_near_until_ms round quorum_round round_began_ms rounds_sent lease_from_ms
     term_first_index broadcast_index reads early_reads departing transfer_target
     transfer_deadline_ms transfer_sent lease_void follower_reads
     leave_out_until_ms left_out_due_ms effects"""
@@ -207,6 +207,7 @@ def thaw(frozen: Frozen, node: Node) -> None:
         quorum_near_until_ms=NEVER,  # what was found by an earlier look is found again
         round=frozen.round,
         quorum_round=frozen.quorum_round,
+        round_began_ms=NOW,  # a heartbeat begins a round at any time
         rounds_sent=deque(),
         lease_from_ms=NEVER,
         term_first_index=frozen.term_first_index,

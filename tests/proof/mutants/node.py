@@ -117,25 +117,11 @@ MUTANTS = (
         "a leader raises the rules though a member does not know them",
     ),
     Mutant(
-        32,
-        "raft/worker/reads.py",
-        "            if self._void:\n",
-        "            if False:\n",
-        "what the lease had confirmed before a transfer is served after it",
-    ),
-    Mutant(
         34,
         "raft/worker/reads.py",
-        " and self._core.lease_ended(self._clock.monotonic_ms()):\n",
-        " and False:\n",
-        "the lease is not looked at again after the read",
-    ),
-    Mutant(
-        34,
-        "raft/worker/reads.py",
-        "in self.confirmed for request in requests]\n        self.confirmed.clear()\n",
-        "in () for request in requests]\n",
-        "a read that a lease confirmed is served after the leadership",
+        "self._core.check_lease(self._clock.monotonic_ms())\n",
+        "self._core.check_lease(now)\n",
+        "the lease is checked against a time from before a pause",
     ),
     Mutant(
         56,

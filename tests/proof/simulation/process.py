@@ -500,6 +500,7 @@ class Connections:
         self.peers = self.poller = self
         self.lost: list[int] = []
         self.refused: list[int] = []
+        self.receiving: set[int] = set()
         self.woken = False
 
     @property

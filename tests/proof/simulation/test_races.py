@@ -44,8 +44,8 @@ def test_a_new_leader_that_answers_before_its_first_commit_is_found(monkeypatch:
     expect_a_stale_read(FIRST_RACES)
 
 
-def test_a_lease_that_is_not_looked_at_after_the_read_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(RaftCore, "lease_ended", lambda core, now: False)
+def test_a_lease_that_is_not_checked_after_a_pause_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(RaftCore, "check_lease", lambda core, clock_ms: None)
     expect_a_stale_read(FIRST_RACES)
 
 

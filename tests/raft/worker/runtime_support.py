@@ -150,6 +150,7 @@ class FakeNetwork:
         self.peers = self.poller = self
         self.broken: list[int] = []
         self.refused: list[int] = []
+        self.receiving: set[int] = set()
         self.heard: dict[int, str] = {}  # identities
         self.releases: dict[int, int] = {}  # the newest rules that the peers know
         self.wakes = 0

@@ -390,7 +390,7 @@ def test_the_worker_proposes_and_compares() -> None:
     assert 4 <= digests_in(bench) <= 6
     told = {report.index for report in bench.network.take(DigestReport, 3)}
     assert digests_in(bench) == len(told) + 1, "each is told"
-    bench.turn((3, Ping(1, 0)))
+    bench.turn(*[(3, Ping(nonce, 0)) for nonce in range(1, 6)])
     assert [report.index for report in bench.network.take(DigestReport, 3)] == [max(told)], "and again"
 
 

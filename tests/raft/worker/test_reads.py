@@ -166,20 +166,19 @@ def test_within_its_lease_a_leader_answers_in_the_same_turn() -> None:
     assert bench.ask(GET).answer == b"$1\r\n1\r\n"
 
 
-def test_a_pause_between_the_look_at_the_lease_and_the_read_spoils_the_read() -> None:
+def test_a_read_that_arrives_during_a_pause_does_not_use_the_lease() -> None:
     """Thesis 6.4.1: the client may have sent its read after the pause, when another already led."""
     bench = leader(lease_reads=True)
-    waiter = bench.submit(GET)
-    serve = bench.router.reads.serve
+    waiters = []
 
-    def paused(wall_ms: int) -> None:
+    def pause(_now: float) -> None:
         bench.lease_wait(TIMEOUT_MIN)
-        serve(wall_ms)
+        waiters.append(bench.submit(GET))
 
-    bench.router.reads.serve = paused  # type: ignore[method-assign]
+    bench.node.post(pause)
     bench.turn()
+    (waiter,) = waiters
     assert waiter.answer is None
-    bench.router.reads.serve = serve  # type: ignore[method-assign]
     bench.follow(3, term=bench.state.term + 1)
     bench.replicate([b"SET", b"a", b"2"], leader=3)
     bench.turn(after_ms=21)
@@ -190,8 +189,8 @@ def test_a_pause_between_the_look_at_the_lease_and_the_read_spoils_the_read() ->
 
 
 @pytest.mark.parametrize("lease_reads", [True, False])
-def test_a_lease_that_confirmed_a_read_ends_with_its_leadership(lease_reads: bool) -> None:
-    """Confirmed by the lease, not yet applied, then deposed: the look at the lease would find none to end."""
+def test_a_confirmed_read_outlasts_the_leadership(lease_reads: bool) -> None:
+    """Its read index covers every write that was acknowledged before it arrived."""
     bench = leader(lease_reads=lease_reads)
     bench.router.reads.serve = lambda _wall_ms: None  # type: ignore[method-assign]  # the machine is behind
     waiter = bench.ask(GET)
@@ -200,17 +199,17 @@ def test_a_lease_that_confirmed_a_read_ends_with_its_leadership(lease_reads: boo
     del bench.router.reads.serve
     bench.follow(3, term=bench.state.term + 1)
     assert bench.state.role is Role.FOLLOWER
-    assert waiter.answer == (None if lease_reads else b"$1\r\n1\r\n")
+    assert waiter.answer == b"$1\r\n1\r\n"
 
 
-def test_a_leader_that_leaves_in_the_turn_does_not_answer_by_its_lease() -> None:
+def test_a_leader_that_has_left_does_not_answer_by_its_lease() -> None:
     """It has told its successor to campaign at once: after a pause that one may have newer values."""
     bench = leader(lease_reads=True)
     bench.ack(3)
     bench.ask([b"RAFT", b"REMOVE", b"1"])
     bench.ack(2)
-    waiter = bench.submit(GET)
     bench.ack(3)
+    waiter = bench.ask(GET)
     assert bench.state.role is Role.FOLLOWER
     assert is_error(waiter.answer, "CLUSTERDOWN")
 
@@ -231,18 +230,21 @@ def test_a_leader_whose_transfer_failed_goes_on_serving_reads() -> None:
     assert waiter.answer == b"$1\r\n1\r\n"
 
 
-def test_a_transfer_spoils_what_the_lease_had_confirmed() -> None:
-    """The target may have won, and taken writes, before the machine is there to be read (openraft 1749)."""
+def test_a_read_after_the_request_to_take_over_does_not_use_the_lease() -> None:
+    """The target may have won, and taken writes, at any moment since (openraft 1749)."""
     bench = leader(lease_reads=True)
-    serve = bench.router.reads.serve
-    bench.router.reads.serve = lambda _wall_ms: None  # type: ignore[method-assign]  # the machine is behind
-    waiter = bench.ask(GET)
-    assert bench.router.reads.confirmed
     assert bench.core.transfer(2, bench.clock.now) is None
-    assert bench.state.lease_void
-    bench.router.reads.serve = serve  # type: ignore[method-assign]
-    bench.turn()
-    assert waiter.answer is None
+    assert bench.ask(GET).answer is None
+
+
+def test_a_quorum_confirms_reads_when_its_round_trip_is_longer_than_the_lease() -> None:
+    bench = leader(lease_reads=True)
+    bench.turn(after_ms=TIMEOUT_MIN)
+    waiter = bench.ask(GET)
+    bench.turn(after_ms=2)
+    bench.lease_wait(0.95 * TIMEOUT_MIN)
+    bench.ack()
+    assert waiter.answer == b"$1\r\n1\r\n"
 
 
 SLOW = (

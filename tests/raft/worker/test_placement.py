@@ -1,0 +1,143 @@
+"""What a node makes of its pongs: the timeouts in force, its own standing, and where the leadership goes."""
+
+from __future__ import annotations
+
+import pytest
+
+from raft.core.messages import AppendEntriesResponse, RequestVoteResponse, TimeoutNow
+from raft.core.state import Role
+from raft.peers.messages import Ping, Pong, Standing
+from raft.worker.pings import DISTANCE_SAMPLES
+from raft.worker.placement import HOLD_MS, SETTLE_MS
+from tests.raft.worker.runtime_support import Bench, following, is_error, leading
+
+FAR = {2: 160, 3: 220}
+SETTLE_S, HOLD_S = int(SETTLE_MS / 1000), int(HOLD_MS / 1000)
+
+
+def one_second(
+    bench: Bench, round_trips: dict[int, int], standings: dict[int, Standing] | None = None
+) -> None:
+    """Ping nodes 2 and 3. The nodes in `round_trips` answer after so many ms, and acknowledge the log."""
+    began = bench.clock.now
+    for peer in (2, 3):
+        bench.node.send_ping_request(peer)
+    pings = {peer: bench.network.take(Ping, peer)[-1] for peer in (2, 3)}
+    for at_ms, peer in sorted([(ms, peer) for peer, ms in round_trips.items()] + [(600, 0), (1000, 0)]):
+        state = bench.state
+        if state.role is Role.LEADER:
+            ack = AppendEntriesResponse(state.term, True, state.log.last_index, state.round)
+            messages = [(each, ack) for each in round_trips]
+        else:
+            messages = [(2, bench.heartbeat(2))]
+        if peer:
+            messages.append((peer, Pong(pings[peer].nonce, 0, standing=(standings or {}).get(peer))))
+        bench.turn(*messages, after_ms=began + at_ms - bench.clock.now)
+
+
+def transfer_within(
+    seconds: int, bench: Bench, round_trips: dict[int, int], standings: dict[int, Standing]
+) -> int | None:
+    """Return the node that is asked to take over within this time, if any."""
+    for _ in range(seconds):
+        one_second(bench, round_trips, standings)
+        for peer in (2, 3):
+            if bench.network.take(TimeoutNow, peer):
+                return peer
+    return None
+
+
+def own_standing(bench: Bench) -> Standing | None:
+    bench.turn((3, Ping(1, 0)))
+    return bench.network.take(Pong, 3)[-1].standing
+
+
+def test_the_timeouts_follow_the_farthest_member_after_three_pings() -> None:
+    bench = following()
+    for round_trips, expected in [({2: 1, 3: 9}, 0), *[(FAR, 0)] * 2, (FAR, 220), ({2: 160, 3: 5}, 160)]:
+        one_second(bench, round_trips)
+        assert bench.node.status().timing.round_trip_ms == expected
+    assert bench.node.status().timing.election_timeout_ms == (540, 920)
+    assert bench.node.meter.slow_command_s == pytest.approx(0.9)
+
+
+def test_one_pause_of_a_peer_does_not_change_the_timeouts() -> None:
+    bench = following()
+    one_second(bench, {2: 1, 3: 1})
+    for _ in range(5):
+        one_second(bench, {2: 1})
+    bench.turn(*[(3, Pong(nonce, 0)) for nonce in range(2, 7)])
+    assert bench.node.has_responded(3) and bench.node.status().timing.round_trip_ms == 0
+
+
+def test_a_read_waits_longer_on_a_distant_node_but_not_for_ever() -> None:
+    bench = following()
+    one_second(bench, FAR)
+    waiter = bench.ask([b"GET", b"a"])
+    for _ in range(2):
+        one_second(bench, FAR)
+    assert waiter.answer is None
+    one_second(bench, FAR)
+    assert is_error(waiter.answer, "CLUSTERDOWN")
+
+
+def test_a_node_reports_its_round_trip_to_a_majority() -> None:
+    bench = following()
+    assert own_standing(bench) is None
+    one_second(bench, FAR)
+    assert own_standing(bench) == Standing(0, 160)
+    for _ in range(3):
+        one_second(bench, {3: 220})
+    assert own_standing(bench) == Standing(0, 220)
+
+
+def test_a_node_with_a_wrong_clock_or_a_full_disk_does_not_apply_for_the_leadership() -> None:
+    bench = following()
+    one_second(bench, FAR)
+    bench.node.parts.log_clock.error_ms = 5000.0
+    assert own_standing(bench) is None
+    bench.node.parts.log_clock.error_ms = 0.0
+    bench.state.log.note_room(0, True)
+    assert own_standing(bench) is None
+
+
+@pytest.mark.parametrize(
+    ("standings", "target"),
+    [
+        ({2: Standing(0, 90), 3: Standing(0, 100)}, 2),
+        ({2: Standing(0, 90), 3: Standing(1, 300)}, 3),
+        ({2: Standing(0, 140), 3: Standing(0, 160)}, None),  # within the margin
+        ({2: Standing(-1, 10)}, None),
+        ({}, None),  # an older release
+    ],
+)
+def test_the_leadership_goes_to_the_best_node_once_it_has_settled(
+    standings: dict[int, Standing], target: int | None
+) -> None:
+    bench = leading()
+    assert transfer_within(DISTANCE_SAMPLES, bench, FAR, {}) is None  # the election had no distance
+    assert transfer_within(SETTLE_S - 1, bench, FAR, standings) is None
+    assert transfer_within(3, bench, FAR, standings) == target
+
+
+def test_a_preferred_node_that_keeps_failing_does_not_get_the_leadership() -> None:
+    bench, standings = leading(), {3: Standing(1, 160)}
+    for _ in range(3):
+        assert transfer_within(SETTLE_S - 5, bench, FAR, standings) is None
+        assert transfer_within(4, bench, {2: 160}, standings) is None
+
+
+def test_a_failed_transfer_is_not_repeated_soon() -> None:
+    bench, standings = leading(), {3: Standing(1, 160)}
+    assert transfer_within(SETTLE_S + 2, bench, FAR, standings) == 3
+    assert transfer_within(HOLD_S - 2, bench, FAR, standings) is None
+    assert transfer_within(4, bench, FAR, standings) == 3
+
+
+def test_a_node_that_was_handed_the_leadership_keeps_it_for_the_stated_time() -> None:
+    bench, standings = following(), {2: Standing(1, 90)}
+    bench.turn((2, TimeoutNow(1)))
+    bench.turn((2, RequestVoteResponse(2, True)))
+    assert bench.state.role is Role.LEADER
+    assert transfer_within(HOLD_S - 1, bench, FAR, standings) is None
+    assert transfer_within(3, bench, FAR, standings) == 2

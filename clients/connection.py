@@ -328,7 +328,7 @@ class ServerState:
         times.add(took_s, count)
         name, seconds = connection.last_command, meter.seconds
         seconds[name] = seconds.get(name, 0.0) + took_s * count
-        if took_s >= meter.slow_command_s:
+        if took_s >= SLOW_S * meter.slow_factor:
             self._note_slow(connection, request.commands[0], took_s)
 
     def _note_kinds(self, connection: Connection, answers: list[bytes], reads: bool) -> None:

@@ -107,7 +107,7 @@ class Meter:
         self.log_bytes = 0
         self.round_trips: dict[int, Histogram] = {}  # by peer
         self.leader_changes = 0
-        self.slow_command_s = SLOW_S
+        self.slow_factor = 1.0  # a command is slow from so many times SLOW_S on
         # The projector.
         self.database_written_s = 0.0  # wall clock; 0: this node has written nothing there
         self.database_state = "ok"  # see Projector
@@ -159,10 +159,10 @@ class Meter:
 
     def allow_for_distance(self, round_trip_ms: float) -> None:
         """Raise the threshold for a slow command by two round trips and a retransmission in each."""
-        self.slow_command_s = SLOW_S + 5 * round_trip_ms / 1000
+        self.slow_factor = 1 + 5 * round_trip_ms / 1000 / SLOW_S
 
     def slow_command(self, name: str, words: list[bytes], took_s: float, address: str, client: bytes) -> None:
-        """A client has waited for longer than slow_command_s. words: without secrets."""
+        """A client has waited for longer than distance explains. words: without secrets."""
         if len(words) > _SHOWN_WORDS:
             words = [*words[: _SHOWN_WORDS - 1], b"... (%d more arguments)" % (len(words) - _SHOWN_WORDS + 1)]
         shown = [

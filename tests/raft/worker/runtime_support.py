@@ -363,7 +363,7 @@ class Bench:
 
     def win(self, *with_last_vote: tuple[int, PeerMessage]) -> None:
         """Node 1 wins an election; these messages come in the same turn as the deciding vote."""
-        self.turn(after_ms=TIMEOUT_MAX + 1)
+        self.turn(after_ms=self.state.options.election_timeout_max_ms + 1)
         if self.state.role is not Role.LEADER:
             assert self.state.role is Role.PRE_CANDIDATE
             self.turn((2, RequestVoteResponse(self.state.term + 1, True, True)))

@@ -9,6 +9,7 @@ from raft.core.state import Role
 from raft.peers.messages import Ping, Pong, Standing
 from raft.worker.pings import DISTANCE_SAMPLES
 from raft.worker.placement import HOLD_MS, SETTLE_MS
+from status.meter import SLOW_S
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading
 
 FAR = {2: 160, 3: 220}
@@ -58,7 +59,7 @@ def test_the_timeouts_follow_the_farthest_member_after_three_pings() -> None:
         one_second(bench, round_trips)
         assert bench.node.status().timing.round_trip_ms == expected
     assert bench.node.status().timing.election_timeout_ms == (540, 920)
-    assert bench.node.meter.slow_command_s == pytest.approx(0.9)
+    assert SLOW_S * bench.node.meter.slow_factor == pytest.approx(0.9)
 
 
 def test_one_pause_of_a_peer_does_not_change_the_timeouts() -> None:

@@ -399,6 +399,7 @@ class RaftNode:
         self._idle = housekeeping
         if housekeeping:
             self._housekeeping_after_effects()
+        parts.network.flush()
 
     def wait_s(self) -> float:
         """Return how long the worker may wait for its sockets before the next iteration."""
@@ -490,10 +491,11 @@ class RaftNode:
             self._transfer(self.now, better_leader)
 
     def _follow_round_trips(self) -> None:
-        """Adapt the timeouts, and the threshold for a slow command, to the farthest member that answers."""
+        """Adapt timeouts, batching and the threshold for a slow command to the farthest member."""
         round_trip_ms = self.parts.pings.farthest_ms(self.core.state.configuration.peers(self.node_id))
         if round_trip_ms is not None:
             self.core.set_round_trip(round_trip_ms)
+            self.parts.network.batches = round_trip_ms > 0
             self.meter.allow_for_distance(round_trip_ms)
 
     def _take_events(self) -> None:
@@ -603,6 +605,7 @@ class RaftNode:
             if written:
                 if effects.early_messages and state.role is Role.LEADER:
                     parts.applier.advance()  # answered clients send their next commands while the disks work
+                    parts.network.flush()
                 parts.disk.write_log(effects.log)
                 core.disk_done(last_index, last_term, self.now)
             for peer, message in effects.messages:
@@ -616,6 +619,7 @@ class RaftNode:
                 self._announce(effects)
             if effects.reads_ready or effects.reads_failed:
                 self.router.reads.take_indexes(effects.reads_ready, effects.reads_failed)
+        parts.network.flush()
 
     def _announce(self, effects: Effects) -> None:
         """Log and publish a change of term, vote, role or members."""
@@ -634,6 +638,7 @@ class RaftNode:
         self.router.requests.now = now
         self.router.wait_out(self._read_clients(), waited_ms)
         self.parts.relay.advance(now)
+        self.parts.network.flush()
 
     def _read_clients(self) -> list[Request]:
         """Read clients' requests outside an iteration. Peers' messages stay in their sockets."""

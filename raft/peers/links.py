@@ -90,12 +90,12 @@ class OutgoingLink:
         self._outbox_bytes = outbox_bytes
         self._statistics = statistics
 
-    def send(self, frame: bytes) -> bool:
-        """Send a frame, or keep it. False: the outbox would pass its bound (an empty one takes any frame).
-        Raises OSError."""
+    def send(self, frame: bytes, later: bool = False) -> bool:
+        """Send a frame, or keep it. later: keep it for flush() in any case. False: the outbox would pass its
+        bound (an empty one takes any frame). Raises OSError."""
         if self.outbox and len(self.outbox) + len(frame) > self._outbox_bytes:
             return False
-        sent = 0 if self.outbox else send(self.sock, frame)
+        sent = 0 if self.outbox or later else send(self.sock, frame)
         self._statistics.bytes_out += sent
         if sent < len(frame):
             self.outbox += frame[sent:]

@@ -60,6 +60,9 @@ class PeerNetwork:
     out: `broken`, peers one of whose connections has ended, so that their process may have died (connections
     that this node dropped do not count), and `refused`, peers at whose address nobody listened. `receiving`
     has the peers whose bytes have arrived without completing a message.
+
+    batches: if set, messages wait for flush(). TCP's congestion window counts packets, and on a lossy link it
+    is so small that a burst of short messages would otherwise take several round trips.
     """
 
     def __init__(
@@ -102,6 +105,8 @@ class PeerNetwork:
         self.broken: list[int] = []
         self.refused: list[int] = []
         self.receiving: set[int] = set()
+        self.batches = False
+        self._batched: set[int] = set()
         self.poller = Poller()
         self._handover = Handover(self.poller.wake)
         self.peers = Peers(
@@ -179,13 +184,26 @@ class PeerNetwork:
         if link is None:
             return False
         try:
-            taken = link.send(self._codec.encode(message))
+            taken = link.send(self._codec.encode(message), self.batches)
         except OSError as error:
             self._lost(link, str(error))
             return False
-        if link.outbox:
+        if self.batches:
+            self._batched.add(peer_id)
+        elif link.outbox:
             self._watch_room(link)
         return taken
+
+    def flush(self) -> None:
+        """Send the messages that were batched."""
+        while self._batched:
+            link = self._outgoing.get(self._batched.pop())
+            if link is not None and link.outbox:
+                try:
+                    link.flush()
+                    self._watch_room(link)
+                except OSError as error:
+                    self._lost(link, str(error))
 
     def keep_house(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
         """Now and then. leader_id: whom this node follows. leaderless: it knows no living leader, so nodes

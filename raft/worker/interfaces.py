@@ -78,6 +78,7 @@ class Network(Protocol):
     broken: list[int]
     refused: list[int]
     receiving: set[int]
+    batches: bool
 
     @property
     def peers(self) -> Members: ...
@@ -88,6 +89,8 @@ class Network(Protocol):
     def receive(self, events: list[tuple[int, int]]) -> list[tuple[int, PeerMessage]]: ...
 
     def send(self, peer_id: int, message: PeerMessage) -> bool: ...
+
+    def flush(self) -> None: ...
 
     def connected(self, peer_id: int) -> bool: ...
 

@@ -501,6 +501,7 @@ class Connections:
         self.lost: list[int] = []
         self.refused: list[int] = []
         self.receiving: set[int] = set()
+        self.batches = False
         self.woken = False
 
     @property
@@ -538,6 +539,9 @@ class Connections:
 
     def keep_house(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
         """See Simulation._are_acquainted. Nobody is refused for its rules: it has to stop at the entry."""
+
+    def flush(self) -> None:
+        """Messages leave at once here, which is the harder case for safety."""
 
     def connected(self, peer: int) -> bool:
         return self.newest_rules(peer) > 0

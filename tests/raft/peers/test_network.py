@@ -48,6 +48,26 @@ def test_large_messages_arrive_whole_among_small_ones(net: Any) -> None:
     assert [message for _, _, message in messages] == sent
 
 
+def test_batched_messages_wait_for_the_flush_and_keep_their_order(net: Any) -> None:
+    one, two = net.pair()
+    one.batches, before = True, one.peers.statistics()[2].bytes_out
+    large = AppendEntries(
+        1, 1, 0, 1, (Entry(1, 1, 1, bytes(9 * 1024 * 1024)),), 0
+    )  # more than a socket takes
+    sent = [Ping(1, 0), large, Ping(2, 0)]
+    assert all(one.send(2, message) for message in sent)
+    assert one.peers.statistics()[2].bytes_out == before
+    one.flush()
+    assert [message for _, _, message in drive([one, two], 3)] == sent
+
+
+def test_a_peer_whose_message_is_incomplete_is_noted(net: Any) -> None:
+    one, two = net.pair()
+    assert one.send(2, AppendEntries(1, 1, 0, 1, (Entry(1, 1, 1, bytes(1024 * 1024)),), 0))
+    drive([one, two], 1)
+    assert two.receiving == {1} and not one.receiving
+
+
 def test_three_nodes_know_who_spoke(net: Any) -> None:
     ports = {each: free_port() for each in (1, 2, 3)}
     nodes = [net.make(each, ports) for each in ports]

@@ -151,6 +151,7 @@ class FakeNetwork:
         self.broken: list[int] = []
         self.refused: list[int] = []
         self.receiving: set[int] = set()
+        self.batches = False
         self.heard: dict[int, str] = {}  # identities
         self.releases: dict[int, int] = {}  # the newest rules that the peers know
         self.wakes = 0
@@ -170,6 +171,9 @@ class FakeNetwork:
         self.sent.append((peer, message))
         self.events.append(f"{type(message).__name__} to {peer}")
         return True
+
+    def flush(self) -> None:
+        """Messages leave at once here, which is the harder case for safety."""
 
     def connected(self, peer: int) -> bool:
         return peer not in self.away

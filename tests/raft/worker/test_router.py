@@ -145,7 +145,7 @@ class Storm:
 
     def ack(self) -> None:
         if self.bench.state.role is Role.LEADER:
-            self.bench.ack(self.rng.choice((2, 3)))
+            self.bench.ack(self.rng.choice((2, 3)), pongs=False)  # late pongs would extend the deadlines
 
     def answer_forwards(self) -> None:
         for peer in (2, 3):

@@ -26,7 +26,7 @@ from typing import Any
 
 import yaml
 
-from bench import checks, comeback, dashboards, failover, followers, loads, periods, probes
+from bench import checks, comeback, dashboards, distance, failover, followers, loads, periods, probes
 from bench.page import page, sections
 from bench.run import ROOT, SOURCES, Amounts, Run
 from cli.output import ended_by_sigterm, progress_bar
@@ -43,6 +43,7 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "steady": (loads.steady, 70),
     "failover": (failover.failover, 55),
     "clients": (comeback.clients, 300),
+    "distance": (distance.distance, 900),
     "followers": (followers.ten_thousand, 90),
     "probes": (probes.beside_exporter, 210),
     "checks": (checks.beside_sets, 390),
@@ -105,7 +106,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     add(
         "--minutes",
         type=float,
-        default=45.0,
+        default=60.0,
         metavar="N",
         help="for all cases together; default: %(default)s",
     )

@@ -8,12 +8,13 @@ from statistics import median
 from textwrap import fill
 from typing import Any
 
-from bench import probes
+from bench import distance, probes
 from bench.checks import A_MINUTE
 from bench.comeback import PATIENCE_S
 from bench.figures import percentile
 from bench.followers import JOINING, LONG_STEP_MS, MONGODB_S, TURNS
 from bench.loads import OURS, REDIS, SNAPSHOT_EVERY, Compared, Series
+from bench.sites import SITES
 from bench.timed_node import LONG_MS
 
 Found = Mapping[str, Any]
@@ -30,6 +31,7 @@ FAILOVER_MS = 100
 BESIDE_CHECKS = 0.95  # of the rate without them
 BESIDE_DASHBOARDS, FIRST_VIEW_S = 0.95, 1
 PERIOD_S, PERIOD_STEP_MS = 10, 50
+OVER_MINIMUM = 1.05  # of a read's latency between continents
 
 HEAD = """\
 # Benchmarks
@@ -56,11 +58,12 @@ AGAIN = """\
 ## Run the benchmarks
 
 ```sh
-make bench                                          # run everything and rewrite this page: up to 45 minutes
+make bench                                          # run everything and rewrite this page: up to 60 minutes
 make bench-quick                                    # only the five ratios to redis-server: 2 minutes
 make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # compare two builds
 make bench BENCH="--only million --million 200000"  # selected cases with other sizes; see --help
 make bench BENCH="--only clients"                   # client failover: 4 minutes
+sudo make bench BENCH="--only distance"             # three continents, beside etcd: 10 minutes
 .venv/bin/python -m bench --render                  # regenerate this page from bench/results.yaml
 ```"""
 
@@ -77,7 +80,7 @@ def sections(results: Found) -> str:
     parts = []
     for case, found in results["cases"].items():
         title, section = _SECTIONS[case]
-        failed = [f"**Not measured:** `{found['failed']}`"] if "failed" in found else []
+        failed = [f"**Not measured:** `{found[key]}`" for key in ("failed", "skipped") if key in found]
         parts += [f"## {title}", *(failed or section(found, results["amounts"]))]
         if "separately" in found:
             parts.append(f"This section is from a separate run, started {found['separately']}.")
@@ -393,6 +396,95 @@ def _million(found: Found, amounts: Found) -> list[str]:
     ]
 
 
+def _distance(found: Found, amounts: Found) -> list[str]:
+    ours, theirs = found[OURS], found[distance.ETCD]
+    wait_s = 2 * amounts["distance_s"]
+    shown = [_distance_figures(each, wait_s) for each in (ours, theirs)]
+    failover, theirs_failover = (each["killed_s"] + each["dark_s"] for each in (ours, theirs))
+    goals = {
+        "bad day: reads refused at site 3": ("0", ours["far_reads"][0] == 0),
+        "bad day: all failovers, median / longest, s": (
+            "ahead of etcd",
+            median(failover) < median(theirs_failover) and max(failover) < max(theirs_failover),
+        ),
+        "leadership leaves the worst site after, s": ("by itself", ours["moved_s"] is not None),
+        "read ÷ minimum at sites 1 / 2 / 3": (
+            f"{OVER_MINIMUM}",
+            round(max(_over_minimum(ours["read_ms"])), 2) <= OVER_MINIMUM,
+        ),
+        "log lines about slow requests": ("0", ours["slow_lines"] == 0),
+        "idle traffic, MB a day": ("less than etcd", ours["idle_mb_a_day"] < theirs["idle_mb_a_day"]),
+    }
+    judged = {name: [goal, _verdict(reached)] for name, (goal, reached) in goals.items()}
+    rows = [[name, shown[0][name], shown[1][name], *judged.get(name, ["", ""])] for name in shown[0]]
+    return [
+        "Each node runs in its own network namespace, and `bench/sites.py` delays and drops the packets "
+        "between them. On a good day, the round trips are 90 ms between sites 1 and 2, 160 ms between 1 and "
+        "3, and 220 ms between 2 and 3. On a bad day, the last is 350 ms, each direction has up to 20 ms of "
+        "jitter and 1.5% loss, and the link between 1 and 3 carries 20 Mbit/s. Rows are for a good day "
+        "unless they say otherwise.",
+        "super node runs with what `init --hosts` writes, which includes TLS. etcd runs at the same time on "
+        "equal links, with its default settings, `--pre-vote` and no TLS. Each client is at the site of its "
+        f"node. Refusals are counted for {amounts['distance_s']:g} s with {distance.CLIENTS} clients at each "
+        "site while site 2 leads. A failover lasts from the failure of site 1 or 2 to the first acknowledged "
+        f"write; a new write starts every {distance.ATTEMPT_S} s at each remaining site. To make the "
+        "leader's site the worst one, the links are swapped. Latency is the median for a single client while "
+        "site 1 leads. Its minimum is the round trip to the leader plus the leader's round trip to a "
+        "majority.",
+        _table(["", OURS, distance.ETCD, "goal", ""], rows),
+        *_distance_tools(ours, amounts),
+    ]
+
+
+def _distance_figures(found: Found, wait_s: float) -> dict[str, str]:
+    def spans(times: Sequence[float]) -> str:
+        return f"{median(times):.1f} / {max(times):.1f}"
+
+    def ratios(times_ms: Sequence[float]) -> str:
+        return " / ".join(f"{ratio:.2f}" for ratio in _over_minimum(times_ms))
+
+    failovers, moved_s = found["killed_s"] + found["dark_s"], found["moved_s"]
+    return {
+        "bad day: reads refused at site 3": "{:,} of {:,}".format(*found["far_reads"]),
+        "bad day: other requests refused": "{:,} of {:,}".format(*found["others"]),
+        "bad day: new terms without a failure": str(found["elections"]),
+        "bad day: leader killed, median / longest, s": spans(found["killed_s"]),
+        "bad day: leader's site dark, median / longest, s": spans(found["dark_s"]),
+        "bad day: all failovers, median / longest, s": spans(failovers),
+        "bad day: failovers that the worst site won": f"{found['worst_won']} of {len(failovers)}",
+        "leadership leaves the worst site after, s": _number(moved_s) if moved_s else f"not in {wait_s:g}",
+        "write ÷ minimum at sites 1 / 2 / 3": ratios(found["write_ms"]),
+        "read ÷ minimum at sites 1 / 2 / 3": ratios(found["read_ms"]),
+        "log lines about slow requests": str(found["slow_lines"]),
+        "idle traffic, MB a day": _number(found["idle_mb_a_day"]),
+    }
+
+
+def _over_minimum(times_ms: Sequence[float]) -> list[float]:
+    return [ms / distance.minimum_ms(site) for site, ms in zip(SITES, times_ms, strict=True)]
+
+
+def _distance_tools(found: Found, amounts: Found) -> list[str]:
+    size = f"{amounts['distance_mb']:g} MB"
+    rows = [
+        [f"`{name}`", *("failed" if each is None else _number(each) for each in times)]
+        for name, times in found["tools_s"].items()
+    ]
+    transfers = {
+        "backup_s": f"`backup` of {size}",
+        "snapshot_s": f"snapshot of {size} from site 1, until it is applied",
+        "tcp_s": f"{size} from site 1 over plain TCP",
+    }
+    return [
+        "The leader and MongoDB are at site 1. The times of commands include the start of the program. Log "
+        "lines are counted until the end of the latency measurement.",
+        _table(
+            ["seconds", "at site 1", "at site 3"],
+            [*rows, *([name, "", _number(found[key])] for key, name in transfers.items())],
+        ),
+    ]
+
+
 def _phases(found: Found) -> list[str]:
     head = ["phase", "s", "longest step, ms", "longest step, CPU ms", f"steps over {LONG_STEP_MS} ms"]
     rows = [
@@ -458,6 +550,7 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "steady": ("Steady load with snapshots", _steady),
     "failover": ("Leader failover", _failover),
     "clients": ("Client failover", _clients),
+    "distance": ("Three continents", _distance),
     "followers": ("Followers with MongoDB", _followers),
     "probes": ("The cost of a probe", _probes),
     "checks": ("Health checks under write load", _checks),

@@ -26,6 +26,9 @@ class Amounts:
     checks_interval_s: float = 15.0
     services: int = 20_000  # of the cases "periods" and "dashboards"
     intervals: int = 4  # that the followers are measured for; with a million, each phase at least
+    distance_s: float = 60.0  # of each timed phase of the case "distance"
+    distance_failures: int = 10  # killed leaders, and as many dark sites
+    distance_mb: float = 50.0  # in the backup and the snapshot
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from bench import etcd_client
+from bench import distance, etcd_client
 from bench.__main__ import CASES
 from bench.loads import OTHER, OURS, REDIS
 from bench.page import sections
@@ -93,6 +93,11 @@ def test_no_turn_is_lost_through_a_snapshot_a_kill_and_a_hash(tmp_path: Path) ->
     found, section = measured("million", tmp_path)
     assert found["acknowledged"] > 500 and "| acknowledged turns lost | 0 of" in section
     assert found["elections"] >= 2
+
+
+def test_the_distance_case_says_why_it_is_skipped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(distance, "why_unavailable", lambda: "requires root")
+    assert "**Not measured:** `requires root`" in measured("distance", tmp_path)[1]
 
 
 def test_ctrl_c_leaves_no_process(tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ import itertools
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from operator import itemgetter
 from typing import Any
 
 from tests.proof.chaos.books import BAN_COOLDOWN_S, BAN_THRESHOLD, PENALTY, REWARD, Book
@@ -29,6 +30,7 @@ class Record:
     intervals: list[Document]
     claims: list[Document]
     adjustments: list[Document] = field(default_factory=list)
+    trail: list[Document] = field(default_factory=list)  # the collection `audit`
 
 
 def audit(
@@ -52,6 +54,7 @@ def audit(
             reward,
             [d for d in record.intervals if d["node"] == node],
             [d for d in (*record.claims, *record.adjustments) if d["node"] == node],
+            [d for d in record.trail if (d["follower"], d["action"]) == (node, "weight")],
         )
     if strangers := {d["node"] for d in record.intervals} - nodes.keys():
         wrong.append(f"outcomes of followers without a document: {strangers}")
@@ -105,24 +108,38 @@ def _check_excuses(documents: Iterable[Document], books: Sequence[Book]) -> list
     ][:3]
 
 
-def _replay(reward: Document, outcomes: list[Document], claims: list[Document]) -> list[str]:
+def _weights(changes: list[Document], opened_at: datetime) -> set[int]:
+    """Return the weight that was set before an interval opened, and those of the same millisecond."""
+    earlier = [1] + [d["new"] for d in sorted(changes, key=itemgetter("serial")) if d["at"] < opened_at]
+    return {earlier[-1], *(d["new"] for d in changes if d["at"] == opened_at)}
+
+
+def _order(step: Document) -> tuple[int, int, int]:
+    """Return a step's place. Of several claims in one log entry, each leaves a lower balance."""
+    return step["applied_index"], step.get("interval", 0), -step["balance"] if "accepted" in step else 0
+
+
+def _replay(
+    reward: Document, outcomes: list[Document], claims: list[Document], weights: list[Document]
+) -> list[str]:
     """Rules 3, 6 and 8. Outcomes and claims after what `rewards` was written for are left out."""
     until = reward["applied_index"]
     balance = earned = penalties = claimed = adjusted = 0
-    steps = sorted([*outcomes, *claims], key=lambda d: (d["applied_index"], d.get("interval", 0)))
+    steps = sorted([*outcomes, *claims], key=_order)
     for d in (d for d in steps if d["applied_index"] <= until):
         if "outcome" in d:
-            delta, stands = DELTAS[d["outcome"]], d["amount"]
+            delta, stands = d["delta"], d["amount"]
             earned += max(delta, 0)
             penalties += max(-delta, 0)
-            if d["delta"] != delta:
+            if all(delta != DELTAS[d["outcome"]] * each for each in _weights(weights, d["opened_at"])):
                 return [f"{d['outcome']} is worth {d['delta']}: {d}"]
         elif "reason" in d:
             stands, delta = d["balance"], d["amount"]
             adjusted += delta
         else:
             stands = d["balance"]
-            if d["accepted"] != (d["amount"] <= balance):
+            # A period's payout claims that period's points, even if later penalties have used them up.
+            if d["accepted"] != (d["amount"] <= balance or bool(d.get("payout"))):
                 return [f"a claim with a balance of {balance} was answered so: {d}"]
             delta = -d["amount"] if d["accepted"] else -PENALTY
             claimed += d["amount"] if d["accepted"] else 0
@@ -153,9 +170,9 @@ def _check_book(book: Book, outcomes: list[Document]) -> list[str]:
         ]
     for current, until in book.banned_until:
         wrong += [
-            f"a turn in interval {n}, opened at {_ms(found[n]['opened_at'])}, after a ban till {until}"
+            f"a turn in interval {n}, opened at {ms_of(found[n]['opened_at'])}, after a ban till {until}"
             for n in numbers
-            if n > current and _ms(found[n]["opened_at"]) < until
+            if n > current and ms_of(found[n]["opened_at"]) < until
         ]
     if not book.spam_bans:
         wrong += _check_bans(found)
@@ -180,7 +197,7 @@ def _check_bans(found: dict[int, Document]) -> list[str]:
 
 def _counted_from(reward: Document) -> int:
     """Return when a follower's counted time begins, if none of it is missing or counted twice."""
-    return _ms(reward["counted_until"]) - sum(round(1000 * reward[name]) for name in TIMES)
+    return ms_of(reward["counted_until"]) - sum(round(1000 * reward[name]) for name in TIMES)
 
 
 def _check_time(book: Book, reward: Document, outcomes: list[Document], began: int) -> list[str]:
@@ -189,7 +206,7 @@ def _check_time(book: Book, reward: Document, outcomes: list[Document], began: i
     began: when the ledger began to count. joined_at is a follower's latest admission, so the time of one that
     was admitted again begins earlier."""
     wrong, has_stayed = [], not book.bans and not book.leaves
-    start, enrolled = _counted_from(reward), max(_ms(reward["joined_at"]), began)
+    start, enrolled = _counted_from(reward), max(ms_of(reward["joined_at"]), began)
     if start > enrolled or (start < enrolled and has_stayed):
         wrong.append(f"its time adds up from {start}, but it was enrolled at {enrolled}")
     judged = [d for d in outcomes if d["applied_index"] <= reward["applied_index"]]
@@ -203,5 +220,6 @@ def _check_time(book: Book, reward: Document, outcomes: list[Document], began: i
     return [f"{book.name}: {text}: {reward}" for text in wrong]
 
 
-def _ms(at: datetime) -> int:
+def ms_of(at: datetime) -> int:
+    """Return a date of MongoDB in milliseconds since the epoch."""
     return round(at.timestamp() * 1000)

@@ -29,6 +29,7 @@ class Book:
     outcomes: dict[int, tuple[str, int]] = field(default_factory=dict)  # interval -> (outcome, delta)
     opened: dict[int, tuple[int, int]] = field(default_factory=dict)  # interval -> (leader, term)
     claimed: int = 0
+    paid_out: int = 0  # claimed by payouts
     refused_claims: int = 0
     claims: int = 0
     asks_again: bool = False  # for what was refused: MongoDB keeps the last answer to a claim alone
@@ -55,8 +56,8 @@ def check_book(book: Book, info: dict[str, Any], current: int, *, later: bool) -
     wrong += [f"interval {n}: {told}" for n, told in book.outcomes.items() if expected[told[0]] != told[1]]
     if info["balance"] != info["earned"] - info["penalties"] - info["claimed"] + info["adjusted"]:
         wrong.append(f"the balance does not add up: {info}")
-    if info["claimed"] != book.claimed:
-        wrong.append(f"claimed {info['claimed']}, answered {book.claimed}")
+    if info["claimed"] != book.claimed + book.paid_out:
+        wrong.append(f"claimed {info['claimed']}, answered {book.claimed}, paid out {book.paid_out}")
     numbers = sorted(book.outcomes)
     if numbers and numbers[-1] - numbers[0] + 1 == len(numbers) and not book.bans:  # none missed in looking
         misses = sum(outcome == "missed" for outcome, _ in book.outcomes.values())

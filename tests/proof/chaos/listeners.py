@@ -80,13 +80,14 @@ class Ear(threading.Thread):
 
 class MongoWatch(threading.Thread):
     """Reads `rewards` and `projection` again and again: no document may go or move back, not even when a
-    deposed leader still writes or MongoDB is killed."""
+    deposed leader still writes or MongoDB is killed. No period may close twice."""
 
     def __init__(self, uri: str, findings: Findings, stopped: threading.Event) -> None:
         super().__init__(name="mongo-watch", daemon=True)
         self._uri, self._findings, self._stopped = uri, findings, stopped
         self.looks = 0
         self._seen: dict[str, int] = {}
+        self._closed_at: dict[str, Any] = {}
 
     def run(self) -> None:
         """The thread's body."""
@@ -109,4 +110,9 @@ class MongoWatch(threading.Thread):
             if now.get(key, -1) < index:
                 self._findings.wrong.append(f"MongoDB: {key} went from {index} back to {now.get(key)}")
         self._seen = now
+        for period in list(database["periods"].find({}, {"period": 1, "closed_at": 1})):
+            name, closed_at = period["period"], period["closed_at"]
+            if self._closed_at.get(name) not in (None, closed_at):
+                self._findings.wrong.append(f"{name} was closed at {self._closed_at[name]}, now {closed_at}")
+            self._closed_at[name] = closed_at
         self.looks += 1

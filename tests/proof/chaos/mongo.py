@@ -41,13 +41,14 @@ def check_mongo(
         for book in books:
             wrong += _check_outcomes(book, list(database["intervals"].find({"node": book.name})))
             paid = sum(d["amount"] for d in database["claims"].find({"node": book.name}) if d["accepted"])
-            if paid != book.claimed:
-                wrong.append(f"MongoDB: claims of {book.name} come to {paid}, answered {book.claimed}")
+            if paid != book.claimed + book.paid_out:
+                wrong.append(
+                    f"MongoDB: claims of {book.name} come to {paid}, not {book.claimed} + {book.paid_out}"
+                )
         for document in list(database["rewards"].find({}, {"_id": 1})):  # members of the cluster as well
             wrong += _check_reward(cluster, database, document["_id"])
-        record = Record(
-            *(list(database[name].find()) for name in ("rewards", "intervals", "claims", "adjustments"))
-        )
+        collections = ("rewards", "intervals", "claims", "adjustments", "audit")
+        record = Record(*(list(database[name].find()) for name in collections))
     counts = {name: len(getattr(record, name)) for name in ("rewards", "intervals", "claims")}
     counts |= dict(Counter(d["outcome"] for d in record.intervals))
     return wrong + audit(record, books, heard), counts

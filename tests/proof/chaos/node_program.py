@@ -1,9 +1,10 @@
 """super_node.py with holes for the harness: a wall clock that can be set, other places to dial, a disk that
-loses what is not synced.
+loses what is not synced, a calendar with short days.
 
 CHAOS_CLOCK: a file with two numbers: milliseconds that are added to the wall clock; by what share the
 monotonic one runs fast. With 0 it comes back to the machine's, never faster than DRIFT.
 CHAOS_ROUTES: a file {raft port: port to dial instead}; used only where there are no network namespaces.
+CHAOS_PERIODS: the arguments of short_days in tests/support/zones.py.
 CHAOS_POWER: kill -9 takes what was not synced (tests/proof/chaos/power.py).
 """
 
@@ -22,8 +23,10 @@ DRIFT = 0.045  # two clocks that far off differ by 9.4 %; leases allow for 10
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT))
 
+from fleet import calendar  # noqa: E402
 from raft.peers.dialer import Dialer  # noqa: E402
 from raft.worker.clock import SystemClock  # noqa: E402
+from tests.support.zones import short_days  # noqa: E402
 
 
 class BentClock:
@@ -78,6 +81,8 @@ def bend_routes(file: Path) -> None:
 
 
 if __name__ == "__main__":
+    if periods := os.environ.get("CHAOS_PERIODS"):
+        calendar.period_at = short_days(*map(int, periods.split()))
     if os.environ.get("CHAOS_POWER"):
         from tests.proof.chaos.power import lose_unsynced_bytes
 

@@ -18,6 +18,7 @@ from typing import Any
 from tests.proof.chaos import login
 from tests.proof.chaos.books import REWARDS
 from tests.proof.chaos.network import Loopback, Network
+from tests.proof.chaos.payroll import PLAN
 from tests.support.cluster import TROUBLE, Cluster
 from tests.support.usage import Usage, usage_of
 from tests.support.waiting import eventually
@@ -50,18 +51,24 @@ class Watch:
 class ChaosCluster(Cluster):
     """Nodes 1..count, all in `network`. disks: whether each has a small disk of its own (tmpfs; root);
     clocks: whether their wall clocks can be set; power: whether a kill loses what was not synced; secure: see
-    Cluster."""
+    Cluster; period_s: the length of a pay period, or 0 for no pay plan and no health checks."""
 
     def __init__(
         self, directory: Path, network: Network, count: int, *, disks: bool, clocks: bool, mongo_port: int,
-        power: bool, secure: bool, lease_reads: bool,
+        power: bool, secure: bool, lease_reads: bool, period_s: float = 0,
     ) -> None:  # fmt: skip
         self.network, self.disks, self.clocks, self.power = network, disks, clocks, power
         storage = {"segment_bytes": 65536, "snapshot_every_entries": 500}
         database = {"uri": f"mongodb://{network.gateway}:{mongo_port}/?directConnection=true"}
+        fleet: dict[str, Any] = (
+            {"payouts": PLAN, "checks": {"networks": [network.gateway]}} if period_s else {}
+        )
+        self._periods = (
+            [f"CHAOS_PERIODS={int(time.time() * 1000)} {int(period_s * 1000)}"] if period_s else []
+        )
         super().__init__(
             directory, count, secure=secure, storage=storage, database=database, rewards=REWARDS,
-            raft={**TIMING, "lease_reads": lease_reads},
+            raft={**TIMING, "lease_reads": lease_reads}, **fleet,
         )  # fmt: skip
         login.log_in(self.security)
         self.watch = Watch()
@@ -80,6 +87,7 @@ class ChaosCluster(Cluster):
         for n in ids or self.ids:
             self._disk(n)
             holes = [f"CHAOS_CLOCK={self._clock(n)}"] if self.clocks else []
+            holes += self._periods
             if self.power:
                 holes.append("CHAOS_POWER=1")
             if isinstance(self.network, Loopback):

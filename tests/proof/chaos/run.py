@@ -1,8 +1,8 @@
 """One run: a cluster, clients and followers at work, rounds of faults, and after each the questions.
 
 A round: faults for a while; heal; measure how soon writes are acknowledged; the clients rest; everything is
-read through every node; then judge: linearizability key by key, counters, ledger, digests. Its directory
-holds what is needed to understand it: logs, history.jsonl, config.yaml, timeline.txt.
+read through every node; then judge: linearizability key by key, counters, ledger, fleet, periods, digests.
+Its directory holds what is needed to understand it: logs, history.jsonl, config.yaml, timeline.txt.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from pathlib import Path
 
 import redis
 
+from database.client import new_client
 from demo.mongodb import EmbeddedServer
 from tests.proof.chaos import members
 from tests.proof.chaos.clients import Link, LostError, NotSentError, code_of
@@ -26,11 +27,12 @@ from tests.proof.chaos.followers import Follower
 from tests.proof.chaos.history import FAILED, OK, UNKNOWN, Operation, read_history
 from tests.proof.chaos.judge import check_counters, check_growth, check_heard
 from tests.proof.chaos.linearizability import LINEARIZABLE, check
-from tests.proof.chaos.listeners import MongoWatch
+from tests.proof.chaos.listeners import DATABASE, MongoWatch
 from tests.proof.chaos.mongo import check_mongo
 from tests.proof.chaos.nemesis import CALM, EXCUSES, EXPECTED, FAR_REACHING, OF_A_PEER, Nemesis, plan
 from tests.proof.chaos.network import Loopback, Namespaces, Network, namespaces_work
 from tests.proof.chaos.nodes import ELECTION_S, ChaosCluster
+from tests.proof.chaos.office import Office
 from tests.proof.chaos.timeline import timeline
 from tests.proof.chaos.truants import Pest, Sleeper
 from tests.proof.chaos.work import Work
@@ -47,7 +49,8 @@ SILENCE_EXCUSE_NS = 3_000_000_000  # after a node was struck it may still have t
 @dataclass
 class Options:
     """What to run. kinds: of faults; power: a kill loses what was not synced; secure: see Cluster;
-    least_rounds: however long they take."""
+    least_rounds: however long they take; period_s: the length of a pay period, or 0 for a run without health
+    checks, fleet changes and payouts."""
 
     directory: Path
     seconds: float
@@ -61,6 +64,7 @@ class Options:
     power: bool = False
     secure: bool = False
     clients: int = 10
+    period_s: float = 15.0
 
 
 @dataclass
@@ -82,6 +86,7 @@ class Report:
     growth: list[dict[str, float]] = field(default_factory=list)  # after each round: see Run._note_growth
     documents: dict[str, int] = field(default_factory=dict)  # in MongoDB, by collection
     ledger: dict[str, int] = field(default_factory=dict)  # how often its rules came into play
+    fleet: dict[str, int] = field(default_factory=dict)  # see Office.figures_of_the_run
     mongo_looks: int = 0
     unread: int = 0  # acknowledged reports whose outcome was not read in time (MongoDB was asked)
     seconds: float = 0.0
@@ -98,6 +103,7 @@ class Run:
         self.rng = random.Random(options.seed)
         self._looked = 0.0
         self._status = "starting"
+        self.office: Office | None = None
 
     # --- the whole ----------------------------------------------------------------------------------------
 
@@ -143,6 +149,8 @@ class Run:
         kinds: list[type[Follower]] = [*[Follower] * FOLLOWERS, Sleeper, Pest]
         seed, file = f"{options.seed}", self.directory / "history.jsonl"
         self.work = work = stack.enter_context(Work(self.cluster, seed, options.clients, kinds, file))
+        if options.period_s:
+            self.office = Office(self.cluster, work)
         if self.mongo is not None:
             self.mongo_watch = MongoWatch(self.mongo.uri, work.findings, work.stopped)
             self.mongo_watch.start()
@@ -153,6 +161,7 @@ class Run:
             self.directory, self.network, options.nodes, disks="full" in options.kinds and os.geteuid() == 0,
             clocks=bool({"clock", "drift"} & set(options.kinds)), mongo_port=mongo_port,
             power=options.power, secure=options.secure, lease_reads=options.lease_reads,
+            period_s=options.period_s,
         )  # fmt: skip
         stack.callback(cluster.stop)
         cluster.start()
@@ -253,6 +262,8 @@ class Run:
         operations = self.work.rest()
         self._show("judging")
         self._judge(operations)
+        if self.office is not None:
+            self.report.violations += self.office.question()
         for follower in self.work.followers:
             node = self.rng.choice(self.cluster.ids)
             self.report.violations += self.work.check_follower(follower, node, later=self.mongo is not None)
@@ -319,6 +330,9 @@ class Run:
         )  # fmt: skip
 
     def _last_questions(self) -> None:
+        if self.office is not None and not self.report.violations:
+            self.work.rest()
+            self.report.violations += self.office.conclude()
         self.work.stop()
         books = [f.book for f in self.work.followers]
         self.report.ledger = {
@@ -335,6 +349,9 @@ class Run:
             self.mongo_watch.join(30)
             wrong, self.report.documents = check_mongo(self.cluster, self.mongo, books, self.work.ear.heard)
             self.report.violations += wrong
+            if self.office is not None:
+                with new_client(self.mongo.uri) as client:
+                    self.report.violations += self.office.check_documents(client[DATABASE])
             self.report.mongo_looks = self.mongo_watch.looks
         self.report.violations += self.work.findings.wrong
 
@@ -349,6 +366,7 @@ class Run:
         self.work.history.close()
         self.report.operations = dict(self.work.history.counts)
         self.report.faults = dict(sorted(self.nemesis.counts.items()))
+        self.report.fleet = self.office.figures_of_the_run() if self.office else {}
         self.report.tally = dict(sorted(self.scene.tally.items()))
         self.report.usage = {n: str(u) for n, u in sorted(self.cluster.watch.usage.items())}
         strikes = self.nemesis.strikes

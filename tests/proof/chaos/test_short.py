@@ -21,10 +21,11 @@ KINDS_OF_THE_SHORT_RUN = tuple(kinds_of(["kill", "pause", "partition", "transfer
 def test_a_cluster_survives_a_short_run(tmp_path: Path) -> None:
     """Where there is no root, every link goes through a proxy instead of namespaces."""
     options = Options(tmp_path / "run", 25, seed=4, kinds=KINDS_OF_THE_SHORT_RUN, round_s=9, mongo=False)
-    options.least_rounds = 2
+    options.least_rounds, options.period_s = 2, 10
     report = Run(options, lambda _: None).run()
     assert report.violations == [], f"look at {options.directory}/timeline.txt"
     assert report.operations["ok"] > 500 and report.rounds >= 2
+    assert report.fleet["payouts"] and report.fleet["fleet files applied"]
     assert sum(report.faults.values()) >= 10
     assert len(list(read_history(options.directory / "history.jsonl"))) == sum(report.operations.values())
     told = (options.directory / "timeline.txt").read_text()

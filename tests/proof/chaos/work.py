@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from tests.proof.chaos.books import check_book
+from tests.proof.chaos.clerks import Clerk
 from tests.proof.chaos.clients import Client, Findings, Targets, Worker
 from tests.proof.chaos.followers import Follower, flat
 from tests.proof.chaos.history import History, Operation
@@ -28,12 +29,13 @@ class Work:
         self._cluster, self._seed = cluster, seed
         self.findings, self.history, self.stopped = Findings(), History(file), threading.Event()
         self.aim(0)
-        self.workers = [Worker(self._client(f"c{n}"), self.history, self.stopped) for n in range(clients)]
-        self.followers = [kind(self._client(f"w{n}"), self.stopped) for n, kind in enumerate(followers)]
-        self.threads: list[Worker | Follower] = [*self.workers, *self.followers]
+        self.workers = [Worker(self.client(f"c{n}"), self.history, self.stopped) for n in range(clients)]
+        self.followers = [kind(self.client(f"w{n}"), self.stopped) for n, kind in enumerate(followers)]
+        self.threads: list[Worker | Follower | Clerk] = [*self.workers, *self.followers]
         self.ear = Ear(seed, lambda: self.targets, self.findings, self.stopped)
 
-    def _client(self, name: str) -> Client:
+    def client(self, name: str) -> Client:
+        """Return a client of whichever nodes there are."""
         return Client(name, self._seed, lambda: self.targets, self.findings)
 
     def aim(self, generation: int) -> None:

@@ -62,7 +62,7 @@ class MishapRun(Run):
     ) -> None:  # fmt: skip
         options = Options(
             directory, 0, seed, clients=4, kinds=tuple(kind for kind in possible() if kind in FAULTS),
-            least_rounds=len(mishaps), mongo=mongo, lease_reads=seed % 2 == 1,
+            least_rounds=len(mishaps), mongo=mongo, lease_reads=seed % 2 == 1, period_s=0,
         )  # fmt: skip
         super().__init__(options, lambda _: None)
         self._mishaps, self._begins = mishaps, progress

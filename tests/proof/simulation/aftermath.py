@@ -59,6 +59,7 @@ class Aftermath(Turns):
                 self._expect_pay(opened, limit)
                 if not cut_off:
                     self._expect_pay_behind_a_broken_link(limit)
+            self._expect_closed_periods(limit)
             self._expect_projection(self.machines.last_index, limit)
         self._check_machines()
         self.checker.check_everything_kept(self.scenario.configuration)
@@ -103,6 +104,11 @@ class Aftermath(Turns):
         books.verdicts.cases["links broken after healing"] += "hit" in books.since(opened, name)
         self.network.blocked -= links
 
+    def _expect_closed_periods(self, limit_ms: float) -> None:
+        periods = self.machines.books.periods
+        ended = periods.ended(self.machines.model.at_ms)
+        self._until(lambda: len(periods.closed) >= ended, limit_ms, f"close of {ended} periods")
+
     def _expect_projection(self, index: int, limit_ms: float) -> None:
         mongo = self.mongo
         if mongo is not None:
@@ -119,6 +125,8 @@ class Aftermath(Turns):
             key=lambda machine: machine.applied_index,
         )
         newest.ledger.check()
+        if newest.applied_index == self.machines.last_index:
+            self.machines.books.periods.compare(newest.ledger, newest.applied_index)
         if self.mongo is not None:
             self.mongo.check_rows(newest.ledger)
             self.mongo.check_times()

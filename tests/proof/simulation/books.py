@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 
-from ledger.claims import Adjustment, Claim
+from ledger.claims import Adjustment, Claim, PayoutClaim
 from ledger.followers import Follower
 from ledger.intervals import ClosedInterval
 from ledger.policy import Policy
 from machine.machine import Machine
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.office import Office
+from tests.proof.simulation.periods import Periods
 from tests.proof.simulation.process import Happenings
 from tests.proof.simulation.roster import Roster, Standing
 from tests.proof.simulation.terms import Agreements
@@ -66,6 +67,7 @@ class Books:
     roster: Roster = field(init=False)
     times: Times = field(init=False)
     office: Office = field(init=False)
+    periods: Periods = field(init=False)
     verdicts: Verdicts = field(default_factory=Verdicts)
     before: dict[str, Standing] = field(default_factory=dict)  # the banned and gone ones, before the entry
     absent: set[str] = field(default_factory=set)  # those of them that can have no turns
@@ -75,6 +77,7 @@ class Books:
         self.roster = Roster(self.verdicts.cases)
         self.times = Times(self.roster, self.terms)
         self.office = Office(self.terms, self.roster, self.times)
+        self.periods = Periods(self.times)
 
     def take(
         self, machine: Machine, commands: list[list[bytes]], at_ms: int, voters: tuple[int, ...]
@@ -94,6 +97,7 @@ class Books:
             self.terms.take(words, at_ms)
             self.roster.take(words, at_ms, self.terms.rules)
             self.times.take(words, at_ms, machine.ledger.timeline.began)
+            self.periods.take(words, at_ms)
         if any(words[0] in (b"FOLLOWER", b"~BY") for words in commands):
             self.terms.compare(machine)
         self.office.compare(machine.ledger, machine.applied_index)
@@ -127,6 +131,8 @@ class Books:
             sums = self.sums[each.id]
             if Sums(each.earned, each.penalties, each.claimed, each.adjusted) != sums:
                 violated(f"after {index} the sums of {each.id} are {each}, but its outcomes give {sums}")
+            self.periods.note_points(each.id, at_ms, sums.earned - sums.penalties + sums.adjusted)
+        self.periods.write(state, index, events, at_ms)
 
     def _hear(self, payload: str, at_ms: int) -> None:
         if payload.startswith("banned"):
@@ -179,6 +185,8 @@ class Books:
         if key in self.paid:
             violated(f"claim {key} is paid at {self.claims[key]} and answered again at {index}")
         self.claims[key] = index
+        if isinstance(claim, PayoutClaim):
+            self.periods.claim(claim)
         sums = self.sums[claim.node]
         if claim.accepted:
             self.paid.add(key)

@@ -218,10 +218,11 @@ def print_of(machine: Machine) -> Print:
         (len(ledger.claims), len(ledger.refused_claims), len(ledger.adjustments)),
         (len(ledger.terms.latest), len(ledger.terms.at_open), len(ledger.terms.checked)),
         (ledger.audit_trail.newest, ledger.fleet_lease),
+        (len(ledger.periods.ends), ledger.periods.closed, len(ledger.payout_records)),
         ledger.outbox.projected_index,
         ledger.outbox.bytes,
         tuple(
-            (each.id, each.state, each.balance, each.spam, each.account)
+            (each.id, each.state, each.balance, each.spam, each.account, each.tally)
             for each in touched_at(machine, machine.applied_index)
         ),
     )

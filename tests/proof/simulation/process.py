@@ -38,6 +38,7 @@ from settings import (
     ClusterSettings,
     LimitSettings,
     Member,
+    PayoutSettings,
     RaftSettings,
     RewardSettings,
     Settings,
@@ -628,6 +629,7 @@ def _settings(scenario: Scenario) -> Settings:
         rewards=RewardSettings(
             away_budget_s=AWAY_BUDGET_S, **{k: v for k, v in asdict(policy).items() if k != "outcomes"}
         ),
+        payouts=PayoutSettings(period="day"),
         limits=LimitSettings(max_pending_requests=MAX_PENDING),
         storage=StorageSettings(snapshot_every_entries=1 << 40),  # the simulation says when
     )

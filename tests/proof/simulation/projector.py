@@ -158,7 +158,8 @@ class Mongo:
                 violated(f"MongoDB's checkpoint is {self.checkpoint}, but {follower.id} is as of {row}")
 
     def check_times(self) -> None:
-        """At the end: the time in `rewards`, `days` and `outages` adds up."""
+        """At the end: the time in `rewards`, `days` and `outages` adds up, and closed periods are there."""
+        self.books.periods.check_documents(self.tables, self.checkpoint)
         for name, reward in self.tables["rewards"].documents.items():
             days, outages, corrections = (
                 [each for each in self.tables[table].documents.values() if each["node"] == name]

@@ -70,7 +70,11 @@ class Roster:
 
     def take(self, words: list[bytes], at_ms: int, rules: int) -> None:
         """A command is carried out. RETIRE names only followers that the ledger has."""
-        if words[0] in (b"~TERM", b"~MEMBERS"):
+        words = words[3:] if words[0] == b"ONCE" else words
+        if words[:2] == [b"REWARD", b"PAYOUT"]:
+            for name in self.standings:
+                self.named[name].append(words[1])
+        elif words[0] in (b"~TERM", b"~MEMBERS"):
             members = {each["id"] for each in json.loads(words[-1])}
             for name in sorted(members.union(each for each in self.standings if each.startswith("node-"))):
                 self.standings[name].enroll(at_ms, name in members)

@@ -38,6 +38,8 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "days split at midnight": 25, "outages in MongoDB": 12, "transfers": 10,
     "JOINs after an admin's removal": 3, "commands of another owner": 6,
     "followers with excused downtime": 6, "imports that another run locked out": 10,
+    "periods closed": 40, "periods with a gap": 12, "periods shared by two owners": 4, "periods paid": 12,
+    "closed periods corrected": 1.5, "closed periods in MongoDB": 10, "claims of a period's points": 15,
 }  # fmt: skip
 
 

@@ -14,7 +14,9 @@ import random
 from collections.abc import Callable
 from unittest.mock import patch
 
-from ledger import rewards
+from fleet import calendar
+from ledger import period_commands, rewards
+from ledger.period_commands import Planned
 from raft.core.configuration import encode_configuration
 from raft.core.state import Role
 from tests.proof.simulation.aftermath import Aftermath
@@ -33,8 +35,11 @@ from tests.proof.simulation.services import Services, SimulatedTester
 from tests.proof.simulation.stored import StoredDisk
 from tests.proof.simulation.streaming import Library
 from tests.proof.simulation.workload import Workload
+from tests.support.policy import START_MS
+from tests.support.zones import short_days
 
 TURNS_A_PIECE = (2, 3, 100)  # so that a few followers make intervals of several pieces
+FEW_PERIODS = 3  # are planned and kept, so that a schedule outlasts the plan and periods expire
 
 
 def is_read_race(seed: int) -> bool:
@@ -185,10 +190,21 @@ class Simulation(FaultEvents, Aftermath):
         """`steps` events with faults, then healing; raises at the first thing that is not as it must be."""
         piece = TURNS_A_PIECE[self.seed % len(TURNS_A_PIECE)]
         # A follower yields the processor after each write, which is of no use to a simulated leader.
-        with patch.object(rewards, "PIECE", piece), patch("os.sched_yield", lambda: None):
+        with (
+            patch.object(rewards, "PIECE", piece),
+            patch("os.sched_yield", lambda: None),
+            patch.multiple(calendar, PLANNED=FEW_PERIODS, period_at=self._calendar()),
+            patch.object(period_commands, "MAX_KEPT", FEW_PERIODS),
+        ):
             for _ in range(steps):
                 self.step()
             self.expect_progress()
+
+    def _calendar(self) -> Callable[..., Planned]:
+        """Return the real calendar, whose day ends at midnight, or one whose days last a few intervals."""
+        intervals = self.plan.stream("calendar").choice((0, 2.3, 4.1))
+        length_ms = int(intervals * self.scenario.service.policy.interval_ms)
+        return short_days(START_MS, length_ms) if length_ms else calendar.period_at
 
     # --- clients ----------------------------------------------------------------------------------------
 

@@ -37,7 +37,8 @@ def covered(spans: Iterable[Span], begin: int, end: int) -> int:
 class Times:
     """began: when the ledger began to count. due: when the next ~OPEN or ~CLOSE is due. closed_at: by
     interval, from 1 on. accounts: as last seen; first_seen: at which entry. rescheduled: the interval in
-    which each follower was last banned, or its check was set or removed."""
+    which each follower was last banned, or its check was set or removed. uptime: each count's span, and the
+    uptime in it."""
 
     roster: Roster
     terms: Agreements
@@ -50,6 +51,7 @@ class Times:
     first_seen: dict[str, int] = field(default_factory=dict)
     excused_ms: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))  # by the newest entry
     rescheduled: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))
+    uptime: defaultdict[str, list[tuple[int, int, int]]] = field(default_factory=lambda: defaultdict(list))
 
     def take(self, words: list[bytes], at_ms: int, began: int) -> None:
         """A command is carried out. began: what the ledger has after the entry."""
@@ -95,6 +97,7 @@ class Times:
         self._check_sums(name, new, at_ms)
         begin, end = old.until, new.until
         up, down, rest = new.up_ms - old.up_ms, new.down_ms - old.down_ms, new.maintenance_ms
+        self.uptime[name] += [(begin, end, up)] * (up > 0)
         excused_ms = self.excused_ms.pop(name, 0)
         down, rest = down + excused_ms, rest - old.maintenance_ms - excused_ms
         windows, gaps = self.terms.announced[name] | self.terms.announced_to_many, self._gaps(at_ms)
@@ -166,10 +169,10 @@ class Times:
             if reward["applied_index"] >= self.first_seen.get(reward["_id"], FOREVER):
                 violated(f"MongoDB has no time in {reward}")
             return
-        name, until, updated = reward["_id"], _ms(reward["counted_until"]), _ms(reward["updated_at"])
+        name, until, updated = reward["_id"], ms_of(reward["counted_until"]), ms_of(reward["updated_at"])
         ends = [(reward, until)]
         for day in days:
-            if (midnight := _ms(day["day"]) + DAY_MS) <= updated:
+            if (midnight := ms_of(day["day"]) + DAY_MS) <= updated:
                 self.roster.cases["days split at midnight"] += midnight > self.began
                 ends.append((day, midnight))
             elif day["applied_index"] == reward["applied_index"]:
@@ -178,14 +181,15 @@ class Times:
             if sum(round(1000 * document.get(each, 0)) for each in TIMES) != self.enrolled_ms(name, end):
                 violated(f"{name} was enrolled for {self.enrolled_ms(name, end)} ms, MongoDB has {document}")
         ended = [each for each in outages if each["applied_index"] <= reward["applied_index"]]
-        down_ms = sum(_ms(each["until"]) - _ms(each["from"]) for each in ended)
-        down_ms += (until - _ms(reward["health_since"])) * (reward["health"] == "down")
+        down_ms = sum(ms_of(each["until"]) - ms_of(each["from"]) for each in ended)
+        down_ms += (until - ms_of(reward["health_since"])) * (reward["health"] == "down")
         made = [each for each in corrections if each["applied_index"] <= reward["applied_index"]]
-        down_ms -= sum(_ms(span["until"]) - _ms(span["from"]) for each in made for span in each["spans"])
+        down_ms -= sum(ms_of(span["until"]) - ms_of(span["from"]) for each in made for span in each["spans"])
         if down_ms != round(1000 * reward["down_s"]):
             violated(f"the outages of {name} in MongoDB last {down_ms} ms, but it has {reward}")
         self.roster.cases["outages in MongoDB"] += len(ended)
 
 
-def _ms(date: datetime) -> int:
+def ms_of(date: datetime) -> int:
+    """Return a date of MongoDB in milliseconds since the epoch."""
     return round(date.timestamp() * 1000)

@@ -116,11 +116,12 @@ class IntervalKeeper:
         if self._due_ms is None:
             self._due_ms = now + self._left_ms(at_ms)
             self._hold_until_ms = self._due_ms + min(MAX_HOLD_MS, self._policy.interval_ms)
+        # Even if an interval is due: one is always due while scoring takes longer than an interval.
+        if closing := due_closing(self._machine.ledger, at_ms):
+            self._proposals.add_system([b"~FINISH", b"%d" % closing.number])
+            proposed = True
         if self._machine.ledger.intervals.unfinished or (now >= self._due_ms and not self._holds_close(now)):
             self._propose_interval(now, at_ms)
-            proposed = True
-        elif closing := due_closing(self._machine.ledger, at_ms):
-            self._proposals.add_system([b"~FINISH", b"%d" % closing.number])
             proposed = True
         if proposed:
             self._flush(now, at_ms)

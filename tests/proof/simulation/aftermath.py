@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import lru_cache
+from itertools import pairwise
 
+from raft.core.state import CoreOptions, Role
+from tests.proof.simulation import sites
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.faults import has_small_windows, has_time_to_test
@@ -12,6 +15,8 @@ from tests.proof.simulation.machines import Machines
 from tests.proof.simulation.projector import Mongo
 from tests.proof.simulation.services import Services
 from tests.proof.simulation.turns import Turns
+
+_for_distance = lru_cache(16)(CoreOptions.for_distance)  # asked for after every step
 
 
 class Aftermath(Turns):
@@ -49,7 +54,7 @@ class Aftermath(Turns):
         opened = len(self.machines.books.opened)
         limit = self._patience_ms()
         self._until(lambda: self._has_progress(healthy), limit, f"progress of {sorted(healthy)}")
-        patience = 6 * self.scenario.options.election_timeout_max_ms
+        patience = 6 * self._in_force().request_deadline_ms
         self._until(lambda: self._is_answered(healthy), patience, "answers to old requests")
         self._until(self.workload.is_settled, limit, "answer to every command under ONCE")
         if self.scenario.service.policy.interval_ms <= 500:
@@ -61,6 +66,8 @@ class Aftermath(Turns):
                     self._expect_pay_behind_a_broken_link(limit)
             self._expect_closed_periods(limit)
             self._expect_projection(self.machines.last_index, limit)
+        if self.scenario.sites is not None:
+            self._expect_the_best_leader(healthy, self.scenario.sites.priorities)
         self._check_machines()
         self.checker.check_everything_kept(self.scenario.configuration)
         if not cut_off and self.scenario.spares:
@@ -103,6 +110,53 @@ class Aftermath(Turns):
         self._until(lambda: is_over(self.machines.last_index, len(self.checker.leaders)), limit_ms, what)
         books.verdicts.cases["links broken after healing"] += "hit" in books.since(opened, name)
         self.network.blocked -= links
+
+    def _expect_the_best_leader(self, healthy: set[int], priorities: dict[int, int]) -> None:
+        """The best site takes the lead and keeps it, and the distance alone makes no request fail."""
+        leaders, delays, cases = (
+            self.checker.leaders,
+            self.network.delays_ms,
+            self.machines.books.verdicts.cases,
+        )
+        ranks = {n: (priorities[n], sites.majority_ms(delays, n, healthy, len(priorities))) for n in healthy}
+
+        def is_settled() -> bool:
+            leader = self.nodes[leaders[max(leaders)]]
+            if leader.node_id not in healthy or leader.role is not Role.LEADER:
+                return False
+            return not any(sites.must_lead(each, ranks[leader.node_id]) for each in ranks.values())
+
+        first = max(leaders)
+        # At first the nodes may still act on round trips from before the faults stopped.
+        self._run_for(sites.DISTANCE_SAMPLES * (sites.FARTHEST_MS + sites.PING_MS))
+        self._until(is_settled, 3 * (sites.HOLD_MS + sites.SETTLE_MS), f"leader at the best site of {ranks}")
+        self._run_for(2 * sites.FARTHEST_MS)  # for all nodes to follow it
+        term, since = max(leaders), self.now
+        self._run_for(sites.HOLD_MS + sites.SETTLE_MS)
+        later = [leaders[each] for each in sorted(leaders) if each >= term]
+        # Near the margin, the noise decides when a better node takes over.
+        if not all(sites.may_lead(ranks[b], ranks[a]) for a, b in pairwise(later)):
+            violated(f"needless elections among {ranks}: the leaders were {later}; {self.describe()}")
+        for request, reply in self.workload.refused:
+            if request.began_ms >= since and request.node.node_id in healthy and len(later) == 1:
+                violated(f"a healthy cluster answers {request.commands} with {reply}; {self.describe()}")
+        cases["distant clusters that settled"] += 1
+        cases["distant clusters with leases"] += self.scenario.options.lease_reads
+        cases["leaders moved to a better site"] += leaders[first] != later[-1]
+        cases["leaders chosen by priority"] += len({priority for priority, _ in ranks.values()}) > 1
+
+    def _run_for(self, span_ms: float) -> None:
+        end = self.now + span_ms
+        while self.now < end:
+            self.step()
+
+    def _in_force(self) -> CoreOptions:
+        """Return the longest timeouts that a node has had, or must have for the longest link."""
+        delays = self.network.delays_ms
+        trips = [delays[a, b] + delays[b, a] for a, b in delays]
+        return _for_distance(
+            self.scenario.options, max(*trips, 0, *(n.longest_round_trip_ms for n in self.nodes.values()))
+        )
 
     def _expect_closed_periods(self, limit_ms: float) -> None:
         periods = self.machines.books.periods
@@ -164,7 +218,7 @@ class Aftermath(Turns):
         faults = self.faults
         per_entry = 2 * faults.delay_ms[1] + faults.fsync_ms[1] + 5
         entries = max(node.disk.last_index for node in self.nodes.values()) + 20
-        elections = 25 * self.scenario.options.election_timeout_max_ms
+        elections = 25 * self._in_force().election_timeout_max_ms
         if self.scenario.snapshots is not None:
             elections += 10 * (per_entry + 100) + 2 * self.scenario.snapshots.load_ms[1]
         return elections + faults.long_delay_ms + entries * per_entry + 100 * self._client_every_ms()
@@ -200,5 +254,5 @@ class Aftermath(Turns):
 
     def _is_answered(self, healthy: set[int]) -> bool:
         """Whatever the outcome, nobody waits long for an answer."""
-        patience = 4 * self.scenario.options.election_timeout_max_ms
+        patience = 4 * self._in_force().request_deadline_ms
         return self.workload.oldest_waiting(healthy) >= self.now - patience

@@ -10,6 +10,7 @@ from tests.proof.simulation import disk_faults
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.hosts import Host
 from tests.proof.simulation.races import Races
+from tests.proof.simulation.sites import draw_delays
 from tests.proof.simulation.turns import Turns
 
 
@@ -49,6 +50,7 @@ class FaultEvents(Turns):
             "damage": disk.damage,
             "race": faults.race,
             "update": 1.5 if self.scenario.updates else 0.0,
+            "reroute": 1.0 if self.scenario.sites else 0.0,
         }
 
     def _any_host(self, rng: random.Random) -> Host:
@@ -85,6 +87,13 @@ class FaultEvents(Turns):
             host.crash_rng = rng
             self._crash(host)
         return f"node {node.node_id} can apply the rules up to {node.newest_rules}"
+
+    def _fault_reroute(self, rng: random.Random) -> str:
+        """The links of one node get other delays, which each node notices at another time."""
+        node_id = self._any_host(rng).node.node_id
+        delays = {link: ms for link, ms in draw_delays(rng, self.hosts).items() if node_id in link}
+        self.network.delays_ms |= delays
+        return ", ".join(f"{a} to {b} in {ms:.0f} ms" for (a, b), ms in delays.items())
 
     def _fault_race(self, rng: random.Random) -> str:
         return self.races.begin(rng)

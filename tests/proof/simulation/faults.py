@@ -13,6 +13,7 @@ from raft.core.configuration import Configuration, Server
 from raft.core.state import CoreOptions
 from raft.worker.startup import LEAVE_OUT_MS
 from runtime.rules import FIRST, NEWEST
+from tests.proof.simulation.sites import Sites, draw_sites
 from tests.proof.simulation.stored import DEFAULT_STORAGE, StorageOptions
 
 
@@ -120,6 +121,7 @@ class Scenario:
     mongodb: bool = False  # the ledger is projected
     updates: bool = False  # nodes are of two releases; they are updated one by one, and some go back
     old_rules: int = FIRST  # the newest that the older of the two can apply
+    sites: Sites | None = None  # instead of faults.delay_ms
 
 
 def draw_scenario(rng: random.Random) -> Scenario:
@@ -378,6 +380,37 @@ def draw_checks(rng: random.Random) -> Scenario:
         clock_starts={node: rng.uniform(0, 1e6) for node in voters},
         clients=1,
         client_every_ms=80.0,
+    )
+
+
+def draw_distance(rng: random.Random) -> Scenario:
+    """Return a scenario with the shipped timeouts, and with nodes at distant sites whose routes change."""
+    scenario = draw_scenario(rng)
+    voters = tuple(range(1, rng.choice((3, 3, 3, 5)) + 1))
+    faults = replace(
+        scenario.faults, ordered=True, drop=0.0, duplicate=0.0, long_delay=0.0, fsync_ms=(0.1, 2.0),
+        interleave=0.0, fault_every_ms=rng.choice((400.0, 1000.0)), clock_jump=0.0, wall_jump=0.0,
+        down_ms=500.0,
+    )  # fmt: skip
+    return replace(
+        scenario,
+        configuration=configuration_of(voters, ()),
+        spares=(),
+        changes=None,
+        load_every_ms=0.0,
+        options=CoreOptions(lease_reads=rng.random() < 0.5, leave_out_ms=LEAVE_OUT_MS),
+        faults=faults,
+        snapshots=scenario.snapshots and replace(scenario.snapshots, chunk_bytes=1 << 20, every=(10, 30)),
+        service=ServicePlan(policy_of(2000)),
+        followers=1,
+        services=0,
+        mongodb=False,
+        updates=False,
+        clock_rates={node: 1 + rng.uniform(-0.045, 0.045) for node in voters},
+        clock_starts={node: rng.uniform(0, 1e6) for node in voters},
+        clients=1,
+        client_every_ms=120.0,
+        sites=draw_sites(rng, voters),
     )
 
 

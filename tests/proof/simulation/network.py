@@ -13,6 +13,7 @@ from raft.core.messages import InstallSnapshot, InstallSnapshotResponse
 from raft.peers.messages import NodeMessage, PeerMessage
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.faults import Faults
+from tests.proof.simulation.sites import RETRANSMIT_MS, Sites
 
 Link = tuple[int, int]  # (from, to)
 
@@ -28,6 +29,7 @@ class Network:
         self,
         plan: Plan,
         faults: Faults,
+        sites: Sites | None,
         *,
         now: Callable[[], float],
         deliver_at: Callable[[float, Link, PeerMessage], None],
@@ -38,6 +40,9 @@ class Network:
         self.streams: dict[Link, random.Random] = {}
         self.duplicates = plan.stream("duplicates")
         self.faults = faults
+        self.sites = sites
+        self.delays_ms = dict(sites.delays_ms) if sites else {}
+        self.retransmissions = 0
         self.now = now
         self.deliver_at = deliver_at
         self.break_at = break_at
@@ -62,7 +67,7 @@ class Network:
         if rng is None:
             rng = self.streams[link] = self.plan.stream(f"link {link}")
         dropped, doubled = rng.random() < self.faults.drop, rng.random() < self.faults.duplicate
-        arrival = self._arrival(rng)
+        arrival = self._arrival(rng) if self.sites is None else self._distant_arrival(rng, link, self.sites)
         if link in self.blocked or (dropped and not self.calm):
             self._lose(rng, link)
             return
@@ -81,6 +86,14 @@ class Network:
         if long and not self.calm:
             high = self.faults.long_delay_ms
         return self.now() + low + share * (high - low)
+
+    def _distant_arrival(self, rng: random.Random, link: Link, sites: Sites) -> float:
+        """A lost packet arrives after a retransmission, and holds up all that follows it."""
+        delay_ms = self.delays_ms[link] * (1 + sites.jitter * rng.random())
+        if rng.random() < sites.loss and not self.calm:
+            self.retransmissions += 1
+            delay_ms += RETRANSMIT_MS + self.delays_ms[link] + self.delays_ms[link[1], link[0]]
+        return self.now() + delay_ms
 
     def _in_order(self, link: Link, message: PeerMessage, arrival: float) -> float:
         if self.faults.ordered or isinstance(message, InstallSnapshot | InstallSnapshotResponse):

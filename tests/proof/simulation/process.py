@@ -12,6 +12,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol, cast
 
@@ -179,6 +180,7 @@ class SimulatedNode:
         self.stepped_back = False  # it was once the newer release
         self._sees_events = False  # the checker looks after each of the core's EVENTS
         self.turns = 0
+        self.longest_round_trip_ms = 0.0  # that its timeouts have ever allowed for
         self.passed_reads_in = -1  # the last turn in which reads were passed on to a leader
         self.turn: Turn | None = None
         self.applied: list[Entry] = []
@@ -317,6 +319,7 @@ class SimulatedNode:
         self.look()
         process, self.turn = self.process, None
         assert process is not None
+        self.longest_round_trip_ms = max(self.longest_round_trip_ms, process.core.state.options.round_trip_ms)
         if process.housekeeping_ms == float("inf"):
             process.housekeeping_ms = 0.0
         if self.connections.woken:
@@ -335,6 +338,20 @@ class SimulatedNode:
     def suspect(self, peer: int) -> None:
         """Nobody listens at the peer's address."""
         self.connections.refused.append(peer)
+
+    def ping(self) -> None:
+        """Do what the ping thread does in one pass."""
+        process = self.process
+        assert process is not None
+        for member in process._peers():
+            if (
+                self.process is process
+                and process.is_raft_leader(member)
+                and process.parts.pings.silent(member)
+            ):
+                process.post(partial(process.core.suspect, member))
+            if self.process is process:  # waking the worker runs a turn, in which the process may die
+                process.send_ping_request(member)
 
     def transfer(self, target: int | None) -> str | None:
         return self.running.transfer(target, self.outside.monotonic_ms())
@@ -615,8 +632,10 @@ class StoppingLog:
 
 def _settings(scenario: Scenario) -> Settings:
     options, policy = scenario.options, scenario.service.policy
+    priorities = scenario.sites.priorities if scenario.sites else dict.fromkeys(scenario.clock_rates, 0)
     members = [
-        Member(id=n, host=f"host{n}", raft_port=1, client_port=2, http_port=3) for n in scenario.clock_rates
+        Member(id=n, host=f"host{n}", raft_port=1, client_port=2, http_port=3, priority=priority)
+        for n, priority in priorities.items()
     ]
     return Settings(
         cluster=ClusterSettings(name=CLUSTER, nodes=tuple(members)),

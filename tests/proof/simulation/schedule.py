@@ -108,6 +108,7 @@ def figures_of(simulation: Simulation) -> Counter[str]:
             "schedules with checks in force": bool(books.terms.latest),
             "maintenances over the budget": books.terms.over_budget,
             "maintenances ended early": books.terms.ended_early,
+            "retransmissions": simulation.network.retransmissions,
             "claims": len(books.claims),
             "simulated seconds": round(simulation.now / 1000),
         }

@@ -12,6 +12,7 @@ from __future__ import annotations
 import heapq
 import random
 from collections.abc import Callable
+from functools import partial
 from unittest.mock import patch
 
 from fleet import calendar
@@ -19,11 +20,13 @@ from ledger import period_commands, rewards
 from ledger.period_commands import Planned
 from raft.core.configuration import encode_configuration
 from raft.core.state import Role
+from raft.worker import pings, placement
+from tests.proof.simulation import sites
 from tests.proof.simulation.aftermath import Aftermath
 from tests.proof.simulation.checker import Checker, violated
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.fault_events import FaultEvents
-from tests.proof.simulation.faults import Scenario, draw_checks, draw_read_race, draw_scenario
+from tests.proof.simulation.faults import Scenario, draw_checks, draw_distance, draw_read_race, draw_scenario
 from tests.proof.simulation.hosts import Host
 from tests.proof.simulation.machines import Machines
 from tests.proof.simulation.members import Members, leaders
@@ -52,8 +55,15 @@ def is_for_checks(seed: int) -> bool:
     return seed % 10 == 7
 
 
+def is_distant(seed: int) -> bool:
+    """Every twentieth schedule has its nodes at distant sites."""
+    return seed % 20 == 13
+
+
 def scenario_of(seed: int) -> Scenario:
     """What the seed draws, before anything is left out."""
+    if is_distant(seed):
+        return draw_distance(random.Random(seed))
     draw = draw_read_race if is_read_race(seed) else draw_checks if is_for_checks(seed) else draw_scenario
     return draw(random.Random(seed))
 
@@ -117,6 +127,7 @@ class Simulation(FaultEvents, Aftermath):
         self.network = Network(
             self.plan,
             self.faults,
+            self.scenario.sites,
             now=lambda: self.now,
             deliver_at=self._deliver_at,
             break_at=lambda at, link: self.at(at, lambda: self._break_link(link)),
@@ -140,6 +151,10 @@ class Simulation(FaultEvents, Aftermath):
             self._begin(self.services.administer, self.plan.stream("admin"), 150, 300)
             self._begin(self.services.manage, self.plan.stream("office"), 300, 600)
             self._begin(self.services.strike, self.plan.schedule("t"), 100, 600)
+        for host in self.hosts.values() if self.scenario.sites else ():
+            self._begin(
+                partial(self._ping, host), self.plan.stream(f"pings {host.node.node_id}"), 0, sites.PING_MS
+            )
         if self.scenario.load_every_ms:
             self._begin(self._load, self.plan.stream("load"), 0, 50)
 
@@ -195,6 +210,8 @@ class Simulation(FaultEvents, Aftermath):
             patch("os.sched_yield", lambda: None),
             patch.multiple(calendar, PLANNED=FEW_PERIODS, period_at=self._calendar()),
             patch.object(period_commands, "MAX_KEPT", FEW_PERIODS),
+            patch.multiple(placement, SETTLE_MS=sites.SETTLE_MS, HOLD_MS=sites.HOLD_MS),
+            patch.object(pings, "DISTANCE_SAMPLES", sites.DISTANCE_SAMPLES),
         ):
             for _ in range(steps):
                 self.step()
@@ -205,6 +222,15 @@ class Simulation(FaultEvents, Aftermath):
         intervals = self.plan.stream("calendar").choice((0, 2.3, 4.1))
         length_ms = int(intervals * self.scenario.service.policy.interval_ms)
         return short_days(START_MS, length_ms) if length_ms else calendar.period_at
+
+    def _ping(self, host: Host, rng: random.Random) -> None:
+        self.at(self.now + sites.PING_MS / host.rate, lambda: self._ping(host, rng))
+        if self.calm:  # a node whose clock is wrong does not lead
+            host.wall_offset = self.now * (1 - host.rate)
+        if host.up and self.now >= host.paused_until:
+            host.node.ping()
+        measured = {each.running.state.options.round_trip_ms for each in self.nodes.values() if each.process}
+        self.machines.books.verdicts.cases["pings with different timeouts in force"] += len(measured) > 1
 
     # --- clients ----------------------------------------------------------------------------------------
 

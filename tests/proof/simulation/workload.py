@@ -68,6 +68,7 @@ class Workload:
         self.last_read_answered: dict[int, int] = {}  # by node
         self.reads_answered = 0
         self.reads_refused = 0
+        self.refused: list[tuple[Request, Any]] = []  # the requests without a result, and their replies
         self.disks_fill = scenario.disk.full > 0
         self.by_clock = False  # whether a clock may have hidden keys from the read that is being answered
         self.watcher: Callable[[Request, list[Any]], None] | None = None
@@ -117,6 +118,8 @@ class Workload:
         if self.requests[request.node.node_id].pop(request.number, None) is None:
             violated(f"{request} is answered twice")
         replies = [parse(each) for each in data]
+        if is_unexecuted(replies[0]) or is_unknown(replies[0]):
+            self.refused.append((request, replies[0]))
         if self.watcher is not None:
             self.watcher(request, replies)
         if not request.writes:

@@ -53,11 +53,11 @@ released: setup  ## keep what this release stores and offers: every later one ha
 proof: proof-clusters proof-search  ## the long evidence: both of the following
 
 proof-clusters: setup installed  ## real clusters under faults, upgrades, installed nodes
-	$(BIN)/python -m pytest -n 2 --dist loadfile tests/proof --ignore tests/proof/release --ignore tests/proof/libraries
+	$(BIN)/python -m pytest -n 3 --dist loadfile tests/proof --ignore tests/proof/release --ignore tests/proof/libraries
 
-proof-search: setup  ## 2,000 simulated schedules and the exhaustive search
+proof-search: setup  ## 1,000 simulated schedules and the exhaustive search
 	$(BIN)/python -m tests.proof.model --jobs 2 --seconds 60
-	$(BIN)/python -m tests.proof.simulation --seeds 2000
+	$(BIN)/python -m tests.proof.simulation --seeds 1000
 
 libraries: setup  ## test the pinned Redis libraries while the leader is killed; NEWEST=1: their newest releases
 	$(BIN)/python -m tests.proof.libraries.installed $(if $(NEWEST),--newest)

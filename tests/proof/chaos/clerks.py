@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import subprocess
 import threading
-from collections import defaultdict
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -82,7 +81,7 @@ class Admin(Clerk):
         """Add the owners and the services. file: where to keep the fleet file."""
         self._urls, self._file, self._tasks = urls, file, 0
         self.terms = dict.fromkeys(urls, Terms("ann"))
-        self.changes: defaultdict[str, list[Change]] = defaultdict(list)
+        self.changes: dict[str, list[Change]] = {name: [] for name in urls}
         self.applied = 0
         for owner, account in ACCOUNTS.items():
             self.send("OWNER", "SET", owner, "NAME", owner, "ACCOUNT", account)

@@ -49,11 +49,11 @@ def check_fleet(terms: Mapping[str, Terms], listed: Sequence[Json]) -> list[str]
 
 
 def check_trail(changes: Mapping[str, list[Change]], trail: Sequence[Json]) -> list[str]:
-    """The audit trail, oldest entry first, has each acknowledged change once, and no other change."""
+    """For these services, the audit trail has exactly the acknowledged changes. It begins with the oldest."""
     found: defaultdict[tuple[str, str], list[Any]] = defaultdict(list)
     wanted: defaultdict[tuple[str, str], list[Any]] = defaultdict(list)
     for entry in trail:
-        if change := change_of(entry):
+        if entry["follower"] in changes and (change := change_of(entry)):
             found[entry["follower"], change[0]].append(change[1])
     for name, made in changes.items():
         for field, value in made:

@@ -222,7 +222,8 @@ class Periods:
         lines = [f"PERIOD START {name} {period} {{}} run"]
         if name == self.unfinished or name in self.results:  # with another name it would claim all balances
             lines.append(f"REWARD PAYOUT {name} 0")
-        lines += [f"PERIOD RECORD {name} {sha256} 0 {{}}", f"PERIOD COMMIT {name} {sha256} 1 {_SUMS}"]
+        recorded = sha256 if rng.random() < 0.8 else "2" * 64  # another run has replaced its page
+        lines += [f"PERIOD RECORD {name} {recorded} 0 {{}}", f"PERIOD COMMIT {name} {sha256} 1 {_SUMS}"]
         return [line.encode().split() for line in lines[: rng.choice((3, 4, 4))]]
 
 

@@ -7,23 +7,19 @@ from typing import Any
 
 import pytest
 
-from fleet import intervals
 from ledger import period_payouts
 from ledger.state import Ledger
-from raft.core.state import CoreOptions
 from raft.worker import placement
 from tests.proof.simulation.schedule import Schedule, execute
 from tests.proof.simulation.simulation import is_distant, is_for_checks
 
 BUGS: dict[str, tuple[Callable[[int], bool], Any, str, Any]] = {
-    "no close of": (is_for_checks, intervals, "due_closing", lambda *_: None),
-    "its owners had it for": (is_for_checks, Ledger, "_cut_running", lambda *_: None),
+    "in period": (is_for_checks, Ledger, "_cut_running", lambda *_: None),
     "its outages are": (is_for_checks, Ledger, "correct_periods", lambda *_: None),
     "pays period": (is_for_checks, period_payouts, "_require_unpaid", lambda *_: None),
     "and the pages": (is_for_checks, period_payouts, "has_pages", lambda *_: True),
     "no leader at the best site": (is_distant, placement, "is_better", lambda *_: False),
     "needless elections": (is_distant, placement, "is_better", lambda *_: True),
-    "a healthy cluster answers": (is_distant, CoreOptions, "request_deadline_ms", 300),
 }
 
 

@@ -290,7 +290,7 @@ class _Plan:
         self._handler = handler
         self._repeats = repeats
         self._bulk = bulk
-        self._has_bulk = False  # the last of asked is, or holds, a bulk command
+        self._has_bulk = False  # one of asked is, or holds, a bulk command
         self._user = connection.user
         self._answers: list[bytes | AskWorker | None] = []
         self._asked: list[Words] = []
@@ -362,6 +362,8 @@ class _Plan:
             answer = queue_instead(connection.queue, found, words)
         elif connection.protocol == 2 and connection.subscribed and not found.subscribed:
             answer = _not_while_subscribed(found)
+        elif self._asked and self._needs_next_batch(found, words):  # before _unfit changes the words
+            return False
         elif found.check is not None and (error := _unfit(connection, found, words)) is not None:
             answer = error
         else:
@@ -369,20 +371,23 @@ class _Plan:
         self._answers.append(encode_reply(answer, connection.protocol))
         return True
 
+    def _needs_next_batch(self, found: Command, words: Words) -> bool:
+        """Whether the command cannot join those in asked. A write takes the batch's reads into the log."""
+        if _goes_alone(found, words):
+            return True
+        if found.kind is WRITE or found.name == b"EXEC":
+            return self._has_bulk
+        return found.kind is READ and found.bulk and self._writes
+
     def _begin(self, found: Command, words: Words) -> bool:
         """As _take, for a command that is to be carried out."""
-        if found.kind is CONNECTION:
-            alone = found.alone or not found.quick
-        else:  # a batch of its own: past the log, or one a turn
-            alone = found.kind is LEADER or found.kind is NODE or is_bulk(found, words)
-        if alone and self._asked:
-            return False
+        alone = _goes_alone(found, words)
         wraps = attribution.is_wrapped(self._connection, found, words)
         if self._connection.tracking:
             self._keys_read += tracking.keys_read(self._connection, found, words)
         if found.kind is not CONNECTION:
             self._past_the_log = found.kind is LEADER or found.kind is NODE
-            self._has_bulk = alone and not self._past_the_log
+            self._has_bulk |= not self._past_the_log and is_bulk(found, words)
             writes, hides = found.kind is not READ, private_fields.must_hide(self._connection, words)
             self._ask(words, writes, AskWorker(words, writes, private_fields.hide) if hides else None, wraps)
         elif not found.quick:
@@ -390,7 +395,7 @@ class _Plan:
             return found.reach is Reach.MESSAGE
         elif isinstance(answer := carry_out(self._connection, found, words), AskWorker):
             self._ask(answer.words, answer.writes, answer, wraps)
-            self._has_bulk = answer.bulk
+            self._has_bulk |= answer.bulk
             return not (alone or answer.local or answer.bulk)
         else:
             self._answers.append(answer)
@@ -429,6 +434,15 @@ class _Plan:
             self._handler.finish(self._connection, answers + items, local)
         else:
             self._connection.deliver(answers)
+
+
+def _goes_alone(found: Command, words: Words) -> bool:
+    """Whether the command gets a batch of its own, because it bypasses the log or takes long."""
+    if found.kind is CONNECTION:
+        return found.alone or not found.quick
+    if found.kind is READ:
+        return found.is_slow(words)
+    return found.kind is not WRITE or is_bulk(found, words)
 
 
 def _unfit(connection: Connection, found: Command, words: Words) -> Error | None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 import raft.node  # noqa: F401  # describes all commands
@@ -10,6 +12,7 @@ from clients.bulk_queue import BulkQueue
 from clients.request import UNKNOWN, Request
 from clients.transactions import MAX_BULK
 from commands import MOST_EFFORT, OK, Error
+from security.users import Users
 from tests.clients.clients_support import Backend, Harness, Wire, resp
 from tests.support.waiting import eventually
 
@@ -34,6 +37,18 @@ def test_bulk_commands_of_a_pipeline_do_not_share_an_entry(backend: Backend, wir
     wire.send(b"SET a 1\r\nSCAN 0 MATCH x\r\nSET a 2\r\n")
     wire.expect(b"+OK\r\n*2\r\n$1\r\n0\r\n*0\r\n+OK\r\n")
     assert backend.batches == [1] * 7
+
+
+def test_once_keeps_its_session_when_it_waits_for_the_next_batch(tmp_path: Path) -> None:
+    (tmp_path / "users.acl").write_text("user default on nopass ~* &* +@all")
+    harness = Harness(Users(str(tmp_path / "users.acl")))
+    try:
+        wire = harness.pair()
+        wire.send(b"GET a\r\nONCE s 1 KEYS a\r\nSET a 1\r\n")
+        wire.expect(b"$-1\r\n*0\r\n+OK\r\n")
+        wire.talk(("ONCE s 1 KEYS a", b"*0\r\n"))
+    finally:
+        harness.close()
 
 
 def test_bulk_commands_of_several_clients_take_turns(harness: Harness, backend: Backend) -> None:

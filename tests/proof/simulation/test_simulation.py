@@ -9,7 +9,7 @@ from tests.proof.simulation.simulation import Simulation
 def test_one_seed_gives_one_schedule() -> None:
     stories = []
     for _ in range(2):
-        simulation = Simulation(42)
+        simulation = Simulation(41)
         simulation.run(STEPS)
         stories.append((simulation.steps, simulation.now, simulation.plan.happened, simulation.describe()))
     assert stories[0] == stories[1]
@@ -17,14 +17,14 @@ def test_one_seed_gives_one_schedule() -> None:
 
 def test_what_is_left_out_changes_nothing_before_it() -> None:
     """Each fault event has random numbers of its own: those that stay are the same events."""
-    whole = execute(Schedule(42))
+    whole = execute(Schedule(41))
     names = tuple(event.name for event in whole.events)
     assert len(names) > 10
-    again = execute(Schedule(42, only=names))
+    again = execute(Schedule(41, only=names))
     assert (again.steps, again.events, again.figures) == (whole.steps, whole.events, whole.figures)
-    half = execute(Schedule(42, only=names[: len(names) // 2]))
+    half = execute(Schedule(41, only=names[: len(names) // 2]))
     assert half.events == whole.events[: len(names) // 2]
-    assert execute(Schedule(42, only=())).events == ()
+    assert execute(Schedule(41, only=())).events == ()
 
 
 def test_the_faults_of_checkers_can_be_left_out_too() -> None:

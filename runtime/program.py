@@ -15,7 +15,7 @@ import sys
 from importlib.util import find_spec
 from pathlib import Path
 
-VERSION = "0.8.0"
+VERSION = "0.9.0"
 ROOT = Path(__file__).resolve().parent.parent  # config.yaml and deploy/ are here, also once it is installed
 _PACKAGE = __name__.removesuffix("runtime.program")
 INSTALLED = bool(_PACKAGE)

@@ -518,6 +518,7 @@ messages between nodes 2:
   - identity str = ''
   - confirmed tuple[int, int] = (0, 0)
   - moved_to Server | None = None
+  - standing Standing | None = None
   Published:
   - tag pu
   - position int
@@ -557,6 +558,9 @@ messages between nodes 2:
   - client_port int
   - http_port int
   - identity str = ''
+  Standing:
+  - priority int
+  - majority_ms int
   TimeoutNow:
   - tag tn
   - term int

@@ -77,10 +77,18 @@ FOLLOWER CHECK u ftp://a / FOLLOWER CHECK u {url} / FOLLOWER CHECK u OFF / FOLLO
 FOLLOWER WEIGHT no 2 / FOLLOWER AWAY u now 60 why / FOLLOWER AWAY u +99 99999 why / FOLLOWER BACK u
 FOLLOWER BACK u 1 / FOLLOWER CHECK t {url} STATUS 418 TEXT a WITHIN 400 / FOLLOWER AWAY t +3600 60 why
 MISSED / FOLLOWER INFO t
+OWNER SET o NAME O EMAIL o@example.org ACCOUNT DE89370400440532013000 / OWNER LIST
+FOLLOWER SET t NAME T GROUP g OWNER o / FOLLOWER SET no GROUP g / FOLLOWER RETIRE v / FOLLOWER JOIN v 3.0
+FLEET LEASE r 9999 / FLEET APPLY r FOLLOWER SET w OWNER o / FLEET APPLY s OWNER SET o / FLEET LIST
+FLEET ANNOUNCE a +1d 1h why GROUP g WEEKLY UTC / FLEET WINDOWS / FLEET CANCEL a / FLEET TEST {url}
+FLEET EXCUSE e -1s now why FOLLOWER t / FLEET AUDIT / FOLLOWER AUDIT t / PERIOD LIST / REWARD UNPAID
+REWARD SETTLE w no / NOTICE FAILING 0
 REWARD TOP 2 / REWARD HISTORY w COUNT 1 / REWARD ADJUST w 5 why a1 / REWARD PAYOUT p 0 / FLUSHALL
 """
 REWARDS = {"interval_ms": 1000, "penalty": 1, "max_spam": 2, "ban_threshold": 4, "ban_cooldown_s": 1}
-PAGES = ("/", "/status", "/health/live", "/health/ready", "/metrics", "/f/w", "/api/v1/followers/t")
+PAGES = "/ /cluster /status /health/live /health/ready /metrics /f/w /o/o /public /api/v1/followers/t"
+PLAN = {"currency": "EUR", "pool": 100}
+FLEET = "apply export list test excuse window"
 NODE = """__init__ start stop wait status handle_client start_election send_heartbeat handle_append_entries
 handle_request_vote send_ping_request send_request_vote_request reset_election reset_election_timeout
 become_leader has_responded is_raft_leader ping_nodes"""
@@ -126,7 +134,9 @@ def surface(directory: Path, enough: Callable[[Tree], bool]) -> Tree:
     found["environment"] = dict.fromkeys(re.findall(r'"(SUPER_NODE_[A-Z]+)"', variables), "read")
     with EmbeddedServer(directory / "mongo", port=free_port()) as server:
         mongodb, checks = {"uri": server.uri, "name": "surface"}, {"networks": ["127.0.0.1"]}
-        cluster = Cluster(directory, 1, rewards=REWARDS, database=mongodb, checks=checks)
+        cluster = Cluster(
+            directory, 1, rewards=REWARDS, database=mongodb, checks=checks, payouts=PLAN, web={"public": True}
+        )
         config = ("--config", str(cluster.config))
         try:
             cluster.start()
@@ -162,6 +172,8 @@ def shape(value: Any) -> Any:
     if isinstance(value, redis.ResponseError):
         code = re.match("[A-Z]{3,}", str(value))
         return f"error {code[0] if code else 'ERR'}"
+    if isinstance(value, str) and value.startswith('{"'):
+        return shape(json.loads(value))
     if isinstance(value, str):
         fields = re.findall(r"(?m)^([a-z_0-9]+):|(\S+)=", value)
         if len(fields) > 1:
@@ -187,8 +199,8 @@ def options() -> Tree:
     """The commands of super_node.py with what each takes."""
     found: Tree = {}
     with mock.patch.dict(os.environ, COLUMNS="200"):
-        for name in ("super_node.py", *super_node.COMMANDS):
-            text = run(*(() if name == "super_node.py" else (name,)), "--help")[1]
+        for name in ("super_node.py", *super_node.COMMANDS, *(f"fleet {each}" for each in FLEET.split())):
+            text = run(*(() if name == "super_node.py" else name.split()), "--help")[1]
             flags = re.findall(r"(?m)^  (?:-h, )?(--[a-z-]+)((?: \S+)?)", text)
             found[name] = {flag: "takes a value" if value.strip() else "switch" for flag, value in flags}
             usage = re.sub(r"\[.*?\]|--\S+ \S+", "", " ".join(text.partition("\n\n")[0].split()))
@@ -294,8 +306,8 @@ def http(cluster: Cluster) -> Tree:
     found: Tree = {}
     described = json.loads(get("/api/v1/openapi.json")[1])["paths"]
     for path in (
-        *PAGES,
-        *(f"/api/v1{each.replace('{id}', 'w').replace('{kind}', 'xlsx')}" for each in described),
+        *PAGES.split(),
+        *(f"/api/v1{each.format(id='w', kind='xlsx', owner='o')}" for each in described),
     ):
         kind, text = get(path)
         found[path] = {"answers": kind}

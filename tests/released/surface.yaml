@@ -57,9 +57,21 @@ commands:
   expire: arity -3 write
   expireat: arity -3 write
   expiretime: arity 2 readonly
+  fleet: arity -2
+  fleet|announce: arity -6 write
+  fleet|apply: arity -4 write
+  fleet|audit: arity -2 readonly
+  fleet|cancel: arity 3 write
+  fleet|excuse: arity -6 write
+  fleet|help: arity 2
+  fleet|lease: arity 4 write
+  fleet|list: arity -2 readonly
+  fleet|test: arity -3
+  fleet|windows: arity 2 readonly
   flushall: arity -1 write
   flushdb: arity -1 write
   follower: arity -2
+  follower|audit: arity -3 readonly
   follower|away: arity 6 write
   follower|back: arity -3 write
   follower|check: arity -4 write
@@ -71,6 +83,8 @@ commands:
   follower|notify: arity -4 write
   follower|pardon: arity 4 write
   follower|report: arity 5 write
+  follower|retire: arity 3 write
+  follower|set: arity -3 write
   follower|weight: arity 4 write
   get: arity 2 readonly
   getdel: arity 2 write
@@ -96,13 +110,27 @@ commands:
   msetnx: arity -3 write
   multi: arity 1
   notice: arity -2
+  notice|failing: arity 3 readonly
   notice|followers: arity -3 readonly
   notice|help: arity 2
   notice|lease: arity 4 write
   notice|list: arity 3 readonly
   notice|mark: arity -5 write
   notice|marks: arity 3 readonly
+  notice|payments: arity 4 readonly
   once: arity -4 write
+  owner: arity -2
+  owner|help: arity 2
+  owner|list: arity -2 readonly
+  owner|set: arity -3 write
+  period: arity -2
+  period|commit: arity 6 write
+  period|help: arity 2
+  period|list: arity 2 readonly
+  period|page: arity 4 readonly
+  period|record: arity 6 write
+  period|shares: arity -4 readonly
+  period|start: arity 6 write
   persist: arity 2 write
   pexpire: arity -3 write
   pexpireat: arity -3 write
@@ -148,9 +176,11 @@ commands:
   reward|paid: arity 3 write
   reward|payout: arity -4 write
   reward|payouts: arity -2 readonly
+  reward|settle: arity 4 write
   reward|start: arity 6 write
   reward|top: arity -2 readonly
   reward|undo: arity 4 write
+  reward|unpaid: arity -2 readonly
   scan: arity -2 readonly
   script: arity -2
   script|exists: arity -3
@@ -209,6 +239,70 @@ exit codes:
 http:
   /:
     answers: 200 text/html
+  /api/v1/audit:
+    answers: 200 application/json
+    with:
+      before: null
+      dropped: number
+      entries:
+      - action: text
+        at: number
+        follower: null
+        new:
+          followers: number
+          name: text
+          points: number
+          state: text
+        old:
+          followers: number
+          name: text
+          points: number
+          state: text
+        owner: null
+        serial: number
+        user: text
+  /api/v1/audit/w:
+    answers: 200 application/json
+    with:
+      before: null
+      dropped: number
+      entries:
+      - action: text
+        at: number
+        follower: text
+        new:
+          balance: number
+          id: text
+          reason: text
+        old:
+          balance: number
+        owner: text
+        serial: number
+        user: text
+      - action: text
+        at: number
+        follower: text
+        new: text
+        old: null
+        owner: null
+        serial: number
+        user: text
+      - action: text
+        at: number
+        follower: text
+        new: null
+        old: text
+        owner: null
+        serial: number
+        user: text
+      - action: text
+        at: number
+        follower: text
+        new: text
+        old: null
+        owner: null
+        serial: number
+        user: text
   /api/v1/claims:
     answers: 200 application/json
     with:
@@ -219,15 +313,72 @@ http:
         balance: number
         follower: text
         id: text
+        paid_at: null
+        state: text
+  /api/v1/fleet:
+    answers: 200 application/json
+    with:
+      at: number
+      cluster: text
+      cluster_health: text
+      cluster_troubles: []
+      counts:
+        down: number
+        maintenance: number
+        retired: number
+        unknown: number
+        up: number
+      groups:
+      - text
+      matches: number
+      measuring: bool
+      node: number
+      outages:
+      - id: text
+        name: text
+        since: number
+        why: text
+      owners:
+      - text
+      page: number
+      pages: number
+      period:
+        from: number
+        name: text
+        until: number
+      services:
+      - group: text
+        health: text
+        history:
+        - text
+        id: text
+        name: text
+        owner: text
+        response_ms: null
+        since: number
+        unmeasured_percent: number
+        uptime_percent: number
+        why: text
+      unmeasured_percent: number
+      uptime_percent: number
   /api/v1/followers:
     answers: 200 application/json
     with:
       cursor: null
       followers:
       - balance: number
+        down_s: number
+        health: text
+        health_since: number
         id: text
+        maintenance_s: number
         misses_in_row: number
+        retired: bool
         state: text
+        unmeasured_percent: number
+        unmeasured_s: number
+        up_s: number
+        uptime_percent: number
   /api/v1/followers/t:
     answers: 200 application/json
     with:
@@ -243,23 +394,39 @@ http:
         away_budget_s: number
         away_notice_s: number
       balance: number
-      ban_reason: null
-      banned_until: null
+      ban_reason: text
+      banned_until: number
       check:
+        body: null
         certificate_days: null
+        credentials: number
+        fresh: null
+        headers: []
+        json: null
+        method: null
+        redirects: number
+        secrets_lost: number
+        send: null
         status: number
         text: text
         url: text
         within_ms: number
       claimed: number
+      counted_until: number
       departed: bool
+      down_s: number
       earned: number
+      former_owners: []
+      group: text
+      health: text
+      health_since: number
       history:
       - balance: number
         closed_at: number
         delta: number
-        excuse: null
+        excuse: text
         interval: number
+        opened_at: number
         outcome: text
         seen:
         - at: number
@@ -275,12 +442,28 @@ http:
         at: number
         interval: number
         why: text
+      maintenance_s: number
       misses_in_row: number
       misses_to_ban: number
+      name: text
       next_turn: number
       next_turn_at: number
+      outages:
+      - code: text
+        from: number
+        reason: text
+        until: null
+      - code: text
+        from: number
+        reason: text
+        until: number
+      owner: text
       pardon_reason: null
       penalties: number
+      period:
+        name: text
+        unmeasured_percent: number
+        uptime_percent: number
       policy:
         ban_cooldown_s: number
         ban_threshold: number
@@ -292,12 +475,14 @@ http:
         penalty: number
         reward: number
         turn_every: number
+      removed: bool
       response_times:
       - at: number
         longest_ms: null
         mean_ms: null
         missed: number
         turns: number
+      retired: bool
       seen:
       - at: number
         code: text
@@ -307,10 +492,15 @@ http:
       spam: number
       state: text
       turn: number
+      unmeasured_percent: number
+      unmeasured_s: number
+      up_s: number
       updated_at: number
+      uptime_percent: number
       was_away: []
       weight: number
       why: text
+      windows: []
   /api/v1/followers/w:
     answers: 200 application/json
     with:
@@ -327,14 +517,21 @@ http:
       banned_until: number
       check: null
       claimed: number
+      counted_until: number
       departed: bool
+      down_s: number
       earned: number
+      former_owners: []
+      group: text
+      health: text
+      health_since: number
       history:
       - balance: number
         closed_at: number
         delta: number
         excuse: null
         interval: number
+        opened_at: number
         outcome: text
         seen: []
         why: null
@@ -342,12 +539,24 @@ http:
       joined_at: number
       kind: text
       last_miss: null
+      maintenance_s: number
       misses_in_row: number
       misses_to_ban: number
+      name: text
       next_turn: null
       next_turn_at: null
+      outages:
+      - code: text
+        from: number
+        reason: text
+        until: null
+      owner: text
       pardon_reason: null
       penalties: number
+      period:
+        name: text
+        unmeasured_percent: number
+        uptime_percent: number
       policy:
         ban_cooldown_s: number
         ban_threshold: number
@@ -359,15 +568,22 @@ http:
         penalty: number
         reward: number
         turn_every: number
+      removed: bool
       response_times: []
+      retired: bool
       seen: []
       spam: number
       state: text
       turn: null
+      unmeasured_percent: number
+      unmeasured_s: number
+      up_s: number
       updated_at: number
+      uptime_percent: number
       was_away: []
       weight: number
       why: null
+      windows: []
   /api/v1/intervals:
     answers: 200 application/json
     with:
@@ -381,6 +597,13 @@ http:
         leader: number
         missed: number
         opened_at: number
+  /api/v1/me:
+    answers: 200 application/json
+    with:
+      all_owners: bool
+      owner: null
+      user: text
+      whole_fleet: bool
   /api/v1/members:
     answers: 200 application/json
     with:
@@ -472,6 +695,138 @@ http:
       troubles:
       - at: number
         what: text
+  /api/v1/owners/o:
+    answers: 200 application/json
+    with:
+      at: number
+      down_s: number
+      id: text
+      maintenance_s: number
+      name: text
+      page: number
+      pages: number
+      pay:
+        amount: text
+        back_pay: text
+        carried: text
+        carried_in: text
+        currency: EUR
+        earned: text
+        held: null
+        pool: text
+        provisional: bool
+        rate: null
+        steps:
+        - amount: text
+          text: text
+        terms:
+          base: text
+          factor: text
+          price: text
+      period:
+        from: number
+        name: text
+        timezone: UTC
+        until: number
+      points: number
+      problem: null
+      services:
+      - down_s: number
+        id: text
+        maintenance_s: number
+        name: text
+        pay:
+          amount: text
+          base: text
+          factor: text
+          flagged: bool
+          product: text
+          why_base: text
+          why_factor: text
+        points: number
+        unmeasured_percent: number
+        unmeasured_s: number
+        up_s: number
+        uptime_percent: number
+      statements: []
+      unmeasured_percent: number
+      unmeasured_s: number
+      unpaid_periods: []
+      up_s: number
+      uptime_percent: number
+  /api/v1/public:
+    answers: 200 application/json
+    with:
+      at: number
+      cluster: text
+      counts:
+        down: number
+        maintenance: number
+        unknown: number
+        up: number
+      first_day: number
+      measuring: bool
+      outages:
+      - from: number
+        group: text
+        name: text
+      page: number
+      pages: number
+      services:
+      - days:
+        - number
+        group: text
+        health: text
+        health_since: number
+        name: text
+        outages:
+        - from: number
+          until: null
+        - from: number
+          until: number
+        uptime_percent: number
+      - days:
+        - number
+        group: text
+        health: text
+        health_since: number
+        name: text
+        outages:
+        - from: number
+          until: null
+        - from: number
+          until: number
+        uptime_percent: number
+      - days:
+        - number
+        group: text
+        health: text
+        health_since: number
+        name: text
+        outages:
+        - from: number
+          until: null
+        uptime_percent: number
+      - days:
+        - number
+        group: text
+        health: text
+        health_since: number
+        name: text
+        outages:
+        - from: number
+          until: null
+        uptime_percent: number
+      - days:
+        - number
+        group: text
+        health: text
+        health_since: number
+        name: text
+        outages:
+        - from: number
+          until: null
+        uptime_percent: number
   /api/v1/records/w:
     answers: 200 application/json
     with:
@@ -495,6 +850,7 @@ http:
         id: text
         paid_at: null
         payout: text
+        state: text
         undone_at: null
       id: text
       periods:
@@ -503,13 +859,20 @@ http:
         claimed: number
         closing: number
         days: number
+        down_s: number
         earned: number
         excused: number
+        maintenance_s: number
         missed: number
         opening: number
         penalties: number
         points: number
         turns: number
+        unmeasured_percent: number
+        unmeasured_s: number
+        up_s: number
+        uptime_basis: text
+        uptime_percent: number
       problem: null
   /api/v1/rewards.csv:
     answers: 200 text/csv
@@ -541,9 +904,12 @@ http:
         delta: number
         excuse: null
         interval: number
+        opened_at: number
         outcome: text
         seen: []
         why: null
+  /cluster:
+    answers: 200 text/html
   /f/w:
     answers: 200 text/html
   /health/live:
@@ -599,10 +965,17 @@ http:
       supernode_server_proposals_committed_total: counter
       supernode_server_proposals_failed_total: counter
       supernode_server_proposals_pending: gauge
+      supernode_services: gauge
+      supernode_services_period_seconds: gauge
+      supernode_services_uptime_ratio: gauge
       supernode_tls_certificate_expiry_timestamp_seconds: gauge
       supernode_troubles_total: counter
       supernode_turns_total: counter
       supernode_turns_undecided_total: counter
+  /o/o:
+    answers: 200 text/html
+  /public:
+    answers: 200 text/html
   /status:
     answers: 200 application/json
     with:
@@ -612,6 +985,7 @@ http:
       commit_index: number
       database_lag: number
       database_state: text
+      excused_intervals: number
       expired_keys: number
       figures:
         applied_index: number
@@ -643,6 +1017,7 @@ http:
       newest_rules: number
       node_id: number
       pending_requests: number
+      priority: number
       ready: bool
       refusal: text
       role: text
@@ -652,6 +1027,13 @@ http:
       snapshot_index: number
       snapshotting: bool
       term: number
+      timing:
+        election_timeout_ms:
+        - number
+        heartbeat_interval_ms: number
+        request_deadline_ms: number
+        round_trip_ms: number
+      unmeasured: text
       uptime_s: number
       version: text
       voted_for: number
@@ -668,6 +1050,25 @@ mongodb:
     balance: Int64
     node: text
     reason: text
+  audit:
+    _id: Int64
+    action: text
+    applied_index: Int64
+    at: datetime
+    follower: text
+    new:
+      followers: number
+      name: text
+      points: number
+      state: text
+    old:
+      followers: number
+      name: text
+      points: number
+      state: text
+    owner: text
+    serial: Int64
+    user: text
   bans:
     _id:
       from: datetime
@@ -688,7 +1089,20 @@ mongodb:
     at: datetime
     balance: Int64
     node: text
+    owner: text
     payout: text
+  corrections:
+    _id:
+      from: datetime
+      node: text
+    applied_index: Int64
+    at: datetime
+    correction: text
+    node: text
+    reason: text
+    spans:
+    - from: datetime
+      until: datetime
   days:
     _id:
       day: datetime
@@ -699,11 +1113,18 @@ mongodb:
     applied_index: Int64
     claimed: Int64
     day: datetime
+    down_s: number
     earned: Int64
     excused: Int64
+    maintenance_s: number
     missed: Int64
     node: text
     penalties: Int64
+    unmeasured_percent: number
+    unmeasured_s: number
+    untimed: null
+    up_s: number
+    uptime_percent: number
   intervals:
     _id:
       interval: number
@@ -714,7 +1135,7 @@ mongodb:
     data: text
     delta: Int64
     due_at: datetime
-    excuse: null
+    excuse: text
     interval: number
     leader: number
     node: text
@@ -728,6 +1149,28 @@ mongodb:
       saw: text
     term: Int64
     why: text
+  outages:
+    _id:
+      from: datetime
+      node: text
+    applied_index: Int64
+    code: text
+    from: datetime
+    node: text
+    reason: text
+    reason_id: number
+    until: datetime
+  owners:
+    _id: text
+    account: text
+    account_changed_at: null
+    applied_index: Int64
+    earlier_email: text
+    email: text
+    email_changed_at: null
+    name: text
+    owner: text
+  paid_claims: {}
   payouts:
     _id: text
     applied_index: Int64
@@ -739,6 +1182,19 @@ mongodb:
     paid_at: null
     points: Int64
     undone_at: null
+  periods:
+    _id: number
+    applied_index: Int64
+    closed_at: null
+    corrected_at: null
+    expired_at: null
+    from: datetime
+    length_ms: Int64
+    number: number
+    period: text
+    planned_at: datetime
+    until: datetime
+    zone: UTC
   projection:
     _id: text
     applied_index: Int64
@@ -756,16 +1212,59 @@ mongodb:
     ban_reason: text
     banned_until: datetime
     claimed: Int64
+    counted_until: datetime
+    departed: bool
+    down_s: number
     earned: Int64
+    health: text
+    health_since: datetime
     joined_at: datetime
     kind: text
+    maintenance_s: number
     misses_in_row: number
     node: text
+    outage:
+      code: text
+      reason: text
+      reason_id: number
     pardon_reason: text
+    passed: bool
     penalties: Int64
+    removed: bool
+    retired: bool
     spam: number
     state: text
+    unmeasured_percent: number
+    unmeasured_s: number
+    untimed: null
+    up_s: number
     updated_at: datetime
+    uptime_percent: number
+  shares:
+    _id:
+      node: text
+      period: text
+    applied_index: Int64
+    cut:
+      at: datetime
+      down_ms: Int64
+      gained: Int64
+      maintenance_ms: Int64
+      points: Int64
+      unmeasured_ms: Int64
+      up_ms: Int64
+    gained_before: Int64
+    node: text
+    parts:
+    - down_ms: Int64
+      maintenance_ms: Int64
+      owner: text
+      points: Int64
+      unmeasured_ms: Int64
+      until: datetime
+      up_ms: Int64
+      weight_ms: Int64
+    period: text
   summary:
     _id: number
     closed_at: datetime
@@ -794,9 +1293,30 @@ mongodb:
       text: text
       url: text
       within_ms: number
+    former_owners: []
+    group: text
+    name: text
     node: text
+    owner: text
     weight: number
+  windows:
+    _id: text
+    applied_index: Int64
+    from: datetime
+    group: text
+    next_week: number
+    reason: text
+    seconds: number
+    spans: []
+    window: text
+    zone: text
 options:
+  audit:
+    --config: takes a value
+    --count: takes a value
+    --help: switch
+    --json: switch
+    --owner: takes a value
   backup:
     --config: takes a value
     --connect: takes a value
@@ -823,6 +1343,56 @@ options:
     --nodes: takes a value
     --ports: takes a value
     --secure: switch
+  fleet:
+    --help: switch
+    SUBCOMMAND: argument
+  fleet apply:
+    --config: takes a value
+    --dry-run: switch
+    --help: switch
+    --json: switch
+    --prune: switch
+    --scale-weights: takes a value
+    FILE: argument
+  fleet excuse:
+    --all: switch
+    --config: takes a value
+    --follower: takes a value
+    --from: takes a value
+    --group: takes a value
+    --help: switch
+    --json: switch
+    --reason: takes a value
+    --timezone: takes a value
+    --until: takes a value
+  fleet export:
+    --config: takes a value
+    --force: switch
+    --help: switch
+  fleet list:
+    --config: takes a value
+    --down: switch
+    --group: takes a value
+    --help: switch
+    --json: switch
+    --owner: takes a value
+    --retired: switch
+  fleet test:
+    --config: takes a value
+    --help: switch
+    --json: switch
+  fleet window:
+    --all: switch
+    --cancel: switch
+    --config: takes a value
+    --for: takes a value
+    --from: takes a value
+    --group: takes a value
+    --help: switch
+    --json: switch
+    --reason: takes a value
+    --timezone: takes a value
+    --weekly: switch
   follower:
     --address: takes a value
     --config: takes a value
@@ -853,15 +1423,29 @@ options:
     --help: switch
     --test: takes a value
     --trouble-after: takes a value
+  owner-access:
+    --all: switch
+    --config: takes a value
+    --dir: takes a value
+    --help: switch
+    --json: switch
+    --new-secret: switch
   payout:
     --config: takes a value
     --csv: switch
     --dry-run: switch
+    --execute-on: takes a value
     --help: switch
     --json: switch
     --min: takes a value
     --no-members: switch
     --paid: switch
+    --paypal: takes a value
+    --period: takes a value
+    --pool: takes a value
+    --safe: takes a value
+    --sepa: takes a value
+    --statements: takes a value
     --undo: switch
     --xlsx: takes a value
     NAME: argument
@@ -869,6 +1453,7 @@ options:
     --config: takes a value
     --help: switch
     --json: switch
+    --paid: takes a value
   replace:
     --config: takes a value
     --help: switch
@@ -882,12 +1467,15 @@ options:
     --paid: takes a value
     FILE: argument
   rewards:
+    --all-columns: switch
     --config: takes a value
     --csv: switch
     --help: switch
     --json: switch
     --no-members: switch
+    --period: takes a value
     --since: takes a value
+    --until: takes a value
     --xlsx: takes a value
   status:
     --config: takes a value
@@ -903,6 +1491,7 @@ options:
   verify:
     --help: switch
     --json: switch
+    --sha: switch
     DATA_DIR: argument
 python:
   database.client:
@@ -989,6 +1578,7 @@ python:
     commit_index: field
     database_lag: field
     database_state: field
+    excused_intervals: field
     expired_keys: field
     figures: field
     first_log_index: field
@@ -1005,6 +1595,7 @@ python:
     newest_rules: field
     node_id: field
     pending_requests: field
+    priority: field
     refusal: field
     role: field
     rules: field
@@ -1014,6 +1605,8 @@ python:
     snapshotting: field
     started_monotonic_s: field
     term: field
+    timing: field
+    unmeasured: field
     version: field
     voted_for: field
     voters: field
@@ -1123,8 +1716,154 @@ replies:
   EXPIRE a 9: number
   EXPIREAT e 4000000000: number
   EXPIRETIME e: number
+  FLEET ANNOUNCE a +1d 1h why GROUP g WEEKLY UTC: OK
+  FLEET APPLY r FOLLOWER SET w OWNER o: OK
+  FLEET APPLY s OWNER SET o: error LEASE
+  FLEET AUDIT:
+    before: null
+    dropped: number
+    entries:
+    - action: text
+      at: number
+      follower: text
+      new:
+        down_s: number
+        id: text
+        reason: text
+      old:
+        down_s: number
+      owner: text
+      serial: number
+      user: text
+  FLEET CANCEL a: OK
+  FLEET EXCUSE e -1s now why FOLLOWER t:
+    done: number
+    excused_ms: number
+    followers: number
+    from: number
+    incomplete: number
+    repeated: number
+    total: number
+    until: number
+  FLEET LEASE r 9999: number
+  FLEET LIST:
+    cursor: null
+    followers:
+    - check: null
+      group: text
+      health: text
+      health_since: number
+      id: text
+      name: text
+      owner: text
+      removed: bool
+      retired: bool
+      secrets: null
+      state: text
+      uptime_percent: number
+      weight: number
+      why: text
+    - check: null
+      group: text
+      health: text
+      health_since: number
+      id: text
+      name: text
+      owner: text
+      removed: bool
+      retired: bool
+      secrets: null
+      state: text
+      uptime_percent: number
+      weight: number
+      why: text
+    - check: null
+      group: text
+      health: text
+      health_since: number
+      id: text
+      name: text
+      owner: text
+      removed: bool
+      retired: bool
+      secrets: null
+      state: text
+      uptime_percent: number
+      weight: number
+      why: text
+    - check: null
+      group: text
+      health: text
+      health_since: number
+      id: text
+      name: text
+      owner: text
+      removed: bool
+      retired: bool
+      secrets: null
+      state: text
+      uptime_percent: number
+      weight: number
+      why: text
+    - check:
+        body: null
+        certificate_days: null
+        credentials: number
+        fresh: null
+        headers: []
+        json: null
+        method: null
+        redirects: number
+        secrets_lost: number
+        send: null
+        status: number
+        text: text
+        url: text
+        within_ms: number
+      group: text
+      health: text
+      health_since: number
+      id: text
+      name: text
+      owner: text
+      removed: bool
+      retired: bool
+      secrets: null
+      state: text
+      uptime_percent: number
+      weight: number
+      why: text
+  FLEET TEST {url}:
+    code: text
+    ms: number
+    note: null
+    saw: text
+  FLEET WINDOWS:
+  - from: number
+    group: text
+    id: text
+    next: number
+    reason: text
+    seconds: number
+    weekly: UTC
   FLUSHALL: OK
   FLUSHDB: OK
+  FOLLOWER AUDIT t:
+    before: null
+    dropped: number
+    entries:
+    - action: text
+      at: number
+      follower: text
+      new:
+        down_s: number
+        id: text
+        reason: text
+      old:
+        down_s: number
+      owner: text
+      serial: number
+      user: text
   FOLLOWER AWAY t +3600 60 why: OK
   FOLLOWER AWAY u +99 99999 why: error ERR
   FOLLOWER AWAY u now 60 why: OK
@@ -1148,29 +1887,52 @@ replies:
     ban_reason: null
     banned_until: null
     check:
+      body: null
       certificate_days: null
+      credentials: number
+      fresh: null
+      headers: []
+      json: null
+      method: null
+      redirects: number
+      secrets_lost: number
+      send: null
       status: number
       text: text
       url: text
       within_ms: number
     claimed: number
+    counted_until: number
+    down_s: number
     earned: number
+    former_owners: []
+    group: text
+    health: text
+    health_since: number
     joined_at: number
     kind: text
     last_miss:
       at: number
       interval: number
       why: text
+    maintenance_s: number
     misses_in_row: number
     misses_to_ban: number
+    name: text
     next_turn: number
     node: text
+    outages:
+    - code: text
+      from: number
+      reason: text
+      until: null
     outcomes:
     - - number
       - text
       - number
       - number
       - number
+    owner: text
     pardon_reason: null
     penalties: number
     policy:
@@ -1184,6 +1946,8 @@ replies:
       penalty: number
       reward: number
       turn_every: number
+    removed: number
+    retired: number
     seen:
     - at: number
       code: text
@@ -1192,10 +1956,15 @@ replies:
       saw: text
     spam: number
     state: text
-    turn: null
+    turn: number
+    unmeasured_percent: text
+    unmeasured_s: number
+    up_s: number
     updated_at: number
+    uptime_percent: text
     weight: number
     why: text
+    windows: []
   FOLLOWER INFO w:
     address: text
     adjusted: number
@@ -1207,15 +1976,25 @@ replies:
     banned_until: null
     check: null
     claimed: number
+    counted_until: number
+    down_s: number
     earned: number
+    former_owners: []
+    group: text
+    health: text
+    health_since: number
     joined_at: number
     kind: text
     last_miss: null
+    maintenance_s: number
     misses_in_row: number
     misses_to_ban: number
+    name: text
     next_turn: number
     node: text
+    outages: []
     outcomes: []
+    owner: text
     pardon_reason: null
     penalties: number
     policy:
@@ -1229,14 +2008,22 @@ replies:
       penalty: number
       reward: number
       turn_every: number
+    removed: number
+    retired: number
     seen: []
     spam: number
     state: text
     turn: null
+    unmeasured_percent: null
+    unmeasured_s: number
+    up_s: number
     updated_at: number
+    uptime_percent: null
     weight: number
     why: null
+    windows: []
   FOLLOWER JOIN v 2.0: error VERSION
+  FOLLOWER JOIN v 3.0: error VERSION
   FOLLOWER JOIN w 1.0: OK N N
   FOLLOWER JOIN w 1.0 1.2.3.4:5: OK N N
   FOLLOWER JOIN x 1.0: OK N N
@@ -1257,6 +2044,9 @@ replies:
   FOLLOWER REPORT x 99997 a: error BANNED
   FOLLOWER REPORT x 99998 a: error NOTURN
   FOLLOWER REPORT x 99999 a: error NOTURN
+  FOLLOWER RETIRE v: error NOFOLLOWER
+  FOLLOWER SET no GROUP g: error NOFOLLOWER
+  FOLLOWER SET t NAME T GROUP g OWNER o: OK
   FOLLOWER WEIGHT no 2: error NOFOLLOWER
   FOLLOWER WEIGHT u 2: OK
   GET: error ERR
@@ -1371,13 +2161,24 @@ replies:
     term: number
   KEYS *:
   - text
-  LATENCY LATEST: []
+  LATENCY LATEST:
+  - - text
+    - number
+    - number
+    - number
   MGET a no:
   - text
   MSET b 1 c 2: OK
   MSETNX b 1 d 2: number
   MULTI: OK
   MULTI (again): OK
+  NOTICE FAILING 0:
+  - number
+  - - - text
+      - text
+      - number
+      - number
+      - number
   NOTICE FOLLOWERS 0:
   - number
   - - - text
@@ -1393,6 +2194,25 @@ replies:
   ONCE s 1 INCR a: number
   ONCE s 1 INCR a (again): number
   ONCE s 1 INCR b: error ERR
+  OWNER LIST:
+    cursor: null
+    owners:
+    - account: text
+      account_changed_at: null
+      email: text
+      id: text
+      name: text
+  OWNER SET o NAME O EMAIL o@example.org ACCOUNT DE89370400440532013000: OK
+  PERIOD LIST:
+    periods:
+    - corrected_at: null
+      from: number
+      length_ms: number
+      payout: null
+      period: text
+      state: text
+      until: number
+      zone: UTC
   PERSIST a: number
   PEXPIRE a 9999: number
   PEXPIREAT e 4000000000000: number
@@ -1415,8 +2235,11 @@ replies:
     database_lag: text
     database_state: text
     disk_free_bytes: text
+    election_timeout_ms: text
+    excused_intervals: text
     first_log_index: text
     has_quorum: text
+    heartbeat_interval_ms: text
     last_digest_index: text
     last_log_index: text
     leader_id: text
@@ -1424,7 +2247,9 @@ replies:
     newest_rules: text
     node_id: text
     pending_requests: text
+    priority: text
     refusal: text
+    request_deadline_ms: text
     role: text
     rules: text
     run_id: text
@@ -1432,6 +2257,7 @@ replies:
     snapshot_index: text
     term: text
     threads: text
+    unmeasured: text
     uptime_s: text
     users_digest: text
     version: text
@@ -1478,11 +2304,17 @@ replies:
   - number
   - - - text
       - number
+  REWARD SETTLE w no: error ERR
   REWARD TOP 2:
   - text
   - number
   - text
   - number
+  REWARD UNPAID:
+  - - text
+    - text
+    - number
+    - number
   SCAN 0:
   - text
   - - text
@@ -1504,7 +2336,14 @@ replies:
   SET a 3 IFEQ 9: null
   SETEX e 9 1: OK
   SETNX e 1: number
-  SLOWLOG GET: []
+  SLOWLOG GET:
+  - - number
+    - number
+    - number
+    - - RAFT
+      - SNAPSHOT
+    - text
+    - text
   SLOWLOG LEN: number
   STRLEN a: number
   TIME:
@@ -1522,6 +2361,7 @@ settings:
     ca: null
     networks:
     - public
+    reference: []
   cluster:
     listen: null
     name: super-node
@@ -1553,6 +2393,25 @@ settings:
   logging:
     format: text
     level: INFO
+  notify:
+    bans: false
+    down_after: 2
+    mail_server: null
+  payouts:
+    basis: time
+    currency: null
+    decimals: null
+    min_measured_percent: 50
+    minimum: '0'
+    payer_bic: null
+    payer_iban: null
+    payer_name: null
+    period: month
+    pool: null
+    rate: null
+    steps: null
+    timezone: UTC
+    token: null
   raft:
     digest_interval_s: 60
     election_timeout_ms:
@@ -1591,3 +2450,6 @@ settings:
     fsync: true
     segment_bytes: 16777216
     snapshot_every_entries: 200000
+  web:
+    public: false
+    url: null

@@ -76,9 +76,9 @@ class Kept:
 
 def same(was: Any, now: Any) -> Any:
     """The answer as it is now, without what a later release tells besides."""
-    if isinstance(was, dict):
-        return {name: now.get(name) for name in was}
-    if isinstance(was, list):
+    if isinstance(was, dict) and isinstance(now, dict):
+        return {name: same(each, now.get(name)) for name, each in was.items()}
+    if isinstance(was, list) and isinstance(now, list):
         return [same(*each) for each in zip(was, now, strict=False)]
     return now
 

@@ -10,6 +10,7 @@ and when.
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 import tarfile
@@ -29,6 +30,7 @@ from tests.released.kept import CLUSTER, archive_of
 from tests.support.asking import Words, connect, pack, read_replies
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually
+from tests.support.zones import ZONE, zone_with_midnight
 
 HOUR_MS = 3_600_000
 TURNS = 36  # a follower's latest 32 are kept
@@ -36,8 +38,11 @@ FOLLOWERS = ("always", "seldom", "silent", "noisy", "pardoned", "gone")
 CROWD = [f"crowd-{number}" for number in range(520)]  # more turns than one piece of an interval has
 INFO = ("state", "earned", "penalties", "claimed", "adjusted", "joined_at", "banned_until", "pardon_reason")
 TERMS = ("check", "weight", "away", "away_left_s", "last_miss")  # of FOLLOWER INFO too
+ROSTER = ("name", "group", "owner", "up_s", "down_s", "maintenance_s")  # likewise, from 0.9.0 on
 SERVICES = ("up", "down", "resting")
 PAGE = "/health/live"
+PLAN = {"period": "day", "timezone": ZONE, "currency": "EUR", "pool": 100, "min_measured_percent": 0}
+MIDNIGHT_S = 6  # after the start
 SECRET = "the-secret-of-a-released-user"
 
 BEFORE: list[Words] = [
@@ -64,6 +69,38 @@ def set_terms(ask: Any, url: str) -> None:
         ["FOLLOWER", "BACK", "up"],
     ])  # fmt: skip
     assert set(replies) == {b"OK"}, replies
+
+
+def set_owners(ask: Any, url: str) -> None:
+    """Two owners, of whom one has an account; a transfer, a check with a secret, and a weekly window."""
+    replies = ask([
+        ["OWNER", "SET", "ann", "NAME", "Ann M\u00fcller", "ACCOUNT", "DE89370400440532013000"],
+        ["OWNER", "SET", "bob", "EMAIL", "bob@example.org"],
+        *(["FOLLOWER", "SET", name, "OWNER", "ann", "GROUP", "web"] for name in ("always", *SERVICES)),
+        ["FOLLOWER", "SET", "resting", "NAME", "Caf\u00e9", "OWNER", "bob"],
+        ["FOLLOWER", "CHECK", "up", url, "WITHIN", 5000, "HEADER", "X-Key", SECRET, "REDIRECTS", 1],
+        ["FLEET", "ANNOUNCE", "sundays", "+2d", "1h", "updates", "GROUP", "web", "WEEKLY", "UTC"],
+        ["FOLLOWER", "RETIRE", CROWD[0]],
+    ])  # fmt: skip
+    assert not any(isinstance(reply, hiredis.ReplyError) for reply in replies), replies
+
+
+def closed_period(ask: Any) -> str | None:
+    periods = json.loads(ask([["PERIOD", "LIST"]])[0])["periods"]
+    return next((each["period"] for each in periods if each["state"] == "closed"), None)
+
+
+def pay_period(ask: Any, checkout: Path, directory: Path) -> list[Words]:
+    """Correct the closed period and pay it. Return the questions about owners and money."""
+    period = closed_period(ask) or ""
+    ask([["FLEET", "EXCUSE", "ticket-2", "-10s", "-3s", "our switch", "FOLLOWER", "down"]])
+    payout = ["payout", "money", "--period", period, "--config", str(directory / "config.yaml")]
+    subprocess.run([sys.executable, "super_node.py", *payout], cwd=checkout, check=True, capture_output=True)
+    return [
+        *(["OWNER", "LIST"], ["FLEET", "AUDIT"], ["FLEET", "WINDOWS"], ["REWARD", "UNPAID"]),
+        *(["PERIOD", "SHARES", period, 0, "OUTAGES"], ["PERIOD", "PAGE", "money", 0]),
+        ["FOLLOWER", "JOIN", CROWD[0], "1.0"],
+    ]
 
 
 def _scripts() -> Iterator[Words]:
@@ -145,21 +182,19 @@ def with_users(directory: Path) -> dict[str, Any]:
 
 
 def answer(words: Words, reply: Any) -> Any:
-    """A reply as answers.json has it: of an error its code, of FOLLOWER INFO the fields in INFO and TERMS, of
+    """A reply as answers.json has it: of an error its code, of FOLLOWER INFO the fields named above, of
     a history the turns that changed the balance, of notices and addresses what no later turn changes."""
     if isinstance(reply, hiredis.ReplyError):
         return f"error {str(reply).split()[0]}"
     if isinstance(reply, bytes):
-        return reply.decode()
+        return json.loads(reply) if words[:1] in (["OWNER"], ["FLEET"], ["PERIOD"]) else reply.decode()
     if isinstance(reply, list):
         reply = [answer([], each) for each in reply]
     if words[:2] == ["FOLLOWER", "INFO"]:
         fields = dict(zip(reply[::2], reply[1::2], strict=True))
-        if fields.get("check"):
-            fields["check"] = fields["check"][:10]  # the five fields of 0.8.0; later ones follow them
         if fields.get("last_miss"):
             fields["last_miss"] = fields["last_miss"][:4]  # its interval and time, without the words
-        return {name: fields[name] for name in (*INFO, *TERMS) if name in fields}
+        return {name: fields[name] for name in (*INFO, *TERMS, *ROSTER) if name in fields}
     if words[:2] == ["NOTICE", "LIST"]:
         return [row[:7] for row in reply[1][:20]]
     if words[:2] == ["NOTICE", "FOLLOWERS"]:
@@ -172,6 +207,11 @@ def answer(words: Words, reply: Any) -> Any:
 def has_checks(checkout: Path) -> bool:
     """From 0.8.0 on."""
     return (checkout / "checks").is_dir()
+
+
+def has_periods(checkout: Path) -> bool:
+    """From 0.9.0 on."""
+    return (checkout / "pay").is_dir()
 
 
 @contextmanager
@@ -189,6 +229,8 @@ def running(checkout: Path, directory: Path, interval_ms: int) -> Iterator[Any]:
         settings["security"] = with_users(directory)
     if has_checks(checkout):
         settings["checks"] = {"networks": ["127.0.0.1"]}
+    if has_periods(checkout):
+        settings["payouts"] = PLAN
     config = directory / "config.yaml"
     config.write_text(json.dumps(settings))
     command = [sys.executable, "super_node.py", "--id", "1", "--config", str(config)]
@@ -228,22 +270,29 @@ def write(checkout: Path, name: str) -> Path:
         raise SystemExit(f"{made}: is there, and stays as it was released. A new release has a new VERSION")
     with tempfile.TemporaryDirectory() as work:
         directory = Path(work)
+        os.environ |= zone_with_midnight(directory, int(time.time()) + MIDNIGHT_S)
         with running(checkout, directory, 150) as (ask, url):
             ask(BEFORE)
             if has_checks(checkout):
                 set_terms(ask, url)
+            if has_periods(checkout):
+                set_owners(ask, url)
             let_them_work(ask)
+            eventually(lambda: not has_periods(checkout) or closed_period(ask), "a closed period", 20)
         with running(checkout, directory, HOUR_MS) as (ask, _):  # no turn is judged while it is asked
             ask(AFTER)
+            questions = (pay_period(ask, checkout, directory) if has_periods(checkout) else []) + QUESTIONS
             ask([["RAFT", "SNAPSHOT"]])
             ask([["SET", "between", "two snapshots"]])
             ask([["RAFT", "SNAPSHOT"]])
-            replies = ask(QUESTIONS)
+            replies = ask(questions)
             at_ms = time.time_ns() // 1_000_000
         known = [
             [words, answer(words, reply)]
-            for words, reply in zip(QUESTIONS, replies, strict=True)
-            if "unknown" not in str(reply)  # a command that came later
+            for words, reply in zip(questions, replies, strict=True)
+            if not (
+                isinstance(reply, hiredis.ReplyError) and "unknown" in str(reply)
+            )  # a command that came later
         ]
         answers = directory / "answers.json"
         answers.write_text(json.dumps({"at_ms": at_ms, "answers": known}, indent=1))

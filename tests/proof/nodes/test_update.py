@@ -37,7 +37,7 @@ from tests.support.load import Load
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
-COMMITS = {"0.1.0": "b0272b2", "0.7.0": "5c07e08"}  # of releases
+COMMITS = {"0.1.0": "b0272b2", "0.7.0": "5c07e08", "0.8.0": "554029b"}  # of releases
 
 
 def checkout(release: str, place: Path) -> Path:
@@ -300,3 +300,39 @@ def test_members_are_paid_all_through_the_update_and_checks_work_after_it(tmp_pa
         all_are_paid()
         check_balances(cluster)
         cluster.agree()
+
+
+@pytest.mark.process
+@pytest.mark.timeout(300)
+def test_an_upgrade_from_0_8_0_with_tls_under_load_changes_no_balance(tmp_path: Path) -> None:
+    """Clients write and followers earn all the time. Followers that have left keep their balances."""
+    before = checkout("0.8.0", tmp_path / "release-0.8.0")
+    settings = {"raft": {"digest_interval_s": 1}, "rewards": REWARDS, "checks": {"networks": ["127.0.0.1"]}}
+    with running(tmp_path, secure=True, program=program(before), **settings) as cluster:
+        login.log_in(cluster.security)
+        idle = [f"idle-{number}" for number in range(50)]
+        for number, name in enumerate(idle):
+            cluster.execute(1, "FOLLOWER", "JOIN", name, "1.0")
+            cluster.execute(1, "REWARD", "ADJUST", name, 1000 + number, "a start", "first")
+            cluster.execute(1, "REWARD", "CLAIM", name, 1 + number, "bill")
+            cluster.execute(1, "FOLLOWER", "LEAVE", name)
+        cluster.execute(1, "FOLLOWER", "CHECK", "service", f"tcp://127.0.0.1:{cluster.client_ports[1]}")
+
+        def balances(node: int) -> list[int]:
+            return [int(cluster.execute(node, "REWARD", "BALANCE", name)) for name in idle]
+
+        def wait_for_pay() -> None:
+            earned = follower_info(cluster, 1, "service")["earned"]
+            eventually(lambda: follower_info(cluster, 1, "service")["earned"] > earned, "a reward", 30)
+
+        with Work(cluster, "upgrade", 4, [Follower, Follower]) as work:
+            wait_for_pay()
+            expected = balances(1)
+            for node in (*cluster.followers(), cluster.leader()):
+                assert rules(cluster) == {8}
+                restart(cluster, node, ROOT)
+                assert balances(node) == expected
+            eventually(lambda: rules(cluster) == {NEWEST}, "the newest rules", 20)
+            wait_for_pay()
+            assert [balances(node) for node in cluster.ids] == [expected] * 3
+            check_everything(cluster, work)

@@ -142,6 +142,9 @@ def answer_pre_vote(state: CoreState, sender: int, request: RequestVote) -> None
     elif willing and (state.role is Role.PRE_CANDIDATE or state.leader_id is not None):
         # Both nodes have lost the leader, and only this one has the log to succeed it.
         state.election_deadline_ms = state.now
+    elif sender == state.leader_id and request.term > state.term:
+        # Otherwise its unfinished messages would still count as heartbeats, and renew a promise for ever.
+        state.become_follower(state.term, None, f"node {sender} no longer leads term {state.term}")
 
 
 def _give_way(state: CoreState, rival: int, request: RequestVote) -> None:

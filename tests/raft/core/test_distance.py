@@ -132,3 +132,19 @@ def test_a_long_message_from_another_follower_is_no_heartbeat() -> None:
     lab.nodes[2].running.receiving(3, lab.now)
     lab.tick(2)
     assert lab.state(2).role is Role.PRE_CANDIDATE
+
+
+@pytest.mark.parametrize("options", [None, LEASES], ids=["quorum reads", "leases"])
+def test_long_messages_from_a_former_leader_do_not_prevent_an_election(options: CoreOptions | None) -> None:
+    """Node 1 restarts before the others time out, and relays published messages to them."""
+    lab = Lab(options=options)
+    lab.elect(1)
+    lab.crash(1)
+    lab.start(1)
+    for _ in range(50):
+        lab.advance(HEARTBEAT)
+        for follower in (2, 3):
+            lab.nodes[follower].running.receiving(1, lab.now)
+            lab.settle(follower)
+        lab.exchange()
+    assert Role.LEADER in [lab.state(each).role for each in (1, 2, 3)]

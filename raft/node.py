@@ -73,7 +73,7 @@ from raft.peers.messages import (
     Published,
 )
 from raft.storage.errors import HungDiskError
-from raft.worker.clock import Clock, SystemClock
+from raft.worker.clock import JUMP_MS, Clock, SystemClock
 from raft.worker.disk_trouble import DiskWatch, limit_ms
 from raft.worker.interfaces import Network, Storage
 from raft.worker.parts import Parts
@@ -485,7 +485,9 @@ class RaftNode:
         self.router.membership.moved(pong.moved_to)
         self.parts.relay.ask_again(sender)
         self._follow_round_trips()
-        self.parts.placement.note(sender, pong.standing)
+        # A node needs two peers to notice that its clock is wrong, so its standing does not prove the time.
+        has_other_time = pong.wall_ms != 0 and abs(pong.wall_ms - self.clock.wall_ms()) > JUMP_MS
+        self.parts.placement.note(sender, None if has_other_time else pong.standing)
         better_leader = self.parts.clock_check.check(self.now) or self.parts.placement.check(self.now)
         if better_leader is not None:
             self._transfer(self.now, better_leader)

@@ -17,9 +17,14 @@ SETTLE_S, HOLD_S = int(SETTLE_MS / 1000), int(HOLD_MS / 1000)
 
 
 def one_second(
-    bench: Bench, round_trips: dict[int, int], standings: dict[int, Standing] | None = None
+    bench: Bench,
+    round_trips: dict[int, int],
+    standings: dict[int, Standing] | None = None,
+    ahead_ms: int = 0,
 ) -> None:
-    """Ping nodes 2 and 3. The nodes in `round_trips` answer after so many ms, and acknowledge the log."""
+    """Ping nodes 2 and 3. The nodes in `round_trips` answer after so many ms, and acknowledge the log.
+
+    ahead_ms: how far their wall clocks are ahead."""
     began = bench.clock.now
     for peer in (2, 3):
         bench.node.send_ping_request(peer)
@@ -32,16 +37,17 @@ def one_second(
         else:
             messages = [(2, bench.heartbeat(2))]
         if peer:
-            messages.append((peer, Pong(pings[peer].nonce, 0, standing=(standings or {}).get(peer))))
+            standing, wall_ms = (standings or {}).get(peer), bench.at_ms + ahead_ms
+            messages.append((peer, Pong(pings[peer].nonce, 0, wall_ms=wall_ms, standing=standing)))
         bench.turn(*messages, after_ms=began + at_ms - bench.clock.now)
 
 
 def transfer_within(
-    seconds: int, bench: Bench, round_trips: dict[int, int], standings: dict[int, Standing]
+    seconds: int, bench: Bench, round_trips: dict[int, int], standings: dict[int, Standing], ahead_ms: int = 0
 ) -> int | None:
     """Return the node that is asked to take over within this time, if any."""
     for _ in range(seconds):
-        one_second(bench, round_trips, standings)
+        one_second(bench, round_trips, standings, ahead_ms)
         for peer in (2, 3):
             if bench.network.take(TimeoutNow, peer):
                 return peer
@@ -126,6 +132,13 @@ def test_a_preferred_node_that_keeps_failing_does_not_get_the_leadership() -> No
     for _ in range(3):
         assert transfer_within(SETTLE_S - 5, bench, FAR, standings) is None
         assert transfer_within(4, bench, {2: 160}, standings) is None
+
+
+def test_a_preferred_node_with_another_time_does_not_get_the_leadership_while_the_third_is_down() -> None:
+    """One peer is too few to judge a clock by, so the preferred node reports a standing."""
+    bench, standings = leading(), {2: Standing(1, 160)}
+    assert transfer_within(SETTLE_S + 5, bench, {2: 160}, standings, ahead_ms=3_600_000) is None
+    assert transfer_within(SETTLE_S + 5, bench, {2: 160}, standings) == 2
 
 
 def test_a_failed_transfer_is_not_repeated_soon() -> None:

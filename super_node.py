@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 
 from cli.options import add_config, config_file, whole_number
 from runtime.program import INSTALLED, PROGRAM, VERSION, how_it_runs, own_module
+from runtime.threads import run_program
 
 if TYPE_CHECKING:
     from raft import RaftNode, raft_node_worker
@@ -92,6 +93,10 @@ def __getattr__(name: str) -> object:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command line with these arguments (default: sys.argv), and return the exit code."""
+    return run_program(lambda: _exit_code(None)) if arguments is None else _exit_code(arguments)
+
+
+def _exit_code(arguments: Sequence[str] | None) -> int:
     try:
         exit_code = _run(arguments)
         sys.stdout.flush()

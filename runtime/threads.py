@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import atexit
+import os
+import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
+from contextlib import suppress
 from typing import Any, TypeVar
 
 _Result = TypeVar("_Result")
+_THREAD_NAME = "daemon-call"
 
 
 class DaemonThreads(Executor):
@@ -23,5 +28,24 @@ class DaemonThreads(Executor):
             except Exception as error:  # noqa: BLE001  # the caller receives it
                 future.set_exception(error)
 
-        threading.Thread(target=run, daemon=True).start()
+        threading.Thread(target=run, name=_THREAD_NAME, daemon=True).start()
         return future
+
+
+def run_program(main: Callable[[], int]) -> int:
+    """Return the exit code of `main`, and let the process exit safely even if calls are still running then.
+
+    OpenSSL frees its global state when the process exits, which crashes a thread that is just opening a TLS
+    connection. So such a process exits right after Python's own exit handlers."""
+    exit_code: int | None = None
+
+    def exit_early() -> None:
+        if exit_code is not None and any(each.name == _THREAD_NAME for each in threading.enumerate()):
+            for stream in filter(None, (sys.stdout, sys.stderr)):
+                with suppress(OSError, ValueError):
+                    stream.flush()
+            os._exit(exit_code)
+
+    atexit.register(exit_early)  # before the handlers of `main`, so that it runs after them
+    exit_code = main()
+    return exit_code

@@ -88,6 +88,8 @@ class Handshakes:
             client.tls.handshake()
         except BlockingIOError:
             return
+        except ConnectionError:
+            self._drop(client, None)
         except OSError as error:
             self._drop(client, f"the TLS handshake has failed: {reason(error)}")
         else:
@@ -110,7 +112,7 @@ class Handshakes:
 
     def _meet_plain(self, client: _Client, first: bytes, migrating: bool) -> None:
         if not first:
-            self._drop(client, "has left before the TLS handshake")
+            self._drop(client, None)
         elif migrating:
             text = "is served without TLS, which security.tls.migrating allows"
             self._warn("plain", shown_address(client.address), text)
@@ -124,10 +126,12 @@ class Handshakes:
         self._forget(client)
         self._on_client(sock, client.address)
 
-    def _drop(self, client: _Client, why: str) -> None:
+    def _drop(self, client: _Client, why: str | None) -> None:
+        """why: None if the client has disconnected. That is no fault: commands keep only the nearest node."""
         self._forget(client)
         close_gently(client.sock)
-        self._warn(why, shown_address(client.address), why)
+        if why is not None:
+            self._warn(why, shown_address(client.address), why)
 
     def _forget(self, client: _Client) -> None:
         self._epoll.unregister(client.sock)

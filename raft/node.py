@@ -797,4 +797,5 @@ def raft_node_worker(raft_node: RaftNode) -> None:
     finally:
         raft_node.parts.digests.close()
     raft_node.answer_all()
+    peers.flush()
     raft_node.parts.close()

@@ -333,7 +333,8 @@ def checked_rule(word: str, *, in_file: bool = False) -> str:
         return word if rest.lower() == "@all" else sign + _known(rest.lower())
     elif sign in "~&":
         try:
-            if rest.count("*") > 1:  # others are always cheap, and compiling takes long
+            # The users file is the operator's own, and what an earlier release accepted must still load.
+            if not in_file and rest.count("*") > 1:  # others are always cheap, and compiling takes long
                 admitted_glob(rest.encode("utf-8", "surrogateescape"))
         except RefusedError as refused:
             raise ValueError(refused.error.removeprefix("ERR ")) from None

@@ -68,8 +68,9 @@ class Placement:
         self._better_since_ms = {peer: self._better_since_ms.get(peer, now) for peer in better}
         if not better or now < self._held_until_ms or self._state.transfer_target is not None:
             return None
-        best = min(better, key=lambda peer: (-better[peer].priority, better[peer].majority_ms, peer))
-        if now - self._better_since_ms[best] < SETTLE_MS or not self._has_the_log(best):
+        ranked = sorted(better, key=lambda peer: (-better[peer].priority, better[peer].majority_ms, peer))
+        best = next(filter(self._has_the_log, ranked), None)
+        if best is None or now - self._better_since_ms[best] < SETTLE_MS:
             return None
         if better[best].priority > self._priority:
             log.info("node %d has a higher priority (%d)", best, better[best].priority)

@@ -168,6 +168,19 @@ def test_while_migrating_a_plain_client_is_served_and_warned_of(
     assert "client 127.0.0.1: is served without TLS" in caplog.text
 
 
+@pytest.mark.parametrize("sent", [b"", b"\x16\x03"])
+def test_a_client_that_disconnects_during_the_handshake_causes_no_warning(
+    harness: Harness, authority: Authority, caplog: pytest.LogCaptureFixture, sent: bytes
+) -> None:
+    with harness.connect().sock as sock:
+        sock.sendall(sent)
+        sock.shutdown(socket.SHUT_WR)
+        while sock.recv(100):
+            pass
+    connect(harness, trusting(authority))  # the same thread serves it, after the first client
+    assert "TLS handshake" not in caplog.text
+
+
 def test_tls_to_a_port_without_is_closed_and_logged(
     make_harness: Make, authority: Authority, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -14,7 +14,17 @@ from redis.lock import Lock
 import raft.node  # noqa: F401  # all commands are known
 from commands import COMMANDS, CONNECTION, PLAIN, Command, Error, Reach, compile_glob
 from machine.script_table import sha_of
-from security.users import NO_AUTH, Denied, Refusals, User, Users, categories, permitted, read_users
+from security.users import (
+    NO_AUTH,
+    Denied,
+    Refusals,
+    User,
+    Users,
+    categories,
+    checked_rule,
+    permitted,
+    read_users,
+)
 from tests.machine.machine_support import RealRedis
 from tests.saved_files import SAVED
 
@@ -113,9 +123,11 @@ def test_a_large_file_of_something_else_is_not_worked_through() -> None:
         read_users(b"user a " + b"x " * 1_000_000 + b"\nx" * 10_000_000, "users.acl")
 
 
-def test_a_costly_pattern_is_a_mistake() -> None:
-    with pytest.raises(ValueError, match="word 4: a part of a pattern"):
-        read_users(b"user a on ~*" + b"?" * 100 + b"*", "users.acl")
+def test_a_costly_pattern_is_rejected_from_a_client_but_still_loads_from_the_file() -> None:
+    rule = "~*" + "?" * 100 + "*"
+    with pytest.raises(ValueError, match="a part of a pattern"):
+        checked_rule(rule)
+    assert "a" in read_users(f"user a on {rule}".encode(), "users.acl")
 
 
 def test_of_very_many_mistakes_the_first_are_told() -> None:

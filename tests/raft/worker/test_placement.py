@@ -141,6 +141,19 @@ def test_a_preferred_node_with_another_time_does_not_get_the_leadership_while_th
     assert transfer_within(SETTLE_S + 5, bench, {2: 160}, standings) == 2
 
 
+def test_a_best_node_without_the_log_does_not_block_the_second_best() -> None:
+    bench, standings = leading(), {2: Standing(1, 160), 3: Standing(2, 160)}
+    for _ in range(SETTLE_S + 2):
+        for peer in (2, 3):
+            bench.node.send_ping_request(peer)
+        pongs = [(peer, bench.network.take(Ping, peer)[-1].nonce) for peer in (2, 3)]
+        bench.turn(*[(peer, Pong(nonce, 0, standing=standings[peer])) for peer, nonce in pongs])
+        for _ in range(2):
+            bench.clock.now += 500
+            bench.ack(2, pongs=False)  # node 3 acknowledges nothing
+    assert bench.network.take(TimeoutNow, 2) and not bench.network.take(TimeoutNow, 3)
+
+
 def test_a_failed_transfer_is_not_repeated_soon() -> None:
     bench, standings = leading(), {3: Standing(1, 160)}
     assert transfer_within(SETTLE_S + 2, bench, FAR, standings) == 3

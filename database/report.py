@@ -172,9 +172,8 @@ class Records:
         while later:
             (checkpoints,) = self._ask(Query("projection", own, limit=1))
             if checkpoints and checkpoints[0]["applied_index"] >= later[0]["applied_index"]:
-                return not self._ask(Query("rewards", {"counted_until": {"$lt": end}, **_COUNTED}, limit=1))[
-                    0
-                ]
+                (behind,) = self._ask(Query("rewards", {"counted_until": {"$lt": end}, **_COUNTED}, limit=1))
+                return not behind
             if time.monotonic() >= deadline:
                 break
             time.sleep(0.05)

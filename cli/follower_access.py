@@ -29,11 +29,12 @@ from clients.connection import shown_address
 from commands import RefusedError
 from follower.access_file import Access, file_name, to_text
 from ledger.arguments import outside_id
-from remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError, connect
+from remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError
 from remote.link import (
     REPLY_TIMEOUT_S,
     TRY_AGAIN,
     Link,
+    client_address,
     client_settings,
     error_text,
     fields,
@@ -258,7 +259,8 @@ def give_access(
     settings = client_settings(options.config)
     made: list[Access] = []
     exit_code = 0
-    cluster = connect(settings, RETRY_S, wait_for_nodes=False)
+    # Not the nearest node: the texts link to the node that replies, which should be the same in every run.
+    cluster = ClusterClient(map(client_address, settings.cluster.nodes), settings.security, RETRY_S)
     directory = options.dir
     try:
         logins = list(logins_of(cluster, _for_all(command, cluster, settings)))

@@ -28,7 +28,9 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.process
 CALM = {"interval_ms": 60_000}
 STEADY: dict[str, Any] = {"storage": ON_REQUEST, "raft": PATIENT, "rewards": CALM}
-SLOWLY = wrapped("raft.storage.snapshots", "NewSnapshotFile.write", before="time.sleep(0.12)")
+SLOWLY = wrapped(
+    "raft.storage.snapshots", "NewSnapshotFile.write", before="time.sleep(len(args[1]) / 6e6)"
+)  # 6 MB/s
 
 
 FILE, LOG = "raft.storage.snapshots", "raft.storage.log_store"

@@ -142,6 +142,7 @@ def test_raft_messages_are_doubled_and_what_rests_on_the_transports_promise_is_n
     network = Network(
         Plan(1),
         faults,
+        None,
         now=lambda: 0.0,
         deliver_at=lambda _at, _link, message: arrived.append(message),
         break_at=lambda _at, _link: None,

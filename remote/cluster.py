@@ -173,7 +173,8 @@ def connect(
     best, failures = nearest(
         settings.cluster.nodes,
         partial(open_if, _has_leader, settings.security),
-        lambda each: (each.report.info.get("role") == "leader") != leader_first,
+        # Never 0, so that the configuration's order decides between equal nodes, and not chance.
+        lambda each: 1 + ((each.report.info.get("role") == "leader") != leader_first),
     )
     first = best and best.report.member
     members = sorted(

@@ -181,7 +181,8 @@ def test_an_old_member_cannot_mix_in(old: Cluster, tmp_path: Path, remembers: bo
     a node that has no leader yet, and would win its vote with the longer log."""
     file = tmp_path / "today.backup"
     old.execute(1, "SET", "k", "v")
-    program("backup", file, "--config", old.config)
+    # Not from node 3, where the backup would leave a snapshot that names the cluster.
+    program("backup", file, "--config", old.config, "--connect", f"127.0.0.1:{old.client_ports[1]}")
     old.execute(3, "SET", "k", "later than the backup")
     assert old.execute(3, "GET", "k") == "later than the backup"
     kept = old.data(3)

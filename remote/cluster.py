@@ -27,7 +27,7 @@ from remote.link import TryNextNode as TryNextNode
 from remote.nearest import nearest
 from remote.reports import NodeReport, open_if
 from runtime.asking import ClusterError as ClusterError
-from settings import SecuritySettings, Settings
+from settings import Member, SecuritySettings, Settings
 
 ROUND_PAUSE_S = 0.2  # after every node has failed once
 
@@ -163,6 +163,12 @@ def _has_leader(report: NodeReport) -> bool:
     return bool(report.number("leader_id")) and report.info.get("role") != "removed"
 
 
+def _rank(report: NodeReport, members: Sequence[Member], leader_first: bool) -> int:
+    """Return the node's place in the order of preference. Equal nodes keep the configuration's order."""
+    leader = report.number("leader_id")
+    return sorted(members, key=lambda each: (each.id == leader) != leader_first).index(report.member)
+
+
 def connect(
     settings: Settings, retry_s: float, *, leader_first: bool = False, wait_for_nodes: bool = True
 ) -> ClusterClient:
@@ -173,8 +179,7 @@ def connect(
     best, failures = nearest(
         settings.cluster.nodes,
         partial(open_if, _has_leader, settings.security),
-        # Never 0, so that the configuration's order decides between equal nodes, and not chance.
-        lambda each: 1 + ((each.report.info.get("role") == "leader") != leader_first),
+        lambda each: _rank(each.report, settings.cluster.nodes, leader_first),
     )
     first = best and best.report.member
     members = sorted(

@@ -394,7 +394,7 @@ def glob_matcher(pattern: bytes) -> Matcher:
 
 
 def admitted_glob(pattern: bytes) -> Glob:
-    """Compile a pattern that a client has sent. Raises RefusedError, also if matching could take long.
+    """Compile a client's pattern. Raises RefusedError if it is too long or would be slow to match.
 
     The state machine must not call this function: older logs may contain such patterns.
     """

@@ -107,7 +107,7 @@ class Meter:
         self.log_bytes = 0
         self.round_trips: dict[int, Histogram] = {}  # by peer
         self.leader_changes = 0
-        self.slow_factor = 1.0  # a command is slow from so many times SLOW_S on
+        self.slow_factor = 1.0  # multiplies SLOW_S in the threshold for a slow command
         # The projector.
         self.database_written_s = 0.0  # wall clock; 0: this node has written nothing there
         self.database_state = "ok"  # see Projector

@@ -81,7 +81,7 @@ def advance_reads(state: CoreState) -> None:
     _confirm_rounds(state)
     # Reads that arrive during a round share the next one. They do not wait for a distant quorum's replies.
     may_begin = state.quorum_round >= state.round or state.now >= state.round_began_ms + ROUND_GAP_MS
-    if state.reads and state.reads[-1].needed_round > state.round and may_begin:
+    if may_begin and state.reads_need_round():
         broadcast_append_entries(state, heartbeat=True)
         _confirm_rounds(state)  # a single voter is its own quorum
 

@@ -289,9 +289,13 @@ class CoreState:
         low, high = self.options.election_timeout_min_ms, self.options.election_timeout_max_ms
         self.election_deadline_ms = self.now + low + (high - low) * self.rng.random()
 
+    def reads_need_round(self) -> bool:
+        """Leader: whether a read waits for a round that has not begun."""
+        return bool(self.reads) and self.reads[-1].needed_round > self.round
+
     def round_due_ms(self) -> float:
         """Leader: when reads, or peers that were left out, need a round before the next heartbeat."""
-        if self.reads and self.reads[-1].needed_round > self.round:
+        if self.reads_need_round():
             return min(self.left_out_due_ms, self.round_began_ms + ROUND_GAP_MS)
         return self.left_out_due_ms
 

@@ -317,6 +317,8 @@ def test_an_upgrade_from_0_8_0_with_tls_under_load_changes_no_balance(tmp_path: 
             cluster.execute(1, "REWARD", "CLAIM", name, 1 + number, "bill")
             cluster.execute(1, "FOLLOWER", "LEAVE", name)
         cluster.execute(1, "FOLLOWER", "CHECK", "service", f"tcp://127.0.0.1:{cluster.client_ports[1]}")
+        last = interval(cluster, 1)["interval"]  # a turn that was open at a LEAVE still costs its penalty
+        eventually(lambda: interval(cluster, 1)["interval"] > last, "the close of the open turns", 20)
 
         def balances(node: int) -> list[int]:
             return [int(cluster.execute(node, "REWARD", "BALANCE", name)) for name in idle]

@@ -296,11 +296,10 @@ class Delay(Fault):
     """Bytes come late, on all links or on one node's."""
 
     lasts = (2.0, 6.0)
-    one_way_s = (0.01, 0.05, 0.15)
 
     def begin(self) -> str | None:
         links, told = self._some_links()
-        seconds = self.rng.choice(self.one_way_s)
+        seconds = self.rng.choice((0.01, 0.05, 0.15))
         self.scene.delays[self] = dict.fromkeys(links, seconds)
         self.scene.weather()
         return f"{told}: {seconds * 1000:.0f} ms"

@@ -4,6 +4,7 @@ loses what is not synced, a calendar with short days.
 CHAOS_CLOCK: a file with two numbers: milliseconds that are added to the wall clock; by what share the
 monotonic one runs fast. With 0 it comes back to the machine's, never faster than DRIFT.
 CHAOS_ROUTES: a file {raft port: port to dial instead}; used only where there are no network namespaces.
+CHAOS_DEADLINES: a file that gets a line for each request deadline in force: time.monotonic_ns() and the ms.
 CHAOS_PERIODS: the arguments of short_days in tests/support/zones.py.
 CHAOS_POWER: kill -9 takes what was not synced (tests/proof/chaos/power.py).
 """
@@ -16,6 +17,7 @@ import random
 import runpy
 import sys
 import threading
+import time
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +26,7 @@ ROOT = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT))
 
 from fleet import calendar  # noqa: E402
+from raft.core.core import RaftCore  # noqa: E402
 from raft.peers.dialer import Dialer  # noqa: E402
 from raft.worker.clock import SystemClock  # noqa: E402
 from tests.support.zones import short_days  # noqa: E402
@@ -80,7 +83,24 @@ def bend_routes(file: Path) -> None:
     Dialer._connect = connect  # type: ignore[method-assign]
 
 
+def record_deadlines(file: Path) -> None:
+    """Append the request deadline to the file whenever it changes."""
+    straight, recorded = RaftCore.set_round_trip, 0.0
+
+    def set_round_trip(self: RaftCore, round_trip_ms: float) -> None:
+        nonlocal recorded
+        straight(self, round_trip_ms)
+        if self.state.options.request_deadline_ms != recorded:
+            recorded = self.state.options.request_deadline_ms
+            with file.open("a") as lines:
+                lines.write(f"{time.monotonic_ns()} {recorded:.0f}\n")
+
+    RaftCore.set_round_trip = set_round_trip  # type: ignore[method-assign]
+
+
 if __name__ == "__main__":
+    if deadlines := os.environ.get("CHAOS_DEADLINES"):
+        record_deadlines(Path(deadlines))
     if periods := os.environ.get("CHAOS_PERIODS"):
         calendar.period_at = short_days(*map(int, periods.split()))
     if os.environ.get("CHAOS_POWER"):

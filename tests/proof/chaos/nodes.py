@@ -38,6 +38,17 @@ TIMING = {
 }
 
 
+def deadlines_allow(recorded: str, began: int, ended: int) -> bool:
+    """Whether a request may wait so long: one deadline for a leader, and two for its reply.
+
+    recorded: the lines of CHAOS_DEADLINES. Slow links and slow members extend the deadline."""
+    longest_ms = 0
+    for at, deadline_ms in (map(int, line.split()) for line in recorded.splitlines()):
+        if at <= ended:
+            longest_ms = deadline_ms if at <= began else max(longest_ms, deadline_ms)
+    return 3 * longest_ms * 1_000_000 >= ended - began
+
+
 @dataclass
 class Watch:
     """What happened to processes: who may be dead now, and who died without leave."""
@@ -87,12 +98,12 @@ class ChaosCluster(Cluster):
         for n in ids or self.ids:
             self._disk(n)
             holes = [f"CHAOS_CLOCK={self._clock(n)}"] if self.clocks else []
-            holes += self._periods
+            holes += [*self._periods, f"CHAOS_DEADLINES={self._deadlines(n)}"]
             if self.power:
                 holes.append("CHAOS_POWER=1")
             if isinstance(self.network, Loopback):
                 holes.append(f"CHAOS_ROUTES={self.network.routes(n)}")
-            program = "tests/proof/chaos/node_program.py" if holes else "super_node.py"
+            program = "tests/proof/chaos/node_program.py"
             command = [*self.prefix(n), "env", *holes, *before, sys.executable, program]
             super().start(n, program=[*command, "--die-with-parent", str(os.getpid())])
             self.watch.down.discard(n)
@@ -120,6 +131,14 @@ class ChaosCluster(Cluster):
         fresh = self.directory / f"clock-{node}.new"
         fresh.write_text(f"{offset_ms} {drift}")
         fresh.rename(self._clock(node))
+
+    def _deadlines(self, node: int) -> Path:
+        return self.directory / f"deadlines-{node}"
+
+    def may_have_waited(self, node: int, began: int, ended: int) -> bool:
+        """Whether the node's request deadlines allow a silence between these two time.monotonic_ns()."""
+        file = self._deadlines(node)
+        return deadlines_allow(file.read_text() if file.exists() else "", began, ended)
 
     def crash(self, node: int) -> None:
         """kill -9, with leave."""

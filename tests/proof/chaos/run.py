@@ -21,8 +21,8 @@ import redis
 from database.client import new_client
 from demo.mongodb import EmbeddedServer
 from tests.proof.chaos import members
-from tests.proof.chaos.clients import TIMEOUT_S, Link, LostError, NotSentError, code_of
-from tests.proof.chaos.faults import Delay, Scene
+from tests.proof.chaos.clients import Link, LostError, NotSentError, code_of
+from tests.proof.chaos.faults import Scene
 from tests.proof.chaos.followers import Follower
 from tests.proof.chaos.history import FAILED, OK, UNKNOWN, Operation, read_history
 from tests.proof.chaos.judge import check_counters, check_growth, check_heard
@@ -65,13 +65,6 @@ class Options:
     secure: bool = False
     clients: int = 10
     period_s: float = 15.0
-
-    @property
-    def patience_s(self) -> float:
-        """How long a node may leave a request unanswered. Delay extends the request deadline by ten round
-        trips, and a write may wait one deadline for a leader and two for its reply."""
-        round_trip_s = 2 * max(Delay.one_way_s) if "delay" in self.kinds else 0
-        return TIMEOUT_S + 3 * 10 * round_trip_s
 
 
 @dataclass
@@ -155,8 +148,7 @@ class Run:
         self.nemesis = Nemesis(self.scene, self._watch)
         kinds: list[type[Follower]] = [*[Follower] * FOLLOWERS, Sleeper, Pest]
         seed, file = f"{options.seed}", self.directory / "history.jsonl"
-        work = Work(self.cluster, seed, options.clients, kinds, file, options.patience_s)
-        self.work = stack.enter_context(work)
+        self.work = work = stack.enter_context(Work(self.cluster, seed, options.clients, kinds, file))
         if options.period_s:
             self.office = Office(self.cluster, work)
         if self.mongo is not None:
@@ -305,7 +297,7 @@ class Run:
         silences, self.work.findings.silences = self.work.findings.silences, []
         for node, began, ended in silences:
             self.report.silences += 1
-            if not self._excused(node, began, ended):
+            if not self._excused(node, began, ended) and not self.cluster.may_have_waited(node, began, ended):
                 self._violation(f"node {node} gave no answer for {(ended - began) / 1e9:.1f} s, at {began}")
 
     def _note_growth(self) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.proof.chaos.books import check_book
 from tests.proof.chaos.clerks import Clerk
-from tests.proof.chaos.clients import TIMEOUT_S, Client, Findings, Targets, Worker
+from tests.proof.chaos.clients import Client, Findings, Targets, Worker
 from tests.proof.chaos.followers import Follower, flat
 from tests.proof.chaos.history import History, Operation
 from tests.proof.chaos.judge import ask_once, final_reads, open_interval
@@ -20,14 +20,13 @@ from tests.support.cluster import Cluster
 class Work:
     """Threads that go on until stop(), through whichever nodes answer. To be used in `with`, by one thread.
 
-    followers: what kinds of them; the n-th is called wN. file: where all operations are kept.
-    patience_s: how long a client waits for an answer."""
+    followers: what kinds of them; the n-th is called wN. file: where all operations are kept."""
 
     def __init__(
         self, cluster: Cluster, seed: str, clients: int, followers: Sequence[type[Follower]],
-        file: Path | None = None, patience_s: float = TIMEOUT_S,
+        file: Path | None = None,
     ) -> None:  # fmt: skip
-        self._cluster, self._seed, self._patience_s = cluster, seed, patience_s
+        self._cluster, self._seed = cluster, seed
         self.findings, self.history, self.stopped = Findings(), History(file), threading.Event()
         self.aim(0)
         self.workers = [Worker(self.client(f"c{n}"), self.history, self.stopped) for n in range(clients)]
@@ -37,9 +36,7 @@ class Work:
 
     def client(self, name: str) -> Client:
         """Return a client of whichever nodes there are."""
-        client = Client(name, self._seed, lambda: self.targets, self.findings)
-        client.patience_s = self._patience_s
-        return client
+        return Client(name, self._seed, lambda: self.targets, self.findings)
 
     def aim(self, generation: int) -> None:
         """At the nodes that there are now; another generation works on other keys."""

@@ -21,6 +21,7 @@ from raft.storage.snapshot_format import SnapshotEncoder
 from raft.worker.clock import SystemClock
 from runtime.rules import OtherReleaseError
 from settings import Settings, load_settings
+from status import NodeStatus
 from tests.released.kept import CLUSTER, HERE, PRERELEASE, archive_of
 from tests.released.write import HOUR_MS, SERVICES, answer, with_users
 from tests.support.cluster import Cluster
@@ -66,12 +67,17 @@ class Kept:
         node = RaftNode(1, settings=self.settings, clock=Then(self.at_ms), rng=random.Random(1))
         node.start()
         try:
-            eventually(lambda: node.status().role == "leader", "a leader", 20)
+            eventually(lambda: leads_with_its_whole_log(node.status()), "a leader that has caught up", 60)
             replies = through(node, *(words for words, _ in self.answers))
         finally:
             node.stop()
         for (words, was), reply in zip(self.answers, replies, strict=True):
             assert (words, same(was, answer(words, reply))) == (words, was)
+
+
+def leads_with_its_whole_log(status: NodeStatus) -> bool:
+    """Whether a read need not wait for the replay of the log, which may outlast its deadline."""
+    return status.role == "leader" and status.applied_index == status.last_log_index
 
 
 def same(was: Any, now: Any) -> Any:

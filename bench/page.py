@@ -82,8 +82,6 @@ def sections(results: Found) -> str:
         title, section = _SECTIONS[case]
         failed = [f"**Not measured:** `{found[key]}`" for key in ("failed", "skipped") if key in found]
         parts += [f"## {title}", *(failed or section(found, results["amounts"]))]
-        if "separately" in found:
-            parts.append(f"This section is from a separate run, started {found['separately']}.")
     return "\n\n".join(
         part if part.startswith("|") else fill(part, 120, break_on_hyphens=False) for part in parts
     )

@@ -328,14 +328,12 @@ cases:
       statements_s: 1.771}
     - {before_clock_ms: 64.7, before_cpu_ms: 31.4, close_s: 1.522, closing_clock_ms: 55.0, closing_cpu_ms: 31.7, owners: 8000, paid: 20000, pay_s: 4.607, paying_clock_ms: 42.2, paying_cpu_ms: 12.3, services: 20000,
       statements_s: 5.948}
-    separately: 2026-12-26 23:22 UTC
   dashboards:
     services: 20000
     first_view_s: [0.7262, 0.5916, 0.7074, 0.5863, 0.5049]
     rate: [19014, 16932, 19754, 12882, 19125, 21343, 21546, 14288, 20541, 16941, 18841, 13253, 20604, 22604, 14736]
     without: [18529, 16821, 21412, 18627, 17005, 19605, 18810, 20410, 21225, 19215, 15837, 17541, 20254, 19867, 19948]
     answers: [765, 765]
-    separately: 2026-12-27 05:55 UTC
   million:
     followers: 999997
     phases:

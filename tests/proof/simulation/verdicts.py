@@ -138,7 +138,8 @@ class Verdicts:
         failed = {node for node, code in words.items() if code in _FAILED} - self.unreaching
         if not not_dialed or Saw.STATUS in words.values():
             return False
-        if name in self.passed and len(not_dialed | (failed & self.reaching)) > len(words) / 2:
+        surely_against = (not_dialed - self.unreaching) | (failed & self.reaching)  # cut off: it has no say
+        if name in self.passed and len(surely_against) > len(words) / 2:
             self.cases["downtime at an address that is not dialed"] += 1
             if health != "down":
                 violated(f"{turn}, though it has passed before and most nodes cannot reach it: {words}")

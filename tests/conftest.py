@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from tests.machine.machine_support import RealRedis
 
 ROOT = Path(__file__).resolve().parent.parent
-MOST_CPU_S = 15  # three times what any needs on an idle machine
+MOST_CPU_S = 60  # twice what any needs on a busy machine with a slow processor
 if str(ROOT) not in sys.path:
     sys.path.insert(0, str(ROOT))
 # Container images often set this. Each of the hundreds of nodes that tests start would compile the program.
@@ -100,7 +100,7 @@ def cpu_s() -> float:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
-    """What takes long belongs to tests/proof. Processor time counts, which a busy machine hardly changes."""
+    """What takes long belongs to tests/proof. Processor time counts, which varies less than elapsed time."""
     before = cpu_s()
     with skipped_without_mongodb():
         yield

@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-import time
-
 import pytest
 
 from cli.output import MANY_ROWS, print_table, progress_bar
 
 
-def test_a_table_is_aligned_and_quick_however_long(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_long_table_is_printed_without_rich_which_is_slow(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     def said(count: int) -> list[list[str]]:
         rows = [(f"f:cat:{n}", n * 1000) for n in range(count)]
         sums = ("all", sum(points for _, points in rows))
         print_table("payout [red]", ("follower", "points"), rows, sums, "until now")
         return [line.split() for line in capsys.readouterr().out.splitlines()]
 
-    few, began = said(3), time.process_time()
+    few = said(3)
+    monkeypatch.delattr("cli.output.Table")
     many = said(10 * MANY_ROWS)
-    assert time.process_time() - began < 1
     for lines in (few, many):
         assert lines[0] == ["payout", "[red]"] and lines[-1] == ["until", "now"]
         assert ["f:cat:2", "2,000"] in lines

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import threading
 import time
 from pathlib import Path
 
@@ -73,9 +74,9 @@ def test_every_wait_is_bounded_and_dates_are_aware() -> None:
 
 
 def test_it_connects_at_the_first_operation_and_gives_up_in_time() -> None:
-    started_s = time.monotonic()
+    started_s, threads = time.monotonic(), set(threading.enumerate())
     with new_client(f"mongodb://127.0.0.1:{free_port()}", timeout_ms=200) as client:
-        assert time.monotonic() - started_s < 0.2
+        assert set(threading.enumerate()) <= threads  # pymongo connects in threads of its own
         with pytest.raises(ServerSelectionTimeoutError):
             client.admin.command("ping")
     assert time.monotonic() - started_s < 5

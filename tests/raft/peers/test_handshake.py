@@ -43,6 +43,7 @@ from tests.raft.peers.transport_helpers import (
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
+NEVER_S = 600.0  # a deadline that no test reaches
 GOOD = Hello(CLUSTER, PROTOCOL_VERSION, 2, 1, "run")
 
 
@@ -241,17 +242,18 @@ def small_acceptor() -> Any:
 
 
 def test_for_one_handshake_too_many_the_oldest_is_broken_off(small_acceptor: Any) -> None:
-    strangers = [socket.create_connection(small_acceptor.address) for _ in range(2)]
-    began = time.monotonic()
-    strangers.append(socket.create_connection(small_acceptor.address))
+    small_acceptor.acceptor._deadline_s = NEVER_S
+    strangers = [socket.create_connection(small_acceptor.address) for _ in range(3)]
     assert closed_by_peer(strangers[0])
-    assert time.monotonic() - began < 0.3  # at once, not at a deadline
-    for sock in strangers[1:]:
-        assert closed_by_peer(sock)  # at the deadline
     for sock in strangers:
         sock.close()
     with dial_raw(small_acceptor.address, 2, 1):
         eventually(lambda: small_acceptor.taken == [2])
+
+
+def test_the_acceptor_closes_a_silent_connection_at_the_deadline(small_acceptor: Any) -> None:
+    with socket.create_connection(small_acceptor.address) as stranger:
+        assert closed_by_peer(stranger)
 
 
 def test_strangers_that_take_every_place_again_and_again_keep_no_peer_out(small_acceptor: Any) -> None:
@@ -290,11 +292,10 @@ def test_the_address_with_most_handshakes_makes_room(small_acceptor: Any) -> Non
 
 
 def test_stop_breaks_off_handshakes_under_way(small_acceptor: Any) -> None:
+    small_acceptor.acceptor._deadline_s = NEVER_S
     with socket.create_connection(small_acceptor.address) as stranger:
-        began = time.monotonic()
-        eventually(lambda: any(t.name.startswith("raft-handshake") for t in threading.enumerate()))
+        eventually(lambda: len(small_acceptor.acceptor._handshakes) == 1)
         assert small_acceptor.acceptor.stop(5)
-        assert time.monotonic() - began < 0.25
         assert closed_by_peer(stranger)
 
 

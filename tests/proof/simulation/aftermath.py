@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import lru_cache
 from itertools import pairwise
+from math import inf
 
 from raft.core.state import CoreOptions, Role
 from tests.proof.simulation import sites
@@ -191,6 +192,9 @@ class Aftermath(Turns):
         self.network.heal()
         for host in self.hosts.values():
             host.wall_offset = self.now * (1 - host.rate)
+            if host.node.process is not None:
+                # Without sites the nodes rarely ping, so one slow pong makes another node look nearer.
+                host.node.process.parts.placement.hold(inf)
         until = self.now + 3 * self.scenario.options.election_timeout_max_ms
         while self.now < until:
             self.step()

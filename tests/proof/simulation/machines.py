@@ -129,8 +129,10 @@ class Machines:
                         violated(f"{key!r} at {node.node_id} after {index} has something twice: {value!r}")
                     self._became(key, (index, LAST), value)
             self._values = dict(values)
-        if self.exact and values != self.model.values:
-            violated(f"after {index} {node.node_id} has {values}, but should have {self.model.values}")
+        if values != self.model.values:
+            if self.exact:
+                violated(f"after {index} {node.node_id} has {values}, but should have {self.model.values}")
+            self.model.values = dict(values)  # it has carried out a command of an expired session
         for follower in touched_at(machine, index):
             key = b"balance " + follower.id.encode()
             self._became(key, (index, LAST), follower.balance)

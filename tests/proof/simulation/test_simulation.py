@@ -2,8 +2,16 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.proof.simulation.schedule import STEPS, Schedule, execute
 from tests.proof.simulation.simulation import Simulation
+
+RARE = {
+    "a read between two commands of an entry, after a session has expired": 16528,
+    "a period closes in the same entry as a follower's first turn": 12276,
+    "one slow pong makes another node look nearer": 13998,
+}
 
 
 def test_one_seed_gives_one_schedule() -> None:
@@ -32,3 +40,8 @@ def test_the_faults_of_checkers_can_be_left_out_too() -> None:
     kept = tuple(event for event in whole.events if event.kind.startswith("checker"))[:3]
     assert len(kept) == 3
     assert execute(Schedule(7, only=tuple(event.name for event in kept))).events == kept
+
+
+@pytest.mark.parametrize("case", RARE)
+def test_a_rare_but_correct_case_is_no_violation(case: str) -> None:
+    assert execute(Schedule(RARE[case])).failure is None

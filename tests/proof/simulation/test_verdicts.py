@@ -12,7 +12,6 @@ from tests.proof.simulation.verdicts import FORBIDDEN, Verdicts
 
 NAMES = ("hidden", "other-1", "other-2")
 REACHING = (Saw.FORBIDDEN, Saw.STATUS, Saw.STATUS)
-CUT_OFF = (Saw.FORBIDDEN, Saw.TIMEOUT, Saw.TIMEOUT)
 ABSENT = (Saw.NOTHING,) * 3
 
 
@@ -38,8 +37,9 @@ def test_it_has_to_be_down_if_most_nodes_do_not_dial_it() -> None:
         measure("unmeasured", REACHING, REACHING, ABSENT)
 
 
-def test_a_node_that_is_cut_off_does_not_count_toward_that_majority() -> None:
-    measure("unmeasured", REACHING, CUT_OFF, ABSENT)
+@pytest.mark.parametrize("last", [Saw.TIMEOUT, Saw.REFUSED, Saw.NOTHING])
+def test_a_node_that_is_cut_off_does_not_count_toward_that_majority(last: Saw) -> None:
+    measure("unmeasured", REACHING, (Saw.FORBIDDEN, Saw.TIMEOUT, last), ABSENT)
 
 
 def test_it_must_not_be_down_because_one_node_does_not_dial_it() -> None:

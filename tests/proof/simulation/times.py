@@ -36,9 +36,9 @@ def covered(spans: Iterable[Span], begin: int, end: int) -> int:
 @dataclass(slots=True)
 class Times:
     """began: when the ledger began to count. due: when the next ~OPEN or ~CLOSE is due. closed_at: by
-    interval, from 1 on. accounts: as last seen; first_seen: at which entry. rescheduled: the interval in
-    which each follower was last banned, or its check was set or removed. uptime: each count's span, and the
-    uptime in it."""
+    interval, from 1 on. finished_at: of the newest ~FINISH. accounts: as last seen; first_seen: at which
+    entry. rescheduled: the interval in which each follower was last banned, or its check was set or removed.
+    uptime: each count's span, and the uptime in it."""
 
     roster: Roster
     terms: Agreements
@@ -47,6 +47,7 @@ class Times:
     due: int | None = None
     gaps: list[Span] = field(default_factory=list)
     closed_at: list[int] = field(default_factory=list)
+    finished_at: int = 0
     accounts: dict[str, Account] = field(default_factory=dict)
     first_seen: dict[str, int] = field(default_factory=dict)
     excused_ms: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))  # by the newest entry
@@ -61,6 +62,8 @@ class Times:
             self.gaps = self._gaps(at_ms)
             self.due = int(words[2]) if words[0] == b"~OPEN" else at_ms
             self.closed_at += [at_ms] * (words[0] == b"~CLOSE")
+        elif words[0] == b"~FINISH":
+            self.finished_at = at_ms
         elif words[:2] in ([b"FOLLOWER", b"CHECK"], [b"FOLLOWER", b"SET"]):
             self.reschedule(words[2].decode())
         if self.raised_at is not None and not self.began:
@@ -115,7 +118,7 @@ class Times:
             cases["spans of absence"] += down > 0
             if up or down < end - begin - covered([*gaps, *windows], begin, end):
                 violated(f"{told}, though it was absent")
-        elif name in self.roster.named:
+        elif name in self.roster.named or (judged and at_ms == self.finished_at):
             return None  # a command may have counted some of the time before the turn did
         elif judged:
             return self._measured(name, told, begin, up, down, rest)

@@ -41,7 +41,8 @@ class Verdicts:
     pong from which member since the last interval ended. cases: how often each case occurred.
 
     leader, words, unreaching, reaching: of the newest ~CLOSE; the last two are the nodes that have tested
-    several services and heard nothing, and those that got an answer, be it from their reference.
+    several services and heard nothing, and those that got an answer, be it from their reference. doubtful:
+    the nodes that have tested any service and got no answer, which the ledger may regard as cut off.
 
     dark: by interval, whether the whole fleet is down in it. passed: the services that have surely passed a
     probe; answered: those that may have."""
@@ -53,6 +54,7 @@ class Verdicts:
     words: dict[str, Words] = field(default_factory=dict)
     unreaching: set[int] = field(default_factory=set)
     reaching: set[int] = field(default_factory=set)
+    doubtful: set[int] = field(default_factory=set)
     dark: dict[int, bool] = field(default_factory=dict)
     passed: set[str] = field(default_factory=set)
     answered: set[str] = field(default_factory=set)
@@ -83,6 +85,7 @@ class Verdicts:
         self.unreaching = {node for node, its in tests.items() if len(its) > 1 and UNHEARD.issuperset(its)}
         self.unreaching -= online
         self.reaching = online | {node for node, its in tests.items() if _ANSWERS.intersection(its)}
+        self.doubtful = {node for node, its in tests.items() if _FAILED.intersection(its)} - self.reaching
 
     def judge(self, number: int, opened: Opened, outcomes: dict[str, str], *, lenient: bool) -> None:
         """All turns of the interval have their outcomes. lenient: a miss may be excused."""
@@ -138,7 +141,7 @@ class Verdicts:
         failed = {node for node, code in words.items() if code in _FAILED} - self.unreaching
         if not not_dialed or Saw.STATUS in words.values():
             return False
-        surely_against = (not_dialed - self.unreaching) | (failed & self.reaching)  # cut off: it has no say
+        surely_against = (not_dialed - self.doubtful) | (failed & self.reaching)  # cut off: it has no say
         if name in self.passed and len(surely_against) > len(words) / 2:
             self.cases["downtime at an address that is not dialed"] += 1
             if health != "down":

@@ -38,7 +38,6 @@ from settings import DatabaseSettings, redact_uri
 LONGEST_WAIT_S = 180.0
 MOST_OUTCOMES = 1_000_000  # read in half a minute
 _CHUNK = 1000  # followers asked for at once
-_QUERIES_AT_ONCE = 200  # an aggregation may have 1,000 stages, and each query is one
 _SAME = 10  # intervals that are compared
 
 # The entry, and the fields of PastOutcome in their order.
@@ -269,8 +268,7 @@ def _read_turns(
             lacking -= len(outcomes.get(name, ()))
             if lacking > 0:
                 queries.append(Query("intervals", {"node": name, **earlier}, "-interval", lacking, fields))
-        for at in range(0, len(queries), _QUERIES_AT_ONCE):
-            _add_outcomes(outcomes, chain(*run_together(database, queries[at : at + _QUERIES_AT_ONCE])))
+        _add_outcomes(outcomes, chain(*run_together(database, queries)))
         on_followers(len(some))
     return days, outcomes
 

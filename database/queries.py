@@ -15,6 +15,9 @@ from pymongo.database import Database
 from database.client import Document
 
 _WHOLE_BATCH = 2**31 - 1  # MongoDB ends a batch at 16 MiB; by default the first has only 101 documents
+# A pipeline may have 1,000 stages, but only 200 in a debug build and 50 on Atlas's free clusters. The first
+# query takes a few stages, and each further query takes one.
+_AT_ONCE = 40
 
 
 class Query(NamedTuple):
@@ -30,10 +33,13 @@ class Query(NamedTuple):
 
 
 def run_together(database: Database[Document], queries: Sequence[Query]) -> list[list[Document]]:
-    """Return the documents of each query. Raises PyMongoError."""
+    """Return the documents of each query, with one aggregation for every 40. Raises PyMongoError."""
+    batches = (queries[at : at + _AT_ONCE] for at in range(0, len(queries), _AT_ONCE))
+    return [documents for batch in batches for documents in _aggregate(database, batch)]
+
+
+def _aggregate(database: Database[Document], queries: Sequence[Query]) -> list[list[Document]]:
     found: list[list[Document]] = [[] for _ in queries]
-    if not queries:
-        return found
     pipeline = _pipeline(queries[0], 0)
     for number, query in enumerate(queries[1:], 1):
         pipeline.append({"$unionWith": {"coll": query.collection, "pipeline": _pipeline(query, number)}})

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import contextlib
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import msgspec
 import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
+from pymongo.monitoring import CommandListener
 
+from database.client import new_client
 from database.later import AwayError, Backup, InUseError, NothingLaterError, OtherLedgerError, read_later
 from database.writer import InterruptedWriteError, LedgerWriter
 from demo.mongodb import EmbeddedServer
 from ledger.claims import PayoutRow
-from ledger.followers import FollowerRow
+from ledger.followers import KEPT_OUTCOMES, FollowerRow
 from ledger.state import Context, Ledger
 from ledger.takeover import take_over
 from machine.machine import Machine
@@ -320,6 +323,27 @@ def test_each_follower_gets_its_own_last_turns_back(server: EmbeddedServer, clie
     before, after = lost.ledger.known("a"), lost.restore(backup).known("a")
     assert after.latest_outcomes() == before.latest_outcomes() and len(after.latest_outcomes()) == 32
     assert after.account == before.account
+
+
+def test_many_followers_that_left_fit_into_the_shortest_pipeline_that_a_server_allows(
+    server: EmbeddedServer, client: Any
+) -> None:
+    lost = Projected(server.uri, client, chunk_rows=1000)
+    book, left = lost.run.book, [f"f-{number}" for number in range(210)]
+    book.join(*left)
+    backup = lost.backup()
+    book.round("node-1", "node-2", *left)
+    for name in left:
+        book.ok("FOLLOWER LEAVE", name)
+    for _ in range(KEPT_OUTCOMES + 1):
+        book.round("node-1", "node-2")
+    lost.project()
+    listener = Mock(spec=CommandListener)
+    with patch("database.later.new_client", partial(new_client, event_listeners=[listener])):
+        restored = lost.restore(backup)
+    for name in left:
+        assert restored.known(name).latest_outcomes() == lost.ledger.known(name).latest_outcomes() != []
+    assert max(len(call.args[0].command.get("pipeline", ())) for call in listener.started.mock_calls) <= 50
 
 
 def test_a_follower_that_the_backup_lacks_keeps_outages_from_before_its_last_join(

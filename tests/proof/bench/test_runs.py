@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 
 SMALL = Amounts(
     rounds=1, seconds=0.05, keys=1000, kills=1, followers=40, interval_s=1.5, million=500,
-    million_interval_s=1.0, checks_interval_s=1.0, intervals=2, services=100,
+    million_interval_s=1.0, checks_interval_s=2.0, intervals=2, services=100,
 )  # fmt: skip
 
 

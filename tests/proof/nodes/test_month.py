@@ -290,7 +290,7 @@ def test_everybody_is_paid_exactly_what_it_earned(month: Month, tmp_path: Path) 
     cluster.kill(*cluster.ids)
     shutil.rmtree(tmp_path / "data")
     told = month.type("restore", str(tmp_path / "night.backup"), program=month.program())
-    assert "2026-11" in told
+    assert "2026-11" in told, told
     cluster.start(program=month.program())
     cluster.ready()
     fleet.work(5)

@@ -104,6 +104,7 @@ def test_pieces_give_what_one_entry_gives(played: list[tuple[int, set[str], list
     assert cut.book.events() == whole.book.events()
 
 
+@pytest.mark.timeout(300)
 @settings(max_examples=100, deadline=None)
 @given(rounds, between, answering, between)
 def test_a_command_between_pieces_stands_before_or_after_the_whole(

@@ -132,7 +132,7 @@ class Machines:
         if values != self.model.values:
             if self.exact:
                 violated(f"after {index} {node.node_id} has {values}, but should have {self.model.values}")
-            self.model.values = dict(values)  # it has carried out a command of an expired session
+            self.model.values = dict(values)  # the model has carried out a command of an expired session
         for follower in touched_at(machine, index):
             key = b"balance " + follower.id.encode()
             self._became(key, (index, LAST), follower.balance)

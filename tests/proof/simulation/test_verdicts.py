@@ -42,6 +42,12 @@ def test_a_node_that_is_cut_off_does_not_count_toward_that_majority(last: Saw) -
     measure("unmeasured", REACHING, (Saw.FORBIDDEN, Saw.TIMEOUT, last), ABSENT)
 
 
+@pytest.mark.parametrize("others", [(Saw.REFUSED, Saw.REFUSED), (Saw.TIMEOUT, Saw.NOTHING)])
+def test_a_refusal_or_one_silent_service_cuts_no_node_off_if_all_see_it(others: tuple[Saw, ...]) -> None:
+    with pytest.raises(SafetyViolation, match="it has passed before"):
+        measure("unmeasured", *[(Saw.FORBIDDEN, *others)] * 3)
+
+
 def test_it_must_not_be_down_because_one_node_does_not_dial_it() -> None:
     with pytest.raises(SafetyViolation, match="too few nodes could test it"):
         measure("down", REACHING, ABSENT, ABSENT)

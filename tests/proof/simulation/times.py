@@ -118,8 +118,10 @@ class Times:
             cases["spans of absence"] += down > 0
             if up or down < end - begin - covered([*gaps, *windows], begin, end):
                 violated(f"{told}, though it was absent")
-        elif name in self.roster.named or (judged and at_ms == self.finished_at):
+        elif name in self.roster.named:
             return None  # a command may have counted some of the time before the turn did
+        elif judged and at_ms == self.finished_at and begin < min(self.closed_at[-2:]):
+            return None  # so may ~FINISH, if the follower had no turn in the interval before
         elif judged:
             return self._measured(name, told, begin, up, down, rest)
         elif (up and old.health != UP) or (down and old.health != DOWN):

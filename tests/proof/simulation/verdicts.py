@@ -42,7 +42,7 @@ class Verdicts:
 
     leader, words, unreaching, reaching: of the newest ~CLOSE; the last two are the nodes that have tested
     several services and heard nothing, and those that got an answer, be it from their reference. doubtful:
-    the nodes that have tested any service and got no answer, which the ledger may regard as cut off.
+    the nodes that the ledger may regard as cut off. One failed test is enough if another node got an answer.
 
     dark: by interval, whether the whole fleet is down in it. passed: the services that have surely passed a
     probe; answered: those that may have."""
@@ -85,7 +85,8 @@ class Verdicts:
         self.unreaching = {node for node, its in tests.items() if len(its) > 1 and UNHEARD.issuperset(its)}
         self.unreaching -= online
         self.reaching = online | {node for node, its in tests.items() if _ANSWERS.intersection(its)}
-        self.doubtful = {node for node, its in tests.items() if _FAILED.intersection(its)} - self.reaching
+        in_vain = {node for node, its in tests.items() if _FAILED.intersection(its)} - self.reaching
+        self.doubtful = in_vain if self.reaching else self.unreaching
 
     def judge(self, number: int, opened: Opened, outcomes: dict[str, str], *, lenient: bool) -> None:
         """All turns of the interval have their outcomes. lenient: a miss may be excused."""

@@ -45,6 +45,8 @@ class Rules(IntEnum):
     PERIODS = 9  # pay periods and their payouts; own claims are listed until they are marked as paid
     OUTAGE_NOTICES = 9  # notices of outages, expiring certificates and unmeasured services
 
+    UPTIME_ROUNDED_DOWN = 10  # replies round uptime down, so that they never show a step that was not reached
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

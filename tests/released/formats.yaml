@@ -1907,7 +1907,7 @@ state in a snapshot 10:
   - cut_off list[int]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
-state in a snapshot 11:
+state in a snapshot 11: &id001
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -2429,3 +2429,4 @@ state in a snapshot 11:
   - applied_index int
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
+state in a snapshot 12: *id001

@@ -12,7 +12,7 @@ from machine.sessions import Limits
 from raft.core.configuration import Configuration, Server
 from raft.core.state import CoreOptions
 from raft.worker.startup import LEAVE_OUT_MS
-from runtime.rules import FIRST, NEWEST
+from runtime.rules import FIRST, Rules
 from tests.proof.simulation.sites import Sites, draw_sites
 from tests.proof.simulation.stored import DEFAULT_STORAGE, StorageOptions
 
@@ -346,7 +346,7 @@ def draw_read_race(rng: random.Random) -> Scenario:
 
 def draw_checks(rng: random.Random) -> Scenario:
     """A scenario for checks. It has few clients and other faults, so it runs through many intervals. Some
-    begin with an update from the rules before, whose steps are faults too."""
+    begin with an upgrade from the rules that counted no time, whose steps are faults too."""
     scenario = draw_scenario(rng)
     faults = replace(
         scenario.faults,
@@ -375,7 +375,7 @@ def draw_checks(rng: random.Random) -> Scenario:
         service=ServicePlan(policy),
         followers=2,
         services=4,
-        old_rules=NEWEST - 1,
+        old_rules=Rules.UPTIME - 1,
         clock_rates={node: 1 + rng.uniform(-0.045, 0.045) for node in voters},
         clock_starts={node: rng.uniform(0, 1e6) for node in voters},
         clients=1,

@@ -21,8 +21,10 @@ from cli.options import add_config, add_json, command_line, whole_number
 from cli.output import failed
 from cli.shell.session import Session
 from cli.shell.text import escape_unprintable, in_one_line, split_line, to_json, to_text
+from commands import READ, WRITE, Command, lookup
+from machine import machine  # noqa: F401  # describes the reads and writes
 from remote.cluster import UnavailableError
-from remote.link import LinkLost, client_address, client_settings
+from remote.link import Address, LinkLost, client_address, client_settings
 from remote.nearest import nearest
 from runtime.program import PROGRAM
 from settings import ConfigError, Member, SecuritySettings
@@ -35,13 +37,16 @@ class ShellError(Exception):
 
 
 class ShellClient:
-    """Connects to the nearest node that is available, and stays there.
+    """Connects to the first node that is available, or with `any_node` to the nearest, and stays there.
 
     A transaction, a login or a subscription belongs to its connection. `status` is the command line to
     suggest if no node is available. Raises ShellError."""
 
-    def __init__(self, nodes: Sequence[Member], security: SecuritySettings, status: str) -> None:
+    def __init__(
+        self, nodes: Sequence[Member], security: SecuritySettings, status: str, *, any_node: bool = False
+    ) -> None:
         self._untried = list(nodes)
+        self._any_node = any_node
         self._security = security
         self._used = False
         self.in_transaction = False
@@ -59,13 +64,18 @@ class ShellClient:
         self.session.close()
 
     def _next_session(self) -> Session:
-        """Connect to the nearest node that has not been tried yet. Raises UnavailableError."""
-        connect, untried = partial(Session, security=self._security), self._untried
-        session, failures = nearest(untried, connect, lambda each: untried.index(each.member))
-        if session is None:
-            raise UnavailableError({client_address(node): str(why) for node, why in failures.items()})
-        self._untried = [each for each in untried if each != session.member and each not in failures]
-        return session
+        """Connect to a node that has not been tried yet. Raises UnavailableError."""
+        connect = partial(Session, security=self._security)
+        reasons: dict[Address, str] = {}
+        while self._untried:
+            nodes = self._untried if self._any_node else self._untried[:1]
+            session, failures = nearest(nodes, connect, lambda each: self._untried.index(each.member))
+            reasons |= {client_address(node): str(why) for node, why in failures.items()}
+            self._untried = [each for each in self._untried if each not in failures]
+            if session is not None:
+                self._untried.remove(session.member)
+                return session
+        raise UnavailableError(reasons)
 
     def replies(self, words: Sequence[bytes]) -> Iterator[Any]:
         """The command's reply; after SUBSCRIBE all messages, without an end. Raises ShellError."""
@@ -117,7 +127,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "--node",
         type=whole_number,
         metavar="N",
-        help="connect to node N (default: the nearest available node)",
+        help="connect to node N (default: the first running node in the configuration; for a single read or "
+        "write, the nearest)",
     )
     parser.add_argument(
         "words",
@@ -136,8 +147,11 @@ def run(options: argparse.Namespace) -> int:
         nodes = (settings.member(options.node, str(options.config)),)
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")  # for a terminal that knows no UTF-8
+    status = command_line(options.config, "status")
     try:
-        with closing(ShellClient(nodes, settings.security, command_line(options.config, "status"))) as client:
+        with closing(
+            ShellClient(nodes, settings.security, status, any_node=_suits_any_node(words))
+        ) as client:
             if not words and sys.stdin.isatty():
                 return _prompt(client, options.json)
             if not words:
@@ -149,6 +163,14 @@ def run(options: argparse.Namespace) -> int:
     except ShellError as error:
         return failed("cli", escape_unprintable(str(error)))
     return 0
+
+
+def _suits_any_node(words: list[bytes]) -> bool:
+    """Whether the command has the same effect and reply on every node. Unknown for a prompt or a script.
+
+    Some admin commands on replicated state also depend on the node, such as ACL SETUSER on its users file."""
+    found = lookup(words)
+    return isinstance(found, Command) and found.kind in (READ, WRITE) and not found.admin
 
 
 def _command(words: list[str]) -> list[str]:

@@ -5,9 +5,11 @@ from __future__ import annotations
 import io
 import json
 import sys
+import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given
@@ -25,10 +27,12 @@ class Bench:
         self.nodes, self.cli = cluster.nodes, type_in
         self.heard: list[tuple[Any, ...]] = []
         self.reply: Callable[[FakeNode, tuple[str, ...]], Any] = lambda *_: "OK"
+        self.greet: Callable[[FakeNode], object] = lambda _: None
         cluster.script = self._answer
 
     def _answer(self, node: FakeNode, words: tuple[str, ...]) -> Any:
         if words[0] == "HELLO":
+            self.greet(node)
             return Encoded(b"%1\r\n+proto\r\n:3\r\n")
         self.heard.append((node.node_id, *words))
         return self.reply(node, words)
@@ -82,6 +86,32 @@ def test_it_finds_a_node_that_answers_and_has_a_leader(bench: Bench) -> None:
     code, _, errors = bench.cli("--node", "1", "INCR", "a")
     assert (code, "nothing was sent: node 1: connection refused" in errors) == (1, True)
     assert [each[0] for each in bench.heard] == [2, 3, 2]
+
+
+@pytest.mark.parametrize("first", [1, 2])
+@pytest.mark.parametrize("how", ["arguments", "script", "prompt"])
+@pytest.mark.parametrize("said", ["ACL LOAD", "raft snapshot", "RAFT DIGEST", "INFO", "ACL SETUSER a on"])
+def test_a_command_about_one_node_goes_to_the_first_that_runs_however_far_it_is(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch, said: str, how: str, first: int
+) -> None:
+    monkeypatch.setattr("remote.nearest.EQUALLY_NEAR_S", 0.0)
+    bench.greet = lambda node: threading.Event().wait(0.05 * (node.node_id == first))
+    for node in bench.nodes[: first - 1]:
+        node.kill()
+    monkeypatch.setattr("builtins.input", Mock(side_effect=[said, EOFError]))
+    lines = None if how == "prompt" else said.encode()
+    assert bench.cli(*said.split() if how == "arguments" else (), lines=lines)[0] == 0
+    assert bench.heard == [(first, *said.split())]
+
+
+def test_a_single_read_does_not_wait_for_a_distant_node(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("remote.nearest.EQUALLY_NEAR_S", 0.0)
+    bench.nodes[0].silent = bench.nodes[1].silent = True
+    monkeypatch.setattr("cli.shell.session.REPLY_TIMEOUT_S", 3600.0)
+    assert bench.cli("GET", "a")[0] == 0
+    assert bench.heard == [(3, "GET", "a")]
 
 
 @pytest.mark.parametrize("reply", [dies, lambda *_: FakeError("INDETERMINATE may or may not have been")])

@@ -56,7 +56,7 @@ class Saw(IntEnum):
 class Fault(IntEnum):
     """The detail of GARBLED, STALLED or WRONG_JSON. The values are stored in the log."""
 
-    TCP = 1  # while a tcp check sent or waited for its text
+    TCP = 1  # while a tcp check sent or waited for its text, or a stream lacked its text
     TLS = 2  # in the handshake
     NO_RESPONSE = 3
     HTTP = 4  # the response is not valid HTTP

@@ -8,6 +8,8 @@ import ssl
 import struct
 import subprocess
 import zlib
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -20,7 +22,7 @@ from ledger.check_types import Check
 from ledger.findings import PASSED, Fault, Saw
 from tests.checks.support import CHUNKED, seen
 from tests.support.ports import free_port
-from tests.support.services import WELL, Answer, page, service
+from tests.support.services import WELL, Answer, Service, page, service
 
 pytestmark = pytest.mark.needs_tool("curl")
 OK, UP = b"HTTP/1.1 200 OK\r\n", (Saw.STATUS, 200)
@@ -210,6 +212,20 @@ def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
     ],
 )
 def test_http_2(tmp_path: Path, frames: bytes, expected: tuple[Saw, int]) -> None:
+    with http_2_service(tmp_path, frames) as (it, ca):
+        compare("https", it.port, expected, ca=ca)
+
+
+def test_an_http_2_stream_passes_although_curl_would_wait(tmp_path: Path) -> None:
+    head = b"\x88\x5f\x11text/event-stream"  # HPACK: status 200, and a content-type
+    with http_2_service(tmp_path, frame(1, 4, 1, head) + frame(0, 0, 1, b"well")) as (it, ca):
+        assert seen(Check(it.url("https", HOST), text="well"), ca=ca) == UP
+
+
+@contextmanager
+def http_2_service(tmp_path: Path, frames: bytes) -> Iterator[tuple[Service, Path]]:
+    """Yield a service that replies with these frames and keeps the connection open, and its CA."""
+
     def answer(sock: ssl.SSLSocket) -> None:
         if sock.selected_alpn_protocol() != "h2":
             return sock.sendall(WELL)
@@ -225,4 +241,4 @@ def test_http_2(tmp_path: Path, frames: bytes, expected: tuple[Saw, int]) -> Non
     context = Certificate(tmp_path / "web", root, HOST).context()
     context.set_alpn_protocols(["h2", "http/1.1"])
     with service(answer, context) as it:
-        compare("https", it.port, expected, ca=root.file)
+        yield it, root.file

@@ -120,7 +120,7 @@ def test_a_response(case: str) -> None:
         ("http", silence, [Fault.NO_RESPONSE]),
         ("https", silence, [Fault.TLS]),
         # A busy machine may not deliver the head in time.
-        ("http", endless(CHUNKED, b"1\r\n.\r\n", 0.02), [Fault.INCOMPLETE, Fault.NO_RESPONSE]),
+        ("http", endless(CHUNKED, b"1\r\n.\r\n", 0.02), [Fault.TCP, Fault.NO_RESPONSE]),
         ("tcp", silence, [Fault.TCP]),
     ],
 )

@@ -54,7 +54,7 @@ def _time(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any
         "health_since": account.since,
         "retired": account.retired,
     }
-    return health | account.totals.shown()
+    return health | account.totals.shown(context.rules)
 
 
 @_page("~FOLLOWER name", words=2, help="FOLLOWER INFO and REWARD HISTORY, and when and why")
@@ -82,7 +82,7 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
         info["removed"] = bool(info["removed"])
     if follower.kind == OUTSIDE and (period := ledger.periods.running(context.at_ms)):
         times = period_times(follower, ledger.account_of(follower), period)
-        info["period"] = {"name": period.name, **times.percentages()}
+        info["period"] = {"name": period.name, **times.percentages(context.rules)}
     return _json(id=follower.id, **info, history=history, response_times=trail.last_day(context.at_ms))
 
 

@@ -53,7 +53,7 @@ def follower_info(ledger: Ledger, context: Context, words: Words) -> Reply:
         "outcomes": [list(outcome) for outcome in follower.latest_outcomes(_INFO_OUTCOMES)],
         "policy": msgspec.json.decode(policy.encode()),
         **(_terms_and_why(ledger, context, follower) if context.rules >= Rules.HEALTH_CHECKS else {}),
-        **(_time(ledger, follower) if context.rules >= Rules.UPTIME else {}),
+        **(_time(ledger, context, follower) if context.rules >= Rules.UPTIME else {}),
         **(_profile(ledger, context, follower) if context.rules >= Rules.OWNERS else {}),
     }
 
@@ -81,10 +81,10 @@ def _share(before: FormerOwner, former: FormerOwner) -> dict[str, int | str]:
     return {"owner": former.owner, "until": former.until, **seconds, "points": former.points - before.points}
 
 
-def _time(ledger: Ledger, follower: Follower) -> dict[str, Any]:
+def _time(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any]:
     """RESP2 has no floats, so times are whole seconds and percentages are text."""
     account = ledger.account_of(follower)
-    percentages = account.totals.percentages()
+    percentages = account.totals.percentages(context.rules)
     return {
         "health": HEALTH_NAMES[account.health],
         "health_since": account.since,

@@ -153,7 +153,7 @@ def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) 
         "health": HEALTH_NAMES[account.health],
         "health_since": account.since,
         "why": why_not_up(ledger, follower, account),
-        "uptime_percent": account.totals.percentages()["uptime_percent"],
+        "uptime_percent": account.totals.percentages(context.rules)["uptime_percent"],
         "check": check and check.shown(context.rules),
         "secrets": check.secrets_digest(follower.id) if check and not context.actor.owner else None,
     }

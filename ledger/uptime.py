@@ -18,6 +18,7 @@ import msgspec
 from ledger.policy import Spans
 from ledger.terms import Away
 from ledger.why import describe
+from runtime.rules import NEWEST, Rules
 
 UNKNOWN, UP, DOWN, MAINTENANCE = range(4)
 HEALTH_NAMES = ("unknown", "up", "down", "maintenance")
@@ -52,12 +53,28 @@ def describe_reason(reason: int) -> tuple[str, str]:
     return _REASONS.get(reason) or describe(*divmod(reason, 1 << 16))
 
 
-def percent(up: float, down: float) -> float | None:
-    """Return up ÷ (up + down) with two decimals, or None if nothing was measured. Only a follower without
-    downtime gets 100."""
-    if not down:
-        return 100.0 if up else None
-    return min(round(100 * up / (up + down), 2), 99.99)
+def percent(up: int, down: int, rules: int = NEWEST) -> float | None:
+    """Return up ÷ (up + down) in percent, or None if nothing was measured.
+
+    A command's reply is replicated, so a command must pass the rules in force."""
+    if rules < Rules.UPTIME_ROUNDED_DOWN:
+        return _nearest_percent(up, down)
+    return percent_units(up, up + down) / 100 if up or down else None
+
+
+def percent_units(part: int, whole: int, decimals: int = 2) -> int:
+    """Return a percentage in units of its last decimal: 8999 for 89.996%.
+
+    Every view rounds an uptime this way: down, so that it never shows a step that was not reached."""
+    scale: int = 10**decimals
+    return 100 * scale * part // whole
+
+
+def _nearest_percent(part: int, rest: int) -> float | None:
+    """Return part ÷ (part + rest), rounded to the nearest hundredth. It is 100 only if there is no rest."""
+    if not rest:
+        return 100.0 if part else None
+    return min(round(100 * part / (part + rest), 2), 99.99)
 
 
 def overlap_ms(spans: Iterable[tuple[int, int]], until: int) -> int:
@@ -117,15 +134,15 @@ class Totals(msgspec.Struct, frozen=True, array_like=True, gc=False):
             "unmeasured_s": self.unmeasured_ms / 1000,
         }
 
-    def shown(self) -> dict[str, float | None]:
+    def shown(self, rules: int = NEWEST) -> dict[str, float | None]:
         """Return the four times and the two percentages under their public names."""
-        return {**self.seconds(), **self.percentages()}
+        return {**self.seconds(), **self.percentages(rules)}
 
-    def percentages(self) -> dict[str, float | None]:
+    def percentages(self, rules: int = NEWEST) -> dict[str, float | None]:
         """Return the uptime, and the unmeasured share of the enrolled time, under their public names."""
-        others = percent(self.up_ms + self.down_ms + self.maintenance_ms, self.unmeasured_ms)
+        others = _nearest_percent(self.up_ms + self.down_ms + self.maintenance_ms, self.unmeasured_ms)
         return {
-            "uptime_percent": percent(self.up_ms, self.down_ms),
+            "uptime_percent": percent(self.up_ms, self.down_ms, rules),
             "unmeasured_percent": None if others is None else round(100 - others, 2),
         }
 

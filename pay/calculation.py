@@ -11,6 +11,7 @@ from fractions import Fraction
 from typing import NamedTuple
 
 from ledger.payments import Line, Payment
+from ledger.uptime import percent_units
 from pay.compute import FACTOR_DECIMALS, Result, base_of
 from pay.money import display, to_money, to_units, trimmed
 from pay.plan import Plan
@@ -121,7 +122,9 @@ class Calculation:
                 f"flagged: only {percent(measured, line.enrolled_ms)} of its time was measured, "
                 f"and {plan.min_measured_percent}% is required"
             )
-        uptime = f"{seconds(line.up_ms)} ÷ {seconds(measured)} = {percent(line.up_ms, measured)}"
+        # With fewer decimals than a step has, an uptime that reaches the step would appear to miss it.
+        decimals = max([2, *(len(step.uptime_percent.partition(".")[2]) for step in plan.steps)])
+        uptime = f"{seconds(line.up_ms)} ÷ {seconds(measured)} = {percent(line.up_ms, measured, decimals)}"
         for step in reversed(plan.steps):
             if (
                 100 * 10**FACTOR_DECIMALS * line.up_ms
@@ -145,9 +148,9 @@ def number(dividend: int, divisor: int, decimals: int | None = None) -> str:
     return f"{int(whole):,}{point}{fraction}{'…' * (decimals is None and rest > 0)}"
 
 
-def percent(part: int, whole: int) -> str:
-    """Round down, so that an uptime never appears to reach a step that it has missed."""
-    return f"{number(100 * part, whole, 4)}%" if whole else "–"
+def percent(part: int, whole: int, decimals: int = 2) -> str:
+    """Return a percentage with its unit, rounded as in every other view."""
+    return f"{to_money(percent_units(part, whole, decimals), decimals)}%" if whole else "–"
 
 
 def seconds(ms: int) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from fractions import Fraction
 from typing import Any
 
 import msgspec
@@ -414,10 +415,31 @@ def test_only_a_follower_without_downtime_has_100_percent() -> None:
         None,
         100,
         0,
-        66.67,
+        66.66,
         99.99,
     ]
     assert Totals(10**9, 0, 0, 1).percentages() == {"uptime_percent": 100, "unmeasured_percent": 0.01}
+
+
+@given(st.integers(0, 10**13), st.integers(1, 10**13))
+def test_an_uptime_is_shown_as_the_highest_step_that_it_reaches(up: int, down: int) -> None:
+    shown = Fraction(f"{percent(up, down):.2f}")
+    assert shown <= Fraction(100 * up, up + down) < shown + Fraction("0.01")
+
+
+@pytest.mark.parametrize(("rules", "shown"), [(Rules.UPTIME, 66.67), (Rules.UPTIME_ROUNDED_DOWN, 66.66)])
+def test_replies_round_an_uptime_by_the_rules_in_force(book: Driver, rules: int, shown: float) -> None:
+    book.rules = rules
+    book.join("a")
+    for answering in (["a"], ["a"], []):
+        book.round(*answering)
+    replies = (
+        book.info("a"),
+        book.json("~FOLLOWER", "a"),
+        book.json("~FOLLOWERS", 0, 9)["followers"][-1],
+        book.json("FLEET LIST")["followers"][-1],
+    )
+    assert [float(each["uptime_percent"]) for each in replies] == [shown] * 4
 
 
 owners = st.sampled_from(EVERYONE)

@@ -95,7 +95,7 @@ def test_a_calculator_gives_the_same_amounts(rules: dict[str, Any]) -> None:
 
 def test_each_factor_has_its_reason() -> None:
     text = text_of(page(pool="5000.00", steps=STEPS))
-    for reason in ("99.4623%, reaches the step at 99%", "below the step at 90%", "flagged: only 13.4408%"):
+    for reason in ("99.46%, reaches the step at 99%", "below the step at 90%", "flagged: only 13.44%"):
         assert reason in text
     assert "2026-12-01 00:00:00 CET 2026-12-01 01:00:00 CET Ann 1:00:00" in text
     assert re.search("roof – – Not itemized[^0-9]* 3:00:00", text)
@@ -141,3 +141,9 @@ def test_stored_outages_fill_in_what_the_ledger_lacks(
     assert moments(completed(listed, outages, excused, owned, len(down))) == down
     # A MongoDB that lacks the corrections must not bring excused time back.
     assert set(moments(completed(listed, outages, [], owned, len(down)))) <= set(down)
+
+
+def test_an_uptime_has_as_many_decimals_as_the_steps_that_it_is_compared_with() -> None:
+    text = page(pool="100.00", steps=(Step("99.462", "1"),))
+    assert ">99.46%<" in text and "99.462%, reaches the step at 99.462%" in text
+    assert ">96.66%<" in text and "96.666%, below the step" in text

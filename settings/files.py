@@ -16,7 +16,7 @@ from runtime.program import PROGRAM, ROOT
 from settings.keys import ConfigError
 
 SERVICE_CONFIG = Path("/etc/super-node/config.yaml")  # where deploy/install.sh puts it
-MAX_CONFIG_BYTES = 256 * 1024  # PyYAML needs seconds for a megabyte
+MAX_CONFIG_BYTES = 4 * 1024 * 1024  # room for 100,000 networks; PyYAML needs seconds for a megabyte
 _BLOCK_BYTES = 1024 * 1024
 NOT_UTF_8 = "is not UTF-8 text: have your editor save the file as UTF-8"
 ODD_SPACE = "[\t\u00a0\u2000-\u200a\u202f\u3000]"

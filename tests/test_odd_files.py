@@ -54,12 +54,19 @@ def test_expire_knows_no_condition_always() -> None:
     assert replies[1] == Error("ERR Unsupported option ALWAYS")
 
 
+def test_settings_with_a_long_list_of_networks_are_read(tmp_path: Path) -> None:
+    lines = [f"    - 10.0.{n // 256}.{n % 256}  # {'the service of a customer ' * 10}" for n in range(1200)]
+    path = tmp_path / "config.yaml"
+    path.write_text("\n".join(["checks:", "  networks:", *lines]))
+    assert path.stat().st_size > 300_000 and len(load_settings(path).checks.networks) == 1200
+
+
 def test_a_huge_file_is_refused_as_settings_users_or_certificate(tmp_path: Path) -> None:
     huge = tmp_path / "disk.img"
     with huge.open("wb") as file:
         file.truncate(2**30)
     for path in (huge, Path("/dev/zero")):
-        with pytest.raises(ConfigError, match="larger than 256 KiB"):
+        with pytest.raises(ConfigError, match="larger than 4 MiB"):
             load_settings(path)
         for read in (read_certificates, read_key):
             with pytest.raises(UnfitFileError, match=f"{path} .* larger than 4 MiB"):

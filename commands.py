@@ -203,7 +203,7 @@ def command(
     slow: whether this read goes through many keys or followers, or a function that says so of its words; the
     worker answers one such read a turn. A slow command about the connection gets a thread of its own.
     bulk: whether one call can work through many keys, followers or clients. Every slow command can. A
-    transaction may hold only a few such commands, and a node passes them to the log one request at a time.
+    node passes such commands to the log one request at a time. If it is nested, list it in clients/costs.py.
     check(words): why it cannot go into the log.
     nested: whether it may stand inside another command: in MULTI and, a read or a write, in ONCE. A read that
     may not never goes into the log.
@@ -394,7 +394,7 @@ def glob_matcher(pattern: bytes) -> Matcher:
 
 
 def admitted_glob(pattern: bytes) -> Glob:
-    """Compile a client's pattern. Raises RefusedError if it is too long or would be slow to match.
+    """Compile a pattern that any key may meet. Raises RefusedError if it is too long or slow to match.
 
     The state machine must not call this function: older logs may contain such patterns.
     """

@@ -11,29 +11,38 @@ from collections.abc import Callable
 from functools import partial
 
 from clients.request import OnDone, Request
+from commands import Error
+
+Admission = Callable[[], Error | None]  # returns why a request is rejected
 
 
 class BulkQueue:
     """Owned by the worker. wake: makes the worker call take() soon."""
 
     def __init__(self, wake: Callable[[], None]) -> None:
-        self.waiting: deque[Request] = deque()
+        self.waiting: deque[tuple[Request, Admission | None]] = deque()
         self._wake = wake
         self._running: Request | None = None
 
     def take(self) -> list[Request]:
-        """Return the next request, unless the previous one is still unanswered."""
+        """Return the next request, unless the previous one is still unanswered.
+
+        Its admission is decided only now, because the data may have grown while it waited."""
         if not self.waiting or (self._running is not None and not self._running.done):
             return []
-        request = self._running = self.waiting.popleft()
+        request, admission = self.waiting.popleft()
+        self._running = request
         request.on_done = partial(self._answered, request.on_done)
+        if admission is not None and (error := admission()) is not None:
+            request.fail(error)
+            return []
         return [request]
 
     def _answered(self, on_done: OnDone, answers: list[bytes]) -> None:
         """Without a leader, refuse the waiting requests too: each would wait for its own deadline in turn."""
         on_done(answers)
         while self.waiting and answers[-1].startswith(b"-CLUSTERDOWN"):
-            request = self.waiting.popleft()
+            request, _ = self.waiting.popleft()
             request.end(answers[-1:] * len(request.commands))
         if self.waiting:
             self._wake()

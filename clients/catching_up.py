@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
-from clients import attribution, logins
+from clients import attribution, costs, logins
 from clients.cluster_commands import counts_keys
 from clients.connection import Connection
 from clients.request import Request
@@ -38,7 +38,7 @@ def need_of(connection: Connection, found: Command, words: Words) -> Need | None
     if found.name in _SEND_CLIENTS:
         # Clients ask where to go the moment that their node fails, and keep the answer for a while.
         return None if queued else Need.TRY
-    if attribution.may_be_behind(connection, found, words):
+    if attribution.may_be_behind(connection, found, words) or costs.depends_on_data(connection, found, words):
         return Need.MUST
     if not logins.wants_latest_users(connection, found, words):
         return None

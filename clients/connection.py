@@ -24,6 +24,7 @@ from clients.request import Request
 from clients.resp import OK_BYTES, RequestParser
 from clients.subscriptions import Subscriptions
 from commands import PLAIN, Command, Error, Reply, Words, lookup, unwrapped
+from machine.machine import Machine
 from machine.script_table import UNKNOWN
 from runtime.sockets import Poller, Stream, send, send_waiting
 from security.quiet_log import QuietLog
@@ -231,6 +232,10 @@ class Queue:
         self.commands, self.local = [], {}
         return error
 
+    def all_commands(self) -> list[Words]:
+        """Return the commands in the order in which they run."""
+        return [*self.commands, *[words for _, words in self.local.values()]]
+
     @property
     def length(self) -> int:
         """How many commands are queued."""
@@ -244,6 +249,7 @@ class Backend(Protocol):
     """The node, as commands about it see it."""
 
     mailbox: Mailbox
+    machine: Machine  # only the worker may read it
 
     def status(self) -> NodeStatus:
         """The newest published snapshot."""

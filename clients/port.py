@@ -16,9 +16,9 @@ from contextlib import suppress
 from time import monotonic
 from typing import Final
 
-from clients import attribution, catching_up, logins, private_fields, pubsub, tracking, validation
+from clients import attribution, catching_up, costs, logins, private_fields, pubsub, tracking, validation
 from clients.acl_commands import make_fit_for_log
-from clients.bulk_queue import BulkQueue
+from clients.bulk_queue import Admission, BulkQueue
 from clients.catching_up import Need
 from clients.connection import (
     LARGE_ANSWERS,
@@ -291,6 +291,7 @@ class _Plan:
         self._repeats = repeats
         self._bulk = bulk
         self._has_bulk = False  # one of asked is, or holds, a bulk command
+        self._admission: Admission | None = None  # of a transaction among them
         self._user = connection.user
         self._answers: list[bytes | AskWorker | None] = []
         self._asked: list[Words] = []
@@ -331,7 +332,7 @@ class _Plan:
         elif self._user.mark and not self._past_the_log:
             request.commands = [[b"~AS", self._user.name.encode(), self._user.mark, *a] for a in self._asked]
         if self._has_bulk and self._writes:
-            self._bulk.waiting.append(request)
+            self._bulk.waiting.append((request, self._admission))
             return None
         return request
 
@@ -354,7 +355,8 @@ class _Plan:
         if not isinstance(found, Error) and found.reach is Reach.MESSAGE:
             found = pubsub.why_not_published(connection, words) or found
         elif not isinstance(found, Error) and (found.kind is WRITE or found.bulk):
-            found = validation.why_not_logged(connection, found, words) or found
+            error = validation.why_not_logged(connection, found, words)
+            found = error or costs.why_not_run(connection, found, words) or found
         answer: Reply
         if isinstance(found, Error):
             answer = refused(connection, found, words)
@@ -395,7 +397,8 @@ class _Plan:
             return found.reach is Reach.MESSAGE
         elif isinstance(answer := carry_out(self._connection, found, words), AskWorker):
             self._ask(answer.words, answer.writes, answer, wraps)
-            self._has_bulk |= answer.bulk
+            if answer.bulk is not None:
+                self._has_bulk, self._admission = True, answer.bulk
             return not (alone or answer.local or answer.bulk)
         else:
             self._answers.append(answer)

@@ -10,7 +10,7 @@ from functools import partial
 from clients.connection import Connection, Raw
 from clients.mailbox import why_unfit
 from clients.subscriptions import Sort
-from commands import ALL, ANY, CONNECTION, ONE, Error, Reach, Reply, Words, admitted_glob, command
+from commands import ALL, ANY, CONNECTION, ONE, Error, Reach, Reply, Words, command, compile_glob
 from machine.users import CHANGED
 from runtime.rules import Rules
 
@@ -98,7 +98,7 @@ def _channels(connection: Connection, words: Words) -> Reply:
     if len(words) > 3:
         name = words[1].decode("ascii")
         return Error(f"ERR unknown subcommand or wrong number of arguments for '{name}'. Try PUBSUB HELP.")
-    matches = admitted_glob(words[2] if len(words) == 3 else b"*").matches
+    matches = compile_glob(words[2] if len(words) == 3 else b"*").matches
     return [name for name in connection.server.subscriptions.of(_asked_about(words)) if matches(name)]
 
 

@@ -7,7 +7,7 @@ from enum import Enum
 from typing import Protocol
 
 from clients.resp import encode_push
-from commands import LONGEST_PATTERN, Glob, RefusedError, Reply, admitted_glob
+from commands import LONGEST_PATTERN, Glob, RefusedError, Reply, compile_glob
 from security.users import User
 
 MAX_SUBSCRIPTIONS = 10_000  # of one connection
@@ -84,7 +84,7 @@ class Subscriptions:
             )
         globs = {}
         for name in new:
-            globs[name] = admitted_glob(name)
+            globs[name] = compile_glob(name)
             effort += globs[name].effort
             if effort > MAX_PATTERN_EFFORT:
                 raise RefusedError("ERR this node has too many patterns with several *: use a single *")

@@ -11,7 +11,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from functools import partial
 
-from clients import private_fields
+from clients import costs, private_fields
+from clients.bulk_queue import Admission
 from clients.connection import Connection, LocalCommands, Queue
 from clients.connection_commands import describe
 from clients.resp import NULL_ARRAY, NULL_BYTES, OK_BYTES, array_items, encoded_length
@@ -36,17 +37,12 @@ from security.users import Denied, User
 _transactions = partial(command, kind=CONNECTION, group="transactions", quick=True)
 
 MAX_COMMANDS = 16_384  # the worker carries them out in one piece: about 20 ms
-MAX_BULK = 16  # of these, commands that work through many keys or followers
 MAX_BYTES = 4 * 1024 * 1024  # of a transaction, watched keys included; it must fit into a frame between nodes
 
 _QUEUED = Simple("QUEUED")
 _ABORTED = Error("EXECABORT Transaction discarded because of previous errors.")
 _NOT_INSIDE = Error("ERR Command not allowed inside a transaction")
 _TOO_LARGE = Error(f"ERR a transaction may have at most {MAX_COMMANDS} commands and {MAX_BYTES} bytes")
-_TOO_MUCH_BULK = Error(
-    f"ERR a transaction may have at most {MAX_BULK} commands that go through many keys or followers, such as "
-    "KEYS and SCAN: send them outside MULTI"
-)
 _TOO_MANY_WATCHED = Error(f"ERR the watched keys may have at most {MAX_BYTES} bytes")
 
 
@@ -54,7 +50,7 @@ class AskWorker:
     """A function's answer that means: ask the worker, and answer what `finish` makes of the encoded answer.
 
     local: what the handler adds to the answer of ~EXEC.
-    bulk: whether ~EXEC holds a bulk command.
+    bulk: set if ~EXEC holds a bulk command.
     """
 
     __slots__ = ("bulk", "finish", "local", "words", "writes")
@@ -65,7 +61,7 @@ class AskWorker:
         writes: bool,
         finish: Callable[[bytes], bytes],
         local: LocalCommands | None = None,
-        bulk: bool = False,
+        bulk: Admission | None = None,
     ) -> None:
         self.bulk = bulk
         self.words = words
@@ -94,7 +90,8 @@ def _exec(connection: Connection, _words: Words) -> Reply | AskWorker:
         return []
     words = [b"~EXEC", encode_transaction(watched.items(), queue.commands)]
     hidden = [at for at, each in enumerate(queue.commands) if private_fields.must_hide(connection, each)]
-    return AskWorker(words, True, partial(_executed, hidden), queue.local, bulk=queue.bulk > 0)
+    bulk = partial(costs.why_not_executed, connection.server, queue) if queue.bulk else None
+    return AskWorker(words, True, partial(_executed, hidden), queue.local, bulk)
 
 
 def _executed(hidden: list[int], answer: bytes) -> bytes:
@@ -166,8 +163,6 @@ def queue_instead(queue: Queue, found: Command, words: Words) -> Reply:
         if queue.size > MAX_BYTES or queue.length == MAX_COMMANDS:
             return queue.abort(_TOO_LARGE)
         queue.bulk += found.bulk
-        if queue.bulk > MAX_BULK:
-            return queue.abort(_TOO_MUCH_BULK)
         if found.kind is CONNECTION:
             queue.local[queue.length] = (found, words)
         else:

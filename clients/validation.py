@@ -1,8 +1,7 @@
 """What the node that receives a command verifies before the command may go into the log.
 
 The ledger cannot do it, because its replies are replicated: whether a JSONPath, an account or a time zone is
-valid depends on the release of a library. The state machine cannot refuse a costly pattern either, because
-older logs may contain one. Any other fault is left to the state machine.
+valid depends on the release of a library. Any other fault is left to the state machine.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ from collections.abc import Callable
 from checks.jsonpath import compile_path
 from clients import accounts
 from clients.connection import Connection
-from commands import Command, Error, Reach, RefusedError, Words, admitted_glob, lookup
+from commands import Command, Error, Reach, RefusedError, Words, lookup
 from ledger import owners, roster, windows
 from ledger.check_types import MOST_WORDS_8, Check, parse_check, parse_check_8
 from runtime.rules import Rules
@@ -88,21 +87,7 @@ def _fleet_announce(_connection: Connection, words: Words) -> Error | None:
     return None
 
 
-def _keys(_connection: Connection, words: Words) -> Error | None:
-    admitted_glob(words[1])
-    return None
-
-
-def _scan(_connection: Connection, words: Words) -> Error | None:
-    for option, value in zip(words[2::2], words[3::2], strict=False):
-        if option.upper() == b"MATCH":
-            admitted_glob(value)
-    return None
-
-
 _VERIFIERS: dict[bytes, Callable[[Connection, Words], Error | None]] = {
-    b"KEYS": _keys,
-    b"SCAN": _scan,
     b"FOLLOWER CHECK": _follower_check,
     b"FOLLOWER SET": _follower_set,
     b"OWNER SET": _owner_set,

@@ -24,11 +24,11 @@ _reward = partial(command, kind=READ, on=Ledger, group="rewards")
 
 _STATES: Final = {state.encode(): state for state in (ACTIVE, BANNED, LEFT)}
 _LIST_COUNT, _MAX_LIST_COUNT = 100, 10_000
-_TOP_COUNT, _MAX_TOP_COUNT = 10, 1000
+_TOP_COUNT, MAX_TOP_COUNT = 10, 1000
 _HISTORY_COUNT = 10
 _INFO_OUTCOMES, _INFO_OWNERS = 5, 10
 _NOBODY = FormerOwner("", 0, 0, 0, 0, 0, 0)
-_MAX_EXAMINED = 10_000  # followers looked at in one FOLLOWER LIST, however few of them match
+MAX_EXAMINED = 10_000  # followers looked at in one FOLLOWER LIST, however few of them match
 
 
 @_follower(
@@ -146,7 +146,7 @@ def list_followers(ledger: Ledger, _context: Context, words: Words) -> Reply:
             raise _wrong_options(words)
     followers = ledger.followers.in_order
     found: list[Reply] = []
-    end = min(len(followers), cursor + _MAX_EXAMINED)
+    end = min(len(followers), cursor + MAX_EXAMINED)
     while cursor < end and len(found) < count:
         follower = followers[cursor]
         if wanted_state is None or follower.state == wanted_state:
@@ -181,7 +181,7 @@ def balance(ledger: Ledger, _context: Context, words: Words) -> Reply:
 )
 def top(ledger: Ledger, _context: Context, words: Words) -> Reply:
     """Equal balances in the order in which the followers joined."""
-    count = min(integer(words[2], "count", low=1), _MAX_TOP_COUNT) if len(words) > 2 else _TOP_COUNT
+    count = min(integer(words[2], "count", low=1), MAX_TOP_COUNT) if len(words) > 2 else _TOP_COUNT
     return [field for each in ledger.followers.richest(count) for field in (each.id, each.balance)]
 
 

@@ -3,32 +3,128 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import pytest
+import redis
 
 import raft.node  # noqa: F401  # describes all commands
-from clients import subscriptions
+from clients import costs, subscriptions
 from clients.bulk_queue import BulkQueue
 from clients.request import UNKNOWN, Request
-from clients.transactions import MAX_BULK
-from commands import MOST_EFFORT, OK, Error
+from commands import COMMANDS, MOST_EFFORT, OK, Error
 from security.users import Users
 from tests.clients.clients_support import Backend, Harness, Wire, resp
+from tests.support.policy import members_json, policy_json
 from tests.support.waiting import eventually
 
 COSTLY = "*" + "a?" * MOST_EFFORT + "*"
 
 
+IN_TRANSACTIONS = [
+    *("KEYS tenant:{}:*", "SCAN 0 MATCH tenant:{}:* COUNT 999", "PUBSUB CHANNELS x", "PUBSUB SHARDCHANNELS"),
+    *("CLIENT LIST", "ACL USERS", "ACL LIST", "ACL LOAD", "FOLLOWER LIST 0 STATE active COUNT 9999"),
+    *("REWARD TOP 1000", "REWARD DUE p 0", "REWARD PAYOUT p{} 0", "REWARD UNDO p 0", "REWARD PAYOUTS"),
+    *(
+        "REWARD UNPAID",
+        "FLEET ANNOUNCE w{} now 60 x",
+        "FLEET WINDOWS",
+        "FLEET EXCUSE e 1 2 x",
+        "NOTICE LIST 0",
+    ),
+    *("NOTICE FOLLOWERS 0", "NOTICE FAILING 0", "NOTICE PAYMENTS 0 p", "NOTICE MARKS 0"),
+]
+
+
+def fill(backend: Backend, keys: int, followers: int = 0) -> None:
+    backend.apply(
+        [[b"~RULES", b"%d" % backend.newest_known], [b"~TERM", b"1", policy_json(), members_json()]]
+    )
+    backend.apply([[b"SET", b"tenant:%d:a" % n, b"1"] for n in range(keys)])
+    backend.apply([[b"FOLLOWER", b"JOIN", b"f%d" % n, b"1.0"] for n in range(followers)])
+
+
+def transaction(harness: Harness, said: str, times: int, *first: str) -> list[Any]:
+    """Run a command many times and then a write, in a redis-py pipeline. Return the replies."""
+    with harness.redis() as client:
+        client.response_callbacks.clear()
+        pipeline = client.pipeline()
+        for words in filter(None, [first, *(said.format(n).split() for n in range(times))]):
+            pipeline.execute_command(*words)
+        return pipeline.set("done", 1).execute(raise_on_error=False)
+
+
+def test_every_bulk_command_of_a_transaction_has_a_cost() -> None:
+    assert costs.COSTS.keys() == {name for name, each in COMMANDS.items() if each.bulk and each.nested}
+    assert len(IN_TRANSACTIONS) == len(costs.COSTS)
+
+
 @pytest.mark.parametrize(
-    "said",
-    ["KEYS x", "SCAN 0 COUNT 999", "FOLLOWER LIST", "REWARD TOP", "REWARD PAYOUT p 0", "PUBSUB CHANNELS x"],
+    "said", [*IN_TRANSACTIONS, "SCAN x", "SCAN 0 COUNT 0", "KEYS " + "x" * 5000], ids=lambda said: said[:20]
 )
-def test_a_transaction_holds_few_bulk_commands(backend: Backend, wire: Wire, said: str) -> None:
-    wire.talk(("MULTI", b"+OK\r\n"), *[(said, b"+QUEUED\r\n")] * MAX_BULK, ("SET a 1", b"+QUEUED\r\n"))
-    wire.talk((said, b"-ERR a transaction may have at most %d commands that " % MAX_BULK))
-    wire.line()
-    wire.talk(("EXEC", b"-EXECABORT"))
+def test_many_bulk_commands_on_little_data_are_executed(
+    harness: Harness, backend: Backend, said: str
+) -> None:
+    fill(backend, 20, 20)
+    assert len(transaction(harness, said, 50)) == 51 and b"done" in backend.values
+
+
+@pytest.mark.parametrize(
+    ("said", "times"), [("KEYS tenant:{}:*", 100), ("SCAN 0 MATCH x", 1000), ("KEYS *", 16)]
+)
+def test_cheap_or_few_bulk_commands_on_more_data_are_executed(
+    harness: Harness, backend: Backend, monkeypatch: pytest.MonkeyPatch, said: str, times: int
+) -> None:
+    fill(backend, 5000)
+    if times == costs.FEW_BULK:
+        monkeypatch.setattr(costs, "BUDGET_US", 1)
+    assert len(transaction(harness, said, times)) == times + 1
+
+
+@pytest.mark.parametrize(
+    ("said", "times"),
+    [
+        *[("KEYS x", 500), ("KEYS *", 100), ("SCAN 0 COUNT 999", 500), ("SCAN 0 COUNT 99999999", 100)],
+        *[("FOLLOWER LIST 0 COUNT 9999", 500), ("REWARD TOP 1000", 500), ("REWARD PAYOUT p{} 0", 50)],
+        *[("NOTICE FOLLOWERS 0", 50), ("PUBSUB CHANNELS {}" + "?" * 1000, 200)],
+    ],
+    ids=lambda each: str(each)[:20],
+)
+def test_a_transaction_that_would_stall_the_node_applies_nothing(
+    harness: Harness, backend: Backend, said: str, times: int
+) -> None:
+    fill(backend, 5000, 1000)
+    logged = len(backend.logged)
+    with pytest.raises(redis.ResponseError, match="too much data"):
+        transaction(harness, said, times)
+    assert len(backend.logged) == logged
+
+
+def test_the_keys_that_a_transaction_creates_count(harness: Harness, backend: Backend) -> None:
+    with pytest.raises(redis.ResponseError, match="too much data"):
+        transaction(harness, "KEYS x", 500, "MSET", *map(str, range(10_000)))
+    with pytest.raises(redis.ResponseError, match="a part of a pattern"):
+        transaction(harness, f"SCAN 0 MATCH {COSTLY}", 1, "SET", "a" * 500_000, "1")
     assert backend.logged == []
+
+
+def test_a_node_that_cannot_catch_up_does_not_judge_by_its_old_data(
+    harness: Harness, backend: Backend
+) -> None:
+    backend.fail = Error("CLUSTERDOWN no leader")
+    with pytest.raises(redis.ResponseError, match="CLUSTERDOWN"):
+        transaction(harness, "KEYS x", 20)
+    assert backend.logged == []
+
+
+def test_a_waiting_transaction_is_judged_when_its_turn_comes() -> None:
+    queue, errors = BulkQueue(lambda: None), [None]
+    answers: list[list[bytes]] = []
+    queue.waiting.extend((Request([[b"~EXEC"]], True, 2, answers.append), lambda: errors[-1]) for _ in "ab")
+    (first,) = queue.take()
+    errors.append(Error("EXECABORT"))
+    first.answer([OK])
+    assert (queue.take(), answers) == ([], [[b"+OK\r\n"], [b"-EXECABORT\r\n"]])
 
 
 def test_bulk_commands_of_a_pipeline_do_not_share_an_entry(backend: Backend, wire: Wire) -> None:
@@ -69,7 +165,7 @@ def test_bulk_commands_of_several_clients_take_turns(harness: Harness, backend: 
 def test_without_a_leader_all_waiting_bulk_requests_are_refused_together() -> None:
     queue = BulkQueue(lambda: None)
     answers: list[list[bytes]] = []
-    queue.waiting.extend(Request([[b"~EXEC"]], True, 2, answers.append) for _ in range(5))
+    queue.waiting.extend((Request([[b"~EXEC"]], True, 2, answers.append), None) for _ in range(5))
     for reply in (OK, UNKNOWN, Error("CLUSTERDOWN no leader")):
         (request,) = queue.take()
         assert queue.take() == []
@@ -78,14 +174,26 @@ def test_without_a_leader_all_waiting_bulk_requests_are_refused_together() -> No
 
 
 @pytest.mark.parametrize(
-    "said",
-    ["KEYS {}", "SCAN 0 COUNT 5 match {}", "ONCE s 1 KEYS {}", "PSUBSCRIBE a {}", "PUBSUB CHANNELS {}"],
+    "said", ["KEYS {}", "SCAN 0 COUNT 5 match {}", "ONCE s 1 KEYS {}", "PUBSUB CHANNELS {}"]
 )
-def test_a_costly_pattern_is_refused(backend: Backend, wire: Wire, said: str) -> None:
-    wire.talk((said.format(COSTLY), b"-ERR a part of a pattern"))
-    wire.line()
-    wire.talk(("PUBSUB NUMPAT", b":0\r\n"))
-    assert backend.batches == []
+def test_a_costly_pattern_is_refused_only_while_there_are_long_names(
+    harness: Harness, backend: Backend, said: str
+) -> None:
+    name, words = b"ab" * MOST_EFFORT, said.format(COSTLY).split()
+    with harness.redis() as client, client.pubsub() as listener:
+        client.response_callbacks.clear()
+        client.set(name, 1)
+        listener.subscribe(name)
+        listener.psubscribe(COSTLY)
+        eventually(lambda: client.pubsub_numpat() == 1, "the subscriptions")
+        assert name.decode() in str(client.execute_command(*words))
+        client.set(b"a" * 500_000, 1)
+        listener.subscribe(*(b"%04d" % n * 1000 for n in range(100)))
+        eventually(lambda: len(client.pubsub_channels()) == 101, "the long channels")
+        logged = len(backend.logged)
+        with pytest.raises(redis.ResponseError, match="a part of a pattern"):
+            client.execute_command(*words)
+        assert len(backend.logged) == logged
 
 
 def test_a_costly_pattern_in_an_older_log_still_applies(backend: Backend) -> None:

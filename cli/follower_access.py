@@ -92,9 +92,11 @@ def add_output_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _names(text: str) -> list[str]:
-    """An argparse type: ids of followers, with commas or spaces between."""
+    """An argparse type: ids of followers, with commas or spaces between. A byte order mark is ignored."""
     try:
-        names = [outside_id(os.fsencode(name)) for name in text.replace(",", " ").split()]
+        names = [
+            outside_id(os.fsencode(name)) for name in text.replace(",", " ").replace("\ufeff", "").split()
+        ]
     except RefusedError as refused:
         raise argparse.ArgumentTypeError(refused.error.removeprefix("ERR ")) from None
     if not names:

@@ -58,6 +58,10 @@ def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
     if rules is None:
         raise RefusedError("ERR the ledger has no budget for maintenance yet: the leader is taking office")
     ahead_ms = begins_at - context.at_ms
+    if context.rules >= Rules.FORGOTTEN_PLUS and words[3].isdigit() and int(words[3]) <= YEAR_S:
+        raise RefusedError(
+            f"ERR {int(words[3])} is a Unix time in 1970: write +{int(words[3])} for seconds from now"
+        )
     if not rules.away_notice_s * 1000 - JUST_NOW_MS <= ahead_ms <= YEAR_S * 1000:
         raise RefusedError(
             f"ERR a maintenance is announced from {rules.away_notice_s} seconds (rewards.away_notice_s) to a "

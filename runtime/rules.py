@@ -47,6 +47,8 @@ class Rules(IntEnum):
 
     UPTIME_ROUNDED_DOWN = 10  # replies round uptime down, so that they never show a step that was not reached
 
+    FORGOTTEN_PLUS = 10  # FOLLOWER AWAY explains a start of 3600 that was meant as +3600
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

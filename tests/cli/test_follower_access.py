@@ -67,6 +67,11 @@ def test_a_follower_may_act_for_itself_alone(nodes: Nodes, run: Run, name: str) 
     assert as_owner(nodes, given, *others, ("REWARD", "TOP")) == ["ok", *["NOPERM"] * 4]
 
 
+def test_names_may_come_from_a_file_that_windows_saved(run: Run) -> None:
+    out = run("\ufeffwin-1\r", "win-2\r", "--json")[1]
+    assert [each["follower"] for each in json.loads(out)] == ["win-1", "win-2"]
+
+
 def test_a_second_call_locks_nobody_out_unless_it_is_told_to(nodes: Nodes, run: Run) -> None:
     (first,) = json.loads(run("again", "--json")[1])
     code, out, err = run("again", "fresh", "--json")

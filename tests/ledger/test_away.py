@@ -69,6 +69,12 @@ def test_it_does_not_excuse_the_turn_that_is_open(book: Driver) -> None:
     assert last(book, "a") == ("excused", 0)
 
 
+def test_a_forgotten_plus_is_named_from_rules_10_on(book: Driver) -> None:
+    assert "+3600" in away(book, 3600, 60)
+    book.rules = 9
+    assert "+3600" not in away(book, 3600, 60)
+
+
 def test_it_is_announced_ahead(book: Driver) -> None:
     assert away(book, book.at_ms // 1000 - 5, 60).startswith("ERR")
     assert away(book, "+40000000", 60).startswith("ERR")

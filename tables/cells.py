@@ -39,6 +39,10 @@ class Value(NamedTuple):
     exact: str
 
 
+# The result of a formula that refers to an empty cell. Only its identity tells it from a typed 0.
+COMPUTED_ZERO = Value("0", "0")
+
+
 class Unreadable(NamedTuple):
     """A cell without a usable value. It is an error only in a column that the caller reads."""
 

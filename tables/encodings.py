@@ -2,6 +2,9 @@
 
 Unicode can be recognized. The 8-bit encodings cannot: every byte is valid in nearly all of them. The three in
 which Excel saves Western European text are accepted if all words look right, and the guess is reported.
+
+Czech, Turkish or Latvian text can consist of Western letters too: Dvořák reads as Dvoøák. `is_doubtful` finds
+such letters in places where Western languages do not have them.
 """
 
 from __future__ import annotations
@@ -27,15 +30,55 @@ _MISREAD = re.compile(
     rf"|[{_LETTER}][{_SIGNS}]+[{_LETTER}]|[£¥§©°²³µ][{_ACCENTED}]|[ÂÃ][^\0-\x7f]|[a-z][³§£¥]"
     r"|(?<![A-Z])[A-Z][a-z]*[šž][bcdfghjqrsxz]"  # Mac Roman's ö, read as Windows-1252
 )
+_WORD = re.compile(rf"[{_LETTER}£¥©®ªº³¿¡»\xa0]{{1,40}}")
+_VOWEL = "[aeiouyáéíóúýàèìòùâêîôûäëöüãõ]"
+_CONSONANT = "[b-df-hj-np-tv-xzšžðþ]"
+_POLISH_AS_MAC = re.compile(r"[øå]|[aeiouy]ü|dü\b")  # ż, Ś and ź of Windows-1250
+_TELLING = re.compile("[àåæèêìñòøùãõûïœðþ]")
+# Matches a word in lower case. Each comment has the letters that other code pages have for the same byte.
+_NOT_WESTERN = re.compile(
+    "|".join(
+        (
+            rf"{_VOWEL}ø(?!y)|ø[aouáéíýìù]|[bdkptvz]øi|(^|[bdkptvz])øe(?![dgn]?$)|høe[bn]",  # ř
+            "ø.*[áíýšž]|[áíýšž].*ø",  # ř
+            rf"è({_VOWEL}|k)|[aeoáíý]è|[iuy]è(?!{_CONSONANT}+(e|$))(?<!suè)|^è(l|r[^i])|lè$",  # č
+            "[ýšž].*è|è.*[áíýšž]",  # č
+            "ì.|[nt]ì",  # ě
+            "ù.|(?<![iost])(?<!al)ù",  # ů
+            rf"ò{_VOWEL}|(?!i){_VOWEL}ò|iò.",  # ň
+            "(?<![aeou])ï|ï[aouáì]",  # ď
+            rf"{_VOWEL}æ|æ[aeiouw]",  # ć
+            rf"ñ(?!{_VOWEL})",  # ń
+            "ê([bdgkz]|c(?!h))|ê.*([kwy]|[crs]z)|([jkwz]|i).*ê(?!n|s?$)",  # ę
+            "œ(?![iul])|(^|[aeiou])œl",  # ś
+            "õ(?!e)",  # ő
+            "(?<!o)û(?!l|te|ch|re?$)|[jkz].*û|û.*s$",  # ű, ū
+            "ã(?![eo])(?!(?<=[hmuvç]ã)s?$)",  # ă
+            "[£¥©®³ªº»][a-zß-ÿ]|[a-zß-ÿ]¿|[a-zß-ÿ]{2}[aeiouã]º",  # Ł, Ą, Š, Ž, ł, Ş, ş, ż
+            "þ(?!ó|or|(?<=^þ)r|ö|ing|ur|j|æ)",  # ş, ţ, ž
+            "(?<![rgfáíóúæ])(?<!gu|ei|au|ey|vi|ri)ð(?!al|s|i[rn])|^ð",  # ğ, đ, š
+            "^[^áéíóúšž]*ý[^áéíóúšž]+$|[cç]ý|^[sy]?arý|^ý|[^aeiouy]lý|[^cs]ký$",  # ı, İ
+            rf"(^|{_CONSONANT})ç{_CONSONANT}|{_CONSONANT}ë",  # ē, ė
+            "â.*[^e]s$|[jkz].*â|â.*[jk]|â[bdr]|(?<=[^aogn])î|[ae]í[ei]",  # ā, ī, ķ
+            "[a-z][¡ÿ]|[a-z]\xa0($|[a-z]{1,2}$)|eiá|[rg]oá|[aeiou]çe(?!k|l|r)",  # the DOS code pages
+            "^(?![àáåèéíóöø]$)[ß-ÿ]+$",  # another script
+        )
+    )
+)
 
 
-def decode(content: bytes) -> tuple[str, str]:
+def decode(content: bytes, encoding: str | None = None) -> tuple[str, str]:
     """Returns the text, and the name of its encoding if that is a guess.
 
     If no guess is convincing, the text has U+FFFD in place of the unknown characters.
+    encoding: replaces the guess for a file that is not Unicode.
     """
     text = decode_text(content)
-    if "\ufffd" not in text or json.detect_encoding(content) != "utf-8" or _is_partly_utf_8(content):
+    if "\ufffd" not in text or json.detect_encoding(content) != "utf-8":
+        return text, ""
+    if encoding and "\ufffd".encode() not in content:
+        return content.decode(encoding, "replace").removesuffix("\x1a"), ""
+    if _is_partly_utf_8(content):
         return text, ""
     guesses = {name: content.decode(name, "replace").removesuffix("\x1a") for name in _GUESSES}
     fitting = [name for name, guess in guesses.items() if _looks_right(guess)]
@@ -44,6 +87,24 @@ def decode(content: bytes) -> tuple[str, str]:
         return text, ""
     encoding = likely if likely in fitting else fitting[0]
     return guesses[encoding], _GUESSES[encoding]
+
+
+def is_doubtful(text: str, guess: str) -> bool:
+    """Whether text that was decoded by a guess is more likely in a code page of other Latin letters.
+
+    A few unusual names do not outweigh many words in which these letters are in their Western places."""
+    if guess == _GUESSES["mac_roman"] and "\r\n" in text and _POLISH_AS_MAC.search(text):
+        return True
+    lines = (line for line in io.StringIO(text, newline="") if not line.isascii())
+    words = {word for line in lines for word in _WORD.findall(line.lower()) if not word.isascii()}
+    foreign = {word for word in words if _NOT_WESTERN.search(word)}
+    western = [word for word in words - foreign if _TELLING.search(word)]
+    return 3 * len(foreign) > len(western)
+
+
+def depends_on_guess(text: str) -> bool:
+    """Whether text has a character that a wrong guess can produce."""
+    return re.search(r"[^\0-\x7fäöéóÄÖÜÉÓ€]", text) is not None
 
 
 def _looks_right(text: str) -> bool:

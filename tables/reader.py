@@ -1,8 +1,8 @@
 """Reads a table from a CSV, TSV or xlsx file. The content decides the format, not the file's name.
 
 The header is the row that names the most known columns, so titles may precede it, and it may be on any sheet.
-Case, spaces and punctuation in a header do not matter. Empty rows and repeated headers are skipped. Every
-cell is returned as text: numbers.py reads numbers from it.
+Case, spaces and punctuation in a header do not matter. Empty rows, repeated headers and merged headings are
+skipped. Every cell is returned as text: numbers.py reads numbers from it.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from tables.cells import (
+    COMPUTED_ZERO,
     MAX_COLUMNS,
     MB,
     Cell,
@@ -28,8 +29,8 @@ from tables.cells import (
     too_large,
 )
 from tables.delimited import Delimited, separators_of
-from tables.encodings import SAVE_AS_UTF_8, decode
-from tables.xlsx import SAVE_AS_XLSX, Workbook
+from tables.encodings import SAVE_AS_UTF_8, decode, is_doubtful
+from tables.xlsx import SAVE_AS_XLSX, Sheet, Workbook
 
 __all__ = [
     "LIMITS",
@@ -39,6 +40,7 @@ __all__ = [
     "Row",
     "Table",
     "TableError",
+    "column_of",
     "parse_table",
     "protect",
     "read_file",
@@ -71,6 +73,7 @@ class Row(NamedTuple):
     cells: dict[str, str]
     values: Mapping[str, str] = _NO_VALUES  # of xlsx cells that hold no text: the unformatted value
     protected: tuple[str, ...] = ()  # the columns from which a leading apostrophe was removed
+    zeros: tuple[str, ...] = ()  # the columns with a formula whose result is 0, as for an empty cell
 
 
 class Table(NamedTuple):
@@ -82,6 +85,10 @@ class Table(NamedTuple):
     warnings: Sequence[str] = ()  # each can follow the file's name, and quotes no cell
     separator: str = ""  # "" in an xlsx file
     notes: Mapping[str, str] = MappingProxyType({})  # columns A and B at the top of the other sheets
+    sheet: str = ""  # the name of the sheet that was read
+    # The known columns of each other sheet that could be the table, unless the caller has chosen the sheet.
+    rivals: Mapping[str, Collection[str]] = MappingProxyType({})
+    is_doubtful: bool = False  # the encoding is a guess, and the words suggest another encoding
 
 
 def read_table(
@@ -118,22 +125,40 @@ def parse_table(
     comments: bool = False,
     lenient: bool = False,
     limits: Limits = LIMITS,
+    split: Collection[str] = (),
+    sheet: str | None = None,
+    encoding: str | None = None,
 ) -> Table:
     """Returns the table in a file's content. Raises TableError with the problems of all rows.
 
     comments: skip a row if its first filled required cell, or else its first cell, begins with #.
     lenient: a repeated column, and text beyond the last column, count as unknown columns and not as errors.
+    split: the columns of which a file may have several synonyms, if each row fills only one of them.
+    sheet: the sheet of an xlsx file to read. encoding: that of a text file which is not Unicode.
     """
     for magic, problem in _OTHER_FORMATS.items():
         if content.startswith(magic):
             raise TableError(problem)
-    reader = _Reader(columns, required, comments, lenient, limits)
-    return reader.from_xlsx(content) if content.startswith(b"PK\x03\x04") else reader.from_text(content)
+    reader = _Reader(columns, required, comments, lenient, limits, split)
+    if content.startswith(b"PK\x03\x04"):
+        return reader.from_xlsx(content, sheet)
+    return reader.from_text(content, encoding)
 
 
 def protect(text: str) -> str:
     """Returns the cell to write, so that a spreadsheet keeps the text and this reader returns it."""
     return f"'{text}" if _NEEDS_APOSTROPHE.match(text) else text
+
+
+def column_of(header: str, columns: Columns) -> str | None:
+    """Returns the canonical name of the column that a header names, if any."""
+    return _names(columns).get(_key(header))
+
+
+def _names(columns: Columns) -> dict[str, str]:
+    """Returns the canonical name for the key of each known header."""
+    names = {_key(synonym): name for name, synonyms in columns.items() for synonym in synonyms}
+    return names | {_key(name): name for name in columns}
 
 
 def _key(header: Cell) -> str:
@@ -154,16 +179,22 @@ class _Header(NamedTuple):
 
 class _Reader:
     def __init__(
-        self, columns: Columns, required: Collection[str], comments: bool, lenient: bool, limits: Limits
+        self,
+        columns: Columns,
+        required: Collection[str],
+        comments: bool,
+        lenient: bool,
+        limits: Limits,
+        split: Collection[str],
     ) -> None:
+        self._split = split
         self._columns, self._comments, self._lenient, self._limits = columns, comments, lenient, limits
         self._most_characters = limits.file_bytes
         self._required = [name for name in columns if name in required]
-        self._names = {_key(synonym): name for name, synonyms in columns.items() for synonym in synonyms}
-        self._names |= {_key(name): name for name in columns}
+        self._names = _names(columns)
 
-    def from_text(self, content: bytes) -> Table:
-        text, guess = decode(content)
+    def from_text(self, content: bytes, encoding: str | None) -> Table:
+        text, guess = decode(content, encoding)
         if max(text.count("\n"), text.count("\r")) > _MAX_LINES:
             raise too_large(_MAX_LINES, "lines")
         found: list[tuple[_Header, str]] = []
@@ -187,36 +218,48 @@ class _Reader:
         table = self._table(header, rows, source.width, separator)
         if guess and not all(cell.isascii() for row in table.rows for cell in row.cells.values()):
             return table._replace(
-                warnings=[f"is not UTF-8 and was read as {guess}: if letters look wrong, {SAVE_AS_UTF_8}"]
+                warnings=[f"is not UTF-8 and was read as {guess}: if letters look wrong, {SAVE_AS_UTF_8}"],
+                is_doubtful=is_doubtful(text, guess),
             )
         return table
 
-    def from_xlsx(self, content: bytes) -> Table:
+    def from_xlsx(self, content: bytes, name: str | None) -> Table:
         book = Workbook(content, self._limits)
+        sheets = book.sheets if name is None else [_named(book.sheets, name)]
         headers: list[_Header] = []
         notes: list[dict[str, str]] = []
-        for sheet in book.sheets:
+        for sheet in sheets:
             top = book.first_lines(sheet, _HEADER_WITHIN)
             headers.append(self._header(top))
             notes.append({_shown(cells[0]): _shown(cells.get(1, "")) for _, cells in top if 0 in cells})
         fitting = [at for at, header in enumerate(headers) if self._rank(header)[0]]
         if not fitting:
             self._check(max(headers, key=self._rank, default=_Header(0, {}, {})))
-        header, sheet = headers[fitting[0]], book.sheets[fitting[0]]
+        header, sheet = headers[fitting[0]], sheets[fitting[0]]
         self._check(header)
-        lines = book.lines(sheet, self._limits.rows + _HEADER_WITHIN)
+        lines, headings = book.lines(sheet, self._limits.rows + _HEADER_WITHIN, header.cells)
         if len(lines) > self._limits.rows + _HEADER_WITHIN:
             raise too_large(self._limits.rows, "rows")
         lines.reverse()
         taken = (lines.pop() for _ in range(len(lines)))  # each is freed once it has become a Row
         self._most_characters = book.most_bytes  # many cells can share one long text
-        table = self._table(header, (each for each in taken if each[0] > header.line), None, "")
-        return table._replace(
-            warnings=[
-                f"only the sheet {sheet.name!r} was read, and not {book.sheets[at].name!r}, which has such a "
-                "table too: move its rows over if they belong to the table"
-                for at in fitting[1:]
-            ],
+        data = (each for each in taken if each[0] > header.line and each[0] not in headings)
+        warnings = [
+            f"only the sheet {sheet.name!r} was read, and not {sheets[at].name!r}, which has such a "
+            "table too: move its rows over if they belong to the table"
+            for at in fitting[1:]
+        ]
+        if skipped := sorted(line for line in headings if line > header.line):
+            listed = ", ".join(map(str, skipped[:10])) + ", …" * (len(skipped) > 10)
+            warnings.append(f"merged headings were skipped (row {listed}): unmerge a row that has data")
+        return self._table(header, data, None, "")._replace(
+            warnings=warnings,
+            sheet=sheet.name,
+            rivals={
+                sheets[at].name: [*each.places]
+                for at, each in enumerate(headers)
+                if at in fitting[1:] or len(each.places) > len(header.places)
+            },
             notes={
                 key: note for at, each in enumerate(notes) if at != fitting[0] for key, note in each.items()
             },
@@ -250,18 +293,21 @@ class _Reader:
             for name in self._required
             if name not in header.places
         ]
-        problems += [
-            f"line {header.line}: has two columns named {name}, {' and '.join(map(column_letters, at[:2]))}: "
-            "keep one"
-            for name, at in header.places.items()
-            if len(at) > 1 and not self._lenient
-        ]
+        for name, found in () if self._lenient else header.places.items():
+            both = " and ".join(map(column_letters, found[:2]))
+            if len({_key(header.cells[at]) for at in found}) < len(found):
+                problems.append(f"line {header.line}: has two columns named {name}, {both}: keep one")
+            elif len(found) > 1 and name not in self._split:
+                typed = " and ".join(repr(header.cells[at]) for at in found[:2])
+                fix = f"give the name {name} to the one that is meant"
+                problems.append(f"line {header.line}: the columns {typed} both mean {name}: {fix}")
         if problems:
             raise TableError(*problems)
 
     def _table(self, header: _Header, lines: Iterable[Line], width: int | None, separator: str) -> Table:
         """Builds the table from the rows below the header. width: that of a CSV file's header."""
         places = {name: found[0] for name, found in header.places.items()}
+        split = {name: found for name, found in header.places.items() if name in self._split and found[1:]}
         filled = set(header.cells)
         rows: list[Row] = []
         problems: list[str] = []
@@ -270,7 +316,8 @@ class _Reader:
             try:
                 if width is not None and max(cells) >= width:
                     self._check_surplus(line, cells, width, separator)
-                rows.append(_row(line, cells, places))
+                chosen = {name: _filled_place(line, cells, header, found) for name, found in split.items()}
+                rows.append(_row(line, cells, places | chosen if chosen else places))
             except TableError as problem:
                 problems += problem.problems
                 if len(problems) >= _MAX_PROBLEMS:
@@ -280,9 +327,12 @@ class _Reader:
         if len(filled) > MAX_COLUMNS:
             raise too_large(MAX_COLUMNS, "columns")
         names = {at: cell for at, cell in header.cells.items() if not isinstance(cell, Unreadable)}
-        unknown = sorted(filled - set(places.values()))
+        unknown = sorted(filled.difference(places.values(), *split.values()))
         return Table(
-            {name: _shown(names[at]) for name, at in places.items()},
+            {
+                name: "/".join(_shown(names[it]) for it in split.get(name, [at]))
+                for name, at in places.items()
+            },
             [_shown(names.get(at, f"(column {column_letters(at)})")) for at in unknown],
             rows,
             separator=separator,
@@ -321,10 +371,29 @@ class _Reader:
             raise TableError(f"line {line}: {problem}")
 
 
+def _named(sheets: Sequence[Sheet], name: str) -> Sheet:
+    for sheet in sheets:
+        if sheet.name.strip().casefold() == name.strip().casefold():
+            return sheet
+    raise TableError(f"has no sheet {name!r}: give one of {', '.join(repr(each.name) for each in sheets)}")
+
+
+def _filled_place(line: int, cells: dict[int, Cell], header: _Header, places: list[int]) -> int:
+    """Returns the one of several synonymous columns that a row fills, or else the first."""
+    filled = {cells[at]: at for at in places if at in cells}
+    if len(filled) > 1:
+        both = " and ".join(repr(header.cells[at]) for at in filled.values())
+        raise TableError(
+            f"line {line}: fills the columns {both}: keep the one that applies, and empty the rest"
+        )
+    return next(iter(filled.values()), places[0])
+
+
 def _row(line: int, cells: dict[int, Cell], places: dict[str, int]) -> Row:
     texts: dict[str, str] = {}
     values: dict[str, str] = {}
     protected: tuple[str, ...] = ()
+    zeros: tuple[str, ...] = ()
     problems = []
     for name, at in places.items():
         cell = cells.get(at, "")
@@ -334,8 +403,9 @@ def _row(line: int, cells: dict[int, Cell], places: dict[str, int]) -> Row:
             texts[name] = cell
         elif isinstance(cell, Value):
             texts[name], values[name] = cell
+            zeros += (name,) * (cell is COMPUTED_ZERO)
         else:
             problems.append(f"line {line}: the column {name} {cell.why}")
     if problems:
         raise TableError(*problems)
-    return Row(line, texts, values or _NO_VALUES, protected)
+    return Row(line, texts, values or _NO_VALUES, protected, zeros)

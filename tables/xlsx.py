@@ -12,13 +12,13 @@ import re
 import zipfile
 import zlib
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from functools import lru_cache
-from typing import NamedTuple
+from typing import IO, NamedTuple
 from xml.parsers import expat
 
-from tables.cells import MB, Cell, Limits, Line, TableError, Unreadable, Value, too_large
+from tables.cells import COMPUTED_ZERO, MB, Cell, Limits, Line, TableError, Unreadable, Value, too_large
 from tables.delimited import trimmed
 from tables.formats import BUILT_IN, formatted
 
@@ -29,6 +29,7 @@ _MAX_TAG_BYTES = MB
 _MAX_DEFINITIONS = 200_000  # Excel allows 65,490 cell formats
 _MAX_SHEETS = 256
 _MAX_RATIO = 200  # of the unpacked size to the file's; real sheets stay below 100
+_LEAST_CELL_BYTES = len("<c><v>1</v></c>")
 _NOT_CALCULATED = Unreadable("has a formula without a result: open the file in a spreadsheet and save it")
 _FAILED = Unreadable("has an error in place of a value: correct its formula")
 _ESCAPE = re.compile(r"_x(00[01][0-9A-Fa-f]|005[Ff])_")  # control characters, and the underscore itself
@@ -41,6 +42,15 @@ class Sheet(NamedTuple):
 
     name: str
     part: str
+
+
+class _Area(NamedTuple):
+    """The columns and rows of a merged cell."""
+
+    left: int
+    top: int
+    right: int
+    bottom: int
 
 
 @contextmanager
@@ -90,30 +100,49 @@ class Workbook:
                     break
         return cells.lines[:count]
 
-    def lines(self, sheet: Sheet, most: int) -> list[Line]:
-        """Returns the filled rows of a sheet, but stops soon after `most`."""
+    def lines(self, sheet: Sheet, most: int, columns: Collection[int]) -> tuple[list[Line], set[int]]:
+        """Returns the filled rows of a sheet, but stops soon after `most`, and the numbers of its headings.
+
+        A heading is a row whose only cell is merged across several of the `columns`."""
         cells = _Cells(self)
         with _reading():
+            self._refuse_many_cells(sheet.part)
             for _ in self._parse(sheet.part, cells):
                 if cells.count > self._limits.cells:
                     raise too_large(self._limits.cells, "cells")
                 if len(cells.lines) > most:
                     break
+            headings = _headings(cells.lines, cells.merged, sorted(columns))
             _fill_merged(cells.lines, cells.merged, self._limits.cells)
-        return cells.lines
+        return cells.lines, headings
 
-    def _parse(self, name: str, handler: _Text) -> Iterator[None]:
-        """Feeds a part to the handler, and yields after each chunk."""
+    def _refuse_many_cells(self, name: str) -> None:
+        """Counts the usual forms of a filled cell in the bytes, which is many times faster than parsing."""
+        if self._parts[name].file_size <= _LEAST_CELL_BYTES * self._limits.cells or "" in self.strings:
+            return
+        count = 0
+        with self._open(name) as file:
+            while chunk := file.read(MB):
+                for end in (b"</v></c>", b"</t></is></c>"):
+                    count += chunk.count(end) - chunk.count(b">" + end) - chunk.count(b" " + end)
+                if count > self._limits.cells:
+                    raise too_large(self._limits.cells, "cells")
+
+    def _open(self, name: str) -> IO[bytes]:
         part = self._parts[name]
         if part.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
             raise ValueError("zipfile unpacks other methods without a bound")
+        return self._archive.open(part)
+
+    def _parse(self, name: str, handler: _Text) -> Iterator[None]:
+        """Feeds a part to the handler, and yields after each chunk."""
         parser = expat.ParserCreate()
         parser.buffer_text = True
         parser.StartElementHandler, parser.EndElementHandler = handler.start, handler.end
         parser.CharacterDataHandler = handler.pieces.append
         parser.StartDoctypeDeclHandler = _refuse_doctype
         fed = 0
-        with self._archive.open(part) as file:
+        with self._open(name) as file:
             while chunk := file.read(_CHUNK):
                 parser.Parse(chunk)
                 fed += len(chunk)
@@ -259,7 +288,7 @@ class _Cells(_Text):
     def __init__(self, book: Workbook) -> None:
         super().__init__()
         self.lines: list[Line] = []
-        self.merged: list[str] = []
+        self.merged: list[_Area] = []
         self.count = 0
         self._book = book
         self._line, self._column = 0, -1
@@ -278,8 +307,14 @@ class _Cells(_Text):
             self._formula = True
         elif tag == "rPh":
             self._phonetic = True
+        elif tag == "is" and self._texts:  # the cell also has a `v`, and its type says which one counts
+            if self._cell.get("t") == "inlineStr":
+                self._texts.clear()
+            else:
+                self._phonetic = True
         elif tag == "mergeCell":
-            self.merged.append(attributes["ref"])
+            if at := re.fullmatch(r"([A-Z]+)(\d+):([A-Z]+)(\d+)", attributes["ref"]):
+                self.merged.append(_Area(_column(at[1]), int(at[2]), _column(at[3]), int(at[4])))
             self.count += 1
 
     def closed(self, tag: str) -> None:
@@ -298,11 +333,12 @@ class _Cells(_Text):
             return self._book.strings[int(text)]
         if kind == "n":
             try:
-                return formatted(
+                value = formatted(
                     text, self._book.formats.get(self._cell.get("s", "0"), ""), self._book.from_1904
                 )
             except (ValueError, ArithmeticError):
                 return _FAILED
+            return COMPUTED_ZERO if self._formula and value == COMPUTED_ZERO else value
         if kind in ("b", "d"):
             shown = {"0": "FALSE", "1": "TRUE"}.get(text, text)
             return Value(shown, shown)
@@ -316,16 +352,31 @@ def _column(letters: str) -> int:
     return sum((ord(each) - 64) * unit for each, unit in zip(letters[::-1], (1, 26, 676), strict=False)) - 1
 
 
-def _fill_merged(lines: list[Line], merged: list[str], most: int) -> None:
+def _headings(lines: list[Line], merged: list[_Area], columns: list[int]) -> set[int]:
+    """Returns the numbers of the rows that only have a cell which is merged across several columns."""
+    wide = {
+        (area.top, area.left)
+        for area in merged
+        if bisect_right(columns, area.right) - bisect_left(columns, area.left) > 1
+    }
+    if not wide:
+        return set()
+    shared = {(area.top, area.left) for area in merged if area.bottom > area.top} - wide
+    return {
+        number
+        for number, cells in lines
+        if len(own := [at for at in cells if (number, at) not in shared]) == 1 and (number, own[0]) in wide
+    }
+
+
+def _fill_merged(lines: list[Line], merged: list[_Area], most: int) -> None:
     """Gives the value of a cell that is merged downward to each filled row beside it."""
     numbers = [number for number, _ in lines]
-    for area in merged:
-        if corners := re.fullmatch(r"([A-Z]+)(\d+):[A-Z]+(\d+)", area):
-            column, top = _column(corners[1]), int(corners[2])
-            rows = lines[bisect_left(numbers, top) : bisect_right(numbers, int(corners[3]))]
-            most -= len(rows)
-            if most < 0:
-                raise ValueError("merged cells overlap")
-            if rows and rows[0][0] == top and column in rows[0][1]:
-                for _, cells in rows:
-                    cells[column] = rows[0][1][column]
+    for column, top, _, bottom in merged:
+        rows = lines[bisect_left(numbers, top) : bisect_right(numbers, bottom)]
+        most -= len(rows)
+        if most < 0:
+            raise ValueError("merged cells overlap")
+        if rows and rows[0][0] == top and column in rows[0][1]:
+            for _, cells in rows:
+                cells[column] = rows[0][1][column]

@@ -49,7 +49,31 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help="multiply the file's weights by N, so that a weight such as 2.5 becomes whole",
     )
+    parser.add_argument(
+        "--sheet", metavar="NAME", help="the sheet of an xlsx file to read (default: the first)"
+    )
+    parser.add_argument(
+        "--encoding",
+        type=_encoding,
+        metavar="NAME",
+        help="the encoding of a CSV file that is not Unicode, such as windows-1250",
+    )
+    parser.add_argument(
+        "--allow-shared",
+        action="append",
+        default=[],
+        metavar="OWNER",
+        help="let this owner get the account or e-mail address of a follower's former owner; can be repeated",
+    )
     add_json(parser)
+
+
+def _encoding(name: str) -> str:
+    try:
+        b"\xe4".decode(name, "replace")
+    except (LookupError, ValueError):
+        raise argparse.ArgumentTypeError(f"{name!r} is unknown: give a name such as windows-1250") from None
+    return name
 
 
 def run(options: argparse.Namespace) -> int:
@@ -66,7 +90,7 @@ def _run(options: argparse.Namespace) -> int:
     try:
         with progress_bar() as (stage, advance):
             stage("reading the file", None)
-            table = read_fleet_table(options.file)
+            table = read_fleet_table(options.file, options.sheet, options.encoding)
             stage("validating", len(table.rows))
             sheet = validate(table, os.environ, options.scale_weights, advance)
     except SheetError as error:
@@ -111,7 +135,14 @@ def _plan(
         stage("reading the cluster's fleet", None)
         max_weight, roster = _max_weight(cluster, settings), read_roster(cluster, step)
         stage("comparing", len(sheet.entries))
-        return make_plan(sheet, roster, prune=options.prune, max_weight=max_weight, advance=step)
+        return make_plan(
+            sheet,
+            roster,
+            prune=options.prune,
+            max_weight=max_weight,
+            sharing=options.allow_shared,
+            advance=step,
+        )
 
 
 def _max_weight(cluster: ClusterClient, settings: Settings) -> int:

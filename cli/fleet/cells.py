@@ -38,6 +38,7 @@ COLUMNS: dict[str, tuple[str, ...]] = {
     "group": (),
     **{column: _OPTION_SYNONYMS.get(column, ()) for column in OPTION_COLUMNS},
 }
+SPLIT_COLUMNS = ("account",)  # a file may have a column for each kind, such as iban and paypal
 SECRET_COLUMNS = ("url", "header", "body", "send")
 UNCHANGED = "${unchanged}"
 

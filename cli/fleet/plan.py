@@ -5,11 +5,12 @@ Each change is one atomic, idempotent command. After any prefix of them, plannin
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 
 import msgspec
 
 from cli.fleet.check_change import CheckError, Fields, check_change
+from cli.fleet.handover import doubtful_rename, inherited, may_share, newly_shared
 from cli.fleet.matching import Kind, Known, Matching, Spelling, Wanted, grouped, likeness, similar
 from cli.fleet.roster import Follower, Owner, Roster
 from cli.fleet.sheet import STEP, Entry, Problem, Sheet
@@ -19,6 +20,8 @@ from ledger.followers import LEFT
 from ledger.owners import MAX_OWNERS
 from ledger.services import MAX_WEIGHT
 from ledger.terms import MAX_CHECKS
+from runtime.formatting import counted
+from tables.encodings import SAVE_AS_UTF_8, depends_on_guess
 
 FOLLOWER, OWNER = "follower", "owner"
 ADD, CHANGE, ENROLL, RETIRE, FREE = "add", "change", "enroll", "retire", "remove_check"
@@ -58,12 +61,15 @@ def make_plan(
     *,
     prune: bool = False,
     max_weight: int = MAX_WEIGHT,
+    sharing: Collection[str] = (),
     advance: Callable[[int], None] = lambda _count: None,
 ) -> Plan:
-    """Return the plan, with the sheet's own errors and warnings. `advance` counts rows."""
+    """Return the plan, with the sheet's own errors and warnings. `advance` counts rows.
+
+    sharing: the names or ids of owners that may get the account or e-mail address of a former owner."""
     plan = Plan(errors=list(sheet.errors), warnings=list(sheet.warnings))
     entries = [each for each in sheet.entries if each.fields.get("name") or each.fields.get("id")]
-    owners = _plan_owners(plan, entries, roster)
+    owners = _plan_owners(plan, entries, roster, sharing)
     advance(0)
     wanted = [
         Wanted(each.row, each.fields.get("id", ""), each.fields.get("name", ""), each.url) for each in entries
@@ -75,6 +81,13 @@ def make_plan(
     if prune and plan.missing and not sheet.entries:
         message = "has no rows, so --prune would retire every follower: list those that stay"
         plan.errors.append(Problem(None, None, message))
+    _refuse_wrong_sheet(plan, sheet, [each in roster.followers for each in matching.ids], prune=prune)
+    moves = [
+        (it.row, roster.followers.get(at), to)
+        for it, at, to in zip(entries, matching.ids, owners, strict=True)
+    ]
+    plan.errors += inherited(moves, roster, sharing)
+    plan.warnings += [] if plan.errors else newly_shared(moves, roster, sharing)
     _refuse_similar_groups(plan, zip(entries, matching.ids, strict=True), roster, prune=prune)
     changes = {}
     for at, (entry, follower_id) in enumerate(zip(entries, matching.ids, strict=True)):
@@ -99,9 +112,40 @@ def make_plan(
         )
     plan.unchanged = len(entries) - len(changes)
     _order(plan, changes, matching.doubtful, absent, roster, prune=prune)
+    if sheet.is_doubtful:
+        _refuse_guessed_letters(plan)
     for problems in (plan.errors, plan.warnings):
         problems.sort(key=lambda each: each.row or 0)
     return plan
+
+
+def _refuse_wrong_sheet(plan: Plan, sheet: Sheet, known: list[bool], *, prune: bool) -> None:
+    """Refuse the first of several tables if it may be another list. known: whether each row is a follower."""
+    if not sheet.rivals or 2 * sum(known) > len(known):
+        return
+    best = max(sheet.rivals, key=lambda name: ("url" in sheet.rivals[name], len(sheet.rivals[name])))
+    columns = sheet.rivals[best]
+    if prune and len(plan.missing) > sum(known):
+        doubt = f"would retire {counted(len(plan.missing), FOLLOWER)}"
+    elif "url" not in sheet.headers and ("url" in columns or len(columns) > len(sheet.headers)):
+        doubt = "has no column url"
+    else:
+        return
+    message = f"the sheet {sheet.name!r} comes first and {doubt}, so the fleet may be on the sheet {best!r}"
+    plan.errors.append(Problem(None, None, f"{message}: choose one with --sheet NAME"))
+
+
+def _refuse_guessed_letters(plan: Plan) -> None:
+    """Refuse to store text in a doubtful encoding. Text that the cluster already has does no harm."""
+    change = next((each for each in plan.changes if depends_on_guess("".join(each.command))), None)
+    if change is not None:
+        shown = (repr(new) for _, new in change.fields.values() if depends_on_guess(str(new)))
+        message = (
+            f"{next(shown, 'its check')} may be misread, because the file does not declare its encoding: "
+            f"{SAVE_AS_UTF_8}, or add --encoding with windows-1250 (Central European), windows-1254 "
+            "(Turkish), windows-1257 (Baltic) or windows-1252 (Western European)"
+        )
+        plan.errors.append(Problem(change.row, None, message))
 
 
 def _warn_of_missing_urls(plan: Plan, added: list[Change]) -> None:
@@ -118,7 +162,9 @@ def _note(plan: Plan, matching: Matching) -> Matching:
     return matching
 
 
-def _plan_owners(plan: Plan, entries: list[Entry], roster: Roster) -> list[Owner | None]:
+def _plan_owners(
+    plan: Plan, entries: list[Entry], roster: Roster, sharing: Collection[str]
+) -> list[Owner | None]:
     """Add the owners' changes to the plan, and return each entry's owner as it will be."""
     with_ids = grouped((each for each in entries if each.fields.get("owner id")), _owner_name)
     ids = {name: {each.fields["owner id"] for each in rows} for name, rows in with_ids.items()}
@@ -135,10 +181,14 @@ def _plan_owners(plan: Plan, entries: list[Entry], roster: Roster) -> list[Owner
         Wanted(rows[0].row, owner_id, each.get("owner", ""), each.get("email", "").lower())
         for ((owner_id, _), rows), each in zip(rows_of.items(), cells, strict=True)
     ]
+    # An owner that shares an e-mail address is not the address's other owner under a new name.
+    wanted = [it._replace(trait="") if may_share(Owner(it.id, it.name), sharing) else it for it in wanted]
     known = (Known(each.id, each.name, each.email.lower()) for each in roster.owners.values())
     matching = _note(plan, Matching(_OWNERS, wanted, known, prune=False))
     if len(roster.owners.keys() | matching.ids) > MAX_OWNERS:
         plan.errors.append(Problem(None, "owner", f"a cluster takes {MAX_OWNERS:,} owners: split the fleet"))
+    for at in matching.by_trait:
+        plan.errors += doubtful_rename(wanted[at].row, roster.owners[matching.ids[at]], wanted[at].name)
     owners = {}
     for key, owner_id, each, given in zip(rows_of, matching.ids, wanted, cells, strict=True):
         old = roster.owners.get(owner_id) or Owner(owner_id)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from fractions import Fraction
 from functools import cache
 from pathlib import Path
@@ -19,7 +19,16 @@ import msgspec
 
 from checks.jsonpath import compile_path
 from cli.fleet import yaml_table
-from cli.fleet.cells import COLUMNS, OPTION_COLUMNS, SECRET_COLUMNS, UNCHANGED, Values, decode, split_option
+from cli.fleet.cells import (
+    COLUMNS,
+    OPTION_COLUMNS,
+    SECRET_COLUMNS,
+    SPLIT_COLUMNS,
+    UNCHANGED,
+    Values,
+    decode,
+    split_option,
+)
 from cli.fleet.roster import did_you_mean
 from clients.accounts import verify
 from commands import RefusedError
@@ -29,10 +38,15 @@ from ledger.owners import parse_account, parse_email
 from ledger.services import MAX_WEIGHT
 from ledger.terms import MAX_CHECKS
 from tables.numbers import number_reader
-from tables.reader import Row, Table, TableError, parse_table, read_file
+from tables.reader import Row, Table, TableError, column_of, parse_table, read_file
 
 STEP = 100  # rows between two reports of progress
 _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum:?|summe:?|gesamt:?", re.IGNORECASE)
+_DIVIDER = re.compile(r"[-=_*`~–—]{3,}")
+_MAY_BE_ZERO = ("id", "redirects", "weight")  # an id can be a running number; a weight has its own error
+_COMPUTED_ZERO = (
+    'has a formula whose result is 0, as for an empty cell: add &"" to the formula, or type the value'
+)
 _USERINFO = re.compile(r"([^/]*//)([^/?\\]*)@(.*)", re.DOTALL)
 
 
@@ -78,14 +92,18 @@ class Sheet(msgspec.Struct):
     errors: list[Problem] = []
     warnings: list[Problem] = []
     variables: set[str] = set()
+    name: str = ""  # this field and the next two: as `sheet`, `rivals` and `is_doubtful` of Table
+    rivals: Mapping[str, Collection[str]] = {}
+    is_doubtful: bool = False
 
 
-def read_fleet_table(path: Path) -> Table:
+def read_fleet_table(path: Path, sheet: str | None = None, encoding: str | None = None) -> Table:
     """Return the table in a CSV, xlsx or YAML file. Raises SheetError."""
     try:
         content = read_file(path)
-        is_yaml = path.suffix.lower() in yaml_table.SUFFIXES or re.match(rb"followers:\s", content)
-        return yaml_table.parse_yaml_table(content) if is_yaml else parse_table(content, COLUMNS, ["name"])
+        if path.suffix.lower() in yaml_table.SUFFIXES or re.match(rb"followers:\s", content):
+            return yaml_table.parse_yaml_table(content)
+        return parse_table(content, COLUMNS, ["name"], split=SPLIT_COLUMNS, sheet=sheet, encoding=encoding)
     except TableError as error:
         raise SheetError([Problem(None, None, each) for each in error.problems]) from None
 
@@ -98,10 +116,8 @@ def validate(
 ) -> Sheet:
     """Return the table's entries with all errors and warnings. `advance` counts rows."""
     sheet = Sheet(headers=table.columns, warnings=[Problem(None, None, each) for each in table.warnings])
-    known = [word for column, synonyms in COLUMNS.items() for word in (column, *synonyms)]
-    for header in table.unknown:
-        hint = did_you_mean(header, [word for word in known if word not in table.columns])
-        sheet.warnings.append(Problem(None, None, f"the column {header[:80]!r} is unknown and ignored{hint}"))
+    sheet.name, sheet.rivals, sheet.is_doubtful = table.sheet, table.rivals, table.is_doubtful
+    sheet.warnings += [Problem(None, None, _why_ignored(header, table)) for header in table.unknown]
     if (urls := sum(bool(row.cells.get("url")) for row in table.rows)) > MAX_CHECKS:
         message = f"{urls:,} rows have a URL, but a cluster takes {MAX_CHECKS:,} checks: split the fleet"
         raise SheetError([Problem(None, None, message)])
@@ -116,6 +132,17 @@ def validate(
             advance(STEP)
     _read_weights(table, sheet, weight_factor)
     return sheet
+
+
+def _why_ignored(header: str, table: Table) -> str:
+    if (column := column_of(header, COLUMNS) or "") in table.columns:
+        read = table.columns[column]
+        fix = f"to read {header!r} instead, rename or delete {read!r}"
+        return f"the column {header!r} is ignored, because the {column} is read from {read!r}: {fix}"
+    lacking = [
+        word for name, others in COLUMNS.items() if name not in table.columns for word in (name, *others)
+    ]
+    return f"the column {header[:80]!r} is unknown and ignored{did_you_mean(header, lacking)}"
 
 
 def reason(error: RefusedError | ValueError) -> str:
@@ -160,6 +187,8 @@ class _RowReader:
         entry = Entry(row.line, {}, {})
         for column, cell in row.cells.items():
             try:
+                if column in row.zeros and column not in _MAY_BE_ZERO:
+                    raise ValueError(_COMPUTED_ZERO)
                 if column in OPTION_COLUMNS:
                     entry.options[column] = self._option(column, cell) if cell else []
                 elif column == "url":
@@ -176,6 +205,8 @@ class _RowReader:
             self._reject(entry, "name", "has only spaces: give the follower a name")
         elif _TOTAL.fullmatch(cells.get("name", "")) and not cells.get("url") and not cells.get("id"):
             self._reject(entry, "name", "looks like a row of totals: delete the row, or give it an id")
+        elif _DIVIDER.fullmatch(cells.get("name", "")) and not cells.get("url") and not cells.get("id"):
+            self._reject(entry, "name", "looks like a dividing line: delete the row, or give it an id")
         if self._has_owners and not cells.get("owner") and not cells.get("owner id"):
             for column in filter(cells.get, ("email", "account")):
                 self._reject(entry, column, "belongs to an owner: name the row's owner, or empty this cell")

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from cli.fleet.cells import COLUMNS
+from cli.fleet.cells import COLUMNS, SPLIT_COLUMNS
 from settings import NOT_UTF_8, decode_text, is_misread, yaml_problem
 from tables.cells import MAX_COLUMNS, too_large
 from tables.reader import LIMITS, Row, Table, TableError
@@ -36,6 +36,8 @@ def parse_yaml_table(content: bytes) -> Table:
     text = decode_text(content)
     if is_misread(text):
         raise TableError(NOT_UTF_8)
+    if _plain_rows(text) > LIMITS.rows:
+        raise too_large(LIMITS.rows, "rows")
     try:
         root = _Composer(yaml.parse(text, _LOADER)).document()
     except yaml.reader.ReaderError as error:
@@ -53,9 +55,13 @@ def parse_yaml_table(content: bytes) -> Table:
         root = root.value["followers"]
     if not isinstance(root.value, list):
         raise TableError(f"line {root.line}: has no list of followers: write `followers:`, then `- name: …`")
-    if len(root.value) > LIMITS.rows:
-        raise too_large(LIMITS.rows, "rows")
     return _table(root.value, others)
+
+
+def _plain_rows(text: str) -> int:
+    """Count the followers of a list in the usual block style, which is many times faster than parsing."""
+    first = re.search(r"(?:\A|^followers: *\r?\n)( *- )", text, re.MULTILINE)
+    return text.count(f"\n{first[1]}", first.start()) if first else 0
 
 
 def _table(entries: list[_Node], unknown: list[str]) -> Table:
@@ -71,11 +77,13 @@ def _table(entries: list[_Node], unknown: list[str]) -> Table:
                 known[key] = _NAMES.get(_IGNORED.sub("", key.casefold()))
             if (column := known[key]) is None:
                 continue
-            if column in cells:
-                problems.append(f"line {node.line}: has two keys for {column}: keep one")
             if (cell := _cell(column, node)) is None:
                 problems.append(f"line {node.line}: {column} takes text: put its value in single quotes")
-            cells[column] = cell or ""
+            if column in cells and (
+                column not in SPLIT_COLUMNS or (cell and cells[column] not in ("", cell))
+            ):
+                problems.append(f"line {node.line}: has two keys for {column}: keep one")
+            cells[column] = cell or cells.get(column, "")
         rows.append(Row(entry.line, cells))
     if len(known) > MAX_COLUMNS:
         raise too_large(MAX_COLUMNS, "different keys")
@@ -128,6 +136,8 @@ class _Composer:
             items = []
             while not isinstance(item := next(self._events), yaml.CollectionEndEvent):
                 items.append(self._node(item, depth + 1))
+                if len(items) > LIMITS.rows and isinstance(event, yaml.SequenceStartEvent):
+                    raise too_large(LIMITS.rows, "rows")
             node = _Node(line, _mapping(items) if isinstance(event, yaml.MappingStartEvent) else items)
         self._count(1, len(node.value))
         if event.anchor:

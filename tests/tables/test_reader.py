@@ -211,6 +211,60 @@ def test_rich_text_is_joined_without_its_pronunciation() -> None:
     assert (row.cells["name"], row.cells["url"]) == ("東京_x0041_", "u")
 
 
+def test_a_cell_with_an_inline_string_and_a_value_is_read_once() -> None:
+    both = "<v>1.0</v><is><t>1.</t></is></c>"
+    (row,) = read(zipped(workbook_parts(f'{HEAD}<row><c t="inlineStr">{both}<c t="str">{both}</row>'))).rows
+    assert (row.cells["name"], row.cells["url"]) == ("1.", "1.0")
+
+
+def test_a_merged_heading_is_skipped_but_not_a_wide_column() -> None:
+    book = Workbook()
+    for row in (
+        ["note", "name", None, "url"],
+        ["x", "North"],
+        [None, "a"],
+        ["South"],
+        [None, "b", None, "u"],
+    ):
+        book.active.append(row)
+    for area in ("B1:C1", "A2:A3", "B2:D2", "B3:C3", "A4:D4", "B5:C5"):
+        book.active.merge_cells(area)
+    table = read(saved(book))
+    assert [row.cells["name"] for row in table.rows] == ["a", "b"]
+    assert "row 2, 4" in table.warnings[0]
+
+
+@pytest.mark.parametrize(
+    ("encoding", "names"),
+    [
+        (
+            "cp1250",
+            "Dvořák Jiří Kučera Němec Kovač Vaňková Martinů Petrović Dębski Wiśniewski Kamiński Elżbieta",
+        ),
+        ("cp1250", "Łukasz Erdős Szűcs Ştefan Bălan"),
+        ("cp1254", "Yılmaz Erdoğan Ayşe İpek"),
+        ("cp1257", "Jānis Pēteris Līga Petraitė Šimkus"),
+        (
+            "cp1252",
+            "Søren Bjørn Høie Kjær Hélène Geneviève Loïc Benoît Château Niccolò Forlì Muñoz João Simões",
+        ),
+        ("cp1252", "Inês Gonçalves Zoë Guðrún Þór Åsa Weiß Novotný"),
+    ],
+)
+def test_western_letters_in_foreign_places_make_a_guess_doubtful(encoding: str, names: str) -> None:
+    for name in names.split():
+        table = read(f"name,url\r\n{name},u\r\n".encode(encoding))
+        assert table.is_doubtful == (table.rows[0].cells["name"] != name), name
+
+
+def test_too_many_cells_are_refused_before_they_are_parsed() -> None:
+    rows = HEAD + text_row("a", "u") * 5000 + "</not-xml>"
+    with pytest.raises(TableError, match="9,999 cells"):
+        read(zipped(workbook_parts(rows)), limits=Limits(cells=9999))
+    empty = HEAD + text_row("a", "u", "", " ") * 5
+    assert len(read(zipped(workbook_parts(empty)), limits=Limits(cells=13)).rows) == 5
+
+
 def _hostile() -> dict[str, bytes]:
     sound = workbook_parts(HEAD + text_row("a", "u"))
     sheet, shared = sound["xl/a.xml"], '<row><c t="s"><v>0</v></c></row>'

@@ -1,0 +1,84 @@
+"""Keeps a buyer from inheriting the seller's payment account or e-mail address.
+
+Whoever records a sale changes the cell `owner`, and easily overlooks the cells beside it. If the seller has
+other rows, the result is a second owner with the same account. If not, it looks like a renamed owner.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+import unicodedata
+from collections.abc import Collection, Iterable, Iterator
+
+from cli.fleet.roster import Follower, Owner, Roster, folded
+from cli.fleet.sheet import Problem
+
+# A row's number, its follower as the cluster has it, and its owner as the file has it.
+Move = tuple[int, Follower | None, Owner | None]
+
+_DETAILS = {"account": "account", "email": "e-mail address"}
+
+
+def inherited(moves: Collection[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
+    """Yield an error for each transfer that gives the new owner a detail of the former owner."""
+    in_file = {owner.id: owner for _, _, owner in moves if owner}
+    for row, follower, buyer in moves:
+        seller = roster.owner_of(follower) if follower else None
+        if not seller or not buyer or buyer.id == seller.id or may_share(buyer, sharing):
+            continue
+        for column, noun in _DETAILS.items():
+            theirs = {getattr(each, column).lower() for each in (seller, in_file.get(seller.id, seller))}
+            if (value := _new_value(buyer, roster, column)) and value in theirs:
+                message = (
+                    f"{buyer.name!r} would get the {noun} of the former owner {seller.name!r}: give the new "
+                    f"owner's {noun}, or empty the cell. If both use it, add --allow-shared "
+                    f"{shlex.quote(buyer.name)} once"
+                )
+                if seller.id not in in_file:
+                    message += f". If the owner is only renamed, write {seller.id} into the column owner id"
+                yield Problem(row, column, message)
+
+
+def newly_shared(moves: Iterable[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
+    """Yield a warning for each account of the cluster that another owner gets, as from a copied row."""
+    holders = {each.account.lower(): each for each in roster.owners.values() if each.account}
+    for row, _, owner in moves:
+        holder = holders.pop(_new_value(owner, roster, "account"), None) if owner else None
+        if owner and holder and not may_share(owner, sharing):
+            message = f"{owner.name!r} gets the same account as {holder.name!r}: check that this is intended"
+            yield Problem(row, "account", message)
+
+
+def doubtful_rename(row: int, old: Owner, name: str) -> Iterator[Problem]:
+    """Yield an error unless a new name beside an owner's e-mail address is evidently the same owner's.
+
+    That is so if the name only gains or loses words, or if it keeps its first word and fits the address."""
+    before, after = _words(old.name), _words(name)
+    mailbox = _words(old.email.partition("@")[0])
+    fits = all(any(word.startswith(part) for word in after) for part in mailbox)
+    shorter, longer = sorted((set(before), set(after)), key=len)
+    if not (shorter and (shorter <= longer or (before[0] == after[0] and fits))):
+        message = (
+            f"{name!r} has the e-mail address of {old.name!r}, and would take over that owner's account and "
+            f"pay. For a new owner, give its own address and account; for a renamed owner, write {old.id} "
+            "into the column owner id"
+        )
+        yield Problem(row, "owner", message)
+
+
+def may_share(owner: Owner, sharing: Collection[str]) -> bool:
+    """Whether --allow-shared has the owner's name or id."""
+    return any(each == owner.id or folded(each) == folded(owner.name) for each in sharing)
+
+
+def _new_value(owner: Owner, roster: Roster, column: str) -> str:
+    """Return an owner's account or e-mail address in lower case, or "" if the cluster already has it."""
+    value: str = getattr(owner, column).lower()
+    return "" if value == getattr(roster.owners.get(owner.id, Owner("")), column).lower() else value
+
+
+def _words(text: str) -> list[str]:
+    """Return the words of a name, without case and accents."""
+    letters = unicodedata.normalize("NFKD", text.casefold())
+    return re.findall(r"[^\W_]+", "".join(each for each in letters if not unicodedata.combining(each)))

@@ -1,0 +1,169 @@
+"""Ordinary edits of a fleet file that must not be misread, and the way through for each refusal."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from openpyxl import Workbook
+
+from tables.cells import Limits
+from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, Admin, LocalCluster, Result
+from tests.support.workbooks import text_cell, text_row, workbook_parts, zipped
+
+FLEET = [("name", "url"), ("a", f"{HOST}/a"), ("b", f"{HOST}/b")]
+CONTACTS = [("Name", "Phone"), ("Ann", "555 0100")]
+HEAD, ANN = "name,owner,email,account\n", f"ann@example.org,{IBAN}\n"
+
+
+@pytest.fixture
+def admin(tmp_path: Path) -> Admin:
+    return Admin(tmp_path, LocalCluster())
+
+
+def apply_bytes(admin: Admin, content: bytes, *options: str) -> Result:
+    (admin.folder / "fleet").write_bytes(content)
+    return admin.cluster.fleet("apply", admin.folder / "fleet", *options)
+
+
+def apply_book(admin: Admin, *options: str, **sheets: list[tuple[str, ...]]) -> Result:
+    book = Workbook()
+    for title, rows in sheets.items():
+        sheet = book.create_sheet(title)
+        for row in rows:
+            sheet.append(row)
+    book.save(admin.folder / "fleet.xlsx")
+    return admin.cluster.fleet("apply", admin.folder / "fleet.xlsx", *options)
+
+
+def enrolled(admin: Admin) -> list[str]:
+    return [each.name for each in admin.cluster.roster().followers.values() if not each.retired]
+
+
+def accounts(admin: Admin) -> dict[str, str]:
+    return {each.name: each.account for each in admin.cluster.roster().owners.values()}
+
+
+def test_another_list_in_front_is_not_taken_for_the_fleet(admin: Admin) -> None:
+    first = apply_book(admin, Contacts=CONTACTS, Fleet=FLEET)
+    assert (first.code, "--sheet" in first.err, enrolled(admin)) == (2, True, [])
+    assert "'Fleet'" in apply_book(admin, "--sheet", "Flet", Contacts=CONTACTS, Fleet=FLEET).err
+    assert apply_book(admin, "--sheet", "fleet", Contacts=CONTACTS, Fleet=FLEET).code == 0
+    links = [("Name", "Link"), ("Manual", HOST)]
+    renamed = [("Box", "url", "owner"), *FLEET[1:]]
+    for front, fleet in ((CONTACTS, FLEET), (links, FLEET), (CONTACTS, renamed)):
+        assert apply_book(admin, "--prune", Front=front, Fleet=fleet).code == 2
+    assert enrolled(admin) == ["a", "b"]
+
+
+def test_the_fleet_in_front_needs_no_option(admin: Admin) -> None:
+    old = [("name", "url", "owner"), ("old", HOST, "Ann")]
+    assert apply_book(admin, "--prune", Fleet=FLEET, Old=old, Contacts=CONTACTS).code == 0
+    assert apply_book(admin, "--prune", Fleet=[("name",), ("a",)], Old=FLEET).code == 0
+    assert enrolled(admin) == ["a"]
+
+
+def test_text_in_a_doubtful_encoding_is_not_stored(admin: Admin) -> None:
+    text = "name;owner\r\na;Jiří Dvořák\r\n"
+    refused = apply_bytes(admin, text.encode("cp1250"))
+    assert (refused.code, "--encoding" in refused.err, accounts(admin)) == (2, True, {})
+    for encoding in ("cp1250", "utf-8"):
+        assert apply_bytes(admin, text.encode(encoding), "--encoding", "windows-1250").code == 0
+        assert [*accounts(admin)] == ["Jiří Dvořák"]
+
+
+def test_an_unusual_western_name_that_is_stored_stops_no_run(admin: Admin) -> None:
+    text = "name;owner\r\na;Boldù\r\n"
+    assert apply_bytes(admin, text.encode("cp1252"), "--encoding", "windows-1252").code == 0
+    assert apply_bytes(admin, (text + "b;René\r\n").encode("cp1252")).code == 0
+
+
+def test_a_buyer_does_not_inherit_the_seller_s_details(admin: Admin) -> None:
+    admin.apply(f"{HEAD}a,Ann,{ANN}b,Ann,,\nc,Bob,,\n")
+    for buyer in ("Zoe", "Bob"):
+        assert {*admin.errors(f"{HEAD}a,{buyer},{ANN}b,Ann,,\n")} == {(2, "account"), (2, "email")}
+    assert [*admin.errors(f"{HEAD}a,Zoe,zoe@example.org,{IBAN}\nb,Zoe,,\n")] == [
+        (2, "account"),
+        (3, "account"),
+    ]
+    admin.apply(f"{HEAD}a,Zoe,zoe@example.org,{OTHER_IBAN}\nb,Ann,{ANN}")
+    assert accounts(admin) == {"Ann": IBAN, "Bob": "", "Zoe": OTHER_IBAN}
+    admin.apply(f"{HEAD}a,Ann,{ANN}")
+
+
+def test_owners_can_share_an_account(admin: Admin) -> None:
+    admin.apply(f"{HEAD}a,Ann,{ANN}b,Ann,{ANN}")
+    shared = f"{HEAD}a,Ann,{ANN}b,Zoe,{ANN}"
+    assert admin.errors(shared, "--allow-shared", "Bob")
+    admin.apply(shared, "--allow-shared", "zoe")
+    copied = admin.run(f"{shared}c,Bob,{ANN}")
+    assert (copied.code, "same account" in copied.err) == (0, True)
+    assert accounts(admin) == {"Ann": IBAN, "Zoe": IBAN, "Bob": IBAN}
+
+
+def test_an_heir_can_take_over_all_followers_and_the_account(admin: Admin) -> None:
+    admin.apply(f"{HEAD}a,Ann,{ANN}")
+    assert admin.apply(f"{HEAD}a,Zoe,{ANN}", "--allow-shared", "Zoe")["change", "a"] == {
+        "owner": ("Ann", "Zoe")
+    }
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "mailbox", "is_rename"),
+    [
+        ("Ann", "Zoe", "ann", False),
+        ("Ann Meyer", "Bob Meyer", "meyer", False),
+        ("Stadtwerke Ulm", "Stadtwerke Bonn", "info", False),
+        ("Owner 1", "Owner 2", "owner1", False),
+        ("Ann Meyer", "Ann Berg", "ann", True),
+        ("Acme", "Acme Ltd.", "info", True),
+    ],
+)
+def test_the_sale_of_all_followers_is_no_rename(
+    admin: Admin, old: str, new: str, mailbox: str, is_rename: bool
+) -> None:
+    details = f"{mailbox}@example.org,{IBAN}\n"
+    admin.apply(f"{HEAD}a,{old},{details}")
+    (owner_id,) = admin.cluster.roster().owners
+    later = f"{HEAD}a,{new},{details}"
+    if not is_rename:
+        assert f"write {owner_id} into the column owner id" in admin.errors(later)[2, "owner"]
+        later = f"owner id,{HEAD}{owner_id},a,{new},{details}"
+    assert admin.apply(later) == {("change", owner_id): {"name": (old, new)}}
+
+
+def test_each_kind_of_account_may_have_its_own_column(admin: Admin) -> None:
+    wallet = "0x" + "ab" * 20
+    text = (
+        f"name,owner,IBAN,PayPal,Wallet\na,Ann,{IBAN},,\nb,Bob,,bob@example.org,\nc,Cy,,,{wallet}\nd,Ann,,,\n"
+    )
+    assert "ignored" not in admin.run(text).err
+    assert accounts(admin) == {"Ann": IBAN, "Bob": "bob@example.org", "Cy": wallet}
+    assert "'IBAN' and 'PayPal'" in admin.errors(f"{text}e,Ann,{IBAN},ann@example.org,\n")[None, None]
+    entry = f"- {{name: a, owner: Ann, iban: {IBAN}, paypal: %s}}"
+    assert admin.apply(entry % "", suffix=".yaml") == {}
+    assert admin.errors(entry % "ann@example.org", suffix=".yaml")
+
+
+def test_the_cause_is_named_if_two_columns_mean_the_same(admin: Admin) -> None:
+    said = admin.run(f"Name,Gateway,owner,account,iban\na,b,Ann,,{IBAN}\n").err
+    assert "read from 'Name'" in said and "read from 'account'" in said and "did you mean" not in said
+    assert "'Service' and 'Gateway'" in admin.errors("Service,Gateway\na,b\n")[None, None]
+
+
+def test_a_dividing_line_is_no_follower(admin: Admin) -> None:
+    assert [*admin.errors("name\na\n-----\nb\n```\n")] == [(3, "name"), (5, "name")]
+
+
+def test_a_formula_for_an_empty_cell_makes_no_owner(admin: Admin) -> None:
+    for formula, code in (("<f>Owners!B2</f>", 2), ("", 0)):
+        rows = text_row("name", "owner") + f"<row>{text_cell('a')}<c>{formula}<v>0</v></c></row>"
+        assert apply_bytes(admin, zipped(workbook_parts(rows))).code == code
+
+
+@pytest.mark.parametrize("text", ["followers:\n" + "  - name: a\n" * 3 + "'", "[a, b, c,\n d,\n '"])
+def test_too_many_rows_of_yaml_are_refused_before_the_end(
+    admin: Admin, monkeypatch: pytest.MonkeyPatch, text: str
+) -> None:
+    monkeypatch.setattr("cli.fleet.yaml_table.LIMITS", Limits(rows=2))
+    assert "2 rows" in admin.errors(text, suffix=".yaml")[None, None]

@@ -6,6 +6,7 @@ import sys
 import threading
 import time
 from concurrent.futures import Future
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from clients.connection import shown_address
 from notify.addresses import OPERATOR, Addresses, read_addresses
 from notify.alerts import Alert, AlertTracker, cluster_alerts
 from notify.delivery import AddressError, send
+from notify.mail import Connections
 from notify.marks import Marks
 from notify.notifier import Notifier
 from remote.cluster import connect
@@ -30,9 +32,9 @@ def serve(settings: Settings, file: AddressFile, alert_after_s: float, ending: t
         _say(f"alerts are not sent: add a row {OPERATOR} to an address file")
     if file.addresses.mail_server is None:
         _say("no email can be sent to owners: set SUPER_NODE_NOTIFY__MAIL_SERVER")
-    with connect(settings, RETRY_S) as cluster, DaemonThreads() as pool:
+    with connect(settings, RETRY_S) as cluster, DaemonThreads() as pool, closing(Connections()) as mail:
         marks, alerts, poll_at = Marks(cluster.ask, time.monotonic), AlertTracker(alert_after_s), 0.0
-        notifier = Notifier(settings.cluster.name, marks, alerts, pool, send, _say)
+        notifier = Notifier(settings.cluster.name, marks, alerts, pool, partial(send, connections=mail), _say)
         notifier.use(file.addresses)
         ask = partial(ask_cluster, settings.cluster.nodes, settings.security)
         polling: Future[ClusterReport] | None = pool.submit(ask)  # a silent node must not hold messages up
@@ -43,6 +45,7 @@ def serve(settings: Settings, file: AddressFile, alert_after_s: float, ending: t
                 polling, poll_at = None, time.monotonic() + min(POLL_S, alert_after_s / 2)
             elif polling is None and time.monotonic() >= poll_at:
                 polling = pool.submit(ask)
+                pool.submit(mail.close_idle)
             notifier.step()
             notifier.pause()
         notifier.finish()

@@ -11,6 +11,7 @@ import smtplib
 import socket
 import ssl
 from concurrent.futures import Future, wait
+from contextlib import closing, suppress
 from http.client import HTTPException
 from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
@@ -50,7 +51,21 @@ _overdue: dict[str, Future[None]] = {}  # by address: the attempts that outlaste
 
 
 class AddressError(Exception):
-    """An address is invalid, or delivery to it failed. The message says why."""
+    """An address is invalid, or delivery to it failed. The message says why.
+
+    retry_after_s: how long the server has asked to be left alone."""
+
+    def __init__(self, why: str, retry_after_s: float = 0.0) -> None:
+        super().__init__(why)
+        self.retry_after_s = retry_after_s
+
+
+class MailServerDown(AddressError):
+    """The mail server accepts no mail at all: it is unreachable, or rejects the login or the sender."""
+
+
+class MailServerBusy(AddressError):
+    """The mail server has deferred a mail, or has broken off. It is likely to do so with other mails too."""
 
 
 class _MaybeTooLong(AddressError):
@@ -86,9 +101,9 @@ class _Webhook(NotifyJSON):
             "attachments": [],
             "type": notify_type.value,
         }
-        status = webhook.post(self._url, fields, _NAME, ANSWER_S)
-        if not 200 <= status < 300:
-            raise _rejection(status)
+        outcome = webhook.post(self._url, fields, _NAME, ANSWER_S)
+        if not 200 <= outcome.status < 300:
+            raise _rejection(outcome)
         return True
 
 
@@ -129,6 +144,15 @@ def service_for(address: str, mail_server: str | None) -> NotifyBase:
     return service
 
 
+def mail_account(address: str, mail_server: str | None) -> mail.Account | None:
+    """Return the account through which an address gets email, or None for any other address."""
+    with suppress(AddressError):
+        if MAIL.fullmatch(address) or address.lower().startswith("mailto"):
+            service = service_for(address, mail_server)
+            return mail.Account.of(service) if isinstance(service, NotifyEmail) else None
+    return None
+
+
 def _with_whole_password(url: str) -> str:
     """Percent-encode the characters of a login at which apprise's parser would cut it."""
 
@@ -146,29 +170,34 @@ def _with_whole_password(url: str) -> str:
     return _QUERY_PASSWORD.sub(parameter, url) if url.lower().startswith("mailto") else url
 
 
-def send(address: str, mail_server: str | None, message: Message) -> None:
+def send(
+    address: str, mail_server: str | None, message: Message, connections: mail.Connections | None = None
+) -> None:
     """Send a message, shortened if the service requires it. Raises AddressError.
 
     A server can keep an attempt alive by answering byte by byte, and a thread cannot be stopped. Such an
     attempt is left behind, and its address gets no other until it has ended.
     """
+    if connections is None:
+        with closing(mail.Connections()) as own:
+            return send(address, mail_server, message, own)
     service = service_for(address, mail_server)
     if address in _overdue:
         raise AddressError(_LATE)
-    attempt = DaemonThreads().submit(_send_fitting, service, message)
+    attempt = DaemonThreads().submit(_send_fitting, service, message, connections)
     if not wait([attempt], SEND_S + mail.ACCEPT_S * isinstance(service, NotifyEmail)).done:
         _overdue[address] = attempt
         attempt.add_done_callback(lambda _: _overdue.pop(address, None))
         raise AddressError(_LATE)
-    attempt.result()
+    return attempt.result()
 
 
-def _send_fitting(service: NotifyBase, message: Message) -> None:
+def _send_fitting(service: NotifyBase, message: Message, connections: mail.Connections) -> None:
     """Halve a rejected message until it is accepted: a server's limit may be lower than apprise knows."""
     size = _room(service, message)
     while True:
         try:
-            return _send_once(service, message._replace(body=_shortened(message.body, size)))
+            return _send_once(service, message._replace(body=_shortened(message.body, size)), connections)
         except _MaybeTooLong:
             if size <= SHORTEST:
                 raise
@@ -201,17 +230,18 @@ def _shortened(body: str, size: int) -> str:
     return f"{kept.rstrip()}\n… and {counted(missing, 'more line')}, too long for this service."
 
 
-def _send_once(service: NotifyBase, message: Message) -> None:
+def _send_once(service: NotifyBase, message: Message, connections: mail.Connections) -> None:
     kind = NotifyType.WARNING if message.alarming else NotifyType.INFO
+    is_mail = type(service) is NotifyEmail and bool(service.targets)
     try:
-        if type(service) is NotifyEmail and service.targets:
-            mail.send_mail(service, message.title, message.body)
+        if is_mail:
+            mail.send_mail(service, message.title, message.body, connections)
             return
         with webhook.bounded_requests() as outcome:
             if service.notify(message.body, message.title, kind, body_format=NotifyFormat.TEXT):
                 return
     except OSError as error:
-        raise _mail_failure(error, service) or _failure(error) from None
+        raise _mail_failure(error, service) if is_mail else _failure(error) from None
     except HTTPException:
         raise AddressError("its server does not answer in HTTP") from None
     except AddressError:
@@ -219,7 +249,7 @@ def _send_once(service: NotifyBase, message: Message) -> None:
     except Exception as error:  # noqa: BLE001  # any of apprise's services may raise anything
         raise AddressError(f"the message cannot be sent to this service ({type(error).__name__})") from None
     if outcome.status >= 300:
-        raise _rejection(outcome.status)
+        raise _rejection(outcome)
     raise (
         _failure(outcome.error)
         if outcome.error
@@ -227,24 +257,24 @@ def _send_once(service: NotifyBase, message: Message) -> None:
     )
 
 
-def _rejection(status: int) -> AddressError:
-    return (_MaybeTooLong if status in _TOO_LONG else AddressError)(
-        f"its server answers with status {status}"
-    )
+def _rejection(outcome: webhook.Outcome) -> AddressError:
+    kind = _MaybeTooLong if outcome.status in _TOO_LONG and not outcome.retry_after_s else AddressError
+    return kind(f"its server answers with status {outcome.status}", outcome.retry_after_s)
 
 
-def _mail_failure(error: OSError, service: NotifyBase) -> AddressError | None:
-    """Return the error for a mail server that has replied."""
+def _mail_failure(error: OSError, service: NotifyBase) -> AddressError:
+    """Return the error for a mail. Its class says whether other mails are affected too."""
+    kind: type[AddressError] = MailServerBusy if mail.is_busy(error) else AddressError
+    if isinstance(error, mail.NoMailAccepted) and isinstance(error.__cause__, OSError):
+        kind, error = MailServerDown, error.__cause__
     if isinstance(error, smtplib.SMTPNotSupportedError):
-        return AddressError(f"the mail server cannot be used with this URL: {str(error).rstrip('.')}")
+        return kind(f"the mail server cannot be used with this URL: {str(error).rstrip('.')}")
     if (reply := mail.reply_of(error, service)) is None:
-        return None
+        return kind(str(_failure(error)))
     code, text = reply
     if isinstance(error, smtplib.SMTPAuthenticationError):
-        return AddressError(f"the mail server rejects the login: {code} {text} ({_ENCODING})")
-    return (_MaybeTooLong if code == mail.TOO_LARGE else AddressError)(
-        f"the mail server replies: {code} {text}"
-    )
+        return kind(f"the mail server rejects the login: {code} {text} ({_ENCODING})")
+    return (_MaybeTooLong if code == mail.TOO_LARGE else kind)(f"the mail server replies: {code} {text}")
 
 
 def _failure(error: BaseException) -> AddressError:

@@ -1,14 +1,20 @@
-"""Sends email. Apprise reads the URL and composes the mail; smtplib sends it, so that errors are not lost."""
+"""Sends email over reusable connections. Thread-safe.
+
+Apprise reads the URL and composes the mail; smtplib sends it, so that errors are not lost.
+"""
 
 from __future__ import annotations
 
 import base64
 import smtplib
 import ssl
-from collections.abc import Iterator
+import threading
+import time
+from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
+from email.header import Header
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 
 from apprise import NotifyFormat
 from apprise.conversion import convert_between
@@ -17,16 +23,75 @@ from apprise.plugins.email import NotifyEmail
 IMPLICIT_TLS_PORT = 465  # RFC 8314
 STEP_S = 60.0  # for the connection, and for each reply before the mail is transmitted
 ACCEPT_S = 600.0  # for the reply to the mail, which may be delivered already (RFC 5321, 4.5.3.2.6)
+IDLE_S = 10.0  # an unused connection stays open for so long
 TOO_LARGE = 552
+_CLOSING, _TOO_MANY_RECIPIENTS, _LOGIN_REQUIRED = 421, 452, 530
 _QUIT_S = 2.0
 _REPLY_CHARACTERS = 200
 
 
-def send_mail(service: Any, title: str, body: str) -> None:
+class Account(NamedTuple):
+    """A mail server and the login to it. Mails with the same account can share a connection."""
+
+    host: str
+    port: int
+    user: str | None
+    password: str | None
+    secure_mode: str
+    verify: bool
+
+    @classmethod
+    def of(cls, service: Any) -> Account:
+        """Return the account of a NotifyEmail."""
+        login, verify = (service.user, service.password), bool(service.verify_certificate)
+        return cls(service.smtp_host, service.port, *login, service.secure_mode, verify)
+
+
+class NoMailAccepted(OSError):
+    """The server failed before it knew the recipient, so any other mail would fail too. See `__cause__`."""
+
+
+class _Interrupted(OSError):
+    """The connection failed before the mail was transmitted."""
+
+
+class Connections:
+    """Keeps logged-in connections between mails. The caller limits how many mails are in flight."""
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        self._idle: list[tuple[Account, smtplib.SMTP, float]] = []  # the longest idle first
+        self._lock = threading.Lock()
+
+    def take(self, account: Account) -> smtplib.SMTP | None:
+        """Return an idle connection, which the server may have closed."""
+        with self._lock:
+            places = [at for at, each in enumerate(self._idle) if each[0] == account]
+            return self._idle.pop(places[-1])[1] if places else None
+
+    def put(self, account: Account, server: smtplib.SMTP) -> None:
+        """Keep a connection that is ready for the next mail."""
+        with self._lock:
+            self._idle.append((account, server, self._clock()))
+
+    def close_idle(self, idle_s: float = IDLE_S) -> None:
+        """Close the connections that have been idle for so long."""
+        with self._lock:
+            count = sum(self._clock() - since >= idle_s for _, _, since in self._idle)
+            old, self._idle = self._idle[:count], self._idle[count:]
+        for _, server, _ in old:
+            _quit(server)
+
+    def close(self) -> None:
+        """Close all idle connections."""
+        self.close_idle(0)
+
+
+def send_mail(service: Any, title: str, body: str, connections: Connections) -> None:
     """Send plain text through a NotifyEmail. Raises OSError, which includes smtplib's errors."""
     kind = service.resolve_format(NotifyFormat.TEXT)
     mails = NotifyEmail.prepare_emails(
-        subject=title,
+        subject=_subject(title),
         body=convert_between(NotifyFormat.TEXT, kind, body),  # type: ignore[no-untyped-call]
         notify_format=kind,
         from_addr=service.from_addr,
@@ -37,28 +102,125 @@ def send_mail(service: Any, title: str, body: str) -> None:
             for name in ("cc", "bcc", "reply_to", "smtp_host", "names", "pgp", "pgp_mode", "tzinfo")
         },
     )
-    context = tls_context(verify=bool(service.verify_certificate))
-    server = (
-        smtplib.SMTP_SSL(service.smtp_host, service.port, timeout=STEP_S, context=context)
-        if service.secure_mode == "ssl"
-        else smtplib.SMTP(service.smtp_host, service.port, timeout=STEP_S)
-    )
-    with closing(server):
-        if service.secure_mode == "starttls":
+    account, sender = Account.of(service), service.from_addr[1]
+    for mail in mails:
+        _deliver(connections, account, sender, mail)
+
+
+def _subject(title: str) -> str:
+    """Remove what protects names in a chat, and keep a name such as =?utf-8?q?x?= from being decoded."""
+    title = title.replace("`", "").replace("\u200b", "")
+    return " ".join(Header(title, "utf-8").encode().split()) if "=?" in title else title
+
+
+def _deliver(connections: Connections, account: Account, sender: str, mail: Any) -> None:
+    """Send one mail. A server may end a connection when it is idle or has carried enough mails. That shows
+    before the mail is accepted, so it is safe to repeat the mail on a new connection."""
+    reused = connections.take(account)
+    server, is_usable = reused or _connect(account), False
+    try:
+        _send_envelope(server, sender, mail)
+        _transmit(server, mail.body)
+        is_usable = True
+    except OSError as error:
+        if reused is None or not _ends_connection(error):
+            is_usable = not isinstance(error, NoMailAccepted) and not is_busy(error) and _reset(server)
+            raise
+    finally:
+        if is_usable:
+            connections.put(account, server)
+        else:
+            _quit(server)
+    if not is_usable:
+        _deliver(connections, account, sender, mail)
+
+
+def _connect(account: Account) -> smtplib.SMTP:
+    """Return a connection that is logged in. Raises NoMailAccepted."""
+    context, server = tls_context(verify=account.verify), None
+    try:
+        server = (
+            smtplib.SMTP_SSL(account.host, account.port, timeout=STEP_S, context=context)
+            if account.secure_mode == "ssl"
+            else smtplib.SMTP(account.host, account.port, timeout=STEP_S)
+        )
+        if account.secure_mode == "starttls":
             server.starttls(context=context)
         server.ehlo_or_helo_if_needed()
-        if service.user and service.password:
-            _log_in(server, service.user, service.password)
-        assert server.sock is not None
-        server.sock.settimeout(ACCEPT_S)
-        for mail in mails:
-            # A refused copy (cc=, bcc=) is ignored: a retry would repeat the mail to the recipient.
-            refused = server.sendmail(service.from_addr[1], mail.to_addrs, mail.body)
-            if mail.recipient in refused:
-                raise smtplib.SMTPRecipientsRefused({mail.recipient: refused[mail.recipient]})
-        with suppress(OSError):
-            server.sock.settimeout(_QUIT_S)
-            server.quit()
+        if account.user and account.password:
+            _log_in(server, account.user, account.password)
+    except OSError as error:
+        if server is not None:
+            _quit(server)
+        raise NoMailAccepted from error
+    return server
+
+
+def _send_envelope(server: smtplib.SMTP, sender: str, mail: Any) -> None:
+    """Send MAIL and RCPT."""
+    try:
+        _set_timeout(server, STEP_S)
+        size = len(mail.body) + mail.body.count("\n")  # lines are sent with CRLF
+        code, reply = server.mail(sender, [f"size={size}"] * server.has_extn("size"))
+    except OSError as error:
+        raise NoMailAccepted from error
+    if code != 250:
+        refused = smtplib.SMTPSenderRefused(code, reply, sender)
+        if code == TOO_LARGE:
+            raise refused
+        raise NoMailAccepted from refused
+    for recipient in mail.to_addrs:
+        try:
+            code, reply = server.rcpt(recipient)
+        except OSError as error:
+            raise _Interrupted from error
+        # A refused copy (cc=, bcc=) is ignored: a retry would repeat the mail to the recipient.
+        if code not in (250, 251) and (recipient == mail.recipient or code == _CLOSING):
+            rejected = smtplib.SMTPRecipientsRefused({recipient: (code, reply)})
+            if code == _LOGIN_REQUIRED:
+                raise NoMailAccepted from rejected
+            raise rejected
+
+
+def _transmit(server: smtplib.SMTP, body: str) -> None:
+    _set_timeout(server, ACCEPT_S)
+    code, reply = server.data(body)
+    if code != 250:
+        raise smtplib.SMTPDataError(code, reply)
+
+
+def _ends_connection(error: OSError) -> bool:
+    """Whether the mail was certainly not accepted, and a new connection may do better."""
+    code, _ = _reply_in(error) or (0, b"")
+    return isinstance(error, NoMailAccepted | _Interrupted) or code in (_CLOSING, _TOO_MANY_RECIPIENTS)
+
+
+def is_busy(error: OSError) -> bool:
+    """Whether the server failed during a mail for a reason that is probably not that mail."""
+    code, text = _reply_in(error) or (_CLOSING, b"")
+    if isinstance(error, smtplib.SMTPRecipientsRefused):
+        return code == _CLOSING or text.startswith(b"4.3.")  # the state of the mail system (RFC 3463)
+    return code < 500
+
+
+def _reset(server: smtplib.SMTP) -> bool:
+    """Abort a rejected mail. Return whether the connection can carry another."""
+    try:
+        _set_timeout(server, STEP_S)
+        return server.rset()[0] == 250
+    except OSError:
+        return False
+
+
+def _quit(server: smtplib.SMTP) -> None:
+    with closing(server), suppress(OSError):
+        _set_timeout(server, _QUIT_S)
+        server.quit()
+
+
+def _set_timeout(server: smtplib.SMTP, seconds: float) -> None:
+    if server.sock is not None:
+        server.sock.settimeout(seconds)
 
 
 @cache
@@ -84,15 +246,20 @@ def _base64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 
+def _reply_in(error: OSError) -> tuple[int, bytes] | None:
+    if isinstance(error, smtplib.SMTPRecipientsRefused):
+        return next(iter(error.recipients.values()))
+    if isinstance(error, smtplib.SMTPResponseException):
+        text = error.smtp_error
+        return error.smtp_code, text.encode() if isinstance(text, str) else text
+    return None
+
+
 def reply_of(error: OSError, service: Any) -> tuple[int, str] | None:
     """Return the SMTP reply behind an error, on one line and without the password or a recipient."""
-    if isinstance(error, smtplib.SMTPRecipientsRefused):
-        code, reply = next(iter(error.recipients.values()))
-    elif isinstance(error, smtplib.SMTPResponseException):
-        code, reply = error.smtp_code, error.smtp_error  # type: ignore[assignment]
-    else:
+    if (found := _reply_in(error)) is None:
         return None
-    text = reply.decode(errors="replace") if isinstance(reply, bytes) else reply
+    code, text = found[0], found[1].decode(errors="replace")
     for private in _private_texts(service):
         text = text.replace(private, "…")
     text = " ".join("".join(char if char.isprintable() else " " for char in text).split())

@@ -1,13 +1,14 @@
 """Decides which message goes to which address, and when. One thread calls `step`; a thread pool sends.
 
-Each address has its own queue, and at most one message in flight. The queues can be rebuilt from the ledger
-at any time (notify/marks.py). Delivery is at-least-once: a message is recorded only after it has been sent.
+Each address has its own queue, and at most one message in flight. An email also waits for its server
+(notify/mail_servers.py). The queues can be rebuilt from the ledger at any time (notify/marks.py). Delivery is
+at-least-once: a message is recorded only after it has been sent.
 """
 
 from __future__ import annotations
 
 import time
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from contextlib import suppress
@@ -24,7 +25,9 @@ from ledger.watch import DOWN, DOWN_AFTER, UP
 from notify import messages, payments, shared_outages
 from notify.addresses import Addresses, Row
 from notify.alerts import Alert, AlertTracker
-from notify.delivery import AddressError, Message
+from notify.delivery import AddressError, Message, mail_account
+from notify.mail import Account
+from notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
 from notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
 from notify.messages import Event, FollowerState, Sums
 from remote.cluster import ClusterError, NoPermissionError
@@ -32,13 +35,13 @@ from runtime.formatting import counted
 from runtime.program import PROGRAM
 from settings import NotifySettings
 
-AT_ONCE = 16  # places for emails, and as many for other messages; addresses that have failed may use half
-SLOW_S = 1.0  # a slower message frees its place, except an email, because all emails share one server
+AT_ONCE = 16  # places for messages, apart from those to email addresses; failing addresses may use half
+SLOW_S = 1.0  # a slower message frees its place
 MOST_IN_FLIGHT = 256
 FINISH_S = 6.0  # for the messages in flight at SIGTERM; Docker kills a container after 10 s
 READ_S = 1.0
 GATHER_S = 2.0  # events that follow each other within this time make one message
-FIRST_RETRY_S, LAST_RETRY_S = 5.0, 900.0
+LONGEST_RETRY_AFTER_S = 3600.0
 REREAD_S = 60.0  # while an address fails: it may have been taken back
 MOST_FAILING = 20  # addresses that the operator is told of
 
@@ -71,6 +74,7 @@ class _Failure(NamedTuple):
     why: str
     pause_s: float
     again_at: float
+    not_before: float  # as the server's Retry-After asks
 
 
 class _Sending(NamedTuple):
@@ -80,7 +84,7 @@ class _Sending(NamedTuple):
     title: str
     future: Future[None]
     done: Callable[[], None]
-    is_mail: bool
+    server: MailServer | None
     slow_at: float
 
 
@@ -113,7 +117,9 @@ class Notifier:
         self._queues: dict[str, _Queue] = {}  # these three by address
         self._failures: dict[str, _Failure] = {}
         self._sending: dict[str, _Sending] = {}
-        self._places = Counter[bool]()  # in use, by whether they are for emails
+        self._places = 0  # in use
+        self._servers: dict[Account | None, MailServer] = defaultdict(MailServer)
+        self._accounts: dict[str, Account | None] = {}  # by address; "" stands for all email addresses
         self._read_at = self._reread_at = -float("inf")
         self._reread = True  # the queues are to be filled anew
         self._day_at = 0  # when the summaries in the queues were read, ms since the epoch
@@ -124,14 +130,22 @@ class Notifier:
         """These count from now on. What has failed may be mended: it is tried at once."""
         self.addresses, self._reread, self._day_at = addresses, True, 0
         self._failures = {address: each._replace(again_at=0) for address, each in self._failures.items()}
+        self._accounts = {}
+        for server in self._servers.values():
+            server.again_at = 0
 
     def failing(self) -> Iterator[Alert]:
         """Yield alerts for the owners' addresses to which delivery fails."""
         if self._clock() < self._lost_at + DAY_MS / 1000:
             why = f"while their addresses failed, {MOST_NOTICES:,} newer notices came. The log has more"
             yield Alert("Messages to owners were lost within the last day", why)
+        waiting = [each for each in self._failures if each in self._queues]
+        if problem := any(map(_is_mail, waiting)) and self._shared_server().problem:
+            yield Alert("Messages wait for the mail server", f"{problem}. They are tried for a day")
         owners = (
-            each for each in self._failures if each in self._queues and each not in self.addresses.operators
+            each
+            for each in waiting
+            if each not in self.addresses.operators and not (problem and _is_mail(each))
         )
         for address in islice(owners, MOST_FAILING):
             cure = f"They are tried for a day. `{PROGRAM} notify [FILE] --test NAME` tries each address"
@@ -155,9 +169,7 @@ class Notifier:
         if state != self._state:
             self._say(state if self.problem is None else f"{state}: {self.problem}")
         self._state = state
-        self._places = Counter(
-            each.is_mail for each in self._sending.values() if each.is_mail or self._clock() < each.slow_at
-        )
+        self._places = sum(self._clock() < each.slow_at for each in self._sending.values())
         # Without a quorum no run can take the lease, but notify must still report the lost quorum.
         if self._marks.may_send or (self.problem and not self._marks.stands_by):
             self._send_alerts()
@@ -354,23 +366,39 @@ class Notifier:
 
     # --- sending
 
+    def _shared_server(self) -> MailServer:
+        if "" not in self._accounts:
+            self._accounts[""] = mail_account("somebody@example.org", self.addresses.mail_server)
+        return self._servers[self._accounts[""]]
+
+    def _server_of(self, address: str) -> MailServer | None:
+        """Return the mail server of an email address or a mailto:// URL."""
+        if _is_mail(address):
+            return self._shared_server()
+        if address not in self._accounts:
+            self._accounts[address] = mail_account(address, None)
+        account = self._accounts[address]
+        return None if account is None else self._servers[account]
+
     def _is_free(self, address: str) -> bool:
         """Whether a message may leave for it now."""
-        failure, is_mail = self._failures.get(address), _is_mail(address)
+        failure, server, now = self._failures.get(address), self._server_of(address), self._clock()
         share = 1 if failure is None else 2
+        has_place = self._places < AT_ONCE // share and len(self._sending) < MOST_IN_FLIGHT // share
         return (
-            self._places[is_mail] < AT_ONCE // share
-            and (is_mail or len(self._sending) < MOST_IN_FLIGHT // share)
+            (has_place or _is_mail(address))
+            and (server is None or server.is_free(now))
             and address not in self._sending
-            and (failure is None or self._clock() >= failure.again_at)
+            and (failure is None or now >= max(failure.again_at, failure.not_before))
         )
 
     def _begin(self, address: str, whose: str, message: Message, done: Callable[[], None]) -> None:
         future = self._pool.submit(self._send, address, self.addresses.mail_server, message)
-        self._sending[address] = _Sending(
-            whose, message.title, future, done, _is_mail(address), self._clock() + SLOW_S
-        )
-        self._places[_is_mail(address)] += 1
+        server, slow_at = self._server_of(address), self._clock() + SLOW_S * (not _is_mail(address))
+        self._sending[address] = _Sending(whose, message.title, future, done, server, slow_at)
+        self._places += not _is_mail(address)
+        if server is not None:
+            server.in_flight += 1
 
     def _send_alerts(self) -> None:
         for address in filter(self._is_free, self.addresses.operators):
@@ -406,17 +434,16 @@ class Notifier:
             if not sending.future.done():
                 continue
             del self._sending[address]
-            if (error := sending.future.exception()) is None:
+            error = sending.future.exception()
+            if sending.server is not None:
+                sending.server.finished(error, self._clock())
+            if error is None:
                 self._say(f"told {sending.whose}: {sending.title}")
                 self._failures.pop(address, None)
                 if not self._marks.stands_by:
                     sending.done()
-            else:  # another error than ours may repeat the address
-                self._failed(
-                    address,
-                    sending.whose,
-                    str(error) if isinstance(error, AddressError) else type(error).__name__,
-                )
+            else:
+                self._failed(address, sending, error)
 
     def _events_sent(self, address: str, serial: int) -> None:
         queue = self._queues.get(address)
@@ -432,11 +459,20 @@ class Notifier:
             self._queues[address].day = []
             self._drop_if_empty(address)
 
-    def _failed(self, address: str, whose: str, why: str) -> None:
-        last = self._failures.get(address)
-        pause_s = min(2 * last.pause_s, LAST_RETRY_S) if last else FIRST_RETRY_S
-        self._failures[address] = _Failure(why, pause_s, self._clock() + pause_s)
-        self._say(f"cannot tell {whose}: {why}; next try in {pause_s:g} s")
+    def _failed(self, address: str, sending: _Sending, error: BaseException) -> None:
+        if not isinstance(error, AddressError):  # its message may repeat the address
+            error = AddressError(type(error).__name__)
+        last, whose, now = self._failures.get(address), sending.whose, self._clock()
+        pause_s = wait_s = next_pause_s(last.pause_s if last else 0)
+        if sending.server is not None and sending.server.problem:
+            # Another address goes first after the server's pause, in case this one is the cause.
+            pause_s = max(pause_s, sending.server.pause_s)
+            wait_s = pause_s + 2 * READ_S
+            if address in self._queues:
+                self._queues[address] = self._queues.pop(address)
+        asked_s = min(error.retry_after_s, LONGEST_RETRY_AFTER_S)
+        self._failures[address] = _Failure(str(error), pause_s, now + wait_s, now + asked_s)
+        self._say(f"cannot tell {whose}: {error}; next try in {max(wait_s, asked_s):.0f} s")
         events = self._queues[address].events if address in self._queues else []
         old = [each for each in events if each.at < self._now_ms() - DAY_MS]
         if old and pause_s == LAST_RETRY_S:

@@ -14,6 +14,8 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
+from datetime import UTC
+from email.utils import parsedate_to_datetime
 from functools import cache
 from typing import Any
 from urllib.parse import quote, unquote_to_bytes, urlsplit
@@ -43,8 +45,8 @@ def request_to(url: str) -> urllib.request.Request:
     return request
 
 
-def post(url: str, fields: dict[str, Any], user_agent: str, timeout_s: float) -> int:
-    """Post JSON and return the status, without reading the body. Raises OSError or HTTPException."""
+def post(url: str, fields: dict[str, Any], user_agent: str, timeout_s: float) -> Outcome:
+    """Post JSON, without reading the response's body. Raises OSError or HTTPException."""
     request = request_to(url)
     request.add_header("Content-Type", "application/json")
     request.add_header("User-Agent", user_agent)
@@ -56,7 +58,25 @@ def post(url: str, fields: dict[str, Any], user_agent: str, timeout_s: float) ->
         else urllib.request.HTTPHandler()
     )
     with opener.open(request, json.dumps(fields).encode(), timeout_s) as response:
-        return int(response.status)
+        return Outcome(int(response.status), _retry_after_s(response.headers))
+
+
+def _retry_after_s(headers: Any) -> float:
+    """Return the wait that Retry-After asks for (RFC 9110, 10.2.3), or 0 if it is absent or invalid."""
+    value = headers.get("Retry-After", "").strip()
+    if value.isascii() and value.isdigit():
+        return float(value)
+    # The server's own Date makes the wait independent of how far its clock is off.
+    until, now = _timestamp(value), _timestamp(headers.get("Date", "")) or time.time()
+    return max(0.0, until - now)
+
+
+def _timestamp(http_date: str) -> float:
+    try:
+        moment = parsedate_to_datetime(http_date)
+        return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
+    except (ValueError, OverflowError):
+        return 0.0
 
 
 @cache
@@ -70,9 +90,10 @@ def _tls() -> ssl.SSLContext:
 
 @dataclass
 class Outcome:
-    """The result of the latest HTTP request: its status, or the error that prevented one."""
+    """The result of the latest HTTP request: its status and Retry-After, or the error that prevented one."""
 
     status: int = 0
+    retry_after_s: float = 0.0
     error: OSError | None = None
 
 
@@ -105,6 +126,7 @@ def _bounded_send(self: HTTPAdapter, *arguments: Any, **options: Any) -> request
         outcome.status, outcome.error = 0, error
         raise
     outcome.status, outcome.error = response.status_code, None
+    outcome.retry_after_s = _retry_after_s(response.headers)
     body, deadline = bytearray(), time.monotonic() + BODY_S
     with closing(response.raw) as raw, suppress(urllib3.exceptions.HTTPError):
         if raw.connection is not None and raw.connection.sock is not None:

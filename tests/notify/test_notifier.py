@@ -14,6 +14,7 @@ from notify import notifier
 from notify.addresses import OPERATOR, Addresses, Row
 from notify.alerts import Alert, AlertTracker
 from notify.delivery import AddressError, Message
+from notify.mail_servers import CONNECTIONS
 from notify.marks import LEASE_S, Marks
 from notify.notifier import Notifier
 from remote.cluster import ClusterClient, ClusterError
@@ -38,6 +39,7 @@ class World(Executor):
         self.tried: list[str] = []
         self.log: list[str] = []
         self.failing: set[str] = set()
+        self.error = AddressError("status 500")
         self.slow: set[str] = set()
         self.hanging: list[Future[None]] = []
         self.quorum = True
@@ -60,7 +62,7 @@ class World(Executor):
         future: Future[None] = Future()
         self.tried.append(address)
         if address in self.failing:
-            future.set_exception(AddressError("status 500"))
+            future.set_exception(self.error)
             return future
         self.got.append((address, message))
         if address in self.slow:
@@ -342,7 +344,7 @@ def test_addresses_that_fail_leave_room_for_the_others(world: World) -> None:
     assert "bob" in world.take()
 
 
-@pytest.mark.parametrize(("pattern", "in_flight"), [("https://h/{}", 40), ("{}@h.org", notifier.AT_ONCE)])
+@pytest.mark.parametrize(("pattern", "in_flight"), [("https://h/{}", 40), ("{}@h.org", CONNECTIONS)])
 def test_addresses_that_hang_delay_no_other(world: World, pattern: str, in_flight: int) -> None:
     world.slow = {pattern.format(n) for n in range(40)}
     world.rows += [("a1", each, False) for each in world.slow]

@@ -1,0 +1,48 @@
+"""Decides how many emails a mail server gets at a time, and when to try again after it has failed."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from notify.delivery import MailServerBusy, MailServerDown
+
+CONNECTIONS = 3  # as many as Exchange Online allows
+FEWER_S = 60.0  # a server that has failed beside other connections gets fewer for so long
+FIRST_RETRY_S, LAST_RETRY_S = 5.0, 900.0
+
+
+def next_pause_s(last_s: float) -> float:
+    """Return the pause after one more failure. last_s: the previous pause, or 0."""
+    return min(max(2 * last_s, FIRST_RETRY_S), LAST_RETRY_S)
+
+
+@dataclass
+class MailServer:
+    """The state of one server and login. `problem` is why it last failed, until it works again."""
+
+    in_flight: int = 0
+    problem: str = ""
+    pause_s: float = 0.0
+    again_at: float = 0.0
+    fewer: int = CONNECTIONS
+    fewer_until: float = 0.0
+
+    def is_free(self, now: float) -> bool:
+        """Whether another mail may leave. After a pause, a single mail finds out if the server is back."""
+        if self.problem:
+            return now >= self.again_at and not self.in_flight
+        return self.in_flight < (self.fewer if now < self.fewer_until else CONNECTIONS)
+
+    def finished(self, error: BaseException | None, now: float) -> None:
+        """Note the end of a mail in flight."""
+        self.in_flight -= 1
+        if not isinstance(error, MailServerDown | MailServerBusy):
+            self.problem, self.pause_s, self.again_at = "", 0.0, 0.0
+            return
+        if self.in_flight:
+            self.fewer, self.fewer_until = self.in_flight, now + FEWER_S
+        self.problem = str(error)
+        if now >= self.again_at:  # mails that were in flight together count as one failure
+            # One recipient can make a server look busy. That must not delay the others for long.
+            self.pause_s = next_pause_s(self.pause_s if isinstance(error, MailServerDown) else 0)
+            self.again_at = now + self.pause_s

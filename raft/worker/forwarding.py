@@ -246,7 +246,7 @@ class Forwarding:
         elif len(requests) > 1 and not error.startswith("BUSY"):
             self.alone.extend(requests)
         elif error == UNKNOWN_COMMAND and requests:
-            self._requests.refuse_unknown(requests[0])
+            self._requests.hold_for_rules(requests[0])
         else:
             for request in requests:
                 request.fail(Error(error))

@@ -14,7 +14,8 @@ from clients.request import BUSY, NEVER, BriefRead, Request
 from commands import Error
 from machine.machine import Machine
 from raft.core.state import CoreState
-from raft.worker.interfaces import Poller
+from raft.worker.interfaces import Network
+from runtime.rules import FIRST
 
 NO_LEADER = Error("CLUSTERDOWN no leader is known and none was elected in time; the command was not executed")
 NOT_TAKEN = Error("CLUSTERDOWN the leader did not take the command in time; it was not executed")
@@ -31,6 +32,11 @@ UNKNOWN_COMMAND = Error(
     "ERR the cluster does not know a command yet that this node knows: update the nodes that run an older "
     "release, and start those that are down. Nothing was executed"
 )
+RULES_PENDING = Error(
+    "CLUSTERDOWN the cluster is starting, and takes this command once all members have connected and agreed "
+    "on a rules version; the command was not executed"
+)
+STARTING_MS = 30_000.0  # how long the other nodes of a new cluster may take to start
 RETRY_MS = 20.0  # before anything is offered to the same leader again
 
 
@@ -41,14 +47,14 @@ class Requests:
     read index that the machine did not reach in time.
     """
 
-    def __init__(self, state: CoreState, machine: Machine, limit: int, poller: Poller) -> None:
-        self.now = state.now
+    def __init__(self, state: CoreState, machine: Machine, limit: int, network: Network) -> None:
+        self.now = self._started_ms = state.now
         self.submitted: list[Request] = []
         self.late_index = 0
         self._state = state
         self._machine = machine
         self._limit = limit
-        self._poller = poller
+        self._network = network
         self._lock = threading.Lock()  # for `submitted` and `_closed`
         self._closed = False
         self._taken: deque[Request] = deque()  # an answered one stays until it is the first, or is counted
@@ -70,7 +76,7 @@ class Requests:
             if self._closed or len(self.submitted) >= self._limit:
                 return False
             self.submitted.append(request)
-        self._poller.wake()
+        self._network.poller.wake()
         return True
 
     def take_submitted(self) -> list[Request]:
@@ -121,16 +127,20 @@ class Requests:
         self._held.append(request)
         self._held_under = (self._state.term, self._state.leader_id)
 
-    def refuse_unknown(self, request: Request) -> None:
-        """The rules in force lack one of its commands. It waits half its deadline first: a leader that
-        has just begun may be about to raise them."""
-        if request.unknown_until == NEVER:
-            request.unknown_until = self.now + self.hold_ms / 2
-            request.held_until = max(request.held_until, self.now + self.hold_ms * 3 / 4)
-        if self.now < request.unknown_until:
-            self.hold(request)
-        else:
-            request.fail(UNKNOWN_COMMAND)
+    def hold_for_rules(self, request: Request) -> None:
+        """Let a request wait for the rules version of its commands, which a new leader raises soon."""
+        if not request.awaits_rules:
+            request.awaits_rules = True
+            request.held_until = max(request.held_until, self.now + self.hold_ms / 2)  # after a long election
+        self.hold(request)
+
+    def _rules_will_rise(self) -> bool:
+        """Return whether the rules version will rise without an upgrade or a start by the operator."""
+        state, rules = self._state, self._machine.rules
+        supported = [self._network.newest_rules(peer) for peer in state.configuration.peers(state.node_id)]
+        if rules == FIRST and self.now - self._started_ms < STARTING_MS:
+            supported = [newest for newest in supported if newest]  # 0: not connected
+        return min([self._machine.newest_rules, *supported]) > rules
 
     def take_held(self) -> list[Request]:
         """What is to be tried again: at once with a new leader, after a moment with one that did not take
@@ -160,6 +170,8 @@ class Requests:
             return NOT_A_MEMBER
         if self._state.leader_id is None:
             return NO_LEADER
+        if request.awaits_rules:
+            return RULES_PENDING if self._rules_will_rise() else UNKNOWN_COMMAND
         return NOT_APPLIED if self.behind and not request.writes else NOT_TAKEN
 
     # --- giving up ---

@@ -47,7 +47,7 @@ class RequestRouter:
         self._state = core.state
         self._machine = machine
         self._network = network
-        self.requests = requests = Requests(core.state, machine, max_pending, network.poller)
+        self.requests = requests = Requests(core.state, machine, max_pending, network)
         self.proposals = Proposals(core, requests)
         self.reads = Reads(core, machine, requests, clock, first_request_id)
         self.forwarding = Forwarding(
@@ -82,7 +82,7 @@ class RequestRouter:
             elif self.refusal is not None:
                 request.fail(self.refusal)
             elif self._machine.rules != NEWEST and not self._is_known_to_all(request):
-                requests.refuse_unknown(request)
+                requests.hold_for_rules(request)
             else:
                 request.deadline = NEVER  # the log answers it, or the end of this leadership
                 self.proposals.gathered.append(request)

@@ -14,9 +14,17 @@ from raft.core.messages import AppendEntries, Entry, EntryKind, RequestVoteRespo
 from raft.core.state import Role
 from raft.peers.messages import Forward, ForwardReply
 from raft.worker.forwarding import RETRY_MS
-from raft.worker.requests import NOT_LEADER
+from raft.worker.requests import NOT_LEADER, STARTING_MS, UNKNOWN_COMMAND
 from raft.worker.writes import MAX_ENTRY_BYTES
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on
+
+
+def wait(bench: Bench, ms: float) -> None:
+    """Let time pass for a leader whose peer keeps answering."""
+    until = bench.clock.now + ms
+    while bench.clock.now < until:
+        bench.clock.now += RETRY_MS
+        bench.ack()
 
 
 def test_the_stamp_of_a_large_forwarded_command_is_this_turns() -> None:
@@ -255,7 +263,8 @@ def test_a_new_command_waits_for_the_rules_that_brought_it(
     bench.lead()
     client = bench.submit([b"SET", b"a", b"1"], words)
     bench.turn((2, passed_on(7, words)))
-    bench.turn(after_ms=TIMEOUT_MAX / 2)
+    bench.network.releases = {2: 2, 3: 1}
+    wait(bench, TIMEOUT_MAX)
     assert client.answers is not None
     assert all(is_error(answer, "ERR") and b"update the nodes" in answer for answer in client.answers)
     (reply,) = bench.network.take(ForwardReply)
@@ -276,10 +285,37 @@ def test_a_new_command_is_taken_if_its_rules_come_soon(monkeypatch: pytest.Monke
     bench = Bench(newest_rules=2)
     bench.lead()
     client = bench.ask([b"APPEND", b"k", b"v"])
-    bench.machine.rules = 2
-    bench.turn(after_ms=RETRY_MS)
+    wait(bench, TIMEOUT_MAX * 0.8)
+    bench.network.releases = {2: 2, 3: 2}
     bench.settle()
+    wait(bench, 3 * RETRY_MS)
     assert client.answer == b":1\r\n"
+
+
+@pytest.mark.parametrize(
+    ("releases", "running_ms", "code"),
+    [
+        ({2: 2}, 0, "CLUSTERDOWN"),  # node 3 is still starting
+        ({2: 2, 3: 2}, STARTING_MS, "CLUSTERDOWN"),  # the leader is slow to raise the rules
+        ({2: 2}, STARTING_MS, "ERR"),  # node 3 is down
+        ({2: 2, 3: 1}, 0, "ERR"),
+    ],
+)
+def test_a_client_is_sent_to_the_operator_only_if_waiting_does_not_help(
+    releases: dict[int, int], running_ms: float, code: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=2))
+    bench = following(newest_rules=2)
+    bench.network.releases = releases
+    bench.turn((2, bench.heartbeat()), after_ms=running_ms)
+    client, began = bench.ask([b"APPEND", b"k", b"v"]), bench.clock.now
+    while client.answer is None:
+        refusals = [
+            ForwardReply(each.request_id, [], str(UNKNOWN_COMMAND)) for each in bench.network.take(Forward)
+        ]
+        bench.turn((2, bench.heartbeat()), *[(2, each) for each in refusals], after_ms=RETRY_MS)
+    assert is_error(client.answer, code)
+    assert TIMEOUT_MAX <= bench.clock.now - began <= TIMEOUT_MAX + 2 * RETRY_MS
 
 
 def test_a_new_command_that_was_passed_on_is_not_logged_by_the_next_leader(

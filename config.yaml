@@ -49,9 +49,9 @@ storage:
   # Whether the log is flushed to disk before a write is acknowledged. `false` loses data in a power failure; use
   # it only for experiments.
   fsync: true
-  # The number of log entries between snapshots. One entry holds all commands that arrived within a few
-  # milliseconds. After a snapshot, the log is compacted up to the previous snapshot, so it holds at most about
-  # twice this number of entries. `RAFT SNAPSHOT` takes a snapshot immediately.
+  # The largest number of log entries between snapshots. One entry holds all commands that arrived within a few
+  # milliseconds. A node takes a snapshot sooner if the entries are large, or would take long to replay. After a
+  # snapshot, the log is compacted up to the previous snapshot. `RAFT SNAPSHOT` takes a snapshot immediately.
   snapshot_every_entries: 200000
   # The size of a log segment file in bytes, from 65536 to 1073741824. Compaction deletes whole segments.
   segment_bytes: 16777216

@@ -103,6 +103,7 @@ class Parts:
             configuration=encode_configuration(applied),
             digests=self.digests,
             users=node.users,
+            clock=node.clock,
         )
         self._build_snapshots(settings)
         self.board = self._new_board(node)

@@ -1,7 +1,8 @@
 """When this node takes a snapshot, and what follows from it: the log behind it goes (thesis chapter 5).
 
-A forked child writes it (raft/worker/child.py) while the worker goes on. One begins after
-storage.snapshot_every_entries applied entries, or when a client asks with RAFT SNAPSHOT. Once it is durable
+A forked child writes it (raft/worker/child.py) while the worker goes on. One begins when a client asks
+with RAFT SNAPSHOT, or when the entries since the last one are too many, too large, or would take too long to
+replay. The last two limits grow with the state, because the cost of a snapshot does. Once it is durable
 the log is given up as far as the snapshot BEFORE it reaches, one file at a time: should the newest turn out
 damaged, the one before stands in for it, and a follower that was away for a moment finds its entries.
 """
@@ -23,6 +24,9 @@ from raft.worker.writes import Applier
 
 log = logging.getLogger(__name__)
 
+REPLAY_MS = 1000.0  # the time that the entries since the last snapshot may have taken to apply
+REPLAY_MS_PER_ROW = 0.005  # more for each key and follower: several times what it costs a snapshot
+LOG_BYTES = 64 << 20  # the size that those entries may have, unless the last snapshot is larger
 POLL_MS = 20.0  # how often a running child is looked at
 COMPACT_EVERY_MS = 20.0  # one log file at a time: each takes an fsync of the directory
 RETRY_MS = 60_000.0  # after a failure that the node outlives; a client that asks need not wait for it
@@ -63,6 +67,7 @@ class Snapshots:
         self._every_entries = every_entries
         self._child: ChildSnapshot | None = None
         self._taking = (0, 0)  # index and keys of the snapshot that the child writes
+        self._work_taking = self._work_covered = (0.0, 0)  # Applier.spent_ms and applied_bytes at a fork
         self._waiters: list[tuple[int, Request]] = []  # each with the entry that its snapshot must cover
         self._answers: list[tuple[Request, Reply]] = []
         self._poll_at = 0.0
@@ -84,12 +89,7 @@ class Snapshots:
     @property
     def busy(self) -> bool:
         """Whether advance() may have something to do."""
-        return (
-            self._child is not None
-            or self._compact_to > 0
-            or bool(self._waiters)
-            or self._machine.applied_index - self.index >= self._every_entries
-        )
+        return self._child is not None or self._compact_to > 0 or bool(self._waiters) or self._is_log_long()
 
     def take(self, request: Request, _now: float) -> None:
         """Answered OK once a durable snapshot covers all that this node has applied by now."""
@@ -134,7 +134,19 @@ class Snapshots:
     def _is_due(self, now: float) -> bool:
         if self._waiters:
             return True
-        return self._machine.applied_index - self.index >= self._every_entries and now >= self._retry_at
+        return now >= self._retry_at and self._is_log_long()
+
+    def _is_log_long(self) -> bool:
+        """Return whether the applied entries since the last snapshot have reached one of the limits."""
+        machine, latest = self._machine, self._store.latest()
+        index, size = (0, 0) if latest is None else (latest.index, latest.bytes)
+        rows = len(machine.kv.values) + len(machine.ledger.followers.in_order)
+        covered_ms, covered_bytes = self._work_covered
+        return machine.applied_index > index and (
+            machine.applied_index - index >= self._every_entries
+            or self._applier.spent_ms - covered_ms >= REPLAY_MS + REPLAY_MS_PER_ROW * rows
+            or self._applier.applied_bytes - covered_bytes >= max(LOG_BYTES, size)
+        )
 
     def _begin(self, now: float) -> None:
         machine = self._machine
@@ -145,6 +157,7 @@ class Snapshots:
             self._put_off(index, f"there can be no child process: {error}", _ADVICE[Result.KILLED], now)
             return
         self._taking = (index, len(machine.kv.values))
+        self._work_taking = (self._applier.spent_ms, self._applier.applied_bytes)
         self._poll_at = now + POLL_MS
         log.info("snapshot of entry %d begun: %d entries since the last one", index, index - self.index)
 
@@ -175,7 +188,7 @@ class Snapshots:
             outcome.seconds,
             pause_s * 1000,
         )
-        self._retry_at = 0.0
+        self._retry_at, self._work_covered = 0.0, self._work_taking
         if info.index == index and before < index:  # else a leader's newer one came meanwhile
             self._compact_to, self._compact_at = before, now
         self._answer(info.index, OK)

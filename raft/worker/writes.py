@@ -21,6 +21,7 @@ from machine.sessions import decode_batch, encode_batch
 from raft.core.core import RaftCore
 from raft.core.invariants import require
 from raft.core.messages import Entry, EntryKind
+from raft.worker.clock import Clock
 from raft.worker.digests import DigestComparison
 from raft.worker.requests import NOT_LEADER, Requests
 from security.users import Users
@@ -49,6 +50,7 @@ class InFlight:
     index: int
     term: int
     at_ms: int
+    size: int  # bytes
     commands: list[Words]
     requests: list[Request]
 
@@ -110,7 +112,8 @@ class Proposals:
                     break
                 taken += 1
                 commands += request.commands
-            index = self._core.propose([encode_batch(at_ms, commands)], now)
+            data = encode_batch(at_ms, commands)
+            index = self._core.propose([data], now)
             if index is None:  # leadership began to be handed over meanwhile
                 require(self._core.state.transfer_target is not None, "proposed without being the leader")
                 self.hold_gathered()
@@ -118,7 +121,7 @@ class Proposals:
             requests, self.gathered = self.gathered[:taken], self.gathered[taken:]
             for request in requests:
                 request.may_have_run = True
-            self.inflight.append(InFlight(index, self._core.state.term, at_ms, commands, requests))
+            self.inflight.append(InFlight(index, self._core.state.term, at_ms, len(data), commands, requests))
 
     def give_up(self) -> None:
         """Give up what is in the log, where it may yet be committed; the rest is for the next leader."""
@@ -163,6 +166,9 @@ class Applier:
 
     digests hears of each entry that holds ~DIGEST before the next one is applied, users of each that changes
     one of them.
+
+    spent_ms, applied_bytes: how long this process has spent applying entries, and their size. Both measure
+    what a replay of those entries would cost.
     """
 
     def __init__(
@@ -175,7 +181,11 @@ class Applier:
         configuration: bytes,
         digests: DigestComparison,
         users: Users,
+        clock: Clock,
     ) -> None:
+        self.spent_ms = 0.0
+        self.applied_bytes = 0
+        self._clock = clock
         self.configuration = configuration
         self._state = core.state
         self._machine = machine
@@ -199,8 +209,9 @@ class Applier:
                 commands += self._apply_stored()
                 continue
             own = inflight.popleft()  # this leader has proposed it: no need to decode it again
+            began_ms = self._clock.monotonic_ms()
             replies = machine.apply_commands(own.index, own.term, own.at_ms, own.commands)
-            commands += self._applied()
+            commands += self._applied(began_ms, own.size)
             at = 0
             for request in own.requests:
                 request.answer(replies[at : at + len(request.commands)])
@@ -219,16 +230,19 @@ class Applier:
         entries = self._state.log.entries(first, end, BYTES_PER_READ)
         commands = 0
         for entry in entries:
+            began_ms = self._clock.monotonic_ms()
             apply_stored(self._machine, entry)
             if entry.kind == EntryKind.CONFIGURATION:
                 self.configuration = entry.data
-            commands += self._applied() + 1 + len(entry.data) // BYTES_PER_COMMAND
+            commands += self._applied(began_ms, len(entry.data)) + 1 + len(entry.data) // BYTES_PER_COMMAND
             if commands >= COMMANDS_PER_TURN:
                 break
         return commands
 
-    def _applied(self) -> int:
+    def _applied(self, began_ms: float, size: int) -> int:
         """An entry is applied, all of it. Returns for how many commands its work on followers counts."""
+        self.spent_ms += self._clock.monotonic_ms() - began_ms
+        self.applied_bytes += size
         machine, events = self._machine, self._machine.ledger.events
         new = machine.applied_index > self._silent_until
         news = events.take()

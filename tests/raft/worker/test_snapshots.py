@@ -25,7 +25,7 @@ from raft.storage.errors import StorageError
 from raft.storage.snapshots import SnapshotStore
 from raft.worker import snapshots as snapshots_module
 from raft.worker.child import ChildSnapshot, Outcome, Result, fork_result
-from raft.worker.snapshots import RETRY_MS
+from raft.worker.snapshots import REPLAY_MS, RETRY_MS
 from tests.raft.worker.runtime_support import Bench, Waiter, is_error
 
 CONFIG = Path(__file__).resolve().parents[3] / "config.yaml"
@@ -127,6 +127,63 @@ DONE = Outcome(Result.DONE, "", 0.1)
 
 
 # --- when -----------------------------------------------------------------------------------------------
+
+
+def spend_on_each_entry(ms: float, bench: Callable[[], Bench], monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make the machine take so long for an entry, as for an interval of a large fleet."""
+    apply = Machine.apply_commands
+
+    def slowly(*arguments: Any, **options: Any) -> Any:
+        bench().clock.now += ms
+        return apply(*arguments, **options)
+
+    monkeypatch.setattr(Machine, "apply_commands", slowly)
+
+
+def test_one_begins_when_a_replay_would_take_long(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    script = Script()
+    script.outcome = DONE
+    bench = leading(tmp_path, fork=script)
+    spend_on_each_entry(REPLAY_MS / 9.5, lambda: bench, monkeypatch)
+    write(bench, 45)
+    assert len(script.begun) >= 4
+    assert all(10 <= second - first <= 12 for first, second in pairwise(script.begun))
+
+
+def test_replayed_entries_count_so_that_restarts_do_not_put_it_off(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    script = Script()
+    bench = leading(tmp_path, fork=script)
+    write(bench, 20)
+    bench = reopened(bench, fork=script)
+    spend_on_each_entry(REPLAY_MS / 15, lambda: bench, monkeypatch)
+    bench.win()
+    bench.turn()
+    assert len(script.begun) == 1
+
+
+def test_a_large_state_is_written_less_often(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    script = Script()
+    bench = leading(tmp_path, fork=script)
+    monkeypatch.setattr(snapshots_module, "REPLAY_MS_PER_ROW", REPLAY_MS / 100)
+    bench.ask(*([b"SET", b"%d" % n, b"v"] for n in range(100)))
+    spend_on_each_entry(REPLAY_MS / 5, lambda: bench, monkeypatch)
+    first = bench.machine.applied_index
+    until(bench, lambda: bench.ask([b"SET", b"0", b"v"]) and bool(script.begun))
+    assert 10 <= script.begun[0] - first <= 12
+
+
+def test_the_log_does_not_outgrow_the_data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(snapshots_module, "LOG_BYTES", 20_000)
+    script = Script()
+    script.outcome = DONE
+    bench = leading(tmp_path, fork=script)
+    for _ in range(200):
+        bench.ask([b"SET", b"the same key", b"v" * 1000])
+        bench.turn(after_ms=25)
+    assert len(script.begun) <= 12
+    assert sum(path.stat().st_size for path in tmp_path.glob("log-*")) < 3 * 20_000
 
 
 def test_one_begins_after_so_many_entries(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:

@@ -276,6 +276,8 @@ def _raft_info(connection: Connection, _words: Words) -> Reply:
         "election_timeout_ms": "{}-{}".format(*status.timing.election_timeout_ms),
         "heartbeat_interval_ms": status.timing.heartbeat_interval_ms,
         "request_deadline_ms": status.timing.request_deadline_ms,
+        "log_time_ms": status.log_time_ms,
+        "log_time_held": int(status.log_time_held),
         "pending_requests": status.pending_requests,
         "database_lag": status.database_lag,
         "database_state": status.database_state,
@@ -296,6 +298,7 @@ def _raft_info(connection: Connection, _words: Words) -> Reply:
         (each.peer, each.round_trip_ms) for each in status.heard if each.peer not in status.silent
     )
     fields.update({f"round_trip_ms_{peer}": round(ms) for peer, ms in answering})
+    fields.update({f"clock_ahead_s_{node}": seconds for node, seconds in status.clocks_ahead_s})
     return lines(fields)
 
 

@@ -6,7 +6,7 @@
     heartbeat           watch_heartbeats      nothing: a timer that calls send_heartbeat
     ping                ping_nodes            nothing: a timer that calls send_ping_request
     disk-watch          watch_disk            nothing, until the worker hangs on its disk: then the requests
-    meter               Monitor               the node's metrics and their history; confirmed.json
+    meter               measure               the node's metrics and their history; confirmed.json
     tester              ChildTester           the process that runs health checks
     clients-acceptor    ClientServer          the listening socket; passes each client to handle_client
     client-handler      Handler               subscriptions; a connection during HELLO, INFO and the like
@@ -59,6 +59,7 @@ from raft.core.messages import (
     RequestVote,
     TimeoutNow,
 )
+from raft.core.reads import lease_until_ms
 from raft.core.state import Role
 from raft.peers.confirmations import Confirmations
 from raft.peers.messages import (
@@ -163,7 +164,7 @@ class RaftNode:
         self._run("heartbeat", self.watch_heartbeats)
         self._run("disk-watch", self.watch_disk)
         self._run("ping", self.ping_nodes)
-        self._run("meter", partial(assembly.monitor.run, self._stopping))
+        self._run("meter", self.measure)
         self._run("tester", assembly.tester.run)
         assembly.projector.start()
         assembly.check_address()
@@ -192,8 +193,9 @@ class RaftNode:
         self.now = self.core.state.now  # monotonic ms at the start of this iteration
         self.at_ms, self._stamped_ms = 0, -NEVER  # see _stamp
         self._seen: tuple[Role, int, int | None] = (Role.FOLLOWER, self.core.state.term, None)
+        self._stamp()
         self.reset_election_timeout()
-        parts.board.publish()
+        self.publish_status()
 
     def refresh(self) -> None:
         """Load a renewed certificate and check this node's address. The main thread calls it each minute."""
@@ -315,6 +317,10 @@ class RaftNode:
             if self._stopping.wait(self.settings.raft.ping_interval_ms / 1000):
                 return
 
+    def measure(self) -> None:
+        """Run the meter thread: sample the node's metrics until the node stops."""
+        self._opened().monitor.run(self._stopping)
+
     def watch_disk(self) -> None:
         """Run the disk-watch thread: raise HungDiskError if the disk hangs (raft/worker/disk_trouble.py)."""
         disk = self._opened().disk
@@ -353,6 +359,10 @@ class RaftNode:
         self.parts.network.poller.wake()
 
     # --- the worker's loop ----------------------------------------------------------------------------
+
+    def turn(self, messages: Iterable[tuple[int, PeerMessage]], requests: Iterable[Request] = ()) -> None:
+        """Run one iteration of the worker's loop. The worker calls this method, which calls iterate()."""
+        self.iterate(messages, requests)
 
     def iterate(self, messages: Iterable[tuple[int, PeerMessage]], requests: Iterable[Request] = ()) -> None:
         """Run one iteration: take what has arrived, let the core decide, execute its effects, apply, reply.
@@ -435,6 +445,8 @@ class RaftNode:
             elif isinstance(message, AppendEntriesResponse):
                 self.core.receive(sender, message, self.now)
             elif isinstance(message, RequestVote):
+                if message.transfer:
+                    self.parts.placement.note_transfer(message.term)
                 self.handle_request_vote(message.term, sender, message)
             elif isinstance(message, Forward):
                 self._notice_role()  # the previous message may have won an election, and ~TERM comes first
@@ -466,7 +478,7 @@ class RaftNode:
         elif isinstance(message, InstallSnapshotResponse):
             self.parts.snapshot_sender.on_response(sender, message, self.now)
         elif isinstance(message, TimeoutNow):
-            self.parts.placement.hold(self.now)
+            self.parts.placement.asked_to_lead(message.term + 1, self.now, manual=message.manual)
 
     def _answer_ping(self, sender: int, ping: Ping) -> None:
         parts, state = self.parts, self.core.state
@@ -487,7 +499,9 @@ class RaftNode:
         self._follow_round_trips()
         # A node needs two peers to notice that its clock is wrong, so its standing does not prove the time.
         has_other_time = pong.wall_ms != 0 and abs(pong.wall_ms - self.clock.wall_ms()) > JUMP_MS
-        self.parts.placement.note(sender, None if has_other_time else pong.standing)
+        self.parts.placement.note(
+            sender, None if has_other_time else pong.standing, pong.figures.fsync_p99_ms
+        )
         better_leader = self.parts.clock_check.check(self.now) or self.parts.placement.check(self.now)
         if better_leader is not None:
             self._transfer(self.now, better_leader)
@@ -535,6 +549,7 @@ class RaftNode:
         at_ms = self._stamp()
         self._seen = (state.role, state.term, state.leader_id)
         self.housekeeping_ms = self.now
+        self.parts.placement.note_leader(self.now)
         if old_role is Role.LEADER and (state.role, state.term) != (old_role, old_term):
             self.router.leadership_lost()
             self.fleet.stepped_down()
@@ -586,7 +601,7 @@ class RaftNode:
             parts.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
         parts.network.keep_house(state.leader_id, leaderless, self.machine.rules)
-        parts.board.publish()
+        self.publish_status()
         parts.snapshots.deliver()  # after the status: a client may look for its snapshot there
 
     # --- the core's effects ---------------------------------------------------------------------------
@@ -613,6 +628,8 @@ class RaftNode:
             for peer, message in effects.messages:
                 if isinstance(message, RequestVote):
                     self.send_request_vote_request(peer, message)
+                elif isinstance(message, TimeoutNow):
+                    parts.network.send(peer, TimeoutNow(message.term, self.router.transfers.requested))
                 else:
                     parts.network.send(peer, message)
             if written and state.role is Role.FOLLOWER:
@@ -633,7 +650,7 @@ class RaftNode:
             self.parts.own_membership.configuration_changed()
             if state.role is Role.LEADER and state.configuration is state.committed_configuration:
                 self.fleet.members_changed(state.configuration.servers)
-        self.parts.board.publish()
+        self.publish_status()
 
     def _answer_while_full(self, now: float, waited_ms: float) -> None:
         """Keep replying to clients while the worker waits for disk space."""
@@ -692,6 +709,11 @@ class RaftNode:
 
         self._on_worker(ping)
 
+    def ping_all(self) -> None:
+        """Ping every other member now. Any thread."""
+        for peer in self.core.state.configuration.peers(self.node_id):
+            self.send_ping_request(peer)
+
     def _on_worker(self, event: Event) -> None:
         if get_ident() == self._owner:
             event(self.now)
@@ -703,9 +725,8 @@ class RaftNode:
     def become_leader(self) -> None:
         """Announce a won election to subscribers and ping all members. Worker thread only."""
         self.parts.publish("cluster", f"leader {self.node_id} term {self.core.state.term}")
-        for peer in self.core.state.configuration.peers(self.node_id):
-            self.send_ping_request(peer)
-        self.parts.board.publish()
+        self.ping_all()
+        self.publish_status()
 
     def reset_election(self) -> None:
         """Publish the end of a campaign or a leadership, or a change of leader. Worker thread only."""
@@ -713,7 +734,7 @@ class RaftNode:
         if state.leader_id is not None:
             self.parts.pings.forgive(state.leader_id)
             self.parts.publish("cluster", f"leader {state.leader_id} term {state.term}")
-        self.parts.board.publish()
+        self.publish_status()
 
     def reset_election_timeout(self) -> None:
         """Pass the core's next deadline to the election or heartbeat thread. Worker thread only."""
@@ -727,6 +748,8 @@ class RaftNode:
 
     def send_request_vote_request(self, raft_member: int, request: RequestVote) -> None:
         """Ask a member for its vote or pre-vote, once term and vote are on disk. Worker thread only."""
+        if not self.has_responded(raft_member):
+            self.send_ping_request(raft_member)  # the pong precedes the vote, so a winner knows the clocks
         self.parts.network.send(raft_member, request)
 
     # --- the published status -------------------------------------------------------------------------
@@ -734,6 +757,16 @@ class RaftNode:
     def status(self) -> NodeStatus:
         """Return the node's state as the worker last published it. Any thread."""
         return self.parts.board.status()
+
+    def publish_status(self) -> None:
+        """Publish the node's current state, for status(). Worker only."""
+        self.parts.board.publish()
+
+    def lease_ended(self) -> bool:
+        """With lease reads, return whether a read that this leader just made may be stale. Worker only."""
+        state = self.core.state
+        uses_lease = state.role is Role.LEADER and not state.lease_void
+        return uses_lease and self.clock.monotonic_ms() >= lease_until_ms(state)
 
     def known_rules(self) -> int:
         """Return the newest rules version that this node and all connected members support. Worker only."""
@@ -788,7 +821,7 @@ def raft_node_worker(raft_node: RaftNode) -> None:
     try:
         while not ended():
             events = peers.poller.wait(raft_node.wait_s())
-            raft_node.iterate(peers.receive(events), clients.receive(events) if clients else [])
+            raft_node.turn(peers.receive(events), clients.receive(events) if clients else [])
     except HungDiskError:
         raise  # the disk-watch thread now owns the requests and sockets
     except BaseException:

@@ -14,6 +14,7 @@ import msgspec
 
 from ledger import unmeasured
 from ledger.notices import EXCUSED_IN_ROW
+from ledger.payments import LAST_MS
 from remote.link import (
     NO_REPLY,
     OPEN,
@@ -27,7 +28,7 @@ from remote.link import (
     whole_number,
 )
 from remote.nearest import nearest
-from runtime.formatting import counted
+from runtime.formatting import counted, duration, utc_minute
 from runtime.program import PROGRAM
 from runtime.rules import FIRST
 from runtime.threads import DaemonThreads
@@ -36,6 +37,8 @@ from status import ENDS_SOON_DAYS
 
 SILENT_S = 1.5  # how long to wait for a node that the other nodes do not hear either
 _POLL_S = 0.1
+_CLOCK_FIELD = "clock_ahead_s_"
+_CLOCK_TOLERANCE_S = 4
 _DATABASE_PROBLEMS = {
     "refused": "MongoDB refuses what the leader writes: its log says why",
     "foreign": "MongoDB has another cluster's ledger: set database.name to a new name on every node",
@@ -153,12 +156,46 @@ class ClusterReport(msgspec.Struct, frozen=True):
                 f"the last {excused:,} intervals are excused, because too many followers missed them: check "
                 "their network. Self-reporting followers are unmeasured while no report at all arrives"
             )
+        if clocks := self._clock_note():
+            found.append(clocks)
         if self.database_state == "away":
             found.append(
                 "MongoDB is away: start it, or correct database.uri. Followers are paid without it, and it "
                 "catches up; only `rewards` needs it"
             )
         return found
+
+    @property
+    def _leader_info(self) -> dict[str, str]:
+        """The leader's RAFT INFO. Empty without a leader."""
+        return next((each.info for each in self.nodes if each.member.id == self.leader), {})
+
+    def _clock_note(self) -> str | None:
+        """Name the clocks that the leader knows, if one of them differs from log time."""
+        info = self._leader_info
+        ahead_s = {
+            name.removeprefix(_CLOCK_FIELD): int(text)
+            for name, text in info.items()
+            if name.startswith(_CLOCK_FIELD) and re.fullmatch(r"-?[0-9]{1,12}", text)
+        }
+        is_held = info.get("log_time_held") == "1"
+        if not is_held and all(abs(seconds) <= _CLOCK_TOLERANCE_S for seconds in ahead_s.values()):
+            return None
+        clocks = ", ".join(
+            f"node {node} is {duration(str(abs(seconds)))} {'behind' if seconds < 0 else 'ahead'}"
+            for node, seconds in ahead_s.items()
+        )
+        if is_held:
+            fix = (
+                "No majority of the clocks agree, so log time continues from the last entry. Correct the "
+                "wrong clocks, or start the other nodes"
+            )
+        elif max(ahead_s.values()) < -_CLOCK_TOLERANCE_S:
+            fix = "If these clocks are right, log time is ahead: see docs/operating/clocks.md"
+        else:
+            fix = "Correct the wrong clocks, for example with NTP"
+        log_time = utc_minute(min(whole_number(info.get("log_time_ms", "")) or 0, LAST_MS) or None)
+        return f"the clocks differ from log time ({log_time}): {clocks}. {fix}"
 
     def _is_member(self, report: NodeReport) -> bool:
         """Whether the node answers, and belongs to the cluster as its leader knows it."""
@@ -190,8 +227,7 @@ class ClusterReport(msgspec.Struct, frozen=True):
     @property
     def database_state(self) -> str:
         """ok, away, refused, foreign or newer, as the leader found MongoDB. Releases before 0.3.0 say ok."""
-        leader = next((each.info for each in self.nodes if each.member.id == self.leader), {})
-        return leader.get("database_state") or "ok"
+        return self._leader_info.get("database_state") or "ok"
 
     @property
     def database_problem(self) -> str | None:
@@ -201,8 +237,7 @@ class ClusterReport(msgspec.Struct, frozen=True):
     @property
     def unmeasured(self) -> list[UnmeasuredServices]:
         """The lasting reasons why services cannot be measured, as the leader reports them."""
-        leader = next((each.info for each in self.nodes if each.member.id == self.leader), {})
-        found = re.findall(r"(\w+)=([0-9]{1,9})/([0-9]{1,9})", leader.get("unmeasured", ""))
+        found = re.findall(r"(\w+)=([0-9]{1,9})/([0-9]{1,9})", self._leader_info.get("unmeasured", ""))
         return [UnmeasuredServices(cause, int(services), int(probed)) for cause, services, probed in found]
 
     @property

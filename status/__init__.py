@@ -134,6 +134,10 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     keys_with_expiry: int = 0
     expired_keys: int = 0  # in the entries that this process has applied
 
+    log_time_ms: int = 0  # of the last applied entry
+    log_time_held: bool = False  # log time ignores this node's clock, because no majority agrees with it
+    clocks_ahead_s: tuple[tuple[int, int], ...] = ()  # (node id, seconds that its clock is ahead of log time)
+
     priority: int = 0
     timing: Timing = Timing()
     figures: Figures = Figures()

@@ -119,6 +119,7 @@ def fields(status: NodeStatus, now_monotonic_s: float) -> dict[str, Any]:
     return {
         **shown,
         "match": {str(peer): index for peer, index in status.match},
+        "clocks_ahead_s": {str(node): seconds for node, seconds in status.clocks_ahead_s},
         "heard": {
             str(each.peer): {
                 "seconds_ago": round(now_monotonic_s - each.heard_monotonic_s, 3),

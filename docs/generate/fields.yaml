@@ -53,6 +53,10 @@ shared:
       unmeasured: >-
         (string) Why [services cannot be measured](../guides/notifications.md#services-that-cannot-be-measured), with the
         affected and the probed services, as in `forbidden=2/300,overloaded=40/300`; normally empty
+      log_time_ms: (integer) The log time of the last applied entry, in milliseconds since the epoch
+      log_time_held: (boolean) Whether log time continues from the last entry, because no majority of the clocks agrees with this node's clock
+      clocks_ahead_s: (object) The clocks of this node and of the peers that answer its pings, by id
+      clocks_ahead_s.ID: (integer) How many seconds the clock is ahead of log time; negative if it is behind
       excused_intervals: (integer) How many consecutive intervals too many followers have missed; normally 0
       pending_requests: (integer) Client commands in flight
       keys: (integer) The number of keys in the key-value store
@@ -118,6 +122,7 @@ NodeStatus:
   started_monotonic_s: The value of `time.monotonic()` when the process started
   members: All members, including this node. Each has `id`, `host`, `raft_port`, `client_port` and `http_port`
   match: Pairs of a peer's id and the index of the last log entry that it has; empty unless this node is the leader
+  clocks_ahead_s: Pairs of a node's id and the seconds by which its clock is ahead of log time
   timing: The timeouts in force, with the attributes of `timing` in [/status](http-api.md#get-status)
   figures: This node's statistics, with the attributes of `figures` in [/status](http-api.md#get-status)
   heard: The last ping reply of each peer, with the attributes `peer`, `round_trip_ms`, `heard_monotonic_s` and `figures`
@@ -891,6 +896,8 @@ commands:
       database_state:
       unmeasured:
       excused_intervals:
+      log_time_ms:
+      log_time_held: (integer) 1 if log time continues from the last entry, because no majority of the clocks agrees with this node's clock, otherwise 0
       disk_free_bytes: *disk_free
       certificate_expires: *expires
       users_digest: *users
@@ -902,6 +909,7 @@ commands:
       threads: (string) The names of the process's live threads, separated by commas
       match_ID: (integer) Only on the leader, for each peer's id, the index of the last log entry that the peer has
       round_trip_ms_ID: (integer) For the id of each peer that answers pings, the latest round trip
+      clock_ahead_s_ID: (integer) For this node's id and the id of each peer that answers pings, how many seconds its clock is ahead of log time; negative if it is behind
   RAFT LEADER:
     reply: "[id, host, client_port]"
     reply note: Null if this node knows no leader.

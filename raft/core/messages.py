@@ -108,9 +108,12 @@ class ReadIndexResponse(msgspec.Struct, frozen=True, array_like=True, tag="rir",
 
 
 class TimeoutNow(msgspec.Struct, frozen=True, array_like=True, tag="tn", gc=False):
-    """The leader hands over: campaign at once, without PreVote (thesis 3.10)."""
+    """The leader hands over: campaign at once, without PreVote (thesis 3.10).
+
+    manual: RAFT TRANSFER asked for it. The core neither sets nor reads this field."""
 
     term: int
+    manual: bool = False
 
 
 class InstallSnapshot(msgspec.Struct, frozen=True, array_like=True, tag="is"):

@@ -58,6 +58,11 @@ class Transfers:
         self._core = core
         self._under_way: Request | None = None  # asked for it
 
+    @property
+    def requested(self) -> bool:
+        """Whether a client asked for the transfer that is under way."""
+        return self._under_way is not None
+
     def take(self, request: Request, now: float) -> None:
         """Begin one, or answer why not; call while this node leads."""
         words = request.commands[0]

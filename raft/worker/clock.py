@@ -7,11 +7,16 @@ from collections.abc import Mapping
 from math import inf
 from typing import Protocol
 
+from raft.worker.member_clocks import AGREEMENT_MS, MemberClocks
 from status.meter import CLOCK, Meter
 
 TOLERANCE_MS = 2000  # a wall clock that differs by more from the others' is wrong
 JUMP_MS = 2 * TOLERANCE_MS  # smaller ones are no jumps: to begin to correct a clock moves it by TOLERANCE_MS
 SLOWER = 0.1  # the share of its pace that the log's time loses while it is ahead
+_HELD = (
+    "no majority of the clocks agree, so log time continues from the last entry: `status` shows the clocks. "
+    "Correct them, or start the other nodes"
+)
 
 
 class Clock(Protocol):
@@ -41,11 +46,19 @@ class LogClock:
 
     The log's time never goes back. Where it is ahead, it runs a tenth slower until the clocks have caught up.
 
+    Log time follows a clock that is more than AGREEMENT_MS away from it only if a majority of the voters'
+    clocks agree. Until then it is *held*: it continues from the last entry at the pace of the monotonic
+    clock. A single node is its own majority, and so is a LogClock without `members`.
+
     error_ms: how far the wall clock was ahead of the others' when they were last compared; 0: it was right.
     """
 
-    def __init__(self, clock: Clock, meter: Meter | None = None) -> None:
+    def __init__(self, clock: Clock, meter: Meter | None = None, members: MemberClocks | None = None) -> None:
         self.error_ms = 0.0
+        self.held = False
+        self._members = members
+        self._applied_ms, self._applied_since = 0, clock.monotonic_ms()
+        self._told_held = False
         self._clock = clock
         self._meter = meter or Meter()
         self._stamp = 0.0
@@ -88,13 +101,16 @@ class LogClock:
 
         now: monotonic ms. applied_ms: the log's time as applied, which a former leader with another clock may
         have set. leads: whether this node gave the log its last stamps."""
-        time_ms = self._time(now)
+        time_ms = self._agreed(self._time(now), self._continued(now, applied_ms, leads), now, leads)
         stamp = max(time_ms, applied_ms)
         if leads:
             pace = 1 - SLOWER if self._jumped is None else 1
             stamp = max(stamp, self._stamp + (now - self._seen_ms) * pace)
         self._stamp, self._seen_ms = stamp, now
         ahead_ms = stamp - time_ms
+        if leads and self.held and not self._told_held:
+            self._meter.tell(CLOCK, _HELD)
+        self._told_held = leads and self.held
         if not leads or not ahead_ms:
             self._told_ahead = False
         elif ahead_ms > JUMP_MS and self._jumped is None and not self._told_ahead:
@@ -103,6 +119,36 @@ class LogClock:
             text += f" {_duration(ahead_ms / SLOWER)} it runs a tenth slower, so bans and keys last longer"
             self._meter.tell(CLOCK, text)
         return int(stamp)
+
+    def ahead_s(self) -> tuple[tuple[int, int], ...]:
+        """Return how many whole seconds each known clock is ahead of log time, by node id."""
+        if self._members is None:
+            return ()
+        now = self._clock.monotonic_ms()
+        clocks, stamp = self._members.read(now, self._clock.wall_ms()), self._stamp + now - self._seen_ms
+        return tuple(sorted((node, int((ms - stamp) / 1000)) for node, ms in clocks.items()))
+
+    def _continued(self, now: float, applied_ms: int, leads: bool) -> float:
+        """Return log time as it continues from the last entry, without any wall clock."""
+        if applied_ms != self._applied_ms:
+            self._applied_ms, self._applied_since = applied_ms, now
+        if leads:
+            return max(applied_ms, self._stamp + now - self._seen_ms)
+        return applied_ms + now - self._applied_since
+
+    def _agreed(self, time_ms: float, continued_ms: float, now: float, leads: bool) -> float:
+        """Return time_ms, unless log time would have to jump there without a majority of the clocks."""
+        members, self.held = self._members, False
+        if members is None or abs(time_ms - continued_ms) <= AGREEMENT_MS:
+            return time_ms
+        own_ms = self._clock.wall_ms()
+        if members.majority_shows(time_ms, now, own_ms):
+            return time_ms
+        self.held = True
+        self._known_since = now  # log time has not used this clock, so its correction need not last
+        if leads or self._applied_ms or members.log_has_time():
+            return continued_ms
+        return min(members.read(now, own_ms).values())  # a new cluster: log time can never be set back
 
     def _time(self, now: float) -> float:
         """What the wall clock says, corrected and without a jump that has not lasted yet."""

@@ -17,6 +17,7 @@ from raft.worker.digests import DigestComparison
 from raft.worker.disk_trouble import FullDisk
 from raft.worker.disk_writer import DiskWriter
 from raft.worker.interfaces import Network, Storage
+from raft.worker.member_clocks import MemberClocks
 from raft.worker.own_membership import OwnMembership
 from raft.worker.pings import PingBoard
 from raft.worker.placement import Placement
@@ -91,7 +92,7 @@ class Parts:
         self.disk = DiskWriter(storage, node.clock, while_full, meter, node.worker_ends)
         self.full_disk = FullDisk(core, storage.log, router, meter)
         self.pings = PingBoard(meter)
-        self.placement = Placement(state, self.pings, settings.member(node.node_id).priority)
+        self.placement = Placement(state, self.pings, meter, settings.member(node.node_id).priority)
         self.relay = Relay(state, network, node.mailbox, int(node.run_id[:12], 16) << 14)
         self.digests = DigestComparison(core, machine, network, interval_s=settings.raft.digest_interval_s)
         self.applier = Applier(
@@ -106,8 +107,8 @@ class Parts:
             clock=node.clock,
         )
         self._build_snapshots(settings)
+        self.log_clock = LogClock(node.clock, meter, MemberClocks(state, self.pings))
         self.board = self._new_board(node)
-        self.log_clock = LogClock(node.clock, meter)
         self.clock_check = ClockCheck(state, self.pings, self.log_clock, meter)
 
     def _build_snapshots(self, settings: Settings) -> None:
@@ -135,6 +136,7 @@ class Parts:
             self.snapshots,
             self.digests,
             self.pings,
+            self.log_clock,
             node.meter,
             self.router.requests,
             self.network,

@@ -1,11 +1,15 @@
-"""Moves the leadership to the best site: the highest `priority`, then the shortest round trip to a majority.
+"""Moves the leadership to the best healthy node: the highest `priority`, then the shortest round trip to a
+majority.
 
 Each node reports its own Standing in its pongs. All leaders therefore rank the nodes alike, even if their
-config.yaml files differ. Three rules prevent flapping:
+config.yaml files differ. These rules prevent flapping:
 
 - A nearer node must be nearer by a margin.
-- A node must have been better, and reachable, for SETTLE_MS without interruption.
-- After a transfer, or an attempt, the leadership stays for HOLD_MS. This also protects a RAFT TRANSFER.
+- A node must have been better, and healthy, for SETTLE_MS without interruption.
+- After a transfer, or an attempt, the leadership stays for HOLD_MS. After RAFT TRANSFER it stays for the
+  whole term, unless a node has a priority.
+- A node that has failed as the leader is passed over for BACKOFF_MS, and for three times as long after each
+  further failure. Every node counts the failures, because any node may be the next leader.
 """
 
 from __future__ import annotations
@@ -17,11 +21,14 @@ from raft.core.state import CoreState, Role
 from raft.peers.messages import Standing
 from raft.worker.pings import PingBoard
 from status import entries_under_way
+from status.meter import SLOW_S, Meter
 
 log = logging.getLogger(__name__)
 
 SETTLE_MS = 20_000.0
 HOLD_MS = 90_000.0
+BACKOFF_MS, MAX_BACKOFF_MS = 60_000.0, 3_600_000.0
+FORGET_MS = 86_400_000.0  # a failure after so long without one counts as the first
 MARGIN_MS, MARGIN_SHARE = 20, 0.2  # both are required
 
 
@@ -32,16 +39,28 @@ def is_better(other: Standing, own: Standing) -> bool:
     return own.majority_ms - other.majority_ms >= max(MARGIN_MS, MARGIN_SHARE * own.majority_ms)
 
 
+def is_slower(fsync_ms: float, other_ms: float) -> bool:
+    """Return whether a disk is slow, and clearly slower than another disk."""
+    return fsync_ms > max(1000 * SLOW_S, 2 * other_ms)
+
+
 class Placement:
     """Owned by the worker. priority: this node's, from its config.yaml."""
 
-    def __init__(self, state: CoreState, pings: PingBoard, priority: int) -> None:
+    def __init__(self, state: CoreState, pings: PingBoard, meter: Meter, priority: int) -> None:
         self._state = state
         self._pings = pings
+        self._meter = meter
         self._priority = priority
         self._standings: dict[int, Standing | None] = {}
+        self._fsync_ms: dict[int, float] = {}  # the last known, also of this node: an idle node reports none
         self._better_since_ms: dict[int, float] = {}
         self._held_until_ms = -inf
+        self._manual_term = 0  # a term that RAFT TRANSFER gave to this node
+        self._transferred_term = 0  # a term that began with a transfer
+        self._leader: int | None = None  # the last one known
+        self._target: int | None = None  # of this node's transfer, until the outcome is known
+        self._failures: dict[int, tuple[float, float]] = {}  # by node: the last one's time, and the backoff
 
     def standing(self) -> Standing | None:
         """Return this node's standing, or None if it does not reach a majority of the voters."""
@@ -58,25 +77,58 @@ class Placement:
         """Keep the leadership where it is for HOLD_MS."""
         self._held_until_ms = now + HOLD_MS
 
-    def note(self, peer: int, standing: Standing | None) -> None:
-        """Record the standing in a peer's pong. None: the peer is unfit to lead, or runs an older release."""
+    def asked_to_lead(self, term: int, now: float, *, manual: bool) -> None:
+        """Note that the leader is transferring the leadership to this node, which campaigns in `term`."""
+        self.hold(now)
+        self.note_transfer(term)
+        if manual:
+            self._manual_term = term
+
+    def note_transfer(self, term: int) -> None:
+        """Note that the election for `term` is a transfer, so the leader before it has not failed."""
+        self._transferred_term = term
+
+    def note_leader(self, now: float) -> None:
+        """Count a failure if another node has lost the leadership in an election, or while unhealthy."""
+        state, former = self._state, self._leader
+        if state.leader_id is None:
+            return
+        self._leader, self._target = state.leader_id, None
+        if former is None or former in (state.leader_id, state.node_id):
+            return
+        if state.term != self._transferred_term or self._has_slow_disk(former):
+            self._count_failure(former, now)
+
+    def note(self, peer: int, standing: Standing | None, fsync_ms: float | None) -> None:
+        """Record a peer's pong. standing is None if the peer is unfit to lead, or runs an older release."""
         self._standings[peer] = standing
+        for node, ms in ((peer, fsync_ms), (self._state.node_id, self._meter.figures.fsync_p99_ms)):
+            if ms is not None:
+                self._fsync_ms[node] = ms
 
     def check(self, now: float) -> int | None:
         """Return the voter to which this node should transfer the leadership now, if any."""
+        state = self._state
+        if self._target is not None and state.role is Role.LEADER and state.transfer_target is None:
+            self._count_failure(self._target, now)
+            self._target = None
         better = self._better_voters()
         self._better_since_ms = {peer: self._better_since_ms.get(peer, now) for peer in better}
-        if not better or now < self._held_until_ms or self._state.transfer_target is not None:
+        if not better or now < self._held_until_ms or state.transfer_target is not None:
             return None
         ranked = sorted(better, key=lambda peer: (-better[peer].priority, better[peer].majority_ms, peer))
-        best = next(filter(self._has_the_log, ranked), None)
+        ready = (peer for peer in ranked if self._has_the_log(peer) and not self._is_passed_over(peer, now))
+        best = next(ready, None)
         if best is None or now - self._better_since_ms[best] < SETTLE_MS:
             return None
-        if better[best].priority > self._priority:
+        if self._has_faster_disk(best):
+            log.info("node %d has a faster disk", best)
+        elif better[best].priority > self._priority:
             log.info("node %d has a higher priority (%d)", best, better[best].priority)
         else:
             log.info("node %d is nearer to a majority (%d ms)", best, better[best].majority_ms)
         self.hold(now)
+        self._target = best
         return best
 
     def _better_voters(self) -> dict[int, Standing]:
@@ -84,17 +136,45 @@ class Placement:
         own = self.standing() if state.role is Role.LEADER else None
         if own is None:
             return {}
-        return {
+        voters = {
             peer: standing
             for peer, standing in self._standings.items()
-            if standing is not None
-            and peer in state.configuration.voters
-            and self._pings.responded(peer)
-            and is_better(standing, own)
+            if standing is not None and peer in state.configuration.voters
         }
+        if state.term == self._manual_term and not any(each.priority for each in (own, *voters.values())):
+            return {}
+        return {
+            peer: standing
+            for peer, standing in voters.items()
+            if self._is_healthy(peer) and (is_better(standing, own) or self._has_faster_disk(peer))
+        }
+
+    def _is_healthy(self, peer: int) -> bool:
+        """Return whether a peer syncs its log and answers pings quickly enough to lead."""
+        if not self._pings.responded(peer) or self._has_slow_disk(peer):
+            return False
+        late_ms = self._pings.last_answered(peer)[1] - self._pings.distance_ms(peer)
+        own_delay_ms = 2 * self._fsync_ms.get(self._state.node_id, 0.0)  # this node reads no pong meanwhile
+        return late_ms <= self._state.options.election_timeout_min_ms + own_delay_ms
+
+    def _has_slow_disk(self, peer: int) -> bool:
+        return is_slower(self._fsync_ms.get(peer, 0.0), self._fsync_ms.get(self._state.node_id, 0.0))
+
+    def _has_faster_disk(self, peer: int) -> bool:
+        """Only this node's current fsyncs count, so one slow fsync of an idle leader moves nothing."""
+        return is_slower(self._meter.figures.fsync_p99_ms or 0.0, self._fsync_ms.get(peer, inf))
 
     def _has_the_log(self, peer: int) -> bool:
         """Writes pause until the target of a transfer has the whole log."""
         state, progress = self._state, self._state.progress[peer]
         missing = state.log.last_index - progress.match_index
         return not progress.probing and missing <= entries_under_way(state.options.round_trip_ms)
+
+    def _count_failure(self, peer: int, now: float) -> None:
+        failed_ms, backoff_ms = self._failures.get(peer, (-inf, 0.0))
+        backoff_ms = BACKOFF_MS if now - failed_ms > FORGET_MS else min(3 * backoff_ms, MAX_BACKOFF_MS)
+        self._failures[peer] = now, backoff_ms
+
+    def _is_passed_over(self, peer: int, now: float) -> bool:
+        failed_ms, backoff_ms = self._failures.get(peer, (-inf, 0.0))
+        return now < failed_ms + backoff_ms

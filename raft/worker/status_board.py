@@ -14,6 +14,7 @@ from raft.core.core import RaftCore
 from raft.core.state import CoreOptions, CoreState, Role
 from raft.peers.confirmations import Confirmations
 from raft.peers.members import SET_BACK, how_to_replace
+from raft.worker.clock import LogClock
 from raft.worker.digests import DigestComparison
 from raft.worker.interfaces import Network
 from raft.worker.pings import PingBoard
@@ -40,6 +41,7 @@ class StatusBoard:
         snapshots: Snapshots,
         digests: DigestComparison,
         pings: PingBoard,
+        log_clock: LogClock,
         meter: Meter,
         requests: Requests,
         network: Network,
@@ -56,6 +58,7 @@ class StatusBoard:
         self._snapshots = snapshots
         self._digests = digests
         self._pings = pings
+        self._log_clock = log_clock
         self._meter = meter
         self._requests = requests
         self._network = network
@@ -86,11 +89,12 @@ class StatusBoard:
         snapshotting = self._snapshots.running
         refusal = self._refusal()
         figures, heard = self._meter.figures, self._pings.heard
+        held, clocks = self._log_clock.held, self._log_clock.ahead_s()
         key = (
             *(silent, quorum, configuration, snapshot_index, first, self._digests.agreed_index),
             *(state.role, state.term, state.leader_id, state.voted_for, log.last_index, state.commit_index),
             *(machine.applied_index, lag, pending, match, snapshotting, refusal, figures, heard),
-            *(self._meter.database_state, state.options.round_trip_ms),
+            *(self._meter.database_state, state.options.round_trip_ms, held, clocks),
         )
         if key == self._key:
             return
@@ -131,6 +135,9 @@ class StatusBoard:
             unmeasured=machine.ledger.notices.lasting_unmeasured(),
             excused_intervals=machine.ledger.notices.excused,
             pending_requests=pending,
+            log_time_ms=machine.at_ms,
+            log_time_held=held,
+            clocks_ahead_s=clocks,
             priority=self._priority,
             timing=_timing_of(state.options),
             figures=figures,

@@ -149,6 +149,20 @@ def test_a_fleet_that_stays_silent_is_shown(excused: int) -> None:
     assert any("the last 3 intervals are excused" in each for each in cluster.notes(0)) is (excused == 3)
 
 
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ("clock_ahead_s_1:0 clock_ahead_s_2:-2", []),
+        ("clock_ahead_s_1:0 clock_ahead_s_2:-90", ["node 2 is 1 min 30 s behind", "NTP"]),
+        ("log_time_held:1 clock_ahead_s_1:6048000 clock_ahead_s_2:3", ["1 is 70 d 0 h ahead", "No majority"]),
+        ("log_time_ms:1925000000000 clock_ahead_s_1:-6048000", ["2031-01-01", "log time is ahead"]),
+    ],
+)
+def test_clocks_that_differ_from_log_time_are_named(fields: str, expected: list[str]) -> None:
+    notes = judge(reports("\r\n".join([info(1, "leader"), *fields.split()]), info(2), None)).notes(0)
+    assert len(notes) == bool(expected) and all(part in notes[0] for part in expected)
+
+
 def test_the_table_fits_into_80_columns() -> None:
     """With long addresses and numbers, and a node that is away: nothing is cut off, numbers least of all."""
     member = Member(id=1, host="192.168.100.200", raft_port=1, client_port=27201, http_port=3)

@@ -53,11 +53,31 @@ def test_the_names_exist(nodes: Nodes) -> None:
     names = (
         "start_election send_request_vote_request reset_election_timeout become_leader reset_election "
         "send_heartbeat handle_append_entries handle_request_vote handle_client ping_nodes has_responded "
-        "is_raft_leader send_ping_request start"
+        "is_raft_leader send_ping_request start lease_ended"
     )
     for name in names.split():
         assert callable(getattr(RaftNode, name)), name
     assert callable(raft_node_worker)
+
+
+def test_the_node_calls_the_methods_that_a_subclass_overrides(tmp_path: Path) -> None:
+    names, called = {"turn", "iterate", "measure", "ping_all", "publish_status"}, set()
+
+    def override(name: str) -> Callable[..., None]:
+        def method(node: RaftNode, *arguments: Any) -> None:
+            called.add(name)
+            getattr(RaftNode, name)(node, *arguments)
+
+        return method
+
+    subclass = type("Watched", (RaftNode,), {name: override(name) for name in names})
+    node = subclass(1, settings=load_settings(Cluster(tmp_path, 1).config, {}))
+    node.start()
+    try:
+        eventually(lambda: called == names and node.status().figures.version, "a call of each method")
+        assert word(through(node, ("SET", "a", "1"))[0]) == "ok"
+    finally:
+        node.stop()
 
 
 def test_nothing_is_opened_before_start(tmp_path: Path) -> None:

@@ -91,7 +91,7 @@ PLAN = {"currency": "EUR", "pool": 100}
 FLEET = "apply export list test excuse window"
 NODE = """__init__ start stop wait status handle_client start_election send_heartbeat handle_append_entries
 handle_request_vote send_ping_request send_request_vote_request reset_election reset_election_timeout
-become_leader has_responded is_raft_leader ping_nodes"""
+become_leader has_responded is_raft_leader ping_nodes turn iterate measure ping_all publish_status"""
 
 
 def lost(before: Any, now: Any, name: str = "") -> Iterator[str]:

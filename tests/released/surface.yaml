@@ -1535,7 +1535,17 @@ python:
       is_raft_leader:
         (must be given): raft_member
         raft_member: argument 1
+      iterate:
+        (must be given): messages
+        messages: argument 1
+        requests: argument 2 = ()
+      measure:
+        (must be given): nothing
+      ping_all:
+        (must be given): nothing
       ping_nodes:
+        (must be given): nothing
+      publish_status:
         (must be given): nothing
       reset_election:
         (must be given): nothing
@@ -1558,6 +1568,10 @@ python:
         (must be given): nothing
       stop:
         (must be given): nothing
+      turn:
+        (must be given): messages
+        messages: argument 1
+        requests: argument 2 = ()
       wait:
         (must be given): nothing
         timeout: argument 1 = None

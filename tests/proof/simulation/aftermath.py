@@ -10,6 +10,7 @@ from math import inf
 from raft.core.state import CoreOptions, Role
 from tests.proof.simulation import sites
 from tests.proof.simulation.checker import violated
+from tests.proof.simulation.cold_starts import ColdStarts
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.faults import has_small_windows, has_time_to_test
 from tests.proof.simulation.machines import Machines
@@ -27,6 +28,7 @@ class Aftermath(Turns):
     machines: Machines
     mongo: Mongo | None
     services: Services
+    cold_starts: ColdStarts
     step: Callable[[], None]
     describe: Callable[[], str]
 
@@ -67,6 +69,10 @@ class Aftermath(Turns):
                     self._expect_pay_behind_a_broken_link(limit)
             self._expect_closed_periods(limit)
             self._expect_projection(self.machines.last_index, limit)
+        if self.cold_starts.faulty:
+            self.cold_starts.correct_clocks()
+            pinged_ms = 2 * self.scenario.service.policy.interval_ms  # here the leader pings once an interval
+            self._until(self.cold_starts.has_caught_up, limit + pinged_ms, "log time that fits the clocks")
         if self.scenario.sites is not None:
             self._expect_the_best_leader(healthy, self.scenario.sites.priorities)
         self._check_machines()

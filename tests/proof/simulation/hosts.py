@@ -25,6 +25,7 @@ class Host:
         self.clock_start = start
         self.epoch_ms = _epoch_ms(plan)
         self.wall_offset = plan.stream(f"wall {node.node_id}").uniform(-2000, 2000)
+        self.wrong_ms = 0  # see cold_starts.py
         self.rng = plan.stream(f"core {node.node_id}")  # seeds the core's own generator at each start
         self.turn_rng = plan.stream(f"turns {node.node_id}")
         self.snapshot_rng = plan.stream(f"snapshots {node.node_id}")
@@ -45,7 +46,7 @@ class Host:
         return self.node.process is not None
 
     def wall_ms(self, now: float) -> int:
-        return int(self.epoch_ms + self.wall_offset + now * self.rate)
+        return int(self.epoch_ms + self.wrong_ms + self.wall_offset + now * self.rate)
 
 
 class Refused(Exception):

@@ -42,7 +42,7 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "closed periods corrected": 1.5, "closed periods in MongoDB": 10, "claims of a period's points": 15,
     "distant clusters that settled": 4, "distant clusters with leases": 1.2,
     "leaders chosen by priority": 0.8, "leaders moved to a better site": 0.2, "retransmissions": 25,
-    "fault: reroute": 10, "pings with different timeouts in force": 300,
+    "fault: reroute": 10, "fault: cold_start": 8, "pings with different timeouts in force": 300,
 }  # fmt: skip
 
 

@@ -24,6 +24,7 @@ from raft.worker import pings, placement
 from tests.proof.simulation import sites
 from tests.proof.simulation.aftermath import Aftermath
 from tests.proof.simulation.checker import Checker, violated
+from tests.proof.simulation.cold_starts import ColdStarts
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.fault_events import FaultEvents
 from tests.proof.simulation.faults import Scenario, draw_checks, draw_distance, draw_read_race, draw_scenario
@@ -134,6 +135,7 @@ class Simulation(FaultEvents, Aftermath):
         )
         self.races = Races(self)
         self.services = Services(self)
+        self.cold_starts = ColdStarts(self)
         configuration = self.scenario.configuration
         for node_id in (*configuration.voters, *configuration.learners, *self.scenario.spares):
             self._add_host(node_id)
@@ -144,6 +146,8 @@ class Simulation(FaultEvents, Aftermath):
         self._begin(self._fault, self.plan.schedule("f"), 100, 600)
         if self.scenario.changes is not None:
             self._begin(self._change_members, self.plan.schedule("c"), 100, 600)
+        if self.cold_starts.faulty:
+            self._begin(self.cold_starts.strike, self.plan.schedule("w"), 300, 1200)
         if self.mongo is not None:
             self.machines.vouched_for = lambda: 0 if self.mongo is None else self.mongo.checkpoint
             self._begin(self._project, self.plan.stream("projectors"), 0, 50)
@@ -200,6 +204,8 @@ class Simulation(FaultEvents, Aftermath):
         if self.steps_at_once > 1000:
             violated(f"a node is busy without end: time stands still; {self.describe()}")
         action()
+        if self.cold_starts.faulty:
+            self.cold_starts.check()
 
     def run(self, steps: int) -> None:
         """`steps` events with faults, then healing; raises at the first thing that is not as it must be."""
@@ -211,6 +217,7 @@ class Simulation(FaultEvents, Aftermath):
             patch.multiple(calendar, PLANNED=FEW_PERIODS, period_at=self._calendar()),
             patch.object(period_commands, "MAX_KEPT", FEW_PERIODS),
             patch.multiple(placement, SETTLE_MS=sites.SETTLE_MS, HOLD_MS=sites.HOLD_MS),
+            patch.multiple(placement, BACKOFF_MS=sites.HOLD_MS / 2, MAX_BACKOFF_MS=sites.HOLD_MS),
             patch.object(pings, "DISTANCE_SAMPLES", sites.DISTANCE_SAMPLES),
         ):
             for _ in range(steps):

@@ -1,4 +1,4 @@
-"""The simulation finds bugs in pay periods and in the handling of distance."""
+"""The simulation finds bugs in pay periods, log time and the handling of distance."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ import pytest
 from ledger import period_payouts
 from ledger.state import Ledger
 from raft.worker import placement
+from raft.worker.member_clocks import MemberClocks
+from tests.proof.simulation.cold_starts import has_cold_starts
 from tests.proof.simulation.schedule import Schedule, execute
 from tests.proof.simulation.simulation import is_distant, is_for_checks
 
@@ -18,6 +20,8 @@ BUGS: dict[str, tuple[Callable[[int], bool], Any, str, Any]] = {
     "its outages are": (is_for_checks, Ledger, "correct_periods", lambda *_: None),
     "pays period": (is_for_checks, period_payouts, "_require_unpaid", lambda *_: None),
     "and the pages": (is_for_checks, period_payouts, "has_pages", lambda *_: True),
+    "followed a wrong clock": (has_cold_starts, MemberClocks, "majority_shows", lambda *_: True),
+    "no log time that fits": (has_cold_starts, MemberClocks, "majority_shows", lambda *_: False),
     "no leader at the best site": (is_distant, placement, "is_better", lambda *_: False),
     "needless elections": (is_distant, placement, "is_better", lambda *_: True),
 }

@@ -25,14 +25,14 @@ def test_one_seed_gives_one_schedule() -> None:
 
 def test_what_is_left_out_changes_nothing_before_it() -> None:
     """Each fault event has random numbers of its own: those that stay are the same events."""
-    whole = execute(Schedule(41))
+    whole = execute(Schedule(42))
     names = tuple(event.name for event in whole.events)
     assert len(names) > 10
-    again = execute(Schedule(41, only=names))
+    again = execute(Schedule(42, only=names))
     assert (again.steps, again.events, again.figures) == (whole.steps, whole.events, whole.figures)
-    half = execute(Schedule(41, only=names[: len(names) // 2]))
+    half = execute(Schedule(42, only=names[: len(names) // 2]))
     assert half.events == whole.events[: len(names) // 2]
-    assert execute(Schedule(41, only=())).events == ()
+    assert execute(Schedule(42, only=())).events == ()
 
 
 def test_the_faults_of_checkers_can_be_left_out_too() -> None:

@@ -53,7 +53,13 @@ def test_a_candidate_votes_for_itself_on_disk_first() -> None:
     bench.turn(after_ms=TIMEOUT_MAX + 1)
     bench.events.clear()
     bench.turn((2, RequestVoteResponse(1, True, True)))
-    assert bench.events == ["hard state 1 1", "RequestVote to 2", "RequestVote to 3"]
+    assert bench.events == [
+        "hard state 1 1",
+        "Ping to 2",
+        "RequestVote to 2",
+        "Ping to 3",
+        "RequestVote to 3",
+    ]
 
 
 def test_a_follower_acknowledges_after_its_fsync() -> None:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from raft.core.messages import AppendEntriesResponse, RequestVoteResponse, TimeoutNow
+from raft.core.messages import AppendEntriesResponse, RequestVote, RequestVoteResponse, TimeoutNow
 from raft.core.state import Role
 from raft.peers.messages import Ping, Pong, Standing
 from raft.worker.pings import DISTANCE_SAMPLES
-from raft.worker.placement import HOLD_MS, SETTLE_MS
+from raft.worker.placement import BACKOFF_MS, FORGET_MS, HOLD_MS, SETTLE_MS
+from status import Figures
 from status.meter import SLOW_S
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading
 
@@ -21,11 +22,13 @@ def one_second(
     round_trips: dict[int, int],
     standings: dict[int, Standing] | None = None,
     ahead_ms: int = 0,
+    fsync_ms: dict[int, float] | None = None,
 ) -> None:
     """Ping nodes 2 and 3. The nodes in `round_trips` answer after so many ms, and acknowledge the log.
 
-    ahead_ms: how far their wall clocks are ahead."""
-    began = bench.clock.now
+    ahead_ms: how far their wall clocks are ahead. fsync_ms: of the nodes that have synced lately."""
+    began, figures = bench.clock.now, {n: Figures(fsync_p99_ms=(fsync_ms or {}).get(n)) for n in (1, 2, 3)}
+    bench.node.meter.figures = figures[1]
     for peer in (2, 3):
         bench.node.send_ping_request(peer)
     pings = {peer: bench.network.take(Ping, peer)[-1] for peer in (2, 3)}
@@ -38,16 +41,21 @@ def one_second(
             messages = [(2, bench.heartbeat(2))]
         if peer:
             standing, wall_ms = (standings or {}).get(peer), bench.at_ms + ahead_ms
-            messages.append((peer, Pong(pings[peer].nonce, 0, wall_ms=wall_ms, standing=standing)))
+            messages.append((peer, Pong(pings[peer].nonce, 0, figures[peer], wall_ms, standing=standing)))
         bench.turn(*messages, after_ms=began + at_ms - bench.clock.now)
 
 
 def transfer_within(
-    seconds: int, bench: Bench, round_trips: dict[int, int], standings: dict[int, Standing], ahead_ms: int = 0
+    seconds: int,
+    bench: Bench,
+    round_trips: dict[int, int],
+    standings: dict[int, Standing],
+    ahead_ms: int = 0,
+    fsync_ms: dict[int, float] | None = None,
 ) -> int | None:
     """Return the node that is asked to take over within this time, if any."""
     for _ in range(seconds):
-        one_second(bench, round_trips, standings, ahead_ms)
+        one_second(bench, round_trips, standings, ahead_ms, fsync_ms)
         for peer in (2, 3):
             if bench.network.take(TimeoutNow, peer):
                 return peer
@@ -168,3 +176,103 @@ def test_a_node_that_was_handed_the_leadership_keeps_it_for_the_stated_time() ->
     assert bench.state.role is Role.LEADER
     assert transfer_within(HOLD_S - 1, bench, FAR, standings) is None
     assert transfer_within(3, bench, FAR, standings) == 2
+
+
+@pytest.mark.parametrize(
+    ("standings", "target"),
+    [
+        ({2: Standing(0, 90)}, None),
+        ({2: Standing(0, 90), 3: Standing(-1, 90)}, 2),
+        ({2: Standing(1, 300)}, 2),
+    ],
+)
+def test_raft_transfer_lasts_unless_a_node_has_a_priority(
+    standings: dict[int, Standing], target: int | None
+) -> None:
+    bench = following()
+    bench.turn((2, TimeoutNow(1, manual=True)))
+    bench.turn((2, RequestVoteResponse(2, True)))
+    assert transfer_within(HOLD_S - 1, bench, FAR, standings) is None
+    assert transfer_within(HOLD_S, bench, FAR, standings) == target
+
+
+def test_raft_transfer_lasts_only_until_the_next_election() -> None:
+    bench, standings = following(), {2: Standing(0, 90)}
+    bench.turn((2, TimeoutNow(1, manual=True)))
+    bench.turn((2, RequestVoteResponse(2, True)))
+    bench.follow(3)
+    bench.lead()
+    assert transfer_within(HOLD_S + 2, bench, FAR, standings) == 2
+
+
+@pytest.mark.parametrize("manual", [True, False])
+def test_the_target_learns_whether_a_client_asked_for_the_transfer(manual: bool) -> None:
+    bench = leading()
+    if manual:
+        bench.submit([b"RAFT", b"TRANSFER", b"2"])
+    else:
+        bench.core.transfer(2, bench.clock.now)
+    bench.ack()
+    assert bench.network.take(TimeoutNow, 2) == [TimeoutNow(bench.state.term, manual)]
+
+
+@pytest.mark.parametrize(
+    ("fsync_ms", "target"),
+    [({1: 1, 3: 400}, None), ({3: 400}, None), ({1: 1, 3: 60}, 3), ({1: 150, 3: 200}, 3)],
+)
+def test_a_preferred_node_with_a_slow_disk_does_not_get_the_leadership(
+    fsync_ms: dict[int, float], target: int | None
+) -> None:
+    bench, standings = leading(), {3: Standing(1, 160)}
+    one_second(bench, FAR, standings, fsync_ms=fsync_ms)
+    assert transfer_within(2 * SETTLE_S, bench, FAR, standings) == target, "also while nothing is written"
+    if target is None:
+        assert transfer_within(SETTLE_S + 2, bench, FAR, standings, fsync_ms={3: 1}) == 3
+
+
+def test_a_preferred_node_that_stalls_does_not_get_the_leadership() -> None:
+    bench, standings = leading(), {3: Standing(1, 1)}
+    for _ in range(3):
+        assert transfer_within(SETTLE_S - 5, bench, {2: 1, 3: 1}, standings) is None
+        assert transfer_within(1, bench, {2: 1, 3: 800}, standings) is None
+
+
+def test_a_leader_whose_disk_stays_slow_hands_over_to_a_lower_priority() -> None:
+    bench, standings = leading(), {2: Standing(-1, 160), 3: Standing(-2, 160)}
+    slow = {1: 400.0, 2: 1.0, 3: 1.0}
+    assert transfer_within(5, bench, FAR, standings, fsync_ms=slow) is None
+    assert transfer_within(2 * SETTLE_S, bench, FAR, standings) is None
+    assert transfer_within(SETTLE_S + 2, bench, FAR, standings, fsync_ms=slow) == 2
+
+
+def seconds_until_it_leads_again(bench: Bench) -> int:
+    """Node 3 leads and fails. Node 1 is elected, and node 3 is back at once."""
+    bench.follow(3)
+    bench.lead()
+    return next(s for s in range(4000) if transfer_within(1, bench, FAR, {3: Standing(1, 160)}))
+
+
+def test_a_preferred_node_waits_longer_after_each_failure() -> None:
+    bench, first_s = following(), BACKOFF_MS / 1000
+    waits = [seconds_until_it_leads_again(bench) for _ in range(3)]
+    assert waits == pytest.approx([first_s, 3 * first_s, 9 * first_s], abs=2)
+    bench.follow(3)
+    bench.turn((3, bench.heartbeat(3)), after_ms=FORGET_MS)
+    assert seconds_until_it_leads_again(bench) == pytest.approx(first_s, abs=2)
+
+
+@pytest.mark.parametrize("transfer", [True, False])
+def test_a_failure_counts_under_any_leader_but_a_transfer_does_not(transfer: bool) -> None:
+    bench = following(3)
+    bench.turn((2, RequestVote(2, 2, 0, 0, transfer=transfer)))
+    bench.follow(2, term=2)
+    bench.lead()
+    assert transfer_within(SETTLE_S + 2, bench, FAR, {3: Standing(1, 160)}) == (3 if transfer else None)
+
+
+def test_each_failed_transfer_counts_as_a_failure() -> None:
+    bench, standings = leading(), {3: Standing(1, 160)}
+    assert transfer_within(SETTLE_S + 2, bench, FAR, standings) == 3
+    assert transfer_within(HOLD_S + 2, bench, FAR, standings) == 3
+    assert transfer_within(int(3 * BACKOFF_MS / 1000) - 2, bench, FAR, standings) is None
+    assert transfer_within(6, bench, FAR, standings) == 3

@@ -105,7 +105,8 @@ rewards:
 # The pay periods and the pay plan. The leader writes its own `period` and `timezone` into the log, so a change of
 # these two takes effect after the leader has restarted. `super-node payout` reads the other keys.
 payouts:
-  # The length of a pay period: a calendar `month`, an ISO `week` from Monday, or a `day`.
+  # The length of a pay period: a calendar `month`, an ISO `week` from Monday, or a `day`. `monthly`, `weekly` and
+  # `daily` mean the same.
   period: month
   # The time zone in which periods begin at midnight, such as `Europe/Berlin`.
   timezone: UTC
@@ -122,8 +123,8 @@ payouts:
   rate: null
   # A service's base: `time` is its weight × the time enrolled, and `points` is its points of the period.
   basis: time
-  # The factor, from 0 to 1, that a service earns from each uptime in percent on: `{90: 0.5, 99.5: 1}`. Below the lowest
-  # step it earns nothing, so `{90: 1}` is a threshold. With `null`, the factor is the uptime: 0.97 at 97%.
+  # The factor, from 0 to 1, that a service earns from each uptime in percent on: `{90%: 0.5, 99.5%: 1}`. Below the
+  # lowest step it earns nothing, so `{90%: 1}` is a threshold. With `null`, the factor is the uptime: 0.97 at 97%.
   steps: null
   # The smallest amount that is paid to an owner. A smaller amount is carried to the next period.
   minimum: "0"

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from fractions import Fraction
+from decimal import Decimal
 from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta
+from msgspec.structs import replace
 
 from ledger.payments import Money, Text
-from pay.money import to_money, to_units
-from runtime.numbers import parse_decimal
-from settings import ConfigError, PayoutSettings
+from pay.money import display, to_money, to_units
+from settings import ConfigError, PayoutSettings, ambiguities, exact_amount, iso_currency, steps_of
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -40,7 +40,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 def plan_of(payouts: PayoutSettings, pool: str | None = None) -> Plan:
     """Return the configured plan. `pool` is the option --pool as typed, and replaces the configured pool.
 
-    Raises ConfigError if the plan is incomplete, or if an amount does not fit the currency."""
+    Raises ConfigError if the plan is incomplete or ambiguous, or if an amount does not fit the currency."""
     if payouts.currency is None:
         more = "" if (pool, payouts.pool, payouts.rate) != (None, None, None) else " and `pool: 5000`"
         raise ConfigError(
@@ -48,10 +48,12 @@ def plan_of(payouts: PayoutSettings, pool: str | None = None) -> Plan:
             f"is missing: to pay a period, add a plan below `payouts:`, such as `currency: EUR`{more}",
         )
     currency, decimals = _currency(payouts.currency, payouts.decimals)
+    if errors := [*ambiguities(payouts if pool is None else replace(payouts, pool=None))]:
+        raise ConfigError.of_all(errors)
 
     def money(typed: str, key: str, source: str = "settings") -> str:
         try:
-            number = parse_decimal(typed)
+            number = exact_amount(typed, payouts)
         except ValueError as problem:
             raise ConfigError(key, f"{typed!r} {problem}", source) from None
         try:
@@ -71,29 +73,55 @@ def plan_of(payouts: PayoutSettings, pool: str | None = None) -> Plan:
             "is missing: add `pool`, the amount to share in each period, or `rate`, the amount for each unit "
             "of weight or each point; or give --pool",
         )
-    steps = sorted((payouts.steps or {}).items(), key=lambda step: Fraction(step[0]))
     return Plan(
         currency=currency,
         decimals=decimals,
         basis=payouts.basis,
-        steps=tuple(Step(*step) for step in steps),
+        steps=tuple(Step(*step) for step in steps_of(payouts)),
         pool=pool,
-        rate=payouts.rate,
+        rate=payouts.rate and exact_amount(payouts.rate, payouts, is_rate=True),
         minimum=money(payouts.minimum, "payouts.minimum"),
         min_measured_percent=payouts.min_measured_percent,
     )
 
 
+def in_words(plan: Plan, period: str) -> str:
+    """Return the plan as sentences, so that the payer sees how it was read. period: month, week or day."""
+    by_time = plan.basis == "time"
+    pool = display(plan.pool or "0", plan.currency)
+    if plan.rate is None:
+        money = f"A pool of {pool} a {period} is shared by {'weight and time' if by_time else 'points'}."
+    else:
+        rate = display(plan.rate, plan.currency)
+        money = f"Each unit of weight earns {rate} a {period}" if by_time else f"Each point earns {rate}"
+        money += "." if plan.pool is None else f", up to {pool} a {period} for all services together."
+    sentences = [money, _factor_in_words(plan)]
+    if plan.min_measured_percent:
+        sentences.append(
+            f"It earns nothing if less than {plan.min_measured_percent}% of its time was measured."
+        )
+    if Decimal(plan.minimum):
+        sentences.append(
+            f"An amount below {display(plan.minimum, plan.currency)} is carried to the next payout."
+        )
+    return " ".join(sentences)
+
+
+def _factor_in_words(plan: Plan) -> str:
+    if not plan.steps:
+        return "A service counts in proportion to its uptime."
+    steps = (
+        f"{'in full' if step.factor == '1' else f'{step.factor} times'} from {step.uptime_percent}% uptime"
+        for step in reversed(plan.steps)
+    )
+    below = "" if plan.steps[0].uptime_percent == "0" else ", and not at all below that"
+    return f"A service counts {', '.join(steps)}{below}."
+
+
 def _currency(name: str, decimals: int | None) -> tuple[str, int]:
     """Return the currency's name and decimals. Configured decimals win, as a token may have an ISO code."""
-    from iso4217 import Currency  # here, because the import parses an XML table
-
-    try:
-        known = Currency(name.upper())
-    except ValueError:
-        pass
-    else:
-        name, decimals = known.code, known.exponent if decimals is None else decimals
+    if known := iso_currency(name):
+        name, decimals = known[0], known[1] if decimals is None else decimals
     if decimals is None:
         raise ConfigError(
             "payouts.decimals",

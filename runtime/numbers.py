@@ -95,6 +95,11 @@ def parse_decimal(text: str) -> str:
     return f"{whole}.{int(fraction):0{_MOST_DECIMALS}}".rstrip("0").rstrip(".")
 
 
+def has_two_readings(text: str) -> bool:
+    """Whether a number's only mark may separate either thousands or decimals, as in 2.500 and 1,125."""
+    return _TWO_READINGS.fullmatch(text) is not None
+
+
 def decimal_mark(text: str) -> str:
     """Returns the decimal mark that a number's spelling proves, or "" if it proves none."""
     digits = " ".join(text.split()).lstrip("+-\u2212 ")

@@ -7,6 +7,7 @@ file or the variable, the key, what it wants and what it got. No value that may 
 A key's type decides what its value means, and not YAML: 07101 is the port 7101, 1.10 the version "1.10".
 """
 
+from settings.amounts import ambiguities, exact_amount, iso_currency, steps_of
 from settings.conflicts import is_loopback, is_loopback_uri
 from settings.files import (
     NOT_UTF_8,
@@ -78,10 +79,13 @@ __all__ = [
     "TlsSettings",
     "Version",
     "WebSettings",
+    "ambiguities",
     "decode_text",
+    "exact_amount",
     "is_loopback",
     "is_loopback_uri",
     "is_misread",
+    "iso_currency",
     "load_settings",
     "meant_path",
     "parse_yaml",
@@ -89,5 +93,6 @@ __all__ = [
     "redact_uri",
     "settings_from",
     "shipped_file",
+    "steps_of",
     "yaml_problem",
 ]

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 from runtime.program import PROGRAM
 from runtime.zones import zone_named
+from settings.amounts import steps_of
 from settings.keys import A_NETWORK, PUBLIC, ConfigError, Settings, redact_uri
 
 _MAKE_CERTS = (
@@ -124,7 +125,7 @@ def _check_zone(settings: Settings) -> Iterator[ConfigError]:
 def _check_steps(settings: Settings) -> Iterator[ConfigError]:
     """Steps map percentages to factors, and more uptime never earns less."""
     key = "payouts.steps"
-    steps = sorted((settings.payouts.steps or {}).items(), key=lambda step: Decimal(step[0]))
+    steps = steps_of(settings.payouts)
     for uptime, factor in steps:
         if Decimal(uptime) > 100:
             yield ConfigError(key, f"wants uptimes in percent, from 0 to 100, got {uptime}")
@@ -135,6 +136,8 @@ def _check_steps(settings: Settings) -> Iterator[ConfigError]:
         if any(len(number.partition(".")[2]) > 18 for number in (uptime, factor)):
             yield ConfigError(key, f"wants at most 18 decimals, got {uptime}: {factor}")
     for (lower, before), (uptime, factor) in pairwise(steps):
+        if lower == uptime:
+            yield ConfigError(key, f"has {uptime} twice: remove one")
         if Decimal(factor) < Decimal(before) <= 1:
             yield ConfigError(
                 key,

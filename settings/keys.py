@@ -14,6 +14,8 @@ DEMO_CLUSTER = "super-node-demo"
 PUBLIC = "public"  # in checks.networks: all addresses that the internet routes
 A_NETWORK = f"the word {PUBLIC}, an IP address, or a network such as 10.0.0.0/8"
 DECIMAL = r"^[0-9]+(\.[0-9]+)?\Z"
+AMOUNT = r"^[0-9]+([.,][0-9]+)?( \S+)?\Z"
+PERCENT = r"^[0-9]+(\.[0-9]+)?%?\Z"
 
 _DAY_MS = 86_400_000
 _HOST = r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(:[0-9]{1,5})?"  # of a URI
@@ -44,8 +46,10 @@ WebUrl = Annotated[
         description="a URL without a path or a password, such as https://fleet.example.org",
     ),
 ]
-# A number that never passes through a float. settings/values.py turns what is typed into plain digits.
-Decimal = Annotated[str, Meta(pattern=DECIMAL, description="an exact number, such as 5000 or 82.19")]
+# Numbers that never pass through a float. settings/amounts.py reads them.
+Amount = Annotated[str, Meta(pattern=AMOUNT, description="an exact number, such as 5000, 82.19 or 5000 EUR")]
+Uptime = Annotated[str, Meta(pattern=PERCENT, description="an uptime in percent, such as 90% or 99.5%")]
+Factor = Annotated[str, Meta(pattern=DECIMAL, description="a factor, such as 0.8 or 80%")]
 Currency = Annotated[
     str,
     Meta(
@@ -183,11 +187,11 @@ class PayoutSettings(Section, frozen=True):
     # pay/plan.py checks that the plan is complete and fits its currency when a period is paid.
     currency: Currency | None = None
     decimals: Annotated[int, Meta(ge=0, le=36)] | None = None
-    pool: Decimal | None = None
-    rate: Decimal | None = None
+    pool: Amount | None = None
+    rate: Amount | None = None
     basis: Literal["time", "points"] = "time"
-    steps: dict[Decimal, Decimal] | None = None
-    minimum: Decimal = "0"
+    steps: dict[Uptime, Factor] | None = None
+    minimum: Amount = "0"
     min_measured_percent: Annotated[int, Meta(ge=0, le=100)] = 50
     payer_name: Annotated[str, Meta(min_length=1, description="a name")] | None = None
     payer_iban: Iban | None = None

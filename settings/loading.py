@@ -14,6 +14,7 @@ import yaml
 from msgspec import Meta, inspect
 
 from runtime.program import PROGRAM
+from settings.amounts import with_exact_amounts
 from settings.conflicts import conflicts
 from settings.files import parse_yaml, read_yaml
 from settings.keys import ConfigError, Settings
@@ -67,7 +68,7 @@ def _checked(tree: Mapping[str, Any], reading: Reading, check_security: bool) ->
         reading.refuse(error.key, error.problem)
     if reading.errors:
         raise ConfigError.of_all(reading.errors)
-    return settings
+    return msgspec.structs.replace(settings, payouts=with_exact_amounts(settings.payouts))
 
 
 def _take_out_old_keys(tree: dict[str, Any], reading: Reading) -> None:

@@ -8,7 +8,7 @@ import glob
 import logging
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -16,9 +16,10 @@ from typing import Any
 import msgspec
 from msgspec import inspect
 
-from runtime.numbers import UNITS, parse_decimal, parse_whole
+from runtime.numbers import UNITS, parse_whole
+from settings.amounts import read_amount, read_factor, read_uptime
 from settings.files import NOT_UTF_8, ODD_SPACE, is_misread
-from settings.keys import DECIMAL, ConfigError, Settings
+from settings.keys import AMOUNT, DECIMAL, PERCENT, ConfigError, Settings
 
 logger = logging.getLogger(__name__)
 
@@ -35,6 +36,8 @@ _PATHS = (
 )
 _TRUTH = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(("false", "no", "off", "0"), False)
 _MINUTES_AND_SECONDS = re.compile("([0-9]{1,20}):([0-5]?[0-9])")
+_ADVERBS = {"daily": "day", "weekly": "week", "monthly": "month", "yearly": "year"}
+_EXACT_READERS = {AMOUNT: read_amount, PERCENT: read_uptime, DECIMAL: read_factor}  # by a type's pattern
 _LISTS = (inspect.TupleType, inspect.VarTupleType)
 
 
@@ -202,13 +205,14 @@ def scalar(given: Any, kind: inspect.Type, key: str) -> Any:
         case inspect.BoolType():
             return _TRUTH.get(text.lower(), WRONG)
         case inspect.LiteralType(values=words):
-            return next((word for word in words if str(word).lower() == text.lower()), WRONG)
+            meant = _ADVERBS.get(text.lower(), text.lower())
+            return next((word for word in words if str(word).lower() == meant), WRONG)
         case inspect.IntType(ge=int(low), le=int(high)):
             number = _whole_number(text, key)
             return number if number is not None and low <= number <= high else WRONG
-        case inspect.StrType() if _is_decimal(kind):
+        case inspect.StrType() if read := _exact_reader(kind):
             with suppress(ValueError):
-                return parse_decimal(text)
+                return read(text)
         case inspect.StrType() if not isinstance(given, bool):
             if key in _PATHS or key == "security.login.secret":
                 text = str(given)
@@ -223,8 +227,8 @@ def _is_word(given: Any) -> bool:
     return isinstance(given, str) or (isinstance(given, int) and abs(given) < 10**100)  # or str() may raise
 
 
-def _is_decimal(kind: inspect.Type) -> bool:
-    return isinstance(kind, inspect.StrType) and kind.pattern == DECIMAL
+def _exact_reader(kind: inspect.Type) -> Callable[[str], str] | None:
+    return _EXACT_READERS.get(kind.pattern or "") if isinstance(kind, inspect.StrType) else None
 
 
 def _whole_number(text: str, key: str) -> int | None:
@@ -247,8 +251,8 @@ def _fix(given: Any, kind: inspect.Type | None, key: str) -> str:
     try:
         if isinstance(given, str) and (first is None or isinstance(first, inspect.IntType)):
             parse_whole(_trimmed(given), _unit(key))
-        elif first is not None and _is_decimal(first) and _is_word(given):
-            parse_decimal(_trimmed(str(given)))
+        elif first is not None and (read := _exact_reader(first)) and _is_word(given):
+            read(_trimmed(str(given)))
     except ValueError as problem:
         return f"; it {problem}"
     return ""

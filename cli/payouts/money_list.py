@@ -121,6 +121,9 @@ def warnings(period: Period, plan: Plan, result: Result) -> Iterator[str]:
             f"period {period.name} has only {math.floor(1000 * part) / 10}% of its full length, but the "
             "pool is not reduced; --pool sets another amount"
         )
+    for step in plan.steps:
+        if 0 < Decimal(step.uptime_percent) < 1:
+            yield f"the step at {step.uptime_percent}% uptime pays a service that is almost always down"
     if flagged := [line for line in result.lines if line.flagged]:
         named = (
             f"{each.follower} ({100 * (each.up_ms + each.down_ms) // each.enrolled_ms}%)" for each in flagged

@@ -22,11 +22,11 @@ from database.documents import to_date
 from database.report import to_csv
 from pay import record
 from pay.compute import PlanError, Result
-from pay.plan import Plan, plan_of
+from pay.plan import Plan, in_words, plan_of
 from pay.reading import Payout, Period, frozen_plan, list_payouts, list_periods
 from remote.cluster import ClusterClient, ClusterError
 from runtime.formatting import utc_minute
-from settings import ConfigError, Settings
+from settings import ConfigError, Settings, ambiguities
 
 ERRORS = (PlanError, payment_files.PaymentFileError, statements.StatementError)
 
@@ -94,6 +94,11 @@ def run(
         else:
             outcome = _pay(settlement, name, plan, known, _plan_note(settings, options, plan))
     warnings = [*money_list.warnings(period, outcome.plan, outcome.result), *settlement.warnings, *mismatch]
+    if resumed:
+        warnings += (f"{each}. This payout keeps its recorded plan" for each in ambiguities(settings.payouts))
+    tell = partial(print, file=sys.stderr if options.json or options.csv else sys.stdout)
+    if options.dry_run:
+        tell(f"plan: {in_words(plan, settings.payouts.period)}")
     is_repeated = period.payout is not None or outcome.state not in ("new", "dry run")
     if (is_repeated and not options.paid) or sys.stderr.isatty():
         print(printable(f"payout {name}: {outcome.note}"), file=sys.stderr)
@@ -105,7 +110,6 @@ def run(
         print(printable(outcome.note))
     for warning in warnings:
         print(printable(f"warning: {warning}"), file=sys.stderr)
-    tell = partial(print, file=sys.stderr if options.json or options.csv else sys.stdout)
     files = _write_files(cluster, settings, options, title, period, outcome, tell)
     if options.json:
         shown = {

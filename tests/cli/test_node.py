@@ -86,3 +86,12 @@ def test_a_node_waits_for_its_own_name(
     assert start(config, "cluster: {listen: localhost}") == 0
     assert (tried.call_count, runs.called) == ((1, False) if stopped else (3, True))
     assert caplog.text.count("localhost: waiting") == 1
+
+
+def test_a_node_starts_with_an_ambiguous_plan_and_warns(
+    config: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    assert start(config, "payouts: {currency: EUR, pool: 5.000, steps: {0.9: 1}}") == 0
+    pool, steps = (each.getMessage() for each in caplog.records if each.levelname == "WARNING")
+    assert all(each in pool for each in (str(config), "payouts.pool", "5000 or 5"))
+    assert "{90%: 1}" in steps

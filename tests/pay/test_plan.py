@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from fractions import Fraction
 from pathlib import Path
 
 import msgspec
 import pytest
 
 from pay.money import display, to_money, to_units
-from pay.plan import Plan, Step, plan_of
+from pay.plan import Plan, Step, in_words, plan_of
 from settings import ConfigError, Settings, load_settings, settings_from
 from tests.pay.figures import plan
 
@@ -30,7 +31,7 @@ def load(tmp_path: Path, line: str, **environ: str) -> Settings:
         ("1_000", "1000"),
         ("5,000", "5000"),
         ("5.000,50", "5000.5"),
-        ("1.2340", "1.234"),
+        ("1.2340", "1.2340"),
         ("0100", "100"),
         ("0", "0"),
     ],
@@ -56,11 +57,13 @@ def test_steps_mean_the_same_however_they_are_written(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("line", "key", "words"),
     [
-        ("pool: 5.000", "pool", "type 5000 or 5"),
         ("pool: -1", "pool", "negative"),
         ("pool: -0.5", "pool", "negative"),
         ("pool: 1e3", "pool", "type digits"),
-        ("pool: 5000 EUR", "pool", "type digits"),
+        ("pool: 5k", "pool", "type digits"),
+        ("pool: -5 EUR", "pool", "negative"),
+        ("steps: {0.5: 1, 0.5%: 1}", "steps", "twice"),
+        ("steps: {90%: 120%}", "steps", "0 to 1"),
         ("pool: true", "pool", "exact number"),
         ("pool: !!float 0.1", "pool", "exact number"),
         (f"rate: {'9' * 23}", "rate", "too long"),
@@ -87,6 +90,95 @@ def test_a_wrong_value_is_refused_at_load(tmp_path: Path, line: str, key: str, w
         load(tmp_path, line)
     assert caught.value.key == f"payouts.{key}"
     assert words in caught.value.problem
+
+
+@pytest.mark.parametrize("quote", ["", '"'])
+@pytest.mark.parametrize(
+    ("key", "typed", "currency", "meanings"),
+    [
+        ("pool", "2.500", "EUR", ("2500", "2.5")),
+        ("pool", "5.000", "EUR", ("5000", "5")),
+        ("pool", "+12.750 EUR", "EUR", ("12750", "12.75")),
+        ("pool", "1,125", "KWD", ("1125", "1.1250")),
+        ("minimum", "1.500", "EUR", ("1500", "1.5")),
+        ("rate", "1,125", "EUR", ("1125", "1.1250")),
+        ("rate", "1.125", "EUR", ("1125", "1.1250")),
+    ],
+)
+def test_an_ambiguous_amount_loads_but_makes_no_plan(
+    tmp_path: Path, quote: str, key: str, typed: str, currency: str, meanings: tuple[str, str]
+) -> None:
+    others = {"SUPER_NODE_PAYOUTS__CURRENCY": currency}
+    if key == "minimum":
+        others["SUPER_NODE_PAYOUTS__POOL"] = "9"
+    settings = load(tmp_path, f"{key}: {quote}{typed}{quote}", **others)
+    assert settings_from(msgspec.to_builtins(settings)) == settings
+    with pytest.raises(ConfigError, match="type {} or {}$".format(*meanings)) as caught:
+        plan_of(settings.payouts)
+    assert caught.value.key == f"payouts.{key}"
+    for meaning in meanings:
+        corrected = plan_of(load(tmp_path, f"{key}: {meaning}", **others).payouts)
+        assert Fraction(getattr(corrected, key)) == Fraction(meaning)
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("pool: '2,500'", "pool: 2500"),
+        ("pool: 2.50", "pool: 2.5"),
+        ("pool: 1.000.000", "pool: 1000000"),
+        ("pool: 5000 EUR, minimum: 10eur", "pool: 5000, minimum: 10"),
+        ("pool: 'EUR 5 000,50'", "pool: 5000.5"),
+        ("rate: 0.125", "rate: .125"),
+        ("rate: '1,000'", "rate: 1000"),
+        ("pool: 1, steps: {90%: 50%, 99.5 %: 100%}", "pool: 1, steps: {90: 0.5, 99.5: 1}"),
+        ("pool: 1, steps: {'99,950': 1.000}", "pool: 1, steps: {99.95: 1}"),
+        ("pool: 1, steps: {0%: 12.5%}", "pool: 1, steps: {0: 0.125}"),
+        ("pool: 1, steps: {1%: 0.1, 50%: 1}", "pool: 1, steps: {1: 0.1, 50: 1}"),
+    ],
+)
+def test_a_form_with_one_reading_is_accepted(typed: str, meant: str) -> None:
+    assert plan(f"currency: EUR, {typed}") == plan(f"currency: EUR, {meant}")
+
+
+def test_settings_have_plain_digits_and_periods(tmp_path: Path) -> None:
+    for adverb, period in (("monthly", "month"), ("Weekly", "week"), ("daily", "day")):
+        payouts = load(tmp_path, f"{{period: {adverb}, currency: EUR, pool: '2,500 EUR'}}").payouts
+        assert (payouts.period, payouts.pool) == (period, "2500")
+    assert plan("currency: EUR, rate: 1.1250").rate == "1.125"
+
+
+@pytest.mark.parametrize(
+    ("typed", "as_fractions", "as_percents"),
+    [
+        ("{0.9: 1}", "{90%: 1}", "{0.9%: 1}"),
+        ("{1: 1}", "{100%: 1}", "{1%: 1}"),
+        ("{0: 0.1, 0.99995: 1}", "{0%: 0.1, 99.995%: 1}", "{0%: 0.1, 0.99995%: 1}"),
+    ],
+)
+def test_steps_that_may_be_fractions_make_no_plan(typed: str, as_fractions: str, as_percents: str) -> None:
+    with pytest.raises(ConfigError) as caught:
+        plan(f"currency: EUR, pool: 1, steps: {typed}")
+    assert caught.value.problem.endswith(f"{as_fractions} or {as_percents}")
+    high, low = (plan(f"currency: EUR, pool: 1, steps: {each}") for each in (as_fractions, as_percents))
+    assert Fraction(high.steps[-1].uptime_percent) == 100 * Fraction(low.steps[-1].uptime_percent)
+
+
+@pytest.mark.parametrize(
+    ("keys", "phrases"),
+    [
+        (
+            "pool: 2500, minimum: 10",
+            ["2,500.00 EUR a week", "weight", "proportion", "50%", "below 10.00 EUR"],
+        ),
+        ("rate: 25, pool: 90", ["weight earns 25 EUR a week", "up to 90.00 EUR"]),
+        ("rate: 0.125, basis: points", ["point earns 0.125 EUR"]),
+        ("pool: 1, steps: {90: 0.5, 99.5: 1}", ["in full from 99.5%", "0.5 times from 90%", "not at all"]),
+    ],
+)
+def test_a_plan_is_stated_in_words(keys: str, phrases: list[str]) -> None:
+    words = in_words(plan(f"currency: EUR, {keys}"), "week")
+    assert [each for each in phrases if each not in words] == []
 
 
 def test_a_token_address_stays_text(tmp_path: Path) -> None:
@@ -122,6 +214,10 @@ def test_a_currency_brings_its_decimals(keys: str, currency: str, pool: str) -> 
         ("currency: JPY, pool: 1, minimum: 0.5", None, "payouts.minimum"),
         ("currency: EUR, pool: 1", "0.001", "--pool"),
         ("currency: EUR, pool: 1", "much", "--pool"),
+        ("currency: EUR, pool: 1", "12.750", "--pool"),
+        ("currency: EUR, pool: 1", "5 USD", "--pool"),
+        ("currency: EUR, pool: 5000 USD", None, "payouts.pool"),
+        ("currency: EUR, rate: 5 USD", "1", "payouts.rate"),
     ],
 )
 def test_an_incomplete_plan_names_the_key(keys: str, pool: str | None, key: str) -> None:
@@ -138,6 +234,7 @@ def test_without_a_plan_the_error_says_what_to_add() -> None:
 def test_the_option_replaces_the_pool() -> None:
     assert plan("currency: EUR, pool: 1", "5,000") == plan("currency: EUR", "5000.00")
     assert plan("currency: EUR", "5,000").pool == "5000.00"
+    assert plan("currency: EUR, pool: 2.500", "2500 EUR").pool == "2500.00"
 
 
 def test_money_is_converted_and_shown_exactly() -> None:

@@ -171,6 +171,15 @@ def test_a_plan_s_error_stays_in_the_log(
     assert "33.33" in caplog.text and "33.33" not in json.dumps(shown)
 
 
+@pytest.mark.parametrize("mistake", ["pool: 2.500", "pool: 300 USD", "pool: 300, steps: {0.9: 1}"])
+def test_an_ambiguous_plan_shows_no_amounts(office: Office, serve: Serve, mistake: str) -> None:
+    office.day()
+    office.plan(POOL.replace("pool: 300, steps: {90: 1}", mistake))
+    shown = Port(office, serve).owner("bob", "bob")
+    assert shown["problem"] and shown["pay"] is None
+    assert [each["pay"] for each in shown["services"]] == [None]
+
+
 def test_many_services_come_page_by_page(
     office: Office, serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:

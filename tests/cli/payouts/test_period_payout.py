@@ -231,6 +231,33 @@ def test_a_mistake_is_named_before_anything_is_claimed(
     assert words in result.err
 
 
+@pytest.mark.parametrize("mistake", ["pool: 2.500", "pool: 3, rate: '1,125'", "pool: 3, steps: {0.9: 1}"])
+def test_an_ambiguous_plan_pays_nothing_but_leaves_a_recorded_payout_alone(
+    office: Office, mistake: str
+) -> None:
+    before, after = office.folder / "before.xml", office.folder / "after.xml"
+    office.pay("first", "--period", office.day(), "--sepa", before)
+    office.plan(POOL.replace("pool: 300, steps: {90: 1}", mistake))
+    period = office.day()
+    for more in (["--dry-run"], []):
+        refused = office.run("payout", "second", "--period", period, *more)
+        assert (refused.code, refused.out) == (2, "") and "two ways" in refused.err
+    assert "second" not in office.ledger.payouts
+    assert "two ways" in office.pay("first", "--sepa", after)["warnings"][-1]
+    assert after.read_bytes() == before.read_bytes()
+    assert office.pay("first", "--paid")["state"] == "paid"
+
+
+def test_every_dry_run_states_the_plan(office: Office) -> None:
+    office.plan(POOL.replace("{90: 1}", "{0.9: 0.5, 99: 1}"))
+    dry_run = ("payout", "first", "--period", office.day(), "--dry-run", "--pool", "2500")
+    shown = office.run(*dry_run)
+    assert "2,500.00 EUR a day" in shown.out and "warning: the step at 0.9%" in shown.err
+    for form in ("--json", "--csv"):
+        printed = office.run(*dry_run, form)
+        assert "2,500.00 EUR a day" in printed.err and "a day" not in printed.out
+
+
 def test_the_plans_of_the_guide_work_as_typed(office: Office) -> None:
     plans = re.findall(r"(?s)```yaml\n(.*?)```", (ROOT / "docs/guides/payouts.md").read_text())
     period, found = office.day(a=3), []

@@ -1,0 +1,138 @@
+"""Reads the amounts and steps of `payouts`, and finds those that are ambiguous.
+
+An ambiguous value does not stop a node. The settings keep it as it was typed, and pay/plan.py refuses to make
+a plan of it. Every other value becomes plain digits that mean the same when they are read again.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from decimal import Decimal
+
+from msgspec.structs import replace
+
+from runtime.numbers import has_two_readings, parse_decimal, parse_number
+from settings.keys import ConfigError, PayoutSettings
+
+_AMOUNTS = ("pool", "rate", "minimum")
+_DIGITS = r"(?P<number>[-+0-9.,'’_ ]*[0-9])"
+_SYMBOL = r"[A-Za-z0-9._-]{0,15}"
+_WITH_CURRENCY = (
+    re.compile(rf"{_DIGITS} (?P<currency>[0-9]?[A-Za-z]{_SYMBOL})"),
+    re.compile(rf"{_DIGITS}(?P<currency>[A-Za-z]{{3,16}})"),
+    re.compile(rf"(?P<currency>[A-Za-z]{_SYMBOL}) {_DIGITS}"),
+)
+
+
+def iso_currency(name: str) -> tuple[str, int | None] | None:
+    """Return a currency's ISO 4217 code and its decimals, or None if the standard does not have it."""
+    from iso4217 import Currency  # here, because the import parses an XML table
+
+    try:
+        known = Currency(name.upper())
+    except ValueError:
+        return None
+    return known.code, known.exponent
+
+
+def read_amount(typed: str) -> str:
+    """Return the amount, followed by its currency if one was typed. Raises ValueError."""
+    number, currency = " ".join(typed.split())[:200], ""
+    if found := next(filter(None, (each.fullmatch(number) for each in _WITH_CURRENCY)), None):
+        number, currency = found["number"], found["currency"]
+    number = number.removeprefix("+").strip()
+    if not has_two_readings(number):
+        number = _unambiguous(parse_decimal(number))
+    return f"{number} {currency}".rstrip()
+
+
+def exact_amount(typed: str, payouts: PayoutSettings, *, is_rate: bool = False) -> str:
+    """Return the amount as plain digits. Raises ValueError if it is ambiguous or in another currency.
+
+    The comma in 2,500 separates thousands unless the amount can have three decimals, as any rate can."""
+    number, _, currency = read_amount(typed).partition(" ")
+    if currency and currency.upper() != (payouts.currency or "").upper():
+        raise ValueError(
+            f"is in {currency}, but payouts.currency is {payouts.currency or 'missing'}, and nothing is "
+            "converted: correct the amount or the currency"
+        )
+    is_grouped = "," in number and (number.endswith(",000") or not (is_rate or _has_thousandths(payouts)))
+    if not is_grouped:
+        parse_number(number, thousands="")  # raises if there are two readings, and names both
+    return parse_decimal(number)
+
+
+def read_uptime(typed: str) -> str:
+    """Return a step's uptime in percent. It keeps its % sign if it could be taken for a fraction."""
+    number, has_sign = _percentage(typed)
+    return number + "%" * (has_sign and 0 < Decimal(number) <= 1)
+
+
+def read_factor(typed: str) -> str:
+    """Return a step's factor: 0.8 for both 0.8 and 80%."""
+    number, has_sign = _percentage(typed)
+    return _shifted(number, -2) if has_sign else number
+
+
+def steps_of(payouts: PayoutSettings) -> list[tuple[str, str]]:
+    """Return each step's uptime in percent and its factor as plain digits, in ascending order."""
+    steps = ((uptime.removesuffix("%"), factor) for uptime, factor in (payouts.steps or {}).items())
+    return sorted(steps, key=lambda step: Decimal(step[0]))
+
+
+def with_exact_amounts(payouts: PayoutSettings) -> PayoutSettings:
+    """Return the settings with plain digits for each amount that has one reading."""
+    exact: dict[str, str] = {}
+    for name in _AMOUNTS:
+        if (typed := getattr(payouts, name)) is not None:
+            with suppress(ValueError):
+                exact[name] = _unambiguous(exact_amount(typed, payouts, is_rate=name == "rate"))
+    return replace(payouts, **exact)
+
+
+def ambiguities(payouts: PayoutSettings) -> Iterator[ConfigError]:
+    """Yield an error for each amount without one reading, and for steps that may be meant as fractions."""
+    for name in _AMOUNTS:
+        if (typed := getattr(payouts, name)) is not None:
+            try:
+                exact_amount(typed, payouts, is_rate=name == "rate")
+            except ValueError as problem:
+                yield ConfigError(f"payouts.{name}", f"{typed!r} {problem}")
+    steps = steps_of(payouts)
+    if (
+        steps
+        and Decimal(steps[-1][0]) <= 1
+        and any(each != "0" and "%" not in each for each in payouts.steps or ())
+    ):
+        fractions, percents = (
+            ", ".join(f"{_shifted(uptime, places)}%: {factor}" for uptime, factor in steps)
+            for places in (2, 0)
+        )
+        yield ConfigError(
+            "payouts.steps", f"the uptimes can be read in two ways: type {{{fractions}}} or {{{percents}}}"
+        )
+
+
+def _has_thousandths(payouts: PayoutSettings) -> bool:
+    """Whether an amount in the plan's currency may have three decimals."""
+    decimals = payouts.decimals
+    if decimals is None and (known := iso_currency(payouts.currency or "")):
+        decimals = known[1]
+    return decimals is None or decimals >= 3
+
+
+def _percentage(typed: str) -> tuple[str, bool]:
+    """Return the number, and whether it has a % sign. No percentage has thousands, so 99,950 is 99.95."""
+    number = typed.removesuffix("%").strip()
+    return parse_decimal(_unambiguous(number)), typed.endswith("%")
+
+
+def _unambiguous(number: str) -> str:
+    """Return a decimal number with a fourth decimal if its third could end a group of thousands."""
+    return number + "0" * has_two_readings(number)
+
+
+def _shifted(number: str, places: int) -> str:
+    return parse_decimal(_unambiguous(f"{Decimal(f'{number}e{places}'):f}"))

@@ -137,7 +137,8 @@ payouts:
   payer_iban: null
   # For SEPA files: the BIC of the payer's bank. Set it if the bank requires it.
   payer_bic: null
-  # For Safe files: the address of the ERC-20 token's contract, or `native` for the chain's own coin.
+  # For Safe files: the contract address of an ERC-20 token that is worth one unit of `currency`. Nothing is converted.
+  # `native` sends the chain's own coin, so it requires that coin as the currency, such as `ETH`.
   token: null
 
 # How a node runs the health checks set with `FOLLOWER CHECK`. Each node uses its own configuration.

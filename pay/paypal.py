@@ -19,17 +19,20 @@ _WITH_CENTS = "AUD BRL CAD CHF CNY CZK DKK EUR GBP HKD ILS MXN MYR NOK NZD PHP P
 _DECIMALS = dict.fromkeys(_WITH_CENTS.split(), 2) | {"HUF": 0, "JPY": 0, "TWD": 0}
 
 
-def check(_settings: PayoutSettings, currency: str, decimals: int) -> None:
+def check(settings: PayoutSettings, currency: str, decimals: int) -> None:
     """Raise ValueError unless PayPal takes the currency with that many decimals."""
-    if currency not in _DECIMALS:
-        raise ValueError(
-            f"payouts.currency is {currency}, but PayPal pays only in {', '.join(sorted(_DECIMALS))}"
-        )
+    if problem := wrong_unit(settings, currency):
+        raise ValueError(f"{problem}; it pays only in {', '.join(sorted(_DECIMALS))}")
     if decimals > _DECIMALS[currency]:
         raise ValueError(
             f"PayPal does not take {currency} with {decimals} decimals: "
             f"set payouts.decimals to {_DECIMALS[currency]}"
         )
+
+
+def wrong_unit(_settings: PayoutSettings, currency: str) -> str:
+    """Reject the currencies that PayPal does not have."""
+    return "" if currency in _DECIMALS else f"PayPal does not pay in {currency} (payouts.currency)"
 
 
 def why_not(payment: Payment) -> str:

@@ -52,8 +52,8 @@ def recipient(payment: Payment) -> str:
 
 def check(settings: PayoutSettings, currency: str, decimals: int) -> None:
     """Raise ValueError unless the payout is in euros and cents, and the payer is set."""
-    if currency != "EUR":
-        raise ValueError(f"payouts.currency is {currency}, but SEPA transfers are in EUR")
+    if problem := wrong_unit(settings, currency):
+        raise ValueError(problem)
     if decimals > 2:
         raise ValueError(f"SEPA does not take EUR with {decimals} decimals: set payouts.decimals to 2")
     if not latin(settings.payer_name or "", _NAME_LENGTH):
@@ -66,6 +66,13 @@ def check(settings: PayoutSettings, currency: str, decimals: int) -> None:
         raise ValueError(
             "payouts.payer_bic has no country code as its 5th and 6th letter: correct or remove it"
         )
+
+
+def wrong_unit(_settings: PayoutSettings, currency: str) -> str:
+    """Reject every currency but the euro."""
+    if currency == "EUR":
+        return ""
+    return f"SEPA transfers are in EUR, and the payout is in {currency} (payouts.currency)"
 
 
 def why_not(payment: Payment) -> str:

@@ -35,13 +35,14 @@ class PaymentFileError(Exception):
     """A payment file cannot be written. The message names the option or key, and the fix."""
 
 
-class Written(msgspec.Struct, frozen=True):
-    """One file, with the number and the sum of its payments."""
+class Written(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One file, with the number and the sum of its payments. token: what a Safe file sends."""
 
     format: str
     path: str
     payments: int
     total: str
+    token: str | None = None
 
 
 class LeftOut(msgspec.Struct, frozen=True):
@@ -64,6 +65,8 @@ class Export(msgspec.Struct, frozen=True):
         """Yield plain lines of text."""
         for file in self.files:
             what = f"{counted(file.payments, 'payment')}, {display(file.total, self.currency)}"
+            if file.token:
+                what += f", in the token {file.token}. Sign only if one token is worth 1 {self.currency}"
             yield printable(f"wrote {file.path}: {what}")
         for each in self.left_out:
             yield f"in no file: {each.owner}, {display(each.amount, self.currency)}: {each.reason}"
@@ -109,12 +112,15 @@ def check(
         raise PaymentFileError("--execute-on is the date of a SEPA file: add --sepa FILE")
     if "safe" in wanted and (settings.currency or "").upper() != plan.currency.upper():
         raise PaymentFileError(
-            f"--safe: the payout is in {plan.currency}, but payouts.currency is not: set payouts.currency "
-            "and payouts.token as they were"
+            f"--safe: the payout is in {plan.currency}, but payouts.currency is not: use a file with "
+            f"`currency: {plan.currency}` and a payouts.token that is worth 1 {plan.currency}"
         )
     for name, path in wanted.items():
         with _errors_of(name, path):
             _FORMATS[name].check(settings, plan.currency, plan.decimals)
+            # Beside other formats, `write` leaves this one out, so that the other owners are still paid.
+            if len(wanted) == 1 and (problem := _FORMATS[name].wrong_unit(settings, plan.currency)):
+                raise ValueError(problem)
             _check_checksum(name, settings)
             if path.is_dir():
                 raise ValueError(f"{path} is a directory: give the name of a file")
@@ -160,11 +166,16 @@ def write(
     )
     order = Order(payout_name, period_name, currency, begun_at_ms, day, settings)
     taken: dict[str, list[Payment]] = {name: [] for name in wanted}
+    unfit = {
+        name: form.wrong_unit(settings, currency)
+        or ("" if name in wanted else f"its account requires --{name}")
+        for name, form in _FORMATS.items()
+    }
     for each in (each for each in payments if Decimal(each.amount)):
         name = next((name for name, form in _FORMATS.items() if form.ACCOUNT.fullmatch(each.account)), None)
         if name is None:  # the payout was restored from a list without accounts
             export.left_out.append(LeftOut(each.owner, each.amount, "the payout has no valid account for it"))
-        elif reason := _FORMATS[name].why_not(each) if name in wanted else f"its account requires --{name}":
+        elif reason := unfit[name] or _FORMATS[name].why_not(each):
             export.left_out.append(LeftOut(each.owner, each.amount, reason))
         else:
             taken[name].append(each)
@@ -173,7 +184,8 @@ def write(
         for number, part in enumerate(parts(_FORMATS[name], taken[name]), 1):
             path = first if number == 1 else first.with_stem(f"{first.stem}-{number}")
             contents[path] = _FORMATS[name].encode(order, number, part)
-            export.files.append(Written(name, str(path), len(part), _total(part)))
+            token = settings.token if name == "safe" else None
+            export.files.append(Written(name, str(path), len(part), _total(part), token))
         with _errors_of(name, first):
             _refuse_other_files(first, contents)
         if not taken[name]:

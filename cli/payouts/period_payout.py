@@ -236,6 +236,8 @@ def _write_files(
         rows = money_list.rows(name, period, result, outcome.serial, typed=True)
         write_xlsx(options.xlsx, title, money_list.HEAD, rows, notes)
     if payout and payment_files.targets(options):
+        # Another run may have begun the payout first, under another plan than the one that was checked.
+        payment_files.check(options, settings.payouts, outcome.plan, name)
         shown["payment_files"] = export = payment_files.write(
             options,
             settings.payouts,

@@ -17,6 +17,7 @@ from pay.plan import plan_of
 from settings import PayoutSettings
 from tests.pay.payments import ADDRESS, BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN, TOKEN, payment
 
+USDC, EURC = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48", "0x1aBaEA1f7C830bD89Acc67eC4af516284b1bC33c"
 UNSET = PayoutSettings()
 ALL = "--sepa s.xml --safe s.csv --paypal p.csv"
 MIXED = [
@@ -124,6 +125,14 @@ def test_another_file_or_a_stale_part_stops_the_whole_export(name: str) -> None:
         ("--sepa f", {"decimals": 4}, "payouts.decimals"),
         ("--safe f", {"token": UNSET.token}, "payouts.token"),
         ("--safe f", {"token": TOKEN.replace("fB", "Fb")}, "payouts.token"),
+        ("--safe f", {"token": "native"}, "own coin"),
+        ("--safe f", {"token": "native", "currency": "usd", "decimals": 18}, "own coin"),
+        ("--safe f", {"token": "native", "currency": "RON"}, "own coin"),
+        ("--safe f", {"token": "native", "currency": "USDC", "decimals": 6}, "own coin"),
+        ("--safe f", {"token": "native", "currency": "ETH", "decimals": 19}, "payouts.decimals"),
+        ("--safe f", {"token": USDC}, "payouts.token is USDC"),
+        ("--safe f", {"token": USDC, "currency": "ETH", "decimals": 18}, "nothing is converted"),
+        ("--safe f", {"token": USDC, "currency": "USDC", "decimals": 18}, "payouts.decimals to 6"),
         ("--paypal f", {"currency": "INR"}, "payouts.currency"),
         ("--paypal f", {"currency": "HUF"}, "payouts.decimals"),
         ("--paypal missing/f", {}, "missing/f"),
@@ -136,3 +145,28 @@ def test_another_file_or_a_stale_part_stops_the_whole_export(name: str) -> None:
 def test_a_fault_is_found_before_the_payout(line: str, changes: dict[str, Any], named: str) -> None:
     with pytest.raises(PaymentFileError, match=named):
         check(line, **changes)
+
+
+@pytest.mark.parametrize(
+    ("currency", "decimals", "token"),
+    [
+        ("ETH", 18, "native"),
+        ("xDAI", 2, "native"),
+        ("MNT", 18, "native"),
+        ("EUR", None, EURC),
+        ("USD", None, USDC.lower()),
+        ("USDC", 6, USDC),
+        ("T", 18, TOKEN),
+    ],
+)
+def test_a_token_in_the_plan_s_unit_is_accepted(currency: str, decimals: int | None, token: str) -> None:
+    check("--safe f", currency=currency, decimals=decimals, token=token)
+
+
+def test_no_message_suggests_a_file_in_another_unit() -> None:
+    with pytest.raises(PaymentFileError, match="1 EUR") as caught:
+        check("--safe f", token=None)
+    assert "native" not in str(caught.value)
+    export = payment_files.write(parsed("--safe s.csv"), SETTINGS, "dec", "2026-12", BEGUN_AT_MS, "T", MIXED)
+    assert [each for each in export.left_out if "--" in each.reason] == []
+    assert TOKEN in next(export.lines())

@@ -21,6 +21,7 @@ from ledger.period_commands import due_closing
 from remote.cluster import ClusterError
 from settings import PayoutSettings
 from tests.cli.fleet.fleet_support import IBAN, OTHER_IBAN, LocalCluster, Result
+from tests.pay.payments import ADDRESS, TOKEN
 from tests.support.cluster import ROOT
 from tests.support.policy import policy_json
 
@@ -246,6 +247,37 @@ def test_an_ambiguous_plan_pays_nothing_but_leaves_a_recorded_payout_alone(
     assert "two ways" in office.pay("first", "--sepa", after)["warnings"][-1]
     assert after.read_bytes() == before.read_bytes()
     assert office.pay("first", "--paid")["state"] == "paid"
+
+
+def test_euros_are_never_sent_as_a_chain_s_coin(office: Office) -> None:
+    safe, sepa = office.folder / "safe.csv", office.folder / "sepa.xml"
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", ADDRESS)
+    office.plan(POOL.replace("pool: 300", "pool: 300, token: native"))
+    period = office.day()
+    assert office.run("payout", "first", "--period", period, "--safe", safe).code == 1
+    assert not office.ledger.payouts
+
+    export = office.pay("first", "--period", period, "--safe", safe, "--sepa", sepa)["payment_files"]
+    assert [(each["owner"], "payouts.token" in each["reason"]) for each in export["left_out"]] == [
+        ("bob", True)
+    ]
+    office.plan("payouts: {period: day, currency: ETH, decimals: 18, pool: 3, token: native}")
+    assert office.run("payout", "first", "--safe", safe).code == 1
+    assert sepa.exists() and not safe.exists()
+
+    office.plan(POOL.replace("pool: 300", f"pool: 300, token: {TOKEN}"))
+    assert not office.pay("first", "--safe", safe, "--sepa", sepa)["payment_files"]["left_out"]
+    assert safe.read_text().endswith(f"erc20,{TOKEN},{ADDRESS},200.00,")
+
+
+def test_a_file_is_checked_against_the_plan_of_the_run_that_came_first(office: Office) -> None:
+    def other_run(words: Sequence[str]) -> None:
+        if words[1] == "START":
+            office.cluster.ok(*words[:4], '{"currency":"USD","decimals":2,"pool":"3.00"}', "other")
+
+    period, office.cluster.before = office.day(), other_run
+    result = office.run("payout", "first", "--period", period, "--sepa", office.folder / "a.xml")
+    assert result.code == 1 and "USD" in result.err and not (office.folder / "a.xml").exists()
 
 
 def test_every_dry_run_states_the_plan(office: Office) -> None:

@@ -18,7 +18,7 @@ from ledger import arguments, notices
 from ledger.outbox import DAY_MS
 from ledger.records import Owner
 from ledger.state import Context, Ledger
-from runtime.rules import Rules
+from runtime.rules import NEWEST, Rules
 
 MAX_OWNERS = 100_000
 MAX_EMAIL_BYTES = 254  # RFC 5321, 4.5.3.1.3, without the angle brackets
@@ -28,6 +28,10 @@ OWNERS_A_PAGE = 2000
 MAIL = re.compile(r"[A-Za-z0-9._%+'=-]+@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
 IBAN = re.compile(r"[A-Z]{2}[0-9]{2}[A-Z0-9]{11,30}")
 ETHEREUM = re.compile(r"0x[0-9A-Fa-f]{40}")
+# Spaces that documents put into an IBAN: no-break, typographic, zero-width, narrow no-break and ideographic.
+_SPACES = re.compile(rb"\xc2\xa0|\xe2\x80[\x80-\x8b\xaf]|\xe3\x80\x80")
+# An address after its chain's short name (EIP-3770), as Safe copies it.
+_ON_CHAIN = re.compile(rb"([A-Za-z0-9-]{1,32}):(0x[0-9A-Fa-f]{40})")
 
 _owner = partial(command, on=Ledger, group="fleet", admin=True, rules=Rules.OWNERS)
 
@@ -40,8 +44,10 @@ def parse_email(raw: bytes) -> str:
     return text
 
 
-def parse_account(raw: bytes) -> str:
+def parse_account(raw: bytes, rules: int = NEWEST) -> str:
     """Return an account as it is stored, or "" for an empty argument. Raises RefusedError."""
+    if rules >= Rules.PASTED_ACCOUNTS:
+        raw = _without_chain(_SPACES.sub(b" ", raw).strip())
     text = raw.strip().decode("latin-1")
     if not text or ETHEREUM.fullmatch(text) or (len(text) <= MAX_EMAIL_BYTES and MAIL.fullmatch(text)):
         return text
@@ -54,16 +60,25 @@ def parse_account(raw: bytes) -> str:
     return compact
 
 
-_PARSERS: dict[str, Callable[[bytes], str]] = {
-    "name": partial(arguments.label, name="the name"),
-    "email": parse_email,
-    "account": parse_account,
-}
+def _without_chain(raw: bytes) -> bytes:
+    """Remove the prefix eth:. Reject another chain, because a contract wallet may exist only there."""
+    found = _ON_CHAIN.fullmatch(raw)
+    if found and found[1].lower() != b"eth":
+        raise RefusedError(
+            f"ERR invalid account: the address is for the chain '{found[1].decode()}', and an account has no "
+            "chain: remove the prefix if the owner can receive at this address on the chain that you pay on"
+        )
+    return found[2] if found else raw
 
 
-def parse_fields(words: Words) -> dict[str, str]:
+def parse_fields(words: Words, rules: int = NEWEST) -> dict[str, str]:
     """Return the fields that the words of OWNER SET give. Raises RefusedError."""
-    return {name: _PARSERS[name](raw) for name, raw in arguments.options(words[3:], _PARSERS).items()}
+    parsers: dict[str, Callable[[bytes], str]] = {
+        "name": partial(arguments.label, name="the name"),
+        "email": parse_email,
+        "account": partial(parse_account, rules=rules),
+    }
+    return {name: parsers[name](raw) for name, raw in arguments.options(words[3:], parsers).items()}
 
 
 @_owner(
@@ -73,7 +88,7 @@ def parse_fields(words: Words) -> dict[str, str]:
     help="Creates an owner, or changes the given fields; an empty value clears a field",
 )
 def set_owner(ledger: Ledger, context: Context, words: Words) -> Reply:
-    owner_id, fields = arguments.owner_id(words[2]), parse_fields(words)
+    owner_id, fields = arguments.owner_id(words[2]), parse_fields(words, context.rules)
     before = ledger.owners.get(owner_id)
     if before is None and len(ledger.owners) >= MAX_OWNERS:
         raise RefusedError(f"ERR the ledger is full: it holds {MAX_OWNERS} owners")

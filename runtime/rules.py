@@ -46,6 +46,7 @@ class Rules(IntEnum):
     OUTAGE_NOTICES = 9  # notices of outages, expiring certificates and unmeasured services
 
     UPTIME_ROUNDED_DOWN = 10  # replies round uptime down, so that they never show a step that was not reached
+    PASTED_ACCOUNTS = 10  # an IBAN may have typographic spaces, and an Ethereum address the prefix eth:
 
     FORGOTTEN_PLUS = 10  # FOLLOWER AWAY explains a start of 3600 that was meant as +3600
 

@@ -7,6 +7,8 @@ import pytest
 from clients.accounts import verify
 from commands import RefusedError
 from ledger.owners import parse_account
+from runtime.rules import Rules
+from tests.ledger.ledger_driver import Driver
 
 CHECKSUMMED = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"  # an example in EIP-55
 
@@ -15,6 +17,8 @@ CHECKSUMMED = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"  # an example in EIP-
     ("typed", "stored"),
     [
         (" de89 3704\N{NO-BREAK SPACE}0044 0532 0130 00", "DE89370400440532013000"),
+        ("DE89\u202f3704\u202f0044\u20090532\u202f0130\u202f00\u200b", "DE89370400440532013000"),
+        (f"eth:{CHECKSUMMED}", CHECKSUMMED),
         ("GB82WEST12345698765432", "GB82WEST12345698765432"),
         (CHECKSUMMED, CHECKSUMMED),
         (CHECKSUMMED.lower(), CHECKSUMMED.lower()),
@@ -35,6 +39,8 @@ def test_a_valid_account_is_accepted(typed: str, stored: str) -> None:
         "QQ89370400440532013000",
         CHECKSUMMED.replace("aAeb", "aaeb"),
         CHECKSUMMED[:-1],
+        f"eth:{CHECKSUMMED.replace('aAeb', 'aaeb')}",
+        f"gno:{CHECKSUMMED}",
         "0x" + "0" * 40,
         "ann@example",
         "3.7E+21",
@@ -43,3 +49,10 @@ def test_a_valid_account_is_accepted(typed: str, stored: str) -> None:
 def test_a_mistyped_account_is_rejected(typed: str) -> None:
     with pytest.raises((ValueError, RefusedError)):
         verify(parse_account(typed.encode()))
+
+
+@pytest.mark.parametrize("typed", [f"eth:{CHECKSUMMED}", "GB82\u202fWEST12345698765432"])
+def test_a_pasted_account_requires_its_rules_version(typed: str) -> None:
+    older, newer = Driver(rules=Rules.OWNERS), Driver(rules=Rules.PASTED_ACCOUNTS)
+    assert str(older.do("OWNER SET", "ann", "ACCOUNT", typed)).startswith("ERR invalid account: give an IBAN")
+    newer.ok("OWNER SET", "ann", "ACCOUNT", typed)

@@ -18,6 +18,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from cli.options import add_config, config_file, whole_number
+from cli.streams import escape_unencodable
 from runtime.program import INSTALLED, PROGRAM, VERSION, how_it_runs, own_module
 from runtime.threads import run_program
 
@@ -97,6 +98,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _exit_code(arguments: Sequence[str] | None) -> int:
+    escape_unencodable()
     try:
         exit_code = _run(arguments)
         sys.stdout.flush()

@@ -19,6 +19,7 @@ from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, T
 from rich.table import Table
 from rich.text import Text
 
+from cli.streams import json_for
 from runtime.program import PROGRAM
 
 Stage = Callable[[str, int | None], None]  # what is being done now; how much there is, None: nobody knows
@@ -31,7 +32,7 @@ _CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\ud
 
 def print_json(value: Any) -> None:
     """Prints the value as one line of JSON, at once also into a pipe."""
-    sys.stdout.write(msgspec.json.encode(value).decode() + "\n")
+    sys.stdout.write(json_for(sys.stdout, msgspec.json.encode(value).decode()) + "\n")
     sys.stdout.flush()
 
 

@@ -16,6 +16,8 @@ from typing import TextIO
 
 import msgspec
 
+from cli.streams import json_for
+
 log = logging.getLogger("super_node")
 
 
@@ -75,7 +77,7 @@ class JsonFormatter(logging.Formatter):
         }
         if record.exc_info:
             fields["exception"] = self.formatException(record.exc_info)
-        return msgspec.json.encode(fields).decode()
+        return json_for(sys.stderr, msgspec.json.encode(fields).decode())
 
 
 class StopSignal:

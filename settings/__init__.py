@@ -16,6 +16,7 @@ from settings.files import (
     is_misread,
     parse_yaml,
     read_limited,
+    read_yaml,
     shipped_file,
     yaml_problem,
 )
@@ -90,6 +91,7 @@ __all__ = [
     "meant_path",
     "parse_yaml",
     "read_limited",
+    "read_yaml",
     "redact_uri",
     "settings_from",
     "shipped_file",

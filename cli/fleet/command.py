@@ -7,8 +7,6 @@ does not handle is printed here, with exit code 1.
 from __future__ import annotations
 
 import argparse
-import io
-import sys
 from importlib import import_module
 
 from cli.options import add_config
@@ -39,8 +37,6 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Run the subcommand, and return its exit code. Raises ConfigError."""
     module = import_module(own_module(SUBCOMMANDS[options.subcommand][0]))
-    if isinstance(sys.stdout, io.TextIOWrapper):  # the locale may lack a name's script
-        sys.stdout.reconfigure(errors="backslashreplace")
     try:
         exit_code: int = module.run(options)
     except ClusterError as error:

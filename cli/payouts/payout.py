@@ -19,9 +19,10 @@ from cli.output import failed, print_json, print_table, progress_bar
 from cli.payouts import payment_files, period_payout
 from cli.payouts.names import warn_of_similar_names
 from cli.payouts.periods import period_name
-from cli.payouts.protocol import RETRY_S, Claim, all_claims, claim_batches, standing, with_advice
+from cli.payouts.protocol import Claim, all_claims, claim_batches, retry_time, standing, with_advice
 from cli.payouts.settlement import Bar
 from cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
+from cli.streams import print_csv
 from database.documents import to_date
 from database.report import to_csv
 from pay.reading import Payout, Progress, as_payout, list_payouts, quiet
@@ -160,7 +161,7 @@ def run(options: argparse.Namespace) -> int:
     settings, name = client_settings(options.config), options.name
     try:
         _check_options(options)
-        with connect(settings, RETRY_S) as cluster:
+        with connect(settings, retry_time(options.config, settings)) as cluster:
             known = next(iter(list_payouts(cluster, name)), None)
             if options.undo or options.paid:
                 _check_period(options, known)
@@ -228,7 +229,7 @@ def _pay_points(cluster: ClusterClient, options: argparse.Namespace) -> None:
     if options.json:
         print_json(_for_programs(name, result))
     elif options.csv:
-        sys.stdout.writelines(to_csv(_HEAD, result.claims))
+        print_csv(to_csv(_HEAD, result.claims))
     else:
         _print_list(name, result, command_line(options.config, "payout", name))
     if options.xlsx is not None:

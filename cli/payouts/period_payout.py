@@ -18,6 +18,7 @@ from cli.payouts.periods import find_period
 from cli.payouts.protocol import standing
 from cli.payouts.settlement import Bar, Recorder
 from cli.payouts.spreadsheet import check_target, write_xlsx
+from cli.streams import print_csv
 from database.documents import to_date
 from database.report import to_csv
 from pay import record
@@ -104,7 +105,7 @@ def run(
         print(printable(f"payout {name}: {outcome.note}"), file=sys.stderr)
     if options.csv:
         rows = money_list.rows(name, period, outcome.result, outcome.serial, typed=False)
-        sys.stdout.writelines(to_csv(money_list.HEAD, rows))
+        print_csv(to_csv(money_list.HEAD, rows))
     elif not options.json:
         money_list.print_list(title, period, outcome.result)
         print(printable(outcome.note))
@@ -234,7 +235,7 @@ def _write_files(
         notes = [(title.removesuffix(f" {name}"), name), ("state", outcome.note), ("period", period.span())]
         notes += msgspec.structs.asdict(result.totals).items()
         rows = money_list.rows(name, period, result, outcome.serial, typed=True)
-        write_xlsx(options.xlsx, title, money_list.HEAD, rows, notes)
+        write_xlsx(options.xlsx, title, money_list.HEAD, rows, notes, private=True)
     if payout and payment_files.targets(options):
         # Another run may have begun the payout first, under another plan than the one that was checked.
         payment_files.check(options, settings.payouts, outcome.plan, name)

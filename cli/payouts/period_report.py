@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import argparse
-import sys
 from collections.abc import Sequence
 from typing import Any
 
 from cli.output import failed, print_json, print_table, progress_bar
 from cli.payouts.periods import find_period
-from cli.payouts.protocol import RETRY_S, with_advice
+from cli.payouts.protocol import retry_time, with_advice
 from cli.payouts.settlement import Bar
 from cli.payouts.spreadsheet import SpreadsheetError, write_xlsx
+from cli.streams import print_csv
 from database.documents import to_date
 from database.report import to_csv
 from ledger.payments import Share
@@ -25,8 +25,9 @@ _HEAD = ("follower", "owners", "weight", *Totals().shown(), "points")
 
 def run(settings: Settings, options: argparse.Namespace) -> int:
     """Print a line for each follower. Return 0, or 1 if the cluster cannot say."""
+    retry_s = retry_time(options.config, settings)
     try:
-        with connect(settings, RETRY_S) as cluster, progress_bar() as (stage, advance):
+        with connect(settings, retry_s) as cluster, progress_bar() as (stage, advance):
             period = find_period(
                 cluster, options.period, lambda: stage("waiting for the period to close", None)
             )
@@ -47,7 +48,7 @@ def run(settings: Settings, options: argparse.Namespace) -> int:
         span = {"since": to_date(period.begins_at), "until": to_date(period.until), "timezone": period.zone}
         print_json({"period": period.name, **span, "state": period.state, "followers": lines})
     elif options.csv:
-        sys.stdout.writelines(to_csv(_HEAD, rows))
+        print_csv(to_csv(_HEAD, rows))
     else:
         head = ("follower", "owners", "weight", "uptime", "unmeasured", "points")
         print_table(f"rewards of {period.name}", head, map(_shown, lines), caption=caption)

@@ -2,17 +2,30 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
+from pathlib import Path
 
 import msgspec
 
 from pay.reading import Payout, Progress
 from remote.cluster import ClusterClient, ClusterError, OldRulesError, UnavailableError
 from runtime.formatting import utc_minute
+from settings import Settings, read_yaml
 
 RETRY_S = 30.0  # for each command
+_UNCONFIGURED_RETRY_S = 3.0  # several elections at the default timeouts
 
 Claim = tuple[str, int]  # follower, points
+
+
+def retry_time(config: Path, settings: Settings) -> float:
+    """Return for how long to retry a command. Without any configuration, warn and give up soon."""
+    if settings != Settings() or not config.is_file() or read_yaml(config):
+        return RETRY_S
+    fix = "give your cluster's file with --config"
+    print(f"warning: {config} is empty, so the default addresses are used: {fix}", file=sys.stderr)
+    return _UNCONFIGURED_RETRY_S
 
 
 def all_claims(cluster: ClusterClient, command: str, *arguments: str, progress: Progress) -> list[Claim]:

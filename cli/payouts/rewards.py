@@ -12,6 +12,7 @@ from cli.options import add_config, add_csv, add_json, add_no_members, add_xlsx
 from cli.output import ended_by_sigterm, failed, print_json, print_table, progress_bar
 from cli.payouts import period_report
 from cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
+from cli.streams import print_csv
 from database.report import (
     BY_TIME,
     DAY,
@@ -127,7 +128,7 @@ def run(options: argparse.Namespace) -> int:
         followers = [{**line._asdict(), "points": line.points} for line in lines]
         print_json({"since": begin, "until": until, "followers": followers})
     elif options.csv:
-        sys.stdout.writelines(lines_as_csv(lines, all_columns=options.all_columns))
+        print_csv(lines_as_csv(lines, all_columns=options.all_columns))
         if not options.all_columns and (together.unmeasured_s or together.uptime_basis != BY_TIME):
             print(
                 "rewards: some time is unmeasured or from before the upgrade: see --all-columns",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
@@ -18,12 +19,16 @@ def write_xlsx(
     head: Sequence[str],
     rows: Iterable[Sequence[Cell]],
     notes: Iterable[tuple[str, Cell]] = (),
+    *,
+    private: bool = False,
 ) -> None:
-    """Writes the table as to_xlsx does. Raises SpreadsheetError, also where check_target does."""
+    """Writes the table as to_xlsx does. Raises SpreadsheetError, also where check_target does.
+
+    private: only its owner may read the file, as every file with accounts requires."""
     check_target(path, title)
-    partial = _partial(path)
+    partial, mode = _partial(path), 0o600 if private else 0o666
     try:
-        with partial.open("wb") as file:
+        with open(partial, "xb", opener=lambda name, flags: os.open(name, flags, mode)) as file:
             to_xlsx(file, title, head, rows, notes)
         partial.replace(path)
     except OSError as problem:

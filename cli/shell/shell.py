@@ -8,7 +8,6 @@ not executed.
 from __future__ import annotations
 
 import argparse
-import io
 import os
 import sys
 from collections.abc import Iterator, Sequence
@@ -145,8 +144,6 @@ def run(options: argparse.Namespace) -> int:
     nodes = settings.cluster.nodes
     if options.node is not None:
         nodes = (settings.member(options.node, str(options.config)),)
-    if isinstance(sys.stdout, io.TextIOWrapper):
-        sys.stdout.reconfigure(errors="backslashreplace")  # for a terminal that knows no UTF-8
     status = command_line(options.config, "status")
     try:
         with closing(

@@ -19,7 +19,7 @@ import redis
 
 import super_node
 from cli.node import supervise
-from cli.process import NodeSignals, configure_logging
+from cli.process import JsonFormatter, NodeSignals, configure_logging
 from raft.storage.errors import FormatVersionError
 from runtime.program import VERSION
 from runtime.rules import OtherReleaseError
@@ -345,3 +345,9 @@ assert came and signals.requested
 
 def test_a_signal_may_interrupt_the_handling_of_another_one() -> None:
     subprocess.run([sys.executable, "-c", SIGNALS_AT_EVERY_STEP], cwd=ROOT, timeout=30, check=True)
+
+
+def test_a_json_log_is_valid_in_any_encoding(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "stderr", io.TextIOWrapper(io.BytesIO(), "ascii"))
+    line = JsonFormatter("node-1").format(logging.makeLogRecord({"msg": "Dvořák 🚀"}))
+    assert json.loads(line.encode("ascii", "backslashreplace"))["message"] == "Dvořák 🚀"

@@ -5,8 +5,10 @@ from __future__ import annotations
 import csv
 import io
 import json
+import os
 import re
 from collections.abc import Sequence
+from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -19,6 +21,7 @@ from fleet.calendar import due_plan
 from ledger.outbox import DAY_MS
 from ledger.period_commands import due_closing
 from remote.cluster import ClusterError
+from remote.link import LinkLost
 from settings import PayoutSettings
 from tests.cli.fleet.fleet_support import IBAN, OTHER_IBAN, LocalCluster, Result
 from tests.pay.payments import ADDRESS, TOKEN
@@ -278,6 +281,62 @@ def test_a_file_is_checked_against_the_plan_of_the_run_that_came_first(office: O
     period, office.cluster.before = office.day(), other_run
     result = office.run("payout", "first", "--period", period, "--sepa", office.folder / "a.xml")
     assert result.code == 1 and "USD" in result.err and not (office.folder / "a.xml").exists()
+
+
+def test_every_file_with_accounts_is_private(office: Office) -> None:
+    folder, period = office.folder / "out", office.day()
+    folder.mkdir()
+    files = ("--xlsx", folder / "a.xlsx", "--sepa", folder / "a.xml", "--statements", folder)
+    umask = os.umask(0o022)
+    try:
+        for _ in ("new", "overwritten"):
+            (folder / "a.xlsx.partial").touch()
+            office.pay("first", "--period", period, *files)
+            assert {each.stat().st_mode & 0o777 for each in folder.iterdir()} == {0o600}
+            for name in ("a.xlsx", "a.xml", "ann.html"):
+                (folder / name).chmod(0o644)
+    finally:
+        os.umask(umask)
+
+
+@pytest.mark.parametrize("encoding", ["ascii", "latin-1", "cp1252", "utf-8"])
+def test_a_name_outside_the_terminal_s_encoding_stays_correct_data(office: Office, encoding: str) -> None:
+    def printed(*options: str) -> bytes:
+        out = io.TextIOWrapper(data := io.BytesIO(), encoding)
+        with redirect_stdout(out), redirect_stderr(io.TextIOWrapper(io.BytesIO(), encoding)):
+            assert office.run("payout", "first", "--period", period, "--dry-run", *options).code == 0
+        return data.getvalue()
+
+    name, period = "Dvořák 🚀", office.day()
+    office.cluster.ok("OWNER", "SET", "ann", "NAME", name)
+    assert b"Dvo" in printed()
+    assert json.loads(printed("--json"))["owners"][0]["name"] == name
+    assert f",{name}," in printed("--csv").decode()
+    office.cluster.ok("OWNER", "SET", "ann", "NAME", "Jörg")
+    assert ",Jörg," in printed("--csv").decode("utf-8" if encoding == "ascii" else encoding)
+
+
+def test_csv_keeps_an_id_that_looks_like_a_formula_and_warns(office: Office) -> None:
+    office.cluster.ok("FOLLOWER", "JOIN", "-A1", "1.0")
+    period = office.day()
+    for words in (("rewards", "--period", period), ("payout", "points", "--dry-run")):
+        result = office.run(*words, "--csv")
+        assert "\n-A1," in result.out and "-A1" in result.err and "--xlsx" in result.err
+
+
+@pytest.mark.parametrize("words", ["payout first", "payouts", "rewards --period current"])
+def test_with_an_empty_configuration_a_command_gives_up_soon(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], words: str
+) -> None:
+    (config := tmp_path / "config.yaml").touch()
+    pauses: list[float] = []
+    with (
+        mock.patch("remote.cluster.nearest", return_value=(None, {})),
+        mock.patch("remote.cluster.Link", side_effect=LinkLost("connection refused")),
+        mock.patch("remote.cluster.time", sleep=pauses.append, monotonic=lambda: sum(pauses)),
+    ):
+        assert super_node.main([*words.split(), "--config", str(config)]) == 1
+    assert sum(pauses) < 5 and f"{config} is empty" in capsys.readouterr().err
 
 
 def test_every_dry_run_states_the_plan(office: Office) -> None:

@@ -225,5 +225,6 @@ notify:
   mail_server: null
   # After this many consecutive missed turns, the owner is notified that the service is down.
   down_after: 2
-  # Whether owners are also notified of the warnings and bans during an outage that they have been notified of.
-  bans: false
+  # What else an owner is notified of during a reported outage. null: its first ban, and the end of that ban.
+  # true: every warning and ban. false: neither.
+  bans: null

@@ -10,8 +10,9 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     stable     follower  when flapping ended                      likewise
     certificate follower days until it fails                      likewise
     warning    follower  misses in a row         that bring a ban `outage` in an announced outage
-    ban        follower  when it ends            1: likewise      misses or spam
-    ban over   follower                          1: as its ban
+    ban        follower  when it ends            1: likewise;     misses or spam
+                                                 2: not its first ban
+    ban over   follower                          as its ban
     pardon     follower                                           the reason
     payout     payout                                             its period; likewise `paid` and `undone`
     excused    -         the interval            intervals in a row   how many missed it
@@ -49,6 +50,7 @@ MOST_WATCHED = 25_000  # followers that one command looks at; those with the lat
 EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator is notified
 PLACE_MARK, DOWN_AFTER_MARK = "place", "down after"  # see notify/marks.py
 IN_OUTAGE = "outage"
+REPEATED_BAN = 2  # in `of`
 
 WARNING, BAN, BAN_OVER, PARDON = "warning", "ban", "ban over", "pardon"
 PAYOUT, PAID, UNDONE = "payout", "paid", "undone"
@@ -184,11 +186,20 @@ class Notices:
         """Whether the owner has been notified that the follower is down or flapping."""
         return follower.id in self.watched and bool(self.watched[follower.id].announced)
 
+    def _enter_ban(self, when: When, follower: Follower) -> int:
+        """Return `of` for the notice of a ban for misses."""
+        watch, in_outage = self.watched.get(follower.id, Watch()), self._is_in_outage(follower)
+        watch.in_ban |= in_outage
+        if when.rules >= Rules.REPEATED_BANS:
+            watch.in_repeated_ban, watch.was_banned = in_outage and watch.was_banned, True
+        return REPEATED_BAN if watch.in_repeated_ban else int(in_outage)
+
     def _leave_ban(self, name: str) -> int:
-        """Return 1 if the ban that is ending began in an announced outage."""
+        """Return `of` as it was in the notice of the ban that is ending."""
         watch = self.watched.get(name, Watch())
-        in_ban, watch.in_ban = watch.in_ban, False
-        return int(in_ban)
+        of = REPEATED_BAN if watch.in_repeated_ban else int(watch.in_ban)
+        watch.in_ban = watch.in_repeated_ban = False
+        return of
 
     def warned(self, when: When, follower: Follower, threshold: int) -> None:
         """A follower is close to a ban. One miss alarms nobody."""
@@ -200,9 +211,8 @@ class Notices:
         """A ban has begun."""
         if when.rules >= Rules.NOTICES:
             until = follower.banned_until or 0
-            if in_outage := follower.ban_reason == "misses" and self._is_in_outage(follower):
-                self.watched[follower.id].in_ban = True
-            self.add(when, BAN, follower.id, until, int(in_outage), follower.ban_reason or "")
+            of = self._enter_ban(when, follower) if follower.ban_reason == "misses" else 0
+            self.add(when, BAN, follower.id, until, of, follower.ban_reason or "")
             insort(self.ban_ends, (until, follower.id))
 
     def ban_ends_now(self, when: When, follower: Follower, by: str, *, deferred: bool) -> None:

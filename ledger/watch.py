@@ -6,10 +6,12 @@ Only a follower with a recent miss or an expiring certificate has a Watch. Unmea
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Annotated
 
 import msgspec
 
 from ledger.findings import FINDING, Saw, split_status
+from runtime.rules import Rules
 
 # Kinds of notices.
 DOWN, UP, FLAPPING, STABLE, CERTIFICATE = "down", "up", "flapping", "stable", "certificate"
@@ -33,6 +35,8 @@ class Watch(msgspec.Struct, array_like=True, gc=False):
     long_outages: int = 0  # those among them that reached `down_after`
     certificate_notices: int = 0
     in_ban: bool = False  # a ban that began in an announced outage has not ended
+    was_banned: Annotated[bool, Rules.REPEATED_BANS] = False  # for misses, since the last passed turn
+    in_repeated_ban: Annotated[bool, Rules.REPEATED_BANS] = False  # that ban is not the outage's first
 
     def missed(self, down_after: int) -> str | None:
         """Count a failed turn. Return the kind of notice that is due."""
@@ -54,7 +58,7 @@ class Watch(msgspec.Struct, array_like=True, gc=False):
 
     def passed(self) -> str | None:
         """Count a turn in which the follower was up. Return the kind of notice that is due."""
-        self.misses, self.up_turns = 0, self.up_turns + 1
+        self.misses, self.up_turns, self.was_banned = 0, self.up_turns + 1, False
         if self.up_turns >= STEADY_TURNS:
             self.outages = self.long_outages = 0
         if not self.announced or (self.announced == FLAPPING and self.outages):

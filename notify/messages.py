@@ -78,6 +78,12 @@ class Event(NamedTuple):
             return self.text == notices.IN_OUTAGE
         return self.kind in (notices.BAN, notices.BAN_OVER) and bool(self.of)
 
+    def is_wanted(self, bans: bool | None) -> bool:
+        """Whether to send this event. bans: the setting notify.bans."""
+        if bans or not self.is_part_of_outage:
+            return True
+        return bans is None and self.kind != notices.WARNING and self.of != notices.REPEATED_BAN
+
 
 class FollowerState(NamedTuple):
     """A row of NOTICE FOLLOWERS."""
@@ -107,9 +113,11 @@ def of_events(cluster: str, site: str, events: Sequence[Event]) -> Message:
             lines[-1] = f"{lines[-1]} {_link(site, event)}".rstrip()
     if len(events) > LISTED:
         lines.append(f"And {len(events) - LISTED:,} more. {site}/")
-    # A service that has recovered since is not named as down.
+    # A service that has recovered since is not named as down, and its ban does not hide the recovery.
     health = {each.about: each for each in events if each.kind in (*_OF_MANY, watch.STABLE)}
     current = [each for each in events if each.kind not in _OF_MANY or health[each.about] is each]
+    recovered = {name for name, each in health.items() if each.kind in (watch.UP, watch.STABLE)}
+    current = [each for each in current if not (each.is_part_of_outage and each.about in recovered)]
     what, covered = _headline(current)
     alarming = any(each.kind in _ALARMING for each in current)
     return Message(_title(cluster, what, len(events) - covered), "\n".join(lines).strip(), alarming)

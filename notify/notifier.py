@@ -21,7 +21,7 @@ import msgspec
 
 from ledger.notices import DOWN_AFTER_MARK, MOST_NOTICES, OF_FOLLOWER, OF_PAYOUT, PLACE_MARK
 from ledger.outbox import DAY_MS
-from ledger.watch import DOWN, DOWN_AFTER, UP
+from ledger.watch import DOWN_AFTER
 from notify import messages, payments, shared_outages
 from notify.addresses import Addresses, Row
 from notify.alerts import Alert, AlertTracker
@@ -123,6 +123,7 @@ class Notifier:
         self._read_at = self._reread_at = -float("inf")
         self._reread = True  # the queues are to be filled anew
         self._day_at = 0  # when the summaries in the queues were read, ms since the epoch
+        self._turn_ms = 0  # the time between a follower's turns, as last seen
         self._unused: set[Row] = set()  # rows that fit no follower, as the log last told them
         self._lost_at = -float("inf")  # when the cluster last dropped what waited for an owner
 
@@ -223,7 +224,7 @@ class Notifier:
             address: queue
             for address, queue in self._queues.items()
             if now >= queue.ready_at and not queue.has_waited
-            if any(each.kind in (DOWN, UP) for each in queue.events)
+            if any(map(shared_outages.may_be_shared, queue.events))
         }
         if not due:
             return False
@@ -233,9 +234,12 @@ class Notifier:
         except NoPermissionError:
             self._say("a shared outage may take two messages: add +notice|failing to this user's rules")
             failing = {}
+        self._turn_ms = next((rows[0].turn_ms for rows in failing.values()), self._turn_ms)
         for address, queue in due.items():
             queue.has_waited = True
-            queue.ready_at = now + shared_outages.wait_s(queue.events, failing.get(address, ()))
+            queue.ready_at = now + shared_outages.wait_s(
+                queue.events, failing.get(address, []), self._turn_ms
+            )
         return True
 
     def _now_ms(self) -> int:
@@ -299,7 +303,7 @@ class Notifier:
         return int(self._marks.values.get(f"waits {key_of(address)}", place))
 
     def _addressed(self, notice: Event) -> Iterator[tuple[str, Event]]:
-        if notice.is_part_of_outage and not self.settings.bans:
+        if not notice.is_wanted(self.settings.bans):
             return
         if notice.kind in OF_FOLLOWER:
             yield from ((address, notice) for address in self.addresses.of(notice.about, notice.address))

@@ -1,15 +1,16 @@
 """Decides whether a message waits for the other services of the same outage.
 
-The nodes probe services at different moments, so the services of one outage go down, and come back, up to one
-turn apart.
+The nodes probe services at different moments, so the services of one outage go down, are banned and come
+back up to one turn apart.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from ledger.notices import BAN, BAN_OVER
 from ledger.watch import DOWN, UP
 from notify.addresses import Addresses
 from notify.messages import Event
@@ -36,13 +37,24 @@ def by_address(failing: Iterable[Failing], addresses: Addresses) -> dict[str, li
     return found
 
 
-def wait_s(events: Iterable[Event], failing: Iterable[Failing]) -> float:
-    """Return one turn if an outage that began with that of an event may soon be announced, or be over."""
+def may_be_shared(event: Event) -> bool:
+    """Whether other services of the same outage may cause the same event within a turn."""
+    return event.kind in (DOWN, UP) or (event.kind in (BAN, BAN_OVER) and event.is_part_of_outage)
+
+
+def wait_s(events: Sequence[Event], failing: Sequence[Failing], turn_ms: int) -> float:
+    """Return one turn if another service of an event's outage may soon follow, or else 0."""
+    bans = [each for each in events if each.kind in (BAN, BAN_OVER) and each.is_part_of_outage]
+    banned = {each.about for each in bans}
+    # When these outages began, and whether the services that may follow are announced as down already.
     began = {(each.kind == UP, each.number) for each in events if each.kind in (DOWN, UP)}
-    others = {(bool(each.announced), each.since, each.turn_ms) for each in failing}
-    for is_announced, since, turn_ms in others:
-        if turn_ms <= LONGEST_WAIT_MS and any(
-            is_over == is_announced and abs(at - since) < 1.5 * turn_ms for is_over, at in began
-        ):
-            return turn_ms / 1000
-    return 0
+    began |= {(True, each.since) for each in failing if each.name in banned}
+    others = {(bool(each.announced), each.since) for each in failing if each.name not in banned}
+    follows = any(
+        was == is_announced and abs(at - since) < 1.5 * turn_ms
+        for is_announced, since in others
+        for was, at in began
+    )
+    # Services that have recovered are not listed as failing, so only their number shows a shared outage.
+    follows |= sum(each.kind == BAN_OVER for each in bans) > 1
+    return turn_ms / 1000 if follows and turn_ms <= LONGEST_WAIT_MS else 0

@@ -49,6 +49,7 @@ class Rules(IntEnum):
     PASTED_ACCOUNTS = 10  # an IBAN may have typographic spaces, and an Ethereum address the prefix eth:
 
     FORGOTTEN_PLUS = 10  # FOLLOWER AWAY explains a start of 3600 that was meant as +3600
+    REPEATED_BANS = 10  # a ban's notice says whether the follower was already banned in the same outage
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

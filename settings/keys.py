@@ -259,7 +259,7 @@ class NotifySettings(Section, frozen=True):
     # notify/addresses.py checks the rest of the URL when the daemon starts.
     mail_server: MailServer | None = None
     down_after: Annotated[int, Meta(ge=1, le=10_000)] = 2
-    bans: bool = False
+    bans: bool | None = None
 
     def __repr__(self) -> str:
         others = f"down_after={self.down_after}, bans={self.bans}"

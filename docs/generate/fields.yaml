@@ -747,7 +747,7 @@ commands:
       | `stable` | A follower that was `flapping` stays up | follower | since when | | its name, if it has one |
       | `certificate` | A service's certificate expires soon | follower | whole days until it fails the check | | its name, if it has one |
       | `warning` | A follower is close to a ban | follower | consecutive misses | ban threshold | `outage` while it is `down` or `flapping` |
-      | `ban` | A ban began | follower | when its cooldown ends | 1 for misses while it is `down` or `flapping` | `misses` or `spam` |
+      | `ban` | A ban began | follower | when its cooldown ends | 1 for misses while it is `down` or `flapping`; 2 if it was already banned in this outage | `misses` or `spam` |
       | `ban over` | A ban ended, or a self-reporting follower may join again | follower | | as for its `ban` | |
       | `pardon` | An admin lifted a ban | follower | | | the reason |
       | `payout`, `paid`, `undone` | A payout was completed, paid or undone | payout | | | its period, if it has one |

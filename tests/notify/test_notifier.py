@@ -261,7 +261,7 @@ def test_a_failing_address_gets_all_later_and_holds_nobody_up(world: World) -> N
     world.restart()
     world.wait(60)
     told = world.take()
-    assert told["ann"] == ["a1 is down: it did not report (+2 more)"]
+    assert told["ann"] == ["a1 is down: it did not report (+3 more)"]
     assert told.keys() == {"ann", "ops"} and told["ops"][0].startswith("Over: Messages wait")
 
 

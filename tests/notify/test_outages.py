@@ -48,6 +48,7 @@ def refuse(world: World, subcommand: str) -> None:
 
 @pytest.mark.parametrize("misses", [3, 5, 20])
 def test_an_outage_is_one_message_and_its_end_another(world: World, misses: int) -> None:
+    world.settings = NotifySettings(bans=False)
     world.start()
     assert run(world, "+" + "r" * misses + "+" * 7) == {
         "ann": ["a1 is down: connection refused", f"a1 is up again after {misses} min 0 s"]
@@ -57,7 +58,62 @@ def test_an_outage_is_one_message_and_its_end_another(world: World, misses: int)
     assert world.book.info("a1")["state"] == "active"
 
 
-def test_bans_can_be_sent_too(world: World) -> None:
+def test_a_ban_and_its_end_are_sent_for_each_outage(world: World) -> None:
+    world.start()
+    for _ in range(2):
+        titles = run(world, "r" * 5 + "+" * 16)["ann"]
+        assert [title[:11] for title in titles] == [
+            "a1 is down:",
+            "a1 is banne",
+            "a1 is up ag",
+            "the ban of ",
+        ]
+
+
+def test_the_end_of_a_ban_does_not_hide_the_recovery(world: World) -> None:
+    world.start()
+    assert run(world, "r" * 12 + "++")["ann"][2:] == ["a1 is up again after 12 min 1 s (+1 more)"]
+
+
+@pytest.mark.parametrize(("bans", "sent"), [(None, 1), (True, 3), (False, 0)])
+def test_later_bans_of_one_outage_are_not_sent_even_after_a_restart(bans: bool | None, sent: int) -> None:
+    world = World()
+    world.book.take_office(ban_threshold=3, ban_cooldown_s=10)
+    world.settings = NotifySettings(bans=bans)
+    world.start()
+    for _ in range(3):
+        world.miss(3, "a1", "a2")
+        assert world.book.info("b")["state"] == "banned"
+        world.wait()
+        world.restart()
+        world.miss(1, "a1", "a2")
+        world.book.join("b")
+    world.wait()
+    text = "".join(message.body for _, message in world.got)
+    assert (text.count("b is banned"), text.count("the ban of b is over")) == (sent, sent)
+
+
+def test_a_shared_outage_is_one_message_for_each_stage_although_the_turns_are_spread() -> None:
+    world, names = World(), [f"s{n}" for n in range(60)]
+    world.book.take_office(
+        interval_ms=10_000, turn_every=6, ban_threshold=4, ban_cooldown_s=570, excuse_above_percent=100
+    )
+    for name in ("a1", "a2", "b"):
+        world.book.ok("FOLLOWER LEAVE", name)
+    check(world.book, *names)
+    world.rows = [("s*", "all", False)]
+    world.start()
+    for letter in "+" * 6 + "r" * 6 * 7 + "+" * 6 * 12:
+        world.book.open()
+        world.book.ledger.intervals.open.due_at = world.book.at_ms + 10_000
+        world.wait(8)
+        close(world.book, dict.fromkeys(names, letter * 3))
+    down, banned, up, over = world.take()["all"]
+    assert (down, up) == ("60 services are down", "60 services are up again")
+    assert "is banned" in banned and "is over" in over and "+59 more" in banned and "+59 more" in over
+
+
+def test_all_warnings_and_bans_can_be_sent(world: World) -> None:
     world.settings = NotifySettings(bans=True)
     world.start()
     titles = str(run(world, "r" * 5 + "+" * 6))
@@ -96,6 +152,7 @@ def test_a_shared_outage_is_one_message_although_it_begins_and_ends_between_two_
 
 
 def test_a_message_waits_neither_for_another_address_nor_for_an_older_outage(world: World) -> None:
+    world.settings = NotifySettings(bans=False)
     world.start()
     assert run(world, "rr", b="+r") == {"ann": ["a1 is down: connection refused"]}
     assert run(world, "rrr", "+rr") == {"ann": ["a2 is down: connection refused"]}
@@ -130,7 +187,9 @@ def test_the_owner_of_a_self_reporting_follower_learns_that_it_must_join_after_a
     world.start()
     world.miss(3, "a1", "a2")
     world.wait()
-    assert world.take() == {"bob": ["b is down: it did not report"]} and "JOIN" in world.bodies["bob"]
+    assert (
+        world.take() == {"bob": ["b is down: it did not report (+1 more)"]} and "JOIN" in world.bodies["bob"]
+    )
 
 
 def test_the_first_start_reports_what_still_lasts(world: World) -> None:

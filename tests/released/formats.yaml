@@ -1907,7 +1907,7 @@ state in a snapshot 10:
   - cut_off list[int]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
-state in a snapshot 11: &id001
+state in a snapshot 11:
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -2429,4 +2429,527 @@ state in a snapshot 11: &id001
   - applied_index int
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
-state in a snapshot 12: *id001
+state in a snapshot 12:
+  applied_index: int
+  applied_term: int
+  kv.at_ms: int
+  kv.values: dict[bytes, bytes]
+  kv.buckets: int
+  kv.expiry.at_ms: dict[bytes, int]
+  kv.versions.recent: dict[bytes, int]
+  kv.versions.older: dict[bytes, int]
+  kv.versions.floor: int
+  kv.versions.turned: int
+  kv.versions.weighed: int
+  kv.versions.weight: int
+  kv.versions.limit: int
+  sessions.by_name: dict[bytes, Session]
+  sessions.taken_bytes: int
+  sessions.tombstones: list[int]
+  sessions.hours: list[list[int]]
+  ledger.policy: Policy | None
+  ledger.followers.members: list[str]
+  ledger.followers.counts: dict[str, int]
+  ledger.followers.in_order: list[Follower]
+  ledger.followers.idle: dict[int, None]
+  ledger.intervals.last: int
+  ledger.intervals.open: OpenInterval | None
+  ledger.intervals.verdict: Verdict | None
+  ledger.intervals.closed: dict[int, ClosedInterval]
+  ledger.claims: dict[str, Claim | PayoutClaim | OwnClaim]
+  ledger.own_claims.paid: dict[str, PaidClaim]
+  ledger.refused_claims: dict[str, Claim]
+  ledger.adjustments: dict[str, Adjustment]
+  ledger.payouts: dict[str, Payout]
+  ledger.payout_records: dict[str, PayoutRecord]
+  ledger.notices.kept: list[Notice]
+  ledger.notices.ban_ends: list[tuple[int, str]]
+  ledger.notices.excused: int
+  ledger.notices.outbox_at: int
+  ledger.notices.addresses: dict[str, tuple[str, bool]]
+  ledger.notices.lease: Lease | None
+  ledger.notices.marks: dict[str, str]
+  ledger.outbox.max_bytes: int
+  ledger.outbox.projected_index: int
+  ledger.outbox.dropped_rows: int
+  ledger.outbox.overflowing: bool
+  ledger.outbox.bytes: int
+  ledger.outbox.record_rows: int
+  ledger.outbox.records: list[IntervalRecord]
+  ledger.outbox.rows: list[Claim | PayoutClaim | OwnClaim | PayoutRecord | PaidClaim | Adjustment | Owner | Window
+    | CorrectionRow | Period | PageRow | BanRow | DayRow | OutageRow | AuditEntry | FiguresRow]
+  ledger.outbox.terms: dict[str, Terms]
+  ledger.intervals.decided: Decided | None
+  ledger.terms.latest: dict[str, Terms]
+  ledger.terms.at_open: dict[str, Terms]
+  ledger.terms.away_rules: AwayRules | None
+  ledger.trails: dict[str, Trail]
+  ledger.notices.watched: dict[str, Watch]
+  ledger.notices.unmeasured: dict[str, Unmeasured]
+  ledger.notices.probed: int
+  ledger.timeline: Timeline
+  ledger.owners: dict[str, Owner]
+  ledger.audit_trail.entries: list[AuditEntry]
+  ledger.corrections: dict[str, Correction]
+  ledger.terms.windows: dict[str, Window]
+  ledger.fleet_lease: Lease | None
+  ledger.periods.in_order: list[Period]
+  ledger.periods.swept: int
+  ledger.pay_pages: dict[str, PageRow]
+  users.lines: dict[str, str]
+  Account:
+  - until int
+  - health int
+  - lasted_ms int
+  - up_ms int
+  - unmeasured_ms int
+  - down_ms int
+  - maintenance_ms int
+  - reason int
+  - outages bytes
+  - passed bool
+  - retired bool
+  - untimed Untimed | None
+  - removed bool
+  Adjustment:
+  - tag adjustment
+  - node str
+  - amount int
+  - at int
+  - reason str
+  - balance int
+  - applied_index int
+  - id str
+  AuditEntry:
+  - tag audit
+  - serial int
+  - at int
+  - user str
+  - action str
+  - follower str | None
+  - owner str | None
+  - old bytes
+  - new bytes
+  - applied_index int
+  Away:
+  - from int
+  - until int
+  - reason str
+  AwayRules:
+    away_budget_s: int
+    away_budget_per: str
+    away_notice_s: int
+  BackPay:
+    period: str
+    follower: str
+    owner: str
+    paid: str
+    due: str
+    amount: str
+  BanRow:
+  - tag ban
+  - node str
+  - from int
+  - until int
+  - reason str
+  - ended_by str | None
+  - applied_index int
+  Check:
+  - url str
+  - status int | None
+  - text str | None
+  - within_ms int | None
+  - certificate_days int | None
+  - method str | None
+  - body str | None
+  - headers tuple[tuple[str, str], ...]
+  - credentials str | None
+  - json tuple[str, str, str] | None
+  - fresh tuple[str, int] | None
+  - redirects int
+  - send str | None
+  - secrets_index int
+  - secrets_lost bool
+  Claim:
+  - tag claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  ClosedInterval:
+  - interval int
+  - opened_at int
+  - due_at int
+  - closed_at int
+  - leader int
+  - term int
+  - expected int
+  - hit int
+  - missed int
+  - excused int
+  - earned int
+  - penalties int
+  - excuse str | None
+  Correction:
+  - begins_at int
+  - until int
+  - typed bytes
+  - reason str
+  - follower str
+  - group str
+  - done int
+  - total int
+  - followers int
+  - excused_ms int
+  - incomplete int
+  CorrectionRow:
+  - tag correction
+  - node str
+  - correction str
+  - at int
+  - reason str
+  - spans tuple[tuple[int, int], ...]
+  - applied_index int
+  Cut:
+  - at int
+  - up_ms int
+  - down_ms int
+  - maintenance_ms int
+  - unmeasured_ms int
+  - points int
+  - gained int
+  DayRow:
+  - tag day
+  - node str
+  - day int
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - answered int
+  - missed int
+  - excused int
+  - applied_index int
+  - time Totals | None
+  Decided:
+  - outcomes dict[str, int]
+  - findings Findings
+  - cut_off list[int]
+  - banned dict[str, int]
+  Figures:
+  - period str
+  - gained_before int
+  - parts list[Part]
+  FiguresRow:
+  - tag figures
+  - node str
+  - figures Figures
+  - cut Cut
+  - applied_index int
+  Findings:
+  - names list[str]
+  - by_node dict[int, bytes]
+  Follower:
+  - node str
+  - kind str
+  - address str
+  - state str
+  - amount int
+  - earned int
+  - penalties int
+  - claimed int
+  - adjusted int
+  - misses_in_row int
+  - spam int
+  - banned_until int | None
+  - ban_reason str | None
+  - pardon_reason str | None
+  - joined_at int
+  - updated_at int
+  - applied_index int
+  - ordinal int
+  - departed bool
+  - banned_at int
+  - next_turn int
+  - excused_in_row int
+  - answered int
+  - missed int
+  - excused int
+  - judged_interval int
+  - judged_at int
+  - judged_balance int
+  - history bytes
+  - account bytes
+  - tally bytes
+  FormerOwner:
+  - owner str
+  - until int
+  - up_ms int
+  - down_ms int
+  - maintenance_ms int
+  - unmeasured_ms int
+  - points int
+  IntervalRecord:
+  - applied_index int
+  - interval ClosedInterval
+  - outcome_count int
+  - outcomes bytes
+  Lease:
+  - run str
+  - turn int
+  - until int
+  Line:
+    follower: str
+    owner: str
+    weight_ms: int
+    up_ms: int
+    down_ms: int
+    maintenance_ms: int
+    unmeasured_ms: int
+    points: int
+    payable_points: int
+    factor: str
+    flagged: bool
+    amount: str
+  Notice:
+  - serial int
+  - at int
+  - kind str
+  - about str
+  - number int
+  - of int
+  - text str
+  - to str
+  OfPeriod:
+  - period str
+  - plan str
+  - sha256 str
+  - pages int
+  - totals Sums | None
+  OpenInterval:
+  - number int
+  - opened_at int
+  - due_at int
+  - leader int
+  - term int
+  - policy Policy
+  - turns dict[str, bytes | None]
+  - answered int
+  - excuse str | None
+  - seed bytes
+  - banned tuple[str, ...]
+  - windows dict[str, str]
+  OutageRow:
+  - tag outage
+  - node str
+  - from int
+  - until int
+  - reason_id int
+  - applied_index int
+  OwnClaim:
+  - tag own claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  - owner str
+  Owner:
+  - tag owner
+  - owner str
+  - name str
+  - email str
+  - account str
+  - earlier_email str
+  - email_changed_at int | None
+  - account_changed_at int | None
+  - applied_index int
+  Page:
+    lines: tuple[Line, ...]
+    back_pay: tuple[BackPay, ...]
+    payments: tuple[Payment, ...]
+  PageRow:
+  - tag page
+  - payout str
+  - page int
+  - sha256 str
+  - content bytes
+  - applied_index int
+  PaidClaim:
+  - tag paid claim
+  - node str
+  - id str
+  - at int
+  - applied_index int
+  Part:
+  - owner str
+  - until int
+  - weight_ms int
+  - up_ms int
+  - down_ms int
+  - maintenance_ms int
+  - unmeasured_ms int
+  - points int
+  Payment:
+    owner: str
+    name: str
+    account: str
+    account_changed_at: int | None
+    earned: str
+    back_pay: str
+    carried_in: str
+    amount: str
+    carried: str
+    held: str
+  Payout:
+  - total int
+  - least int
+  - done int
+  PayoutClaim:
+  - tag payout claim
+  - node str
+  - amount int
+  - at int
+  - accepted bool
+  - balance int
+  - applied_index int
+  - id str
+  - penalty int
+  - payout str
+  PayoutRecord:
+  - tag payout
+  - begun_at int
+  - complete_at int | None
+  - paid_at int | None
+  - undone_at int | None
+  - members bool
+  - min int
+  - followers int
+  - points int
+  - applied_index int
+  - name str
+  - run str
+  - undone int | None
+  - of_period OfPeriod | None
+  Period:
+  - tag period
+  - number int
+  - period str
+  - from int
+  - until int
+  - zone str
+  - length_ms int
+  - planned_at int
+  - closed_at int | None
+  - corrected_at int | None
+  - expired_at int | None
+  - applied_index int
+  Policy:
+    interval_ms: int
+    reward: int
+    penalty: int
+    ban_threshold: int
+    ban_cooldown_s: int
+    max_spam: int
+    follower_version: str | tuple[str, ...]
+    excuse_above_percent: int
+    outcomes: str
+    turn_every: int
+  Session:
+  - last_ms int
+  - size int
+  - answers dict[int, bytes]
+  Sums:
+    currency: str
+    budget: str
+    carried_in: str
+    back_pay: str
+    total: str
+    carried: str
+    remainder: str
+  Tally:
+  - cut Cut
+  - kept dict[int, bytes]
+  Terms:
+  - tag terms
+  - node str
+  - check Check | None
+  - weight int
+  - away tuple[Away, ...]
+  - applied_index int
+  - name str
+  - group str
+  - owner str
+  - former_owners tuple[FormerOwner, ...]
+  Timeline:
+  - began int
+  - turn_ms int
+  - gaps list[tuple[int, int]]
+  - swept int
+  Totals:
+  - up_ms int
+  - down_ms int
+  - maintenance_ms int
+  - unmeasured_ms int
+  - untimed Untimed | None
+  Trail:
+  - latest tuple[bytes, ...]
+  - last_miss bytes
+  - points bytes
+  Unmeasured:
+  - so_far int
+  - first list[str]
+  - not_probed int
+  - turns int
+  - turns_without int
+  - services int
+  - probed int
+  - examples list[str]
+  Untimed:
+  - answered int
+  - missed int
+  - turn_ms int
+  Verdict:
+  - closed ClosedInterval
+  - mass bool
+  - pinged list[str]
+  Watch:
+  - announced str
+  - misses int
+  - renewed_turns int
+  - up_turns int
+  - since int
+  - reason int
+  - outages int
+  - long_outages int
+  - certificate_notices int
+  - in_ban bool
+  - was_banned bool
+  - in_repeated_ban bool
+  Why:
+  - interval int
+  - opened_at int
+  - excuse str | None
+  - found dict[int, bytes]
+  - cut_off list[int]
+  Window:
+  - tag window
+  - window str
+  - group str
+  - reason str
+  - from int
+  - seconds int
+  - zone str
+  - next_week int
+  - spans tuple[tuple[int, int], ...]
+  - applied_index int
+  IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
+    bytes]]

@@ -87,9 +87,8 @@ def test_each_message_comes_once_whatever_is_killed(tmp_path: Path) -> None:
         say("REWARD", "PAYOUT", "november", 0)
         for box, to in ((mails, "ann@example.org"), (hook, f"/{SECRET}")):
             eventually(lambda box=box, to=to: "november will pay 100 points of w-1" in box.text(to))  # type: ignore[misc]
-            for said in ("w-1 is down", "november"):
+            for said in ("w-1 is down", "w-1 is banned", "the ban of w-1 is over", "november"):
                 assert box.text(to).count(said) == 1, box.text(to)
-            assert "banned" not in box.text(to) and "is over" not in box.text(to)
         eventually(lambda: f"Over: Node {leader} is away" in hook.text("/ops"))
         assert hook.text("/ops").count(f"Node {leader} is away") == 2
         assert "quorum" not in hook.text("/ops"), "a failover is no trouble"

@@ -19,6 +19,7 @@ from collections.abc import Callable
 from enum import Enum, auto
 from functools import lru_cache
 from itertools import pairwise
+from operator import methodcaller
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from runtime.rules import Rules
@@ -407,6 +408,11 @@ def admitted_glob(pattern: bytes) -> Glob:
     return glob
 
 
+def is_prefix_pattern(pattern: bytes) -> bool:
+    """Whether the pattern is a literal text and a star. It then needs no regular expression."""
+    return re.fullmatch(rb"[^*?[\\]*\*", pattern) is not None
+
+
 @lru_cache(maxsize=128)
 def compile_glob(pattern: bytes) -> Glob:
     """Raises RefusedError.
@@ -416,6 +422,8 @@ def compile_glob(pattern: bytes) -> Glob:
     """
     if len(pattern) > LONGEST_PATTERN:
         raise RefusedError(f"ERR pattern is longer than {LONGEST_PATTERN} bytes")
+    if is_prefix_pattern(pattern):
+        return Glob(methodcaller("startswith", pattern[:-1]), 0)
     first, *rest = _pieces(pattern)
     if not rest:
         return Glob(re.compile(first.expression, re.DOTALL).fullmatch, 0)

@@ -13,7 +13,18 @@ from contextlib import suppress
 from itertools import islice
 
 from clients.connection import Connection, Queue, ServerState
-from commands import MOST_EFFORT, WRITE, Command, Error, Reach, RefusedError, Words, compile_glob, lookup
+from commands import (
+    MOST_EFFORT,
+    WRITE,
+    Command,
+    Error,
+    Reach,
+    RefusedError,
+    Words,
+    compile_glob,
+    is_prefix_pattern,
+    lookup,
+)
 from ledger.notice_commands import FOLLOWERS_A_PAGE, MARKS_A_PAGE, NOTICES_A_PAGE
 from ledger.own_claims import CLAIMS_A_PAGE
 from ledger.payments import ROWS_A_PAGE
@@ -138,7 +149,8 @@ class _Data:
         """Return the cost of KEYS, SCAN or PUBSUB CHANNELS. Raises RefusedError."""
         pattern = _pattern_in(words)
         glob = compile_glob(pattern)
-        cost_us = 0.0 if pattern == b"*" else 30 + 15 * pattern.count(b"*") + 2 * len(pattern)  # to compile
+        compile_us = 30 + 15 * pattern.count(b"*") + 2 * len(pattern)
+        cost_us = 0.0 if is_prefix_pattern(pattern) else compile_us
         for names in self._names(words):
             cost_us += _NAME_US * len(names)
             if glob.effort and cost_us <= BUDGET_US:

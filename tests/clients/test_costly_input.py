@@ -70,7 +70,7 @@ def test_many_bulk_commands_on_little_data_are_executed(
 
 
 @pytest.mark.parametrize(
-    ("said", "times"), [("KEYS tenant:{}:*", 100), ("SCAN 0 MATCH x", 1000), ("KEYS *", 16)]
+    ("said", "times"), [("KEYS tenant:{}:*", 100), ("SCAN 0 MATCH tenant:{}:*", 5000), ("KEYS *", 16)]
 )
 def test_cheap_or_few_bulk_commands_on_more_data_are_executed(
     harness: Harness, backend: Backend, monkeypatch: pytest.MonkeyPatch, said: str, times: int

@@ -56,9 +56,11 @@ def depends_on_data(connection: Connection, found: Command, words: Words) -> boo
     queue = connection.queue
     if queue is None:
         return _has_slow_pattern(words[3:] if found.reach is Reach.COMMAND else words)
-    if found.name != b"EXEC" or not queue.bulk:
-        return False
-    return queue.bulk > FEW_BULK or any(map(_has_slow_pattern, queue.all_commands()))
+    return found.name == b"EXEC" and _needs_estimate(queue)
+
+
+def _needs_estimate(queue: Queue) -> bool:
+    return queue.bulk > FEW_BULK or (queue.bulk > 0 and any(map(_has_slow_pattern, queue.all_commands())))
 
 
 def why_not_run(connection: Connection, found: Command, words: Words) -> Error | None:
@@ -71,7 +73,7 @@ def why_not_run(connection: Connection, found: Command, words: Words) -> Error |
 
 def why_not_executed(server: ServerState, queue: Queue) -> Error | None:
     """Return the error for a transaction that would stall the nodes."""
-    why = _why_too_costly(server, queue.all_commands(), queue.bulk)
+    why = _needs_estimate(queue) and _why_too_costly(server, queue.all_commands(), queue.bulk)
     return Error(f"EXECABORT Transaction discarded because of: {why}") if why else None
 
 
@@ -80,7 +82,7 @@ def _why_too_costly(server: ServerState, commands: list[Words], bulk: int) -> st
     for found, words in _described(commands):
         with suppress(RefusedError):  # the command will fail as quickly
             if bulk > FEW_BULK and found.bulk:
-                total_us += _COMMAND_US + COSTS[found.name](data, words)
+                total_us += _COMMAND_US + COSTS.get(found.name, _unknown)(data, words)
             elif _has_slow_pattern(words):
                 total_us += data.matching_long_names(words)
         if total_us > BUDGET_US:
@@ -177,6 +179,10 @@ class _Data:
                 new_keys = [self._longest_new_key] * min(len(self._new_keys), count + _BUCKET)
                 return [self._kv.index.page(int(words[1]), count)[1], new_keys]
         return [self._kv.values, self._new_keys]
+
+
+def _unknown(_data: _Data, _words: Words) -> float:
+    return BUDGET_US / FEW_BULK
 
 
 def _count(word: bytes, default: int, most: int) -> int:

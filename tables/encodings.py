@@ -35,35 +35,32 @@ _VOWEL = "[aeiouyáéíóúýàèìòùâêîôûäëöüãõ]"
 _CONSONANT = "[b-df-hj-np-tv-xzšžðþ]"
 _POLISH_AS_MAC = re.compile(r"[øå]|[aeiouy]ü|dü\b")  # ż, Ś and ź of Windows-1250
 _TELLING = re.compile("[àåæèêìñòøùãõûïœðþ]")
-# Matches a word in lower case. Each comment has the letters that other code pages have for the same byte.
+# These patterns match a word in lower case. Each comment has the letters of other code pages for the byte.
 _NOT_WESTERN = re.compile(
     "|".join(
         (
-            rf"{_VOWEL}ø(?!y)|ø[aouáéíýìù]|[bdkptvz]øi|(^|[bdkptvz])øe(?![dgn]?$)|høe[bn]",  # ř
-            "ø.*[áíýšž]|[áíýšž].*ø",  # ř
-            rf"è({_VOWEL}|k)|[aeoáíý]è|[iuy]è(?!{_CONSONANT}+(e|$))(?<!suè)|^è(l|r[^i])|lè$",  # č
-            "[ýšž].*è|è.*[áíýšž]",  # č
-            "ì.|[nt]ì",  # ě
-            "ù.|(?<![iost])(?<!al)ù",  # ů
-            rf"ò{_VOWEL}|(?!i){_VOWEL}ò|iò.",  # ň
-            "(?<![aeou])ï|ï[aouáì]",  # ď
-            rf"{_VOWEL}æ|æ[aeiouw]",  # ć
-            rf"ñ(?!{_VOWEL})",  # ń
-            "ê([bdgkz]|c(?!h))|ê.*([kwy]|[crs]z)|([jkwz]|i).*ê(?!n|s?$)",  # ę
-            "œ(?![iul])|(^|[aeiou])œl",  # ś
-            "õ(?!e)",  # ő
-            "(?<!o)û(?!l|te|ch|re?$)|[jkz].*û|û.*s$",  # ű, ū
-            "ã(?![eo])(?!(?<=[hmuvç]ã)s?$)",  # ă
-            "[£¥©®³ªº»][a-zß-ÿ]|[a-zß-ÿ]¿|[a-zß-ÿ]{2}[aeiouã]º",  # Ł, Ą, Š, Ž, ł, Ş, ş, ż
-            "þ(?!ó|or|(?<=^þ)r|ö|ing|ur|j|æ)",  # ş, ţ, ž
-            "(?<![rgfáíóúæ])(?<!gu|ei|au|ey|vi|ri)ð(?!al|s|i[rn])|^ð",  # ğ, đ, š
-            "^[^áéíóúšž]*ý[^áéíóúšž]+$|[cç]ý|^[sy]?arý|^ý|[^aeiouy]lý|[^cs]ký$",  # ı, İ
-            rf"(^|{_CONSONANT})ç{_CONSONANT}|{_CONSONANT}ë",  # ē, ė
-            "â.*[^e]s$|[jkz].*â|â.*[jk]|â[bdr]|(?<=[^aogn])î|[ae]í[ei]",  # ā, ī, ķ
-            "[a-z][¡ÿ]|[a-z]\xa0($|[a-z]{1,2}$)|eiá|[rg]oá|[aeiou]çe(?!k|l|r)",  # the DOS code pages
+            rf"(?<!b[iy])(?<={_VOWEL})ø(?!y)|ø[aouáéíýìù]|[bdkptvz]øi|(^|[bdkptvz])øe(?![dgn]?$)",  # ř
+            "høe[bn]|[øè].*[áíýšž]|[áíýšž].*ø|[ýšž].*è",  # ř, č
+            rf"è({_VOWEL}|k)|[aeáíý]è|oè.|[iuy]è(?!{_CONSONANT}+(e|$))(?<!suè)|^è(l|r[^i])|(on|el)è$",  # č
+            "ì.|[bnt]ì(?<![ao]nì)|ù.|[cklnv]ù(?<!alù)",  # ě, ů
+            rf"ò{_VOWEL}|(?!i){_VOWEL}ò|iò.|ñ(?!{_VOWEL})|(?<![aeou])ï|ï[ouáì]|naïa",  # ň, ń, ď
+            rf"{_VOWEL}æ(?![lr])|æ[aeiow]|œ(?![iul])|(^|[aeiouy])œl",  # ć, ś
+            "ê([bgkz]|c(?!h)|d(?!a$))(?<!pêg)|ê.*([kwy]|[crs]z)|([jwz].*|i|k.?)ê(?!n|s?$)",  # ę
+            "[£¥©®³ªº»][a-zß-ÿ]|[a-zß-ÿ]¿|ó³|[a-zß-ÿ]{2}[aeiouã]º",  # Ł, Ą, Š, Ž, ł, Ş, ş, ż
+            rf"({_VOWEL}{_CONSONANT}+|[cyz])õ(?!e)|õ(?!e).*[czáéíóö]",  # ő, unlike the Estonian õ
+            "(?<!o)û(?!l|te|ch|re?$)|[jkz].*û|û.*s$|ã[^eos]|[cr]ã$(?<!orã)",  # ű, ū, ă
+            "^ð|nð|eðel|ð[eo]v|oðl|ç.*[ðþý]",  # đ, š, ğ, ş, ı
+            rf"(^|{_CONSONANT})ç{_CONSONANT}|[dglnrt]ë$|â.{{0,3}}[^aeno]s$|jâni[^a]|â.*[jk]",  # ē, ė, ā
+            "(?<=[^aogn])î|[ae]í[ei]",  # ī, ķ
+            "[a-z]¡|[b-z]ÿ|[a-z]\xa0($|[a-z]{1,2}$)|eiá|[rg]oá",  # the DOS code pages
             "^(?![àáåèéíóöø]$)[ß-ÿ]+$",  # another script
         )
     )
+)
+# Turkish ğ, ş and ı read as ð, þ and ý. Icelandic and Czech have these letters too, but spell differently.
+_MAYBE_TURKISH = re.compile("[ðþý]")
+_NOT_TURKISH = re.compile(
+    "[áéíóúæšž]|son$|..ður$|ðri|([rg]|gu|ei|[lv]i|fri|sta)ð|^aðal|^þ(j|r|or)|(.[cs]k|[^aeiý]n)ý$|ch|ýkor|stýn"
 )
 
 
@@ -92,14 +89,16 @@ def decode(content: bytes, encoding: str | None = None) -> tuple[str, str]:
 def is_doubtful(text: str, guess: str) -> bool:
     """Whether text that was decoded by a guess is more likely in a code page of other Latin letters.
 
-    A few unusual names do not outweigh many words in which these letters are in their Western places."""
+    A few unusual names do not outweigh many words that are spelled as Western languages do."""
     if guess == _GUESSES["mac_roman"] and "\r\n" in text and _POLISH_AS_MAC.search(text):
         return True
     lines = (line for line in io.StringIO(text, newline="") if not line.isascii())
     words = {word for line in lines for word in _WORD.findall(line.lower()) if not word.isascii()}
     foreign = {word for word in words if _NOT_WESTERN.search(word)}
     western = [word for word in words - foreign if _TELLING.search(word)]
-    return 3 * len(foreign) > len(western)
+    not_turkish = {word for word in words if _NOT_TURKISH.search(word)}
+    turkish = [word for word in words - not_turkish if _MAYBE_TURKISH.search(word)]
+    return 3 * len(foreign) > len(western) or len(turkish) > len(not_turkish)
 
 
 def depends_on_guess(text: str) -> bool:

@@ -249,6 +249,9 @@ def test_a_merged_heading_is_skipped_but_not_a_wide_column() -> None:
             "Søren Bjørn Høie Kjær Hélène Geneviève Loïc Benoît Château Niccolò Forlì Muñoz João Simões",
         ),
         ("cp1252", "Inês Gonçalves Zoë Guðrún Þór Åsa Weiß Novotný"),
+        ("cp1252", "Elliði Diðrik Starkaður Gýmirsson Noè Orrù Maïa Mêda"),
+        ("cp1257", "Tõnu Nõmmik Põld"),
+        ("cp1250", "Sýkora Kristýna Gergő Győr"),
     ],
 )
 def test_western_letters_in_foreign_places_make_a_guess_doubtful(encoding: str, names: str) -> None:

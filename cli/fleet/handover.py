@@ -1,14 +1,13 @@
 """Keeps a buyer from inheriting the seller's payment account or e-mail address.
 
 Whoever records a sale changes the cell `owner`, and easily overlooks the cells beside it. If the seller has
-other rows, the result is a second owner with the same account. If not, it looks like a renamed owner.
+other rows, the result is a second owner with the same account. That is an error. If not, the file
+is the same as for a renamed owner, so it only causes a warning.
 """
 
 from __future__ import annotations
 
-import re
 import shlex
-import unicodedata
 from collections.abc import Collection, Iterable, Iterator
 
 from cli.fleet.roster import Follower, Owner, Roster, folded
@@ -50,19 +49,14 @@ def newly_shared(moves: Iterable[Move], roster: Roster, sharing: Collection[str]
             yield Problem(row, "account", message)
 
 
-def doubtful_rename(row: int, old: Owner, name: str) -> Iterator[Problem]:
-    """Yield an error unless a new name beside an owner's e-mail address is evidently the same owner's.
-
-    That is so if the name only gains or loses words, or if it keeps its first word and fits the address."""
-    before, after = _words(old.name), _words(name)
-    mailbox = _words(old.email.partition("@")[0])
-    fits = all(any(word.startswith(part) for word in after) for part in mailbox)
-    shorter, longer = sorted((set(before), set(after)), key=len)
-    if not (shorter and (shorter <= longer or (before[0] == after[0] and fits))):
+def renamed(row: int, old: Owner, new: Owner) -> Iterator[Problem]:
+    """Yield a warning if an owner gets another name, because a sale of all its followers looks the same."""
+    if folded(old.name) != folded(new.name):
+        kept = [noun for it, noun in _DETAILS.items() if getattr(new, it) == getattr(old, it) != ""]
         message = (
-            f"{name!r} has the e-mail address of {old.name!r}, and would take over that owner's account and "
-            f"pay. For a new owner, give its own address and account; for a renamed owner, write {old.id} "
-            "into the column owner id"
+            f"{old.name!r} is renamed to {new.name!r}, and keeps its {''.join(f'{it}, ' for it in kept)}"
+            "history and pay. If this is a sale, give the buyer its own e-mail address and account, and no "
+            f"owner id. If the rename is applied, first undo it: apply the file with {old.name!r} again"
         )
         yield Problem(row, "owner", message)
 
@@ -76,9 +70,3 @@ def _new_value(owner: Owner, roster: Roster, column: str) -> str:
     """Return an owner's account or e-mail address in lower case, or "" if the cluster already has it."""
     value: str = getattr(owner, column).lower()
     return "" if value == getattr(roster.owners.get(owner.id, Owner("")), column).lower() else value
-
-
-def _words(text: str) -> list[str]:
-    """Return the words of a name, without case and accents."""
-    letters = unicodedata.normalize("NFKD", text.casefold())
-    return re.findall(r"[^\W_]+", "".join(each for each in letters if not unicodedata.combining(each)))

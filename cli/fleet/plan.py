@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable
 import msgspec
 
 from cli.fleet.check_change import CheckError, Fields, check_change
-from cli.fleet.handover import doubtful_rename, inherited, may_share, newly_shared
+from cli.fleet.handover import inherited, may_share, newly_shared, renamed
 from cli.fleet.matching import Kind, Known, Matching, Spelling, Wanted, grouped, likeness, similar
 from cli.fleet.roster import Follower, Owner, Roster
 from cli.fleet.sheet import STEP, Entry, Problem, Sheet
@@ -123,16 +123,21 @@ def _refuse_wrong_sheet(plan: Plan, sheet: Sheet, known: list[bool], *, prune: b
     """Refuse the first of several tables if it may be another list. known: whether each row is a follower."""
     if not sheet.rivals or 2 * sum(known) > len(known):
         return
-    best = max(sheet.rivals, key=lambda name: ("url" in sheet.rivals[name], len(sheet.rivals[name])))
-    columns = sheet.rivals[best]
-    if prune and len(plan.missing) > sum(known):
+    best = max(sheet.rivals, key=lambda name: _fleet_columns(sheet.rivals[name]))
+    own, other = _fleet_columns(sheet.headers), _fleet_columns(sheet.rivals[best])
+    if prune and len(plan.missing) > sum(known) and other >= own:
         doubt = f"would retire {counted(len(plan.missing), FOLLOWER)}"
-    elif "url" not in sheet.headers and ("url" in columns or len(columns) > len(sheet.headers)):
-        doubt = "has no column url"
+    elif any(other) and not any(own):
+        doubt = "has neither URLs nor owners"
     else:
         return
     message = f"the sheet {sheet.name!r} comes first and {doubt}, so the fleet may be on the sheet {best!r}"
     plan.errors.append(Problem(None, None, f"{message}: choose one with --sheet NAME"))
+
+
+def _fleet_columns(columns: Collection[str]) -> tuple[bool, bool]:
+    """Return whether a table has URLs, and whether it has names with owners. A higher result fits better."""
+    return "url" in columns, "name" in columns and ("owner" in columns or "owner id" in columns)
 
 
 def _refuse_guessed_letters(plan: Plan) -> None:
@@ -187,8 +192,6 @@ def _plan_owners(
     matching = _note(plan, Matching(_OWNERS, wanted, known, prune=False))
     if len(roster.owners.keys() | matching.ids) > MAX_OWNERS:
         plan.errors.append(Problem(None, "owner", f"a cluster takes {MAX_OWNERS:,} owners: split the fleet"))
-    for at in matching.by_trait:
-        plan.errors += doubtful_rename(wanted[at].row, roster.owners[matching.ids[at]], wanted[at].name)
     owners = {}
     for key, owner_id, each, given in zip(rows_of, matching.ids, wanted, cells, strict=True):
         old = roster.owners.get(owner_id) or Owner(owner_id)
@@ -196,6 +199,8 @@ def _plan_owners(
             owner_id, each.name or old.name, given.get("email", old.email), given.get("account", old.account)
         )
         owners[key] = new
+        if owner_id in roster.owners:
+            plan.warnings += renamed(each.row, old, new)
         fields = _differences(old, {"name": new.name, "email": new.email, "account": new.account})
         action = CHANGE if owner_id in roster.owners else ADD
         if fields or action == ADD:

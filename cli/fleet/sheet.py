@@ -92,9 +92,9 @@ class Sheet(msgspec.Struct):
     errors: list[Problem] = []
     warnings: list[Problem] = []
     variables: set[str] = set()
-    name: str = ""  # this field and the next two: as `sheet`, `rivals` and `is_doubtful` of Table
-    rivals: Mapping[str, Collection[str]] = {}
-    is_doubtful: bool = False
+    name: str = ""  # of the sheet in an xlsx file
+    rivals: Mapping[str, Collection[str]] = {}  # see Table
+    is_doubtful: bool = False  # see Table
 
 
 def read_fleet_table(path: Path, sheet: str | None = None, encoding: str | None = None) -> Table:
@@ -118,6 +118,10 @@ def validate(
     sheet = Sheet(headers=table.columns, warnings=[Problem(None, None, each) for each in table.warnings])
     sheet.name, sheet.rivals, sheet.is_doubtful = table.sheet, table.rivals, table.is_doubtful
     sheet.warnings += [Problem(None, None, _why_ignored(header, table)) for header in table.unknown]
+    if dividers := {row.line for row in table.rows if _DIVIDER.fullmatch("".join(row.cells.values()))}:
+        message = "is skipped as a dividing line: if it is a follower, give it an id"
+        sheet.warnings += [Problem(line, None, message) for line in dividers]
+        table = table._replace(rows=[row for row in table.rows if row.line not in dividers])
     if (urls := sum(bool(row.cells.get("url")) for row in table.rows)) > MAX_CHECKS:
         message = f"{urls:,} rows have a URL, but a cluster takes {MAX_CHECKS:,} checks: split the fleet"
         raise SheetError([Problem(None, None, message)])
@@ -187,8 +191,10 @@ class _RowReader:
         entry = Entry(row.line, {}, {})
         for column, cell in row.cells.items():
             try:
-                if column in row.zeros and column not in _MAY_BE_ZERO:
+                if column in row.zeros and column in ("owner", "email", "account"):
                     raise ValueError(_COMPUTED_ZERO)
+                if column in row.zeros and column not in _MAY_BE_ZERO:
+                    self._sheet.warnings.append(Problem(row.line, column, _COMPUTED_ZERO))
                 if column in OPTION_COLUMNS:
                     entry.options[column] = self._option(column, cell) if cell else []
                 elif column == "url":
@@ -205,8 +211,6 @@ class _RowReader:
             self._reject(entry, "name", "has only spaces: give the follower a name")
         elif _TOTAL.fullmatch(cells.get("name", "")) and not cells.get("url") and not cells.get("id"):
             self._reject(entry, "name", "looks like a row of totals: delete the row, or give it an id")
-        elif _DIVIDER.fullmatch(cells.get("name", "")) and not cells.get("url") and not cells.get("id"):
-            self._reject(entry, "name", "looks like a dividing line: delete the row, or give it an id")
         if self._has_owners and not cells.get("owner") and not cells.get("owner id"):
             for column in filter(cells.get, ("email", "account")):
                 self._reject(entry, column, "belongs to an owner: name the row's owner, or empty this cell")

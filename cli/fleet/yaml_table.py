@@ -61,7 +61,10 @@ def parse_yaml_table(content: bytes) -> Table:
 def _plain_rows(text: str) -> int:
     """Count the followers of a list in the usual block style, which is many times faster than parsing."""
     first = re.search(r"(?:\A|^followers: *\r?\n)( *- )", text, re.MULTILINE)
-    return text.count(f"\n{first[1]}", first.start()) if first else 0
+    if first is None:
+        return 0
+    next_key = re.compile(r"\n[^\s#-]").search(text, first.end())
+    return text.count(f"\n{first[1]}", first.start(), next_key.start() if next_key else None)
 
 
 def _table(entries: list[_Node], unknown: list[str]) -> Table:

@@ -63,6 +63,13 @@ def test_the_fleet_in_front_needs_no_option(admin: Admin) -> None:
     assert enrolled(admin) == ["a"]
 
 
+def test_a_new_fleet_in_front_of_other_lists_needs_no_option(admin: Admin) -> None:
+    owners = [("Name", "E-mail", "IBAN"), ("Ann", "ann@example.org", IBAN)]
+    assert apply_book(admin, Fleet=[("name", "owner"), ("c", "Ann")], Owners=owners, Links=FLEET).code == 0
+    assert apply_book(admin, "--prune", Fleet=FLEET, Owners=owners).code == 0
+    assert enrolled(admin) == ["a", "b"]
+
+
 def test_text_in_a_doubtful_encoding_is_not_stored(admin: Admin) -> None:
     text = "name;owner\r\na;Jiří Dvořák\r\n"
     refused = apply_bytes(admin, text.encode("cp1250"))
@@ -73,7 +80,7 @@ def test_text_in_a_doubtful_encoding_is_not_stored(admin: Admin) -> None:
 
 
 def test_an_unusual_western_name_that_is_stored_stops_no_run(admin: Admin) -> None:
-    text = "name;owner\r\na;Boldù\r\n"
+    text = "name;owner\r\na;Mûnein\r\n"
     assert apply_bytes(admin, text.encode("cp1252"), "--encoding", "windows-1252").code == 0
     assert apply_bytes(admin, (text + "b;René\r\n").encode("cp1252")).code == 0
 
@@ -108,28 +115,18 @@ def test_an_heir_can_take_over_all_followers_and_the_account(admin: Admin) -> No
     }
 
 
-@pytest.mark.parametrize(
-    ("old", "new", "mailbox", "is_rename"),
-    [
-        ("Ann", "Zoe", "ann", False),
-        ("Ann Meyer", "Bob Meyer", "meyer", False),
-        ("Stadtwerke Ulm", "Stadtwerke Bonn", "info", False),
-        ("Owner 1", "Owner 2", "owner1", False),
-        ("Ann Meyer", "Ann Berg", "ann", True),
-        ("Acme", "Acme Ltd.", "info", True),
-    ],
-)
-def test_the_sale_of_all_followers_is_no_rename(
-    admin: Admin, old: str, new: str, mailbox: str, is_rename: bool
-) -> None:
-    details = f"{mailbox}@example.org,{IBAN}\n"
-    admin.apply(f"{HEAD}a,{old},{details}")
-    (owner_id,) = admin.cluster.roster().owners
-    later = f"{HEAD}a,{new},{details}"
-    if not is_rename:
-        assert f"write {owner_id} into the column owner id" in admin.errors(later)[2, "owner"]
-        later = f"owner id,{HEAD}{owner_id},a,{new},{details}"
-    assert admin.apply(later) == {("change", owner_id): {"name": (old, new)}}
+@pytest.mark.parametrize("head", [HEAD, f"owner id,{HEAD}"])
+def test_a_rename_warns_that_it_may_be_a_sale_and_can_be_undone(admin: Admin, head: str) -> None:
+    start = f"{head}{'ann,' * (head != HEAD)}a"
+    admin.apply(f"{start},Ann,{ANN}")
+    for options in (["--dry-run"], ["--dry-run", "--json"], []):
+        done = admin.run(f"{start},Zoe Novak,{ANN}", *options)
+        assert (done.code, "keeps its account, e-mail address" in done.out + done.err) == (0, True)
+    assert accounts(admin) == {"Zoe Novak": IBAN}
+    assert "sale" not in admin.run(f"{start},Zoe Novak,{ANN}").err
+    admin.apply(f"{start},Ann,{ANN}")
+    assert not admin.run(f"{HEAD}a,Zoe Novak,zoe@example.org,{OTHER_IBAN}\n").err
+    assert accounts(admin) == {"Ann": IBAN, "Zoe Novak": OTHER_IBAN}
 
 
 def test_each_kind_of_account_may_have_its_own_column(admin: Admin) -> None:
@@ -152,12 +149,14 @@ def test_the_cause_is_named_if_two_columns_mean_the_same(admin: Admin) -> None:
 
 
 def test_a_dividing_line_is_no_follower(admin: Admin) -> None:
-    assert [*admin.errors("name\na\n-----\nb\n```\n")] == [(3, "name"), (5, "name")]
+    done = admin.run("name,weight\na,2\n-----,---\nb,3\n```,\n")
+    assert (done.code, done.err.count("dividing line"), enrolled(admin)) == (0, 2, ["a", "b"])
 
 
 def test_a_formula_for_an_empty_cell_makes_no_owner(admin: Admin) -> None:
-    for formula, code in (("<f>Owners!B2</f>", 2), ("", 0)):
-        rows = text_row("name", "owner") + f"<row>{text_cell('a')}<c>{formula}<v>0</v></c></row>"
+    lookup = "<f>Owners!B2</f>"
+    for column, formula, code in (("owner", lookup, 2), ("owner", "", 0), ("group", lookup, 0)):
+        rows = text_row("name", column) + f"<row>{text_cell('a')}<c>{formula}<v>0</v></c></row>"
         assert apply_bytes(admin, zipped(workbook_parts(rows))).code == code
 
 
@@ -167,3 +166,8 @@ def test_too_many_rows_of_yaml_are_refused_before_the_end(
 ) -> None:
     monkeypatch.setattr("cli.fleet.yaml_table.LIMITS", Limits(rows=2))
     assert "2 rows" in admin.errors(text, suffix=".yaml")[None, None]
+
+
+def test_another_list_in_yaml_does_not_count_as_rows(admin: Admin, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("cli.fleet.yaml_table.LIMITS", Limits(rows=2))
+    admin.apply("followers:\n- name: a\n- name: b\nnotes:\n- new\n", suffix=".yaml")

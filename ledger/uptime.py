@@ -10,6 +10,7 @@ from __future__ import annotations
 import struct
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
+from fractions import Fraction
 from operator import itemgetter
 from typing import NamedTuple
 
@@ -53,24 +54,26 @@ def describe_reason(reason: int) -> tuple[str, str]:
     return _REASONS.get(reason) or describe(*divmod(reason, 1 << 16))
 
 
-def percent(up: int, down: int, rules: int = NEWEST) -> float | None:
-    """Return up ÷ (up + down) in percent, or None if nothing was measured.
+def percent(up: float, down: float, rules: int = NEWEST, steps: Sequence[Fraction] = ()) -> float | None:
+    """Return up ÷ (up + down) in percent, or None if nothing was measured. Every view rounds an uptime here.
+
+    The result is the nearest hundredth, but is never rounded up onto or across a threshold: a multiple of
+    0.5%, a hundredth above 99%, or one of the pay plan's `steps`, which are in percent.
 
     A command's reply is replicated, so a command must pass the rules in force."""
-    if rules < Rules.UPTIME_ROUNDED_DOWN:
-        return _nearest_percent(up, down)
-    return percent_units(up, up + down) / 100 if up or down else None
+    nearest = _nearest_percent(up, down)
+    if nearest is None or rules < Rules.UPTIME_THRESHOLDS:
+        return nearest
+    hundredths, whole = round(100 * nearest), up + down
+    if hundredths * whole <= 10_000 * up:
+        return nearest
+    is_general = hundredths % 50 == 0 or hundredths > 9900
+    if is_general or any(100 * up < step * whole and 100 * step <= hundredths for step in steps):
+        return (hundredths - 1) / 100
+    return nearest
 
 
-def percent_units(part: int, whole: int, decimals: int = 2) -> int:
-    """Return a percentage in units of its last decimal: 8999 for 89.996%.
-
-    Every view rounds an uptime this way: down, so that it never shows a step that was not reached."""
-    scale: int = 10**decimals
-    return 100 * scale * part // whole
-
-
-def _nearest_percent(part: int, rest: int) -> float | None:
+def _nearest_percent(part: float, rest: float) -> float | None:
     """Return part ÷ (part + rest), rounded to the nearest hundredth. It is 100 only if there is no rest."""
     if not rest:
         return 100.0 if part else None
@@ -134,15 +137,15 @@ class Totals(msgspec.Struct, frozen=True, array_like=True, gc=False):
             "unmeasured_s": self.unmeasured_ms / 1000,
         }
 
-    def shown(self, rules: int = NEWEST) -> dict[str, float | None]:
+    def shown(self, rules: int = NEWEST, steps: Sequence[Fraction] = ()) -> dict[str, float | None]:
         """Return the four times and the two percentages under their public names."""
-        return {**self.seconds(), **self.percentages(rules)}
+        return {**self.seconds(), **self.percentages(rules, steps)}
 
-    def percentages(self, rules: int = NEWEST) -> dict[str, float | None]:
+    def percentages(self, rules: int = NEWEST, steps: Sequence[Fraction] = ()) -> dict[str, float | None]:
         """Return the uptime, and the unmeasured share of the enrolled time, under their public names."""
         others = _nearest_percent(self.up_ms + self.down_ms + self.maintenance_ms, self.unmeasured_ms)
         return {
-            "uptime_percent": percent(self.up_ms, self.down_ms, rules),
+            "uptime_percent": percent(self.up_ms, self.down_ms, rules, steps),
             "unmeasured_percent": None if others is None else round(100 - others, 2),
         }
 

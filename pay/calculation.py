@@ -11,10 +11,10 @@ from fractions import Fraction
 from typing import NamedTuple
 
 from ledger.payments import Line, Payment
-from ledger.uptime import percent_units
+from ledger.uptime import percent
 from pay.compute import FACTOR_DECIMALS, Result, base_of
 from pay.money import display, to_money, to_units, trimmed
-from pay.plan import Plan
+from pay.plan import Plan, thresholds
 
 _DIGITS = 10  # of a figure that is not money: enough to recompute an amount to the cent
 
@@ -42,6 +42,7 @@ class Calculation:
 
     def __init__(self, plan: Plan, length_ms: int, result: Result) -> None:
         self._plan, self._length_ms = plan, length_ms
+        self._thresholds = thresholds(plan)
         # A weight of 1 for the whole period is a base of 1, which a rate pays exactly once.
         self._base_unit = length_ms if plan.basis == "time" else 1
         self._price, why_price = self._pricing(self._score(result.lines), result.totals.back_pay)
@@ -60,6 +61,11 @@ class Calculation:
         factor = number(to_units(line.factor, FACTOR_DECIMALS), 10**FACTOR_DECIMALS)
         product = f"{base} × {factor} × {self._price}"
         return Explained(base, self._why_base(line), factor, self._why_factor(line), product)
+
+    def uptime(self, line: Line) -> str:
+        """Return a line's uptime with its unit."""
+        shown = percent(line.up_ms, line.down_ms, steps=self._thresholds)
+        return "–" if shown is None else f"{shown:.2f}%"
 
     def sums(self, payment: Payment, lines: Iterable[Line]) -> list[tuple[str, str]]:
         """Return the steps from an owner's lines to its amount: a text and an amount each."""
@@ -119,19 +125,17 @@ class Calculation:
             return "flagged: none of its time was measured"
         if line.flagged:
             return (
-                f"flagged: only {percent(measured, line.enrolled_ms)} of its time was measured, "
+                f"flagged: only {percent(measured, line.enrolled_ms - measured):.2f}% of its time was measured, "
                 f"and {plan.min_measured_percent}% is required"
             )
-        # With fewer decimals than a step has, an uptime that reaches the step would appear to miss it.
-        decimals = max([2, *(len(step.uptime_percent.partition(".")[2]) for step in plan.steps)])
-        uptime = f"{seconds(line.up_ms)} ÷ {seconds(measured)} = {percent(line.up_ms, measured, decimals)}"
-        for step in reversed(plan.steps):
-            if (
-                100 * 10**FACTOR_DECIMALS * line.up_ms
-                >= to_units(step.uptime_percent, FACTOR_DECIMALS) * measured
-            ):
-                return f"{uptime}, reaches the step at {step.uptime_percent}%"
-        return f"{uptime}, below the step at {plan.steps[0].uptime_percent}%" if plan.steps else uptime
+        quotient, uptime = f"{seconds(line.up_ms)} ÷ {seconds(measured)}", self.uptime(line)
+        for step in (each.uptime_percent for each in reversed(plan.steps)):
+            if Fraction(100 * line.up_ms, measured) >= Fraction(step):
+                if Fraction(uptime.removesuffix("%")) < Fraction(step):  # the step has more decimals
+                    uptime = f"{number(100 * line.up_ms, measured, len(step.partition('.')[2]))}%"
+                return f"{quotient} = {uptime}, reaches the step at {step}%"
+        below = f", below the step at {plan.steps[0].uptime_percent}%" if plan.steps else ""
+        return f"{quotient} = {uptime}{below}"
 
     def _money(self, amount: str) -> str:
         return f"{display(amount)}\u00a0{self._plan.currency}"
@@ -146,11 +150,6 @@ def number(dividend: int, divisor: int, decimals: int | None = None) -> str:
         to_money(units, places) if rest else trimmed(to_money(units, places))
     ).partition(".")
     return f"{int(whole):,}{point}{fraction}{'…' * (decimals is None and rest > 0)}"
-
-
-def percent(part: int, whole: int, decimals: int = 2) -> str:
-    """Return a percentage with its unit, rounded as in every other view."""
-    return f"{to_money(percent_units(part, whole, decimals), decimals)}%" if whole else "–"
 
 
 def seconds(ms: int) -> str:

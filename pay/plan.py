@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from decimal import Decimal
+from fractions import Fraction
 from typing import Annotated, Literal
 
 import msgspec
@@ -35,6 +36,13 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     rate: Money | None = None
     minimum: Money = "0"
     min_measured_percent: Annotated[int, Meta(ge=0, le=100)] = 50
+
+
+def thresholds(plan: Plan | PayoutSettings) -> tuple[Fraction, ...]:
+    """Return the uptimes of the steps in percent, for ledger.uptime.percent. The settings may be incomplete."""
+    if isinstance(plan, Plan):
+        return tuple(Fraction(step.uptime_percent) for step in plan.steps)
+    return tuple(Fraction(uptime) for uptime, _ in steps_of(plan))
 
 
 def plan_of(payouts: PayoutSettings, pool: str | None = None) -> Plan:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from ledger.owners import abbreviated
 from ledger.payments import LAST_MS, BackPay, Line, Payment
-from pay.calculation import Calculation, number, percent, seconds
+from pay.calculation import Calculation, number, seconds
 from pay.compute import Result
 from pay.money import display
 from pay.plan import Plan
@@ -191,7 +191,7 @@ class Renderer:
         for line in lines:
             times = line.enrolled_ms, line.up_ms, line.down_ms, line.maintenance_ms, line.unmeasured_ms
             weight = number(line.weight_ms, line.enrolled_ms, 2) if line.enrolled_ms else "–"
-            uptime = percent(line.up_ms, line.up_ms + line.down_ms)
+            uptime = self._calculation.uptime(line)
             rows.append((self._name(line.follower), weight, *map(_clock, times), uptime, f"{line.points:,}"))
         return (
             f"<h2>Services</h2>\n{_table('times', head, rows)}\n<p><small>Times are h:mm:ss, and "

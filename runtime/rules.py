@@ -45,7 +45,7 @@ class Rules(IntEnum):
     PERIODS = 9  # pay periods and their payouts; own claims are listed until they are marked as paid
     OUTAGE_NOTICES = 9  # notices of outages, expiring certificates and unmeasured services
 
-    UPTIME_ROUNDED_DOWN = 10  # replies round uptime down, so that they never show a step that was not reached
+    UPTIME_THRESHOLDS = 10  # replies never round an uptime up onto a threshold, such as 90%
     PASTED_ACCOUNTS = 10  # an IBAN may have typographic spaces, and an Ethereum address the prefix eth:
 
     FORGOTTEN_PLUS = 10  # FOLLOWER AWAY explains a start of 3600 that was meant as +3600

@@ -10,6 +10,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Sequence
+from fractions import Fraction
 from functools import cached_property
 from itertools import takewhile
 from typing import Any
@@ -24,7 +25,7 @@ from pay.calculation import Calculation
 from pay.compute import PlanError
 from pay.facts import by_owner
 from pay.money import to_money
-from pay.plan import Plan, plan_of
+from pay.plan import Plan, plan_of, thresholds
 from pay.reading import (
     Payout,
     Period,
@@ -71,9 +72,9 @@ def has_statements(payout: Payout) -> bool:
 class Earnings:
     """All owners' figures at one moment. Only the HTTP thread uses them once they are read."""
 
-    def __init__(self, cluster: Asker, board: Board, past: list[_Past]) -> None:
+    def __init__(self, cluster: Asker, board: Board, past: list[_Past], steps: Sequence[Fraction]) -> None:
         self._at = round(1000 * time.time())
-        self._past = past
+        self._past, self._steps = past, steps
         self._names = {(row.owner, row.id): row.name for row in board.rows}
         owners = read_owners(cluster)
         alike = Counter(each.name for each in owners)
@@ -105,7 +106,7 @@ class Earnings:
         pages = max(1, -(-len(shares) // PAGE))
         page = min(page, pages)
         if owner not in self._sums:
-            self._sums[owner] = {**_figures(shares), "pay": self._pay_of(owner, shares)}
+            self._sums[owner] = {**_figures(shares, self._steps), "pay": self._pay_of(owner, shares)}
         return {
             "at": self._at,
             "period": period
@@ -149,7 +150,7 @@ class Earnings:
         if self._pay and isinstance(share, Line):
             pay = {"amount": share.amount, "flagged": share.flagged, **self._pay[1].of(share)._asdict()}
         name = self._names.get((share.owner, share.follower), share.follower)  # a former owner gets the id
-        return {"id": share.follower, "name": name, **_figures([share]), "pay": pay}
+        return {"id": share.follower, "name": name, **_figures([share], self._steps), "pay": pay}
 
 
 class EarningsReader:
@@ -162,7 +163,7 @@ class EarningsReader:
 
     def read(self, board: Board) -> Earnings:
         """Return the figures as they are now. The board has the services' names."""
-        earnings = Earnings(self._cluster, board, self._read_past())
+        earnings = Earnings(self._cluster, board, self._read_past(), thresholds(self._settings))
         if (period := earnings.period) is None:
             return earnings
         try:
@@ -205,9 +206,9 @@ class EarningsReader:
         return paid
 
 
-def _figures(shares: Sequence[Share]) -> dict[str, Any]:
+def _figures(shares: Sequence[Share], steps: Sequence[Fraction]) -> dict[str, Any]:
     times = {name: sum(getattr(each, name) for each in shares) for name in Totals.__struct_fields__[:4]}
-    return {**Totals(**times).shown(), "points": sum(each.points for each in shares)}
+    return {**Totals(**times).shown(steps=steps), "points": sum(each.points for each in shares)}
 
 
 def _statement(past: _Past, owner: str) -> dict[str, Any]:

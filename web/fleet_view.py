@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from fractions import Fraction
 from functools import cached_property, lru_cache
 from heapq import nlargest, nsmallest
 from typing import Any, NamedTuple
@@ -79,9 +80,12 @@ class Query(NamedTuple):
 
 
 class FleetView:
-    """Owned by the HTTP thread."""
+    """Owned by the HTTP thread. steps: the pay plan's thresholds of uptime."""
 
-    def __init__(self, boards: Boards, status: Callable[[], NodeStatus]) -> None:
+    def __init__(
+        self, boards: Boards, status: Callable[[], NodeStatus], steps: tuple[Fraction, ...] = ()
+    ) -> None:
+        self._steps = steps
         self._boards = boards
         self._status = status
         self._board: Board | None = None
@@ -116,7 +120,7 @@ class FleetView:
             "cluster_troubles": [] if for_owner else troubles,
             "period": period and {"name": period.name, "from": period.begins_at, "until": period.until},
             "owners": [] if for_owner else scope.owners,
-            **self._result(scope, query),
+            **self._result(scope, query, self._steps),
         }
         return json_page(shown)
 
@@ -162,13 +166,13 @@ def _scope_of(board: Board, owner: str) -> _Scope:
     return _Scope([row for row in board.rows if row.owner == owner])
 
 
-def _result(scope: _Scope, query: Query) -> dict[str, Any]:
+def _result(scope: _Scope, query: Query, steps: Sequence[Fraction]) -> dict[str, Any]:
     rows = scope.matching(query)
     pages = min(max(1, -(-len(rows) // PAGE)), MOST_PAGES)
     page = min(query.page, pages)
     return {
         "counts": scope.summary.counts,
-        **scope.summary.times.percentages(),
+        **scope.summary.times.percentages(steps=steps),
         "outages": [
             {"id": row.id, "name": row.name, "since": row.since, "why": row.why} for row in scope.outages
         ],
@@ -176,7 +180,9 @@ def _result(scope: _Scope, query: Query) -> dict[str, Any]:
         "matches": len(rows),
         "page": page,
         "pages": pages,
-        "services": [_shown(row) for row in _first(rows, query.sort, page * PAGE)[(page - 1) * PAGE :]],
+        "services": [
+            _shown(row, steps) for row in _first(rows, query.sort, page * PAGE)[(page - 1) * PAGE :]
+        ],
     }
 
 
@@ -195,12 +201,12 @@ def _choices(names: set[str]) -> list[str]:
     return sorted(names - {""}, key=lambda name: naturally(name) or "") if len(names) <= MOST_CHOICES else []
 
 
-def _shown(row: Row) -> dict[str, Any]:
+def _shown(row: Row, steps: Sequence[Fraction]) -> dict[str, Any]:
     return {
         **{
             field: getattr(row, field) for field in ("id", "name", "owner", "group", "health", "since", "why")
         },
-        **row.times.percentages(),
+        **row.times.percentages(steps=steps),
         "response_ms": row.response_ms,
         "history": row.history(),
     }

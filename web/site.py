@@ -26,6 +26,7 @@ from database.report import Records
 from ledger import audit, period_commands, queries, roster  # noqa: F401  # likewise
 from ledger.arguments import follower_id
 from ledger.board import Board
+from pay.plan import thresholds
 from security.users import NO_AUTH, WRONG_PASS, User, Users, permitted
 from settings import PayoutSettings, WebSettings, is_loopback
 from status import NodeStatus
@@ -85,10 +86,10 @@ class Site:
         self._users = users
         self._metrics = metrics
         self._boards = Boards(board)
-        self._api = api.Api(Overview(status, meter, secure=secure), FleetView(self._boards, status), records)
-        self._owners = OwnerPages(
-            submit, self._boards, records, payouts or PayoutSettings(), lambda: status().cluster_name
-        )
+        payouts = payouts or PayoutSettings()
+        fleet = FleetView(self._boards, status, thresholds(payouts))
+        self._api = api.Api(Overview(status, meter, secure=secure), fleet, records)
+        self._owners = OwnerPages(submit, self._boards, records, payouts, lambda: status().cluster_name)
         self._public = public.PublicStatus(self._boards, status, records)
         self._files = _files()
 

@@ -16,7 +16,7 @@ from ledger.payments import UNOWNED, Line, Payment
 from ledger.uptime import percent
 from pay.compute import Result
 from pay.money import display
-from pay.plan import Plan
+from pay.plan import Plan, thresholds
 from pay.reading import Period
 from runtime.formatting import counted, utc_minute
 
@@ -46,7 +46,7 @@ def _note(payment: Payment) -> str:
 
 def for_programs(period: Period, plan: Plan, result: Result) -> dict[str, Any]:
     """Return the fields that --period adds to --json."""
-    asdict = msgspec.structs.asdict
+    asdict, steps = msgspec.structs.asdict, thresholds(plan)
     return {
         "period": period.name,
         "from": to_date(period.begins_at or None),
@@ -59,13 +59,14 @@ def for_programs(period: Period, plan: Plan, result: Result) -> dict[str, Any]:
             for each in result.payments
         ],
         "services": [
-            asdict(each) | {"uptime_percent": percent(each.up_ms, each.down_ms)} for each in result.lines
+            asdict(each) | {"uptime_percent": percent(each.up_ms, each.down_ms, steps=steps)}
+            for each in result.lines
         ],
         "corrections": result.back_pay,
     }
 
 
-def print_list(title: str, period: Period, result: Result) -> None:
+def print_list(title: str, period: Period, plan: Plan, result: Result) -> None:
     """Print each owner's amount, and how the sums add up."""
     totals, services = result.totals, dict[str, list[Line]]()
     for line in result.lines:
@@ -82,10 +83,10 @@ def print_list(title: str, period: Period, result: Result) -> None:
         "account",
         "note",
     )
-    table = []
+    table, steps = [], thresholds(plan)
     for each in result.payments:
         lines = services.get(each.owner, [])
-        uptime = percent(sum(line.up_ms for line in lines), sum(line.down_ms for line in lines))
+        uptime = percent(sum(line.up_ms for line in lines), sum(line.down_ms for line in lines), steps=steps)
         table.append(
             (
                 *(

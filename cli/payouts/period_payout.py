@@ -107,7 +107,7 @@ def run(
         rows = money_list.rows(name, period, outcome.result, outcome.serial, typed=False)
         print_csv(to_csv(money_list.HEAD, rows))
     elif not options.json:
-        money_list.print_list(title, period, outcome.result)
+        money_list.print_list(title, period, outcome.plan, outcome.result)
         print(printable(outcome.note))
     for warning in warnings:
         print(printable(f"warning: {warning}"), file=sys.stderr)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
+from fractions import Fraction
 from typing import Any
 
 from cli.output import failed, print_json, print_table, progress_bar
@@ -16,7 +17,8 @@ from database.documents import to_date
 from database.report import to_csv
 from ledger.payments import Share
 from ledger.uptime import Totals
-from pay.reading import read_shares
+from pay.plan import thresholds
+from pay.reading import frozen_plan, list_payouts, read_shares
 from remote.cluster import ClusterError, connect
 from settings import Settings
 
@@ -32,10 +34,12 @@ def run(settings: Settings, options: argparse.Namespace) -> int:
                 cluster, options.period, lambda: stage("waiting for the period to close", None)
             )
             shares = read_shares(cluster, period.name, Bar(stage, advance).of("reading the period"))
+            paid = list_payouts(cluster, period.payout) if period.payout else []
+        steps = thresholds(frozen_plan(paid[0]) if paid else settings.payouts)
         by_follower: dict[str, list[Share]] = {}
         for share in shares:
             by_follower.setdefault(share.follower, []).append(share)
-        lines = [_line(name, by_follower[name]) for name in sorted(by_follower)]
+        lines = [_line(name, by_follower[name], steps) for name in sorted(by_follower)]
         rows = [[*(line | {"owners": " ".join(line["owners"])}).values()] for line in lines]
         caption = period.span() + (", so far" if period.state == "running" else "")
         if options.xlsx is not None:
@@ -55,7 +59,7 @@ def run(settings: Settings, options: argparse.Namespace) -> int:
     return 0
 
 
-def _line(follower: str, shares: Sequence[Share]) -> dict[str, Any]:
+def _line(follower: str, shares: Sequence[Share], steps: Sequence[Fraction]) -> dict[str, Any]:
     """Return the fields of _HEAD. The weight is its average over the time enrolled."""
     times = [sum(getattr(each, name) for each in shares) for name in Totals.__struct_fields__[:4]]
     up, down, maintenance, unmeasured = times
@@ -63,7 +67,7 @@ def _line(follower: str, shares: Sequence[Share]) -> dict[str, Any]:
         "follower": follower,
         "owners": [each.owner for each in reversed(shares) if each.owner],
         "weight": round(sum(each.weight_ms for each in shares) / (sum(times) or 1), 2),
-        **Totals(up, down, maintenance, unmeasured).shown(),
+        **Totals(up, down, maintenance, unmeasured).shown(steps=steps),
         "points": sum(each.points for each in shares),
     }
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from ledger import measurement, uptime
@@ -15,7 +15,7 @@ from ledger.findings import REFERENCE_ANSWERED, Findings, Saw, pack
 from ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow, day_of
 from ledger.services import to_test, upcoming
 from ledger.uptime import Totals, Untimed, percent
-from runtime.rules import Rules
+from runtime.rules import NEWEST, Rules
 from tests.ledger.findings_support import allow_maintenance, check, close, judge, last
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_properties import EVERYONE, Run, administration, steps
@@ -415,24 +415,37 @@ def test_only_a_follower_without_downtime_has_100_percent() -> None:
         None,
         100,
         0,
-        66.66,
+        66.67,
         99.99,
     ]
     assert Totals(10**9, 0, 0, 1).percentages() == {"uptime_percent": 100, "unmeasured_percent": 0.01}
 
 
-@given(st.integers(0, 10**13), st.integers(1, 10**13))
-def test_an_uptime_is_shown_as_the_highest_step_that_it_reaches(up: int, down: int) -> None:
-    shown = Fraction(f"{percent(up, down):.2f}")
-    assert shown <= Fraction(100 * up, up + down) < shown + Fraction("0.01")
+@given(st.integers(0, 10**10), st.integers(1, 10**10), st.lists(st.integers(-15, 15), max_size=3))
+@example(89_996, 10_004, [])
+@example(99_946, 54, [])
+@example(96_956, 3_044, [1])
+def test_an_uptime_is_the_nearest_hundredth_unless_that_shows_a_missed_threshold(
+    up: int, down: int, offsets: list[int]
+) -> None:
+    exact = Fraction(100 * up, up + down)
+    steps = [round(exact, 3) + Fraction(each, 1000) for each in offsets]
+    general = [
+        *(Fraction(each, 2) for each in range(201)),
+        *(Fraction(each, 100) for each in range(9901, 10_000)),
+    ]
+    missed = min(each for each in (*general, *steps) if each > exact)
+    shown, nearest = (Fraction(f"{percent(up, down, rules, steps):.2f}") for rules in (NEWEST, Rules.UPTIME))
+    assert shown < missed and abs(shown - exact) < Fraction("0.01")
+    assert shown == nearest or nearest >= missed
 
 
-@pytest.mark.parametrize(("rules", "shown"), [(Rules.UPTIME, 66.67), (Rules.UPTIME_ROUNDED_DOWN, 66.66)])
+@pytest.mark.parametrize(("rules", "shown"), [(Rules.UPTIME, 36.5), (Rules.UPTIME_THRESHOLDS, 36.49)])
 def test_replies_round_an_uptime_by_the_rules_in_force(book: Driver, rules: int, shown: float) -> None:
     book.rules = rules
     book.join("a")
-    for answering in (["a"], ["a"], []):
-        book.round(*answering)
+    for turn in range(137):  # 50 ÷ 137 = 36.496%
+        book.round(*["a"] * (turn % 2 == 0 and turn < 100))
     replies = (
         book.info("a"),
         book.json("~FOLLOWER", "a"),

@@ -143,7 +143,9 @@ def test_stored_outages_fill_in_what_the_ledger_lacks(
     assert set(moments(completed(listed, outages, [], owned, len(down)))) <= set(down)
 
 
-def test_an_uptime_has_as_many_decimals_as_the_steps_that_it_is_compared_with() -> None:
+def test_an_uptime_appears_on_its_side_of_a_step_with_many_decimals() -> None:
     text = page(pool="100.00", steps=(Step("99.462", "1"),))
     assert ">99.46%<" in text and "99.462%, reaches the step at 99.462%" in text
-    assert ">96.66%<" in text and "96.666%, below the step" in text
+    assert ">96.67%<" in text and "96.67%, below the step" in text
+    text = page(pool="100.00", steps=(Step("96.667", "1"),))
+    assert ">96.66%<" in text and "96.66%, below the step at 96.667%" in text

@@ -138,7 +138,8 @@ payouts:
   # For SEPA files: the BIC of the payer's bank. Set it if the bank requires it.
   payer_bic: null
   # For Safe files: the contract address of an ERC-20 token that is worth one unit of `currency`. Nothing is converted.
-  # `native` sends the chain's own coin, so it requires that coin as the currency, such as `ETH`.
+  # `native` sends the chain's own coin, so it requires that coin as the currency, such as `ETH`. To pay USD on a chain
+  # whose coin is a dollar, name the coin: `native:xDAI`.
   token: null
 
 # How a node runs the health checks set with `FOLLOWER CHECK`. Each node uses its own configuration.

@@ -218,7 +218,7 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
 def _pay_document(row: PayoutRecord | Period | FiguresRow | PageRow) -> tuple[str, Document]:
     """Money is stored as decimal strings, because an amount can exceed both 64 bits and Decimal128."""
     if isinstance(row, PayoutRecord):
-        of_period = msgspec.structs.asdict(row.of_period) if row.of_period else {}
+        of_period = row.of_period.fields() if row.of_period else {}
         return "payouts", _document(row.name, PayoutRow, row) | msgspec.to_builtins(of_period)
     if isinstance(row, Period):
         return "periods", _document(row.number, Period, row)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterable, Iterator
-from typing import Annotated
+from typing import Annotated, Any
 
 import msgspec
 
@@ -176,13 +176,19 @@ class PayoutRow(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=
 class OfPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What the payout of a period has besides its claims. plan: JSON, which only pay/ reads.
 
-    sha256, pages, totals: of its result, once the payout is complete."""
+    sha256, pages, totals: of its result, once the payout is complete.
+    rules: the version under which the payout began; 0 before Rules.PAYOUT_RULES."""
 
     period: str
     plan: str
     sha256: str = ""
     pages: int = 0
     totals: Sums | None = None
+    rules: Annotated[int, Rules.PAYOUT_RULES] = 0
+
+    def fields(self) -> dict[str, Any]:
+        """Return the fields for a reply or a document. An older payout has no `rules`."""
+        return {name: each for name, each in msgspec.structs.asdict(self).items() if name != "rules" or each}
 
 
 class PayoutRecord(PayoutRow, frozen=True, array_like=True, gc=False, kw_only=True, tag="payout"):

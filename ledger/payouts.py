@@ -207,7 +207,7 @@ def describe(ledger: Ledger, context: Context, name: str) -> Reply:
 
 def _of_period(of_period: OfPeriod) -> dict[str, Reply]:
     totals = of_period.totals and msgspec.json.encode(of_period.totals).decode()
-    return msgspec.structs.asdict(of_period) | {"totals": totals}
+    return of_period.fields() | {"totals": totals}
 
 
 # --- what they share
@@ -254,6 +254,8 @@ def keep(ledger: Ledger, context: Context, record: PayoutRecord, **changes: Any)
     old, new = _audited(ledger.payout_records.get(record.name)), _audited(record)
     if old is None and new is not None and record.of_period:
         new["plan"] = record.of_period.plan  # MongoDB gets this entry before the claims: see takeover.py
+        if record.of_period.rules:
+            new["rules"] = record.of_period.rules
     if old is None or new is None or old["state"] != new["state"]:
         ledger.audit(context, "payout", old, new)
     ledger.payout_records[record.name] = record
@@ -286,6 +288,8 @@ def begin_payout(
     if context.rules >= Rules.PAYOUT_RECORDS:
         if name.endswith(PAYOUTS_OWN):
             raise RefusedError(f"ERR invalid payout id '{name}': it must not end with{OF_PAYOUT} or{UNDONE}")
+        if of_period and context.rules >= Rules.PAYOUT_RULES:
+            of_period = msgspec.structs.replace(of_period, rules=int(context.rules))
         fields: dict[str, Any] = {
             "name": name,
             "run": run,

@@ -413,7 +413,7 @@ def _record(ledger: Ledger, later: Later, name: str, claims: Sequence[PayoutClai
     audited = (msgspec.json.decode(each.new) for each in later.audit if each.action == "payout")
     begun = next((each for each in audited if each["name"] == name and "plan" in each), None)
     return PayoutRecord(
-        of_period=OfPeriod(begun["period"], begun["plan"]) if begun else None,
+        of_period=OfPeriod(begun["period"], begun["plan"], rules=begun.get("rules", 0)) if begun else None,
         name=name,
         run="",
         begun_at=min(each.at for each in claims),

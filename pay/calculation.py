@@ -124,8 +124,9 @@ class Calculation:
         if not measured:
             return "flagged: none of its time was measured"
         if line.flagged:
+            share = percent(measured, line.enrolled_ms - measured)
             return (
-                f"flagged: only {percent(measured, line.enrolled_ms - measured):.2f}% of its time was measured, "
+                f"flagged: only {share:.2f}% of its time was measured, "
                 f"and {plan.min_measured_percent}% is required"
             )
         quotient, uptime = f"{seconds(line.up_ms)} ÷ {seconds(measured)}", self.uptime(line)

@@ -39,7 +39,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 
 
 def thresholds(plan: Plan | PayoutSettings) -> tuple[Fraction, ...]:
-    """Return the uptimes of the steps in percent, for ledger.uptime.percent. The settings may be incomplete."""
+    """Return the steps' uptimes in percent, for ledger.uptime.percent. The settings may be incomplete."""
     if isinstance(plan, Plan):
         return tuple(Fraction(step.uptime_percent) for step in plan.steps)
     return tuple(Fraction(uptime) for uptime, _ in steps_of(plan))

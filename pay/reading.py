@@ -84,6 +84,7 @@ class Payout(msgspec.Struct):
     sha256: str = ""
     pages: int = 0
     totals: str | None = None  # JSON
+    rules: int = 0
 
     @property
     def state(self) -> str:

@@ -46,6 +46,7 @@ class Rules(IntEnum):
     OUTAGE_NOTICES = 9  # notices of outages, expiring certificates and unmeasured services
 
     UPTIME_THRESHOLDS = 10  # replies never round an uptime up onto a threshold, such as 90%
+    PAYOUT_RULES = 10  # a period's payout records its rules version, which decides on its Safe file
     PASTED_ACCOUNTS = 10  # an IBAN may have typographic spaces, and an Ethereum address the prefix eth:
 
     FORGOTTEN_PLUS = 10  # FOLLOWER AWAY explains a start of 3600 that was meant as +3600

@@ -65,7 +65,10 @@ Bic = Annotated[
 ]
 Token = Annotated[
     str,
-    Meta(pattern=r"^(native|0x[0-9A-Fa-f]{40})\Z", description="the word native, or 0x and 40 hex digits"),
+    Meta(
+        pattern=r"^(native(:[A-Za-z0-9._-]{1,16})?|0x[0-9A-Fa-f]{40})\Z",
+        description="native, native:COIN, or 0x and 40 hex digits",
+    ),
 ]
 
 

@@ -1,6 +1,7 @@
 """The options --sepa, --safe and --paypal of `super-node payout`: files to upload to a bank or a wallet.
 
-An existing file is never changed or deleted, because it may be the only record of what was uploaded.
+An existing file is never changed or deleted, because it may be the only record of what was uploaded. The
+exception is a Safe file with only its header, which stands in for a file in a wrong unit.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import re
+import sys
 from collections.abc import Iterator, Sequence
 from datetime import date, datetime
 from decimal import MAX_PREC, Decimal, localcontext
@@ -102,11 +104,18 @@ def targets(options: argparse.Namespace) -> dict[str, Path]:
 
 
 def check(
-    options: argparse.Namespace, settings: PayoutSettings, plan: Plan, payout_name: str, *, new: bool = False
+    options: argparse.Namespace,
+    settings: PayoutSettings,
+    plan: Plan,
+    payout_name: str,
+    *,
+    new: bool = False,
+    any_unit: bool = False,
 ) -> None:
     """Raise PaymentFileError for the faults that are known before anything is claimed.
 
-    new: the payout does not exist yet, so an existing file cannot be an earlier export of it."""
+    new: the payout does not exist yet, so an existing file cannot be an earlier export of it.
+    any_unit: as for `write`."""
     wanted = targets(options)
     if options.execute_on is not None and "sepa" not in wanted:
         raise PaymentFileError("--execute-on is the date of a SEPA file: add --sepa FILE")
@@ -118,8 +127,12 @@ def check(
     for name, path in wanted.items():
         with _errors_of(name, path):
             _FORMATS[name].check(settings, plan.currency, plan.decimals)
-            # Beside other formats, `write` leaves this one out, so that the other owners are still paid.
-            if len(wanted) == 1 and (problem := _FORMATS[name].wrong_unit(settings, plan.currency)):
+            # Beside other formats, `write` leaves these payments out, so that the other owners are paid.
+            if (
+                len(wanted) == 1
+                and not any_unit
+                and (problem := _FORMATS[name].wrong_unit(settings, plan.currency))
+            ):
                 raise ValueError(problem)
             _check_checksum(name, settings)
             if path.is_dir():
@@ -153,10 +166,13 @@ def write(
     begun_at_ms: int,
     currency: str,
     payments: Sequence[Payment],
+    *,
+    any_unit: bool = False,
 ) -> Export:
     """Write the files that the options ask for, after `check` has passed. Raises PaymentFileError.
 
-    If any file is in the way, no file is written."""
+    If any file is in the way, no file is written.
+    any_unit: write the Safe file even in a wrong unit, as release 0.9.0 did for its payouts."""
     wanted, export = targets(options), Export(currency, [], [], [])
     if not wanted:
         return export
@@ -171,6 +187,8 @@ def write(
         or ("" if name in wanted else f"its account requires --{name}")
         for name, form in _FORMATS.items()
     }
+    if any_unit and "safe" in wanted:
+        unfit["safe"] = ""
     for each in (each for each in payments if Decimal(each.amount)):
         name = next((name for name, form in _FORMATS.items() if form.ACCOUNT.fullmatch(each.account)), None)
         if name is None:  # the payout was restored from a list without accounts
@@ -181,14 +199,20 @@ def write(
             taken[name].append(each)
     contents: dict[Path, bytes] = {}
     for name, first in wanted.items():
-        for number, part in enumerate(parts(_FORMATS[name], taken[name]), 1):
+        # Scripts expect the file, so a wrong unit gives a file without rows.
+        is_blank = name == "safe" and bool(unfit[name] and _for_safe(payments))
+        for number, part in enumerate([[]] if is_blank else parts(_FORMATS[name], taken[name]), 1):
             path = first if number == 1 else first.with_stem(f"{first.stem}-{number}")
             contents[path] = _FORMATS[name].encode(order, number, part)
-            token = settings.token if name == "safe" else None
+            token = settings.token if name == "safe" and part else None
             export.files.append(Written(name, str(path), len(part), _total(part), token))
         with _errors_of(name, first):
             _refuse_other_files(first, contents)
-        if not taken[name]:
+        if is_blank:
+            export.warnings.append(
+                f"{first} has only its header: correct payouts.token, and repeat the command"
+            )
+        elif not taken[name]:
             export.warnings.append(f"{first} was not written: no payment fits --{name}")
     export.warnings.extend(_sepa_warnings(order, taken.get("sepa", [])))
     for file, (path, content) in zip(export.files, contents.items(), strict=True):
@@ -197,9 +221,36 @@ def write(
     return export
 
 
+def confirm_unit(
+    options: argparse.Namespace, settings: PayoutSettings, currency: str, payments: Sequence[Payment]
+) -> list[str]:
+    """Before a `write` with `any_unit`, print and return a warning if the Safe file's unit looks wrong.
+
+    In a terminal, ask whether to go on. Raises PaymentFileError unless the answer is yes."""
+    sent = options.safe and safe.other_unit(settings, currency)
+    if not sent or not (rows := _for_safe(payments)):
+        return []
+    total = _total(rows)
+    warning = printable(
+        f"WRONG UNIT? {options.safe} sends {display(total)} of {sent} for {display(total, currency)}: "
+        "nothing is converted. It is written only because this payout is from release 0.9.0. Do not sign it "
+        f"unless one token is worth 1 {currency}: correct payouts.token, and export to another file"
+    )
+    print(f"warning: {warning}", file=sys.stderr)
+    if sys.stdin and sys.stdin.isatty() and sys.stderr.isatty():
+        print("Write this file? [y/N] ", end="", file=sys.stderr, flush=True)
+        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+            raise PaymentFileError("no file was written: correct payouts.token, or leave out --safe")
+    return [warning]
+
+
+def _for_safe(payments: Sequence[Payment]) -> list[Payment]:
+    return [each for each in payments if Decimal(each.amount) and safe.ACCOUNT.fullmatch(each.account)]
+
+
 def _total(payments: Sequence[Payment]) -> str:
     with localcontext(prec=MAX_PREC):
-        return f"{sum(Decimal(each.amount) for each in payments):f}"
+        return f"{sum(Decimal(each.amount) for each in payments) or Decimal(0):f}"
 
 
 def _sepa_warnings(order: Order, payments: Sequence[Payment]) -> Iterator[str]:
@@ -219,8 +270,15 @@ def _part_names(first: Path) -> re.Pattern[str]:
 
 
 def _existing(first: Path) -> list[Path]:
+    """Return the existing parts, except for a Safe file without rows, which may be replaced."""
     names = _part_names(first)
-    return sorted(each for each in first.parent.iterdir() if names.fullmatch(each.name))
+    return sorted(
+        each for each in first.parent.iterdir() if names.fullmatch(each.name) and not _is_blank(each)
+    )
+
+
+def _is_blank(path: Path) -> bool:
+    return path.is_file() and path.stat().st_size == len(safe.HEADER) and path.read_bytes() == safe.HEADER
 
 
 def _refuse_other_files(first: Path, contents: dict[Path, bytes]) -> None:

@@ -27,6 +27,7 @@ from pay.plan import Plan, in_words, plan_of
 from pay.reading import Payout, Period, frozen_plan, list_payouts, list_periods
 from remote.cluster import ClusterClient, ClusterError
 from runtime.formatting import utc_minute
+from runtime.rules import Rules
 from settings import ConfigError, Settings, ambiguities
 
 ERRORS = (PlanError, payment_files.PaymentFileError, statements.StatementError)
@@ -111,7 +112,10 @@ def run(
         print(printable(outcome.note))
     for warning in warnings:
         print(printable(f"warning: {warning}"), file=sys.stderr)
-    files = _write_files(cluster, settings, options, title, period, outcome, tell)
+    if _is_older(known):
+        currency, payments = outcome.plan.currency, outcome.result.payments
+        warnings += payment_files.confirm_unit(options, settings.payouts, currency, payments)
+    files = _write_files(cluster, settings, options, title, period, outcome, tell, any_unit=_is_older(known))
     if options.json:
         shown = {
             "payout": name,
@@ -172,11 +176,18 @@ def _other_length(settings: Settings, options: argparse.Namespace, period: Perio
 def _check_files(
     settings: Settings, options: argparse.Namespace, plan: Plan, title: str, known: Payout | None
 ) -> None:
-    payment_files.check(options, settings.payouts, plan, options.name, new=known is None)
+    payment_files.check(
+        options, settings.payouts, plan, options.name, new=known is None, any_unit=_is_older(known)
+    )
     if options.xlsx is not None:
         check_target(options.xlsx, title)
     if options.statements is not None:
         statements.check(options.statements, options.name, dry_run=options.dry_run)
+
+
+def _is_older(known: Payout | None) -> bool:
+    """Whether the payout began before the unit of a Safe file was checked, and so keeps its file."""
+    return known is not None and known.rules < Rules.PAYOUT_RULES
 
 
 def _plan_note(settings: Settings, options: argparse.Namespace, frozen: Plan) -> str:
@@ -227,6 +238,8 @@ def _write_files(
     period: Period,
     outcome: Outcome,
     tell: Callable[[str], None],
+    *,
+    any_unit: bool,
 ) -> dict[str, Any]:
     """Write the files that the options ask for, and return what --json shows of them."""
     name, result, payout = options.name, outcome.result, outcome.payout
@@ -238,7 +251,7 @@ def _write_files(
         write_xlsx(options.xlsx, title, money_list.HEAD, rows, notes, private=True)
     if payout and payment_files.targets(options):
         # Another run may have begun the payout first, under another plan than the one that was checked.
-        payment_files.check(options, settings.payouts, outcome.plan, name)
+        payment_files.check(options, settings.payouts, outcome.plan, name, any_unit=any_unit)
         shown["payment_files"] = export = payment_files.write(
             options,
             settings.payouts,
@@ -247,6 +260,7 @@ def _write_files(
             payout.begun_at or 0,
             outcome.plan.currency,
             result.payments,
+            any_unit=any_unit,
         )
         for line in export.lines():
             tell(line)

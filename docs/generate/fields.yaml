@@ -116,6 +116,7 @@ shared:
       sha256: (string) The SHA-256 of the payout's record file; empty until the payout is complete, and after a restore from its list
       pages: (integer) The number of pages of the recorded result
       totals: (string or null) JSON with `currency` and the amounts `budget`, `carried_in`, `back_pay`, `total`, `carried` and `remainder`
+      rules: (integer) The rules version under which the payout of a period began; absent before version 10
 
 # The attributes of NodeStatus that differ from `shared.status`.
 NodeStatus:
@@ -1507,6 +1508,7 @@ collections:
       plan:
       sha256:
       pages: (int32)
+      rules: (int32)
       totals: (object or null) The sums, once the payout is complete. total + carried + remainder = budget + carried_in
       totals.currency: (string) The currency of all amounts
       totals.budget: (string) The pool; without a pool, all that is earned and paid back

@@ -564,6 +564,7 @@ messages between nodes 2:
   TimeoutNow:
   - tag tn
   - term int
+  - manual bool = False
   Welcome:
     node_id: int
     run_id: str
@@ -2731,6 +2732,7 @@ state in a snapshot 12:
   - sha256 str
   - pages int
   - totals Sums | None
+  - rules int
   OpenInterval:
   - number int
   - opened_at int

@@ -180,6 +180,16 @@ def test_an_ambiguous_plan_shows_no_amounts(office: Office, serve: Serve, mistak
     assert [each["pay"] for each in shown["services"]] == [None]
 
 
+def test_no_page_shows_a_step_that_was_missed(office: Office, serve: Serve) -> None:
+    turns(office, 1, "a")
+    turns(office, 2)
+    office.plan(POOL.replace("90:", "66.667:"))
+    port = Port(office, serve)
+    shown, fleet = port.owner("ann", "ann"), json.loads(port.get("/api/v1/fleet").text)
+    views = (shown, *shown["services"], fleet, *fleet["services"])
+    assert [each["uptime_percent"] for each in views] == [66.66] * 4
+
+
 def test_many_services_come_page_by_page(
     office: Office, serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -22,6 +22,7 @@ from ledger.outbox import DAY_MS
 from ledger.period_commands import due_closing
 from remote.cluster import ClusterError
 from remote.link import LinkLost
+from runtime.rules import Rules
 from settings import PayoutSettings
 from tests.cli.fleet.fleet_support import IBAN, OTHER_IBAN, LocalCluster, Result
 from tests.pay.payments import ADDRESS, TOKEN
@@ -264,13 +265,68 @@ def test_euros_are_never_sent_as_a_chain_s_coin(office: Office) -> None:
     assert [(each["owner"], "payouts.token" in each["reason"]) for each in export["left_out"]] == [
         ("bob", True)
     ]
+    assert [each["payments"] for each in export["files"]] == [1, 0]
     office.plan("payouts: {period: day, currency: ETH, decimals: 18, pool: 3, token: native}")
     assert office.run("payout", "first", "--safe", safe).code == 1
-    assert sepa.exists() and not safe.exists()
+    assert sepa.exists() and len(safe.read_text().splitlines()) == 1
 
     office.plan(POOL.replace("pool: 300", f"pool: 300, token: {TOKEN}"))
     assert not office.pay("first", "--safe", safe, "--sepa", sepa)["payment_files"]["left_out"]
     assert safe.read_text().endswith(f"erc20,{TOKEN},{ADDRESS},200.00,")
+
+
+def test_dollars_are_sent_as_a_coin_that_is_named_as_a_dollar(office: Office) -> None:
+    safe, period = office.folder / "safe.csv", office.day()
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", ADDRESS)
+    office.plan("payouts: {period: day, currency: USD, pool: 300, token: native}")
+    office.pay("mistake", "--period", period, "--safe", safe, "--paypal", office.folder / "paypal.csv")
+    office.pay("mistake", "--undo")
+    office.plan("payouts: {period: day, currency: USD, pool: 300, token: native:xDAI}")
+    assert not any(
+        "UNIT" in each for each in office.pay("first", "--period", period, "--safe", safe)["warnings"]
+    )
+    assert safe.read_text().endswith(f"\nnative,,{ADDRESS},200.00,")
+
+
+@pytest.mark.parametrize("answer", [None, "y\n", "\n", ""])
+def test_an_older_payout_keeps_its_safe_file_with_a_warning(office: Office, answer: str | None) -> None:
+    safe, period = office.folder / "safe.csv", office.day()
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", ADDRESS)
+    office.plan(POOL.replace("pool: 300", "pool: 300, token: native"))
+    office.cluster.do.machine.rules = Rules.PERIODS
+    office.pay("old", "--period", period)
+    office.cluster.ok("~RULES", int(Rules.PAYOUT_RULES))
+    with (
+        mock.patch("sys.stdin", isatty=lambda: answer is not None, readline=lambda: answer),
+        mock.patch("sys.stderr.isatty", return_value=True),
+    ):
+        result = office.run("payout", "old", "--safe", safe, "--json")
+    warning = "200.00 of the chain's own coin for 200.00 EUR"
+    assert warning in result.err
+    if answer in ("\n", ""):
+        assert result.code == 1 and not safe.exists()
+    else:
+        assert result.code == 0 and warning in json.loads(result.out)["warnings"][-1]
+        assert safe.read_text() == f"token_type,token_address,receiver,amount,id\nnative,,{ADDRESS},200.00,"
+
+
+def test_no_view_of_a_period_shows_a_step_that_was_missed(office: Office) -> None:
+    def uptimes(rows: list[dict[str, Any]]) -> list[float]:
+        return [each["uptime_percent"] for each in rows if each["follower"] == "a"]
+
+    period = office.day(a=3)
+    begin = office.ledger.account_of(office.ledger.known("a")).past_outages()[0].begins_at
+    office.cluster.ok("FLEET", "EXCUSE", "t", begin, begin + TURN_MS, "ours", "FOLLOWER", "a")  # 7 of 9 turns
+    office.plan(POOL.replace("90:", "77.78:"))
+    assert "77.77%" in office.run("payout", "first", "--period", period, "--dry-run").out
+    assert uptimes(json.loads(office.run("rewards", "--period", period, "--json").out)["followers"]) == [
+        77.77
+    ]
+    assert uptimes(office.pay("first", "--period", period)["services"]) == [77.77]
+    office.plan(POOL)
+    assert uptimes(json.loads(office.run("rewards", "--period", period, "--json").out)["followers"]) == [
+        77.77
+    ]
 
 
 def test_a_file_is_checked_against_the_plan_of_the_run_that_came_first(office: Office) -> None:

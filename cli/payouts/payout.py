@@ -19,7 +19,15 @@ from cli.output import failed, print_json, print_table, progress_bar
 from cli.payouts import payment_files, period_payout
 from cli.payouts.names import warn_of_similar_names
 from cli.payouts.periods import period_name
-from cli.payouts.protocol import Claim, all_claims, claim_batches, retry_time, standing, with_advice
+from cli.payouts.protocol import (
+    RETRY_S,
+    Claim,
+    all_claims,
+    claim_batches,
+    standing,
+    warn_if_empty,
+    with_advice,
+)
 from cli.payouts.settlement import Bar
 from cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
 from cli.streams import print_csv
@@ -161,7 +169,8 @@ def run(options: argparse.Namespace) -> int:
     settings, name = client_settings(options.config), options.name
     try:
         _check_options(options)
-        with connect(settings, retry_time(options.config, settings)) as cluster:
+        warn_if_empty(options.config, settings)
+        with connect(settings, RETRY_S) as cluster:
             known = next(iter(list_payouts(cluster, name)), None)
             if options.undo or options.paid:
                 _check_period(options, known)

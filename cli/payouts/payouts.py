@@ -9,7 +9,7 @@ from cli.options import add_config, add_json, command_line
 from cli.output import DoneSoFar, failed, print_json, print_table, progress_bar
 from cli.payouts.own_claims import mark_paid, print_waiting, read_waiting
 from cli.payouts.period_list import payout_fields, period_fields, print_periods, unpaid_periods
-from cli.payouts.protocol import all_claims, retry_time, with_advice
+from cli.payouts.protocol import RETRY_S, all_claims, warn_if_empty, with_advice
 from database.documents import to_date
 from pay.reading import Payout, list_payouts
 from remote.cluster import ClusterError, connect
@@ -33,9 +33,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Prints a line for each payout; 0, or 1 when the cluster cannot say. Raises ConfigError."""
     settings = client_settings(options.config)
-    retry_s = retry_time(options.config, settings)
+    warn_if_empty(options.config, settings)
     try:
-        with connect(settings, retry_s) as cluster, progress_bar() as (stage, advance):
+        with connect(settings, RETRY_S) as cluster, progress_bar() as (stage, advance):
             stage("payouts", None)
             marked = mark_paid(cluster, *options.paid) if options.paid else ""
             found, waiting = list_payouts(cluster), read_waiting(cluster, advance)

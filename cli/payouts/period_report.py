@@ -9,7 +9,7 @@ from typing import Any
 
 from cli.output import failed, print_json, print_table, progress_bar
 from cli.payouts.periods import find_period
-from cli.payouts.protocol import retry_time, with_advice
+from cli.payouts.protocol import RETRY_S, warn_if_empty, with_advice
 from cli.payouts.settlement import Bar
 from cli.payouts.spreadsheet import SpreadsheetError, write_xlsx
 from cli.streams import print_csv
@@ -27,9 +27,9 @@ _HEAD = ("follower", "owners", "weight", *Totals().shown(), "points")
 
 def run(settings: Settings, options: argparse.Namespace) -> int:
     """Print a line for each follower. Return 0, or 1 if the cluster cannot say."""
-    retry_s = retry_time(options.config, settings)
+    warn_if_empty(options.config, settings)
     try:
-        with connect(settings, retry_s) as cluster, progress_bar() as (stage, advance):
+        with connect(settings, RETRY_S) as cluster, progress_bar() as (stage, advance):
             period = find_period(
                 cluster, options.period, lambda: stage("waiting for the period to close", None)
             )

@@ -14,18 +14,15 @@ from runtime.formatting import utc_minute
 from settings import Settings, read_yaml
 
 RETRY_S = 30.0  # for each command
-_UNCONFIGURED_RETRY_S = 3.0  # several elections at the default timeouts
 
 Claim = tuple[str, int]  # follower, points
 
 
-def retry_time(config: Path, settings: Settings) -> float:
-    """Return for how long to retry a command. Without any configuration, warn and give up soon."""
-    if settings != Settings() or not config.is_file() or read_yaml(config):
-        return RETRY_S
-    fix = "give your cluster's file with --config"
-    print(f"warning: {config} is empty, so the default addresses are used: {fix}", file=sys.stderr)
-    return _UNCONFIGURED_RETRY_S
+def warn_if_empty(config: Path, settings: Settings) -> None:
+    """Explain in advance why a command may wait for nodes that do not exist."""
+    if settings == Settings() and config.is_file() and not read_yaml(config):
+        fix = "give your cluster's file with --config"
+        print(f"warning: {config} is empty, so the default addresses are used: {fix}", file=sys.stderr)
 
 
 def all_claims(cluster: ClusterClient, command: str, *arguments: str, progress: Progress) -> list[Claim]:

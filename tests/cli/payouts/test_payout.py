@@ -241,7 +241,7 @@ def test_a_payout_that_goes_on_after_a_restore_tells_which_claims_are_new(
 def test_without_a_cluster_it_says_what_to_do(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("cli.payouts.protocol.RETRY_S", 0.1)
+    monkeypatch.setattr("cli.payouts.payout.RETRY_S", 0.1)
     assert super_node.main(["payout", "x", "--config", str(Cluster(tmp_path, 1).config)]) == 1
     assert "Run it again" in capsys.readouterr().err
 

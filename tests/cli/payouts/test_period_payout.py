@@ -381,7 +381,7 @@ def test_csv_keeps_an_id_that_looks_like_a_formula_and_warns(office: Office) -> 
 
 
 @pytest.mark.parametrize("words", ["payout first", "payouts", "rewards --period current"])
-def test_with_an_empty_configuration_a_command_gives_up_soon(
+def test_with_an_empty_configuration_a_command_warns_and_still_waits_for_the_cluster(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], words: str
 ) -> None:
     (config := tmp_path / "config.yaml").touch()
@@ -392,7 +392,7 @@ def test_with_an_empty_configuration_a_command_gives_up_soon(
         mock.patch("remote.cluster.time", sleep=pauses.append, monotonic=lambda: sum(pauses)),
     ):
         assert super_node.main([*words.split(), "--config", str(config)]) == 1
-    assert sum(pauses) < 5 and f"{config} is empty" in capsys.readouterr().err
+    assert sum(pauses) > 25 and f"{config} is empty" in capsys.readouterr().err
 
 
 def test_every_dry_run_states_the_plan(office: Office) -> None:

@@ -48,7 +48,8 @@ class LogClock:
 
     Log time follows a clock that is more than AGREEMENT_MS away from it only if a majority of the voters'
     clocks agree. Until then it is *held*: it continues from the last entry at the pace of the monotonic
-    clock. A single node is its own majority, and so is a LogClock without `members`.
+    clock, or follows a member's clock that is within AGREEMENT_MS. A single node is its own majority, and so
+    is a LogClock without `members`.
 
     error_ms: how far the wall clock was ahead of the others' when they were last compared; 0: it was right.
     """
@@ -146,9 +147,11 @@ class LogClock:
             return time_ms
         self.held = True
         self._known_since = now  # log time has not used this clock, so its correction need not last
+        clocks = members.read(now, own_ms).values()
         if leads or self._applied_ms or members.log_has_time():
-            return continued_ms
-        return min(members.read(now, own_ms).values())  # a new cluster: log time can never be set back
+            # A member whose clock is this near goes by it, and would take every interval for past.
+            return max((ms for ms in clocks if abs(ms - continued_ms) <= AGREEMENT_MS), default=continued_ms)
+        return min(clocks)  # a new cluster: log time can never be set back
 
     def _time(self, now: float) -> float:
         """What the wall clock says, corrected and without a jump that has not lasted yet."""

@@ -102,6 +102,13 @@ def test_held_log_time_keeps_its_pace_and_the_status_names_the_clocks(wrong_ms: 
     assert sum("no majority of the clocks" in each.what for each in bench.node.meter.troubles) == 1
 
 
+def test_after_a_short_stop_held_log_time_follows_the_clock_that_is_near_it() -> None:
+    """That node goes by its own clock, and would otherwise take every interval for past."""
+    bench = ColdStart({1: 70 * DAY, 2: 40_000}).bench
+    assert bench.machine.at_ms == pytest.approx(START_MS + bench.clock.now + 40_000, abs=1000)
+    assert bench.node.status().log_time_held
+
+
 @pytest.mark.parametrize("later", [{1: 3 * DAY}, {3: 3 * DAY}], ids=["corrected", "third node"])
 def test_log_time_catches_up_as_soon_as_a_majority_agrees(later: dict[int, int]) -> None:
     start = ColdStart({1: 70 * DAY, 2: 3 * DAY})

@@ -89,10 +89,12 @@ class Placement:
         self._transferred_term = term
 
     def note_leader(self, now: float) -> None:
-        """Count a failure if another node has lost the leadership in an election, or while unhealthy."""
+        """Count a failure if another node has not taken over, was voted out, or has left with a slow disk."""
         state, former = self._state, self._leader
         if state.leader_id is None:
             return
+        if self._target is not None and self._target != state.leader_id:
+            self._count_failure(self._target, now)
         self._leader, self._target = state.leader_id, None
         if former is None or former in (state.leader_id, state.node_id):
             return
@@ -158,7 +160,15 @@ class Placement:
         return late_ms <= self._state.options.election_timeout_min_ms + own_delay_ms
 
     def _has_slow_disk(self, peer: int) -> bool:
-        return is_slower(self._fsync_ms.get(peer, 0.0), self._fsync_ms.get(self._state.node_id, 0.0))
+        """Compare with every node that could lead, because the peer would hand over to any faster one."""
+        fit = (
+            node
+            for node in self._state.configuration.voters
+            if self._standings.get(node) is not None and self._pings.responded(node)
+        )
+        own_ms = self._fsync_ms.get(self._state.node_id, 0.0)
+        fastest_ms = min([own_ms, *(self._fsync_ms.get(node, inf) for node in fit)])
+        return is_slower(self._fsync_ms.get(peer, 0.0), fastest_ms)
 
     def _has_faster_disk(self, peer: int) -> bool:
         """Only this node's current fsyncs count, so one slow fsync of an idle leader moves nothing."""

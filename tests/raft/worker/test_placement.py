@@ -276,3 +276,18 @@ def test_each_failed_transfer_counts_as_a_failure() -> None:
     assert transfer_within(HOLD_S + 2, bench, FAR, standings) == 3
     assert transfer_within(int(3 * BACKOFF_MS / 1000) - 2, bench, FAR, standings) is None
     assert transfer_within(6, bench, FAR, standings) == 3
+
+
+def test_a_target_that_campaigns_and_loses_has_failed() -> None:
+    bench, standings = leading(), {3: Standing(1, 160)}
+    for wait_s in (SETTLE_S, HOLD_S):
+        assert transfer_within(wait_s + 2, bench, FAR, standings) == 3
+        bench.turn((3, RequestVote(bench.state.term + 1, 3, 0, 0, transfer=True)))
+        bench.lead()
+    assert transfer_within(int(3 * BACKOFF_MS / 1000) - 5, bench, FAR, standings) is None
+
+
+def test_a_node_that_would_hand_over_to_a_faster_disk_does_not_get_the_leadership() -> None:
+    """Otherwise the leadership would circle: to node 3 and back to node 1 by priority, to node 2 by disk."""
+    bench, standings = leading(), {2: Standing(-1, 160), 3: Standing(1, 160)}
+    assert transfer_within(2 * SETTLE_S, bench, FAR, standings, fsync_ms={1: 90, 2: 40, 3: 150}) is None

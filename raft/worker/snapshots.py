@@ -26,6 +26,7 @@ log = logging.getLogger(__name__)
 
 REPLAY_MS = 1000.0  # the time that the entries since the last snapshot may have taken to apply
 REPLAY_MS_PER_ROW = 0.005  # more for each key and follower: several times what it costs a snapshot
+REST = 10  # after a snapshot, the time limit is suspended for this multiple of the snapshot's duration
 LOG_BYTES = 64 << 20  # the size that those entries may have, unless the last snapshot is larger
 POLL_MS = 20.0  # how often a running child is looked at
 COMPACT_EVERY_MS = 20.0  # one log file at a time: each takes an fsync of the directory
@@ -71,7 +72,7 @@ class Snapshots:
         self._waiters: list[tuple[int, Request]] = []  # each with the entry that its snapshot must cover
         self._answers: list[tuple[Request, Reply]] = []
         self._poll_at = 0.0
-        self._retry_at = 0.0
+        self._retry_at = self._rested_at = 0.0
         self._compact_to = 0  # entries up to here may go; 0: there is nothing left to do
         self._compact_at = 0.0
 
@@ -89,7 +90,8 @@ class Snapshots:
     @property
     def busy(self) -> bool:
         """Whether advance() may have something to do."""
-        return self._child is not None or self._compact_to > 0 or bool(self._waiters) or self._is_log_long()
+        is_working = self._child is not None or self._compact_to > 0
+        return is_working or bool(self._waiters) or self._is_log_long(rested=True)
 
     def take(self, request: Request, _now: float) -> None:
         """Answered OK once a durable snapshot covers all that this node has applied by now."""
@@ -134,9 +136,9 @@ class Snapshots:
     def _is_due(self, now: float) -> bool:
         if self._waiters:
             return True
-        return now >= self._retry_at and self._is_log_long()
+        return now >= self._retry_at and self._is_log_long(rested=now >= self._rested_at)
 
-    def _is_log_long(self) -> bool:
+    def _is_log_long(self, *, rested: bool) -> bool:
         """Return whether the applied entries since the last snapshot have reached one of the limits."""
         machine, latest = self._machine, self._store.latest()
         index, size = (0, 0) if latest is None else (latest.index, latest.bytes)
@@ -144,7 +146,7 @@ class Snapshots:
         covered_ms, covered_bytes = self._work_covered
         return machine.applied_index > index and (
             machine.applied_index - index >= self._every_entries
-            or self._applier.spent_ms - covered_ms >= REPLAY_MS + REPLAY_MS_PER_ROW * rows
+            or (rested and self._applier.spent_ms - covered_ms >= REPLAY_MS + REPLAY_MS_PER_ROW * rows)
             or self._applier.applied_bytes - covered_bytes >= max(LOG_BYTES, size)
         )
 
@@ -189,6 +191,7 @@ class Snapshots:
             pause_s * 1000,
         )
         self._retry_at, self._work_covered = 0.0, self._work_taking
+        self._rested_at = now + REST * 1000 * outcome.seconds
         if info.index == index and before < index:  # else a leader's newer one came meanwhile
             self._compact_to, self._compact_at = before, now
         self._answer(info.index, OK)

@@ -174,6 +174,18 @@ def test_a_large_state_is_written_less_often(tmp_path: Path, monkeypatch: pytest
     assert 10 <= script.begun[0] - first <= 12
 
 
+def test_slow_snapshots_of_few_large_values_do_not_follow_each_other(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    script = Script()
+    script.outcome = Outcome(Result.DONE, "", 5.0)
+    bench = leading(tmp_path, fork=script)
+    spend_on_each_entry(REPLAY_MS / 9.5, lambda: bench, monkeypatch)
+    write(bench, 45)
+    assert len(script.begun) == 1
+    until(bench, lambda: bench.ask([b"SET", b"a", b"v"]) and len(script.begun) == 2)
+
+
 def test_the_log_does_not_outgrow_the_data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshots_module, "LOG_BYTES", 20_000)
     script = Script()

@@ -42,8 +42,8 @@ class Request:
 
     The rest is for the raft worker. count: how many commands it counts for, where commands are limited.
     may_have_run: the log, or another node, has its writes. held_until: how long it may wait for a leader;
-    deadline: when it is given up (both monotonic ms). awaits_rules: the rules in force lack one of its
-    commands. expiry_by: None until its reads have met an expired key.
+    deadline: when it is given up (both monotonic ms). lacking_rules: the rules version that was found to lack
+    one of its commands, or 0. expiry_by: None until its reads have met an expired key.
     """
 
     def __init__(self, commands: list[Words], writes: bool, protocol: int, on_done: OnDone) -> None:
@@ -56,7 +56,7 @@ class Request:
         self.done = False
         self.may_have_run = False
         self.held_until = 0.0
-        self.awaits_rules = False
+        self.lacking_rules = 0
         self.deadline = NEVER
         self.expiry_by: ExpiryBy | None = None
 

@@ -129,8 +129,8 @@ class Requests:
 
     def hold_for_rules(self, request: Request) -> None:
         """Let a request wait for the rules version of its commands, which a new leader raises soon."""
-        if not request.awaits_rules:
-            request.awaits_rules = True
+        if not request.lacking_rules:
+            request.lacking_rules = self._machine.rules
             request.held_until = max(request.held_until, self.now + self.hold_ms / 2)  # after a long election
         self.hold(request)
 
@@ -170,8 +170,9 @@ class Requests:
             return NOT_A_MEMBER
         if self._state.leader_id is None:
             return NO_LEADER
-        if request.awaits_rules:
-            return RULES_PENDING if self._rules_will_rise() else UNKNOWN_COMMAND
+        if request.lacking_rules:
+            has_risen = self._machine.rules > request.lacking_rules
+            return RULES_PENDING if has_risen or self._rules_will_rise() else UNKNOWN_COMMAND
         return NOT_APPLIED if self.behind and not request.writes else NOT_TAKEN
 
     # --- giving up ---

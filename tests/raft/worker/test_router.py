@@ -318,6 +318,22 @@ def test_a_client_is_sent_to_the_operator_only_if_waiting_does_not_help(
     assert TIMEOUT_MAX <= bench.clock.now - began <= TIMEOUT_MAX + 2 * RETRY_MS
 
 
+def test_rules_that_rise_at_the_deadline_do_not_call_for_an_upgrade(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=2))
+    bench = following(newest_rules=2)
+    bench.network.releases = {2: 2, 3: 2}
+    client = bench.ask([b"APPEND", b"k", b"v"])
+    began = bench.clock.now
+    while client.answer is None:
+        refusals = [
+            ForwardReply(each.request_id, [], str(UNKNOWN_COMMAND)) for each in bench.network.take(Forward)
+        ]
+        if bench.clock.now - began >= TIMEOUT_MAX - 2 * RETRY_MS:
+            bench.machine.rules = 2  # the leader's last refusal is still on its way
+        bench.turn((2, bench.heartbeat()), *[(2, each) for each in refusals], after_ms=RETRY_MS)
+    assert is_error(client.answer, "CLUSTERDOWN")
+
+
 def test_a_new_command_that_was_passed_on_is_not_logged_by_the_next_leader(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from contextlib import suppress
 from functools import partial
 
 from commands import ANY, OK, WRITE, Reach, RefusedError, Reply, Words, command
@@ -47,12 +48,25 @@ def set_check(ledger: Ledger, context: Context, words: Words) -> Reply:
     if len(words) == 4 and words[3].upper() == b"OFF":
         ledger.set_terms(ledger.known(name), context, check=None)
         return OK
-    check = (parse_check_8 if is_version_8 else parse_check)(words[3], words[4:])
+    check = _parse(words, context.rules)
     check = check.replacing(ledger.terms.of(name).check, context.index)
     ledger.policy_in_force()
     require_room(ledger, name)
     ledger.set_terms(admission.admit_checked(ledger, context, name), context, check=check)
     return OK
+
+
+def _parse(words: Words, rules: int) -> Check:
+    """Return the check of FOLLOWER CHECK under a rules version. Raises RefusedError."""
+    if rules < Rules.CHECK_OPTIONS:
+        return parse_check_8(words[3], words[4:])
+    try:
+        return parse_check(words[3], words[4:])
+    except RefusedError:
+        if rules >= Rules.CHECKS_OF_8 and len(words) <= MOST_WORDS_8:
+            with suppress(RefusedError):
+                return parse_check_8(words[3], words[4:])
+        raise
 
 
 def checked_id(raw: bytes) -> str:

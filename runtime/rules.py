@@ -51,6 +51,7 @@ class Rules(IntEnum):
 
     FORGOTTEN_PLUS = 10  # FOLLOWER AWAY explains a start of 3600 that was meant as +3600
     REPEATED_BANS = 10  # a ban's notice says whether the follower was already banned in the same outage
+    CHECKS_OF_8 = 10  # FOLLOWER CHECK accepts all that version 8 does: a repeated option, an empty TEXT
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

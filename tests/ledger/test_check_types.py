@@ -248,3 +248,13 @@ def test_version_8_keeps_the_last_of_repeated_options_and_its_fields(book: Drive
             ("certificate_days", None),
         )
     ]
+
+
+@pytest.mark.parametrize("options", [("STATUS", 200, "STATUS", 301), ("TEXT", "", "STATUS", 301)])
+def test_only_version_9_rejects_what_version_8_accepts(book: Driver, options: tuple[Any, ...]) -> None:
+    book.rules = Rules.CHECK_OPTIONS
+    assert str(book.do("FOLLOWER CHECK", "a", "http://a", *options)).startswith("ERR")
+    book.rules = max(Rules)
+    book.ok("FOLLOWER CHECK", "a", "http://a", *options)
+    assert book.ledger.terms.of("a").check == Check("http://a", status=301)
+    assert "twice" in str(book.do("FOLLOWER CHECK", "a", "http://a", "BODY", "x", "BODY", "y"))

@@ -408,12 +408,20 @@ def _take_payouts(ledger: Ledger, later: Later, context: Context) -> None:
             payout.done = payout.total
 
 
+def audited_payouts(later: Later) -> dict[str, OfPeriod]:
+    """Return how each payout of a period began, by its name, as the audit trail has it."""
+    audited = (msgspec.json.decode(each.new) for each in later.audit if each.action == "payout")
+    return {
+        each["name"]: OfPeriod(each["period"], each["plan"], rules=each.get("rules", 0))
+        for each in audited
+        if "plan" in each
+    }
+
+
 def _record(ledger: Ledger, later: Later, name: str, claims: Sequence[PayoutClaim]) -> PayoutRecord:
     """Rebuild a payout's missing record from its claims. The audit trail has its period and plan."""
-    audited = (msgspec.json.decode(each.new) for each in later.audit if each.action == "payout")
-    begun = next((each for each in audited if each["name"] == name and "plan" in each), None)
     return PayoutRecord(
-        of_period=OfPeriod(begun["period"], begun["plan"], rules=begun.get("rules", 0)) if begun else None,
+        of_period=audited_payouts(later).get(name),
         name=name,
         run="",
         begun_at=min(each.at for each in claims),

@@ -18,7 +18,7 @@ from ledger.claims import Claim, OwnClaim, Payout, PayoutClaim
 from ledger.listed_payouts import PeriodList, add_period_from_list
 from ledger.payouts import add_from_list
 from ledger.state import Actor, Context, InvariantError, Ledger
-from ledger.takeover import Later, take_over
+from ledger.takeover import Later, audited_payouts, take_over
 from ledger.versioned import rules_needed
 from raft.core.configuration import ConfigurationFormatError, decode_configuration
 from runtime.formatting import counted
@@ -81,6 +81,8 @@ def roll_forward(
         rules = max(rules, Rules.OWNERS)
     if later is not None and (later.periods or any(isinstance(each, OwnClaim) for each in later.claims)):
         rules = max(rules, Rules.PERIODS)
+    if later is not None:  # a payout that lacks its document is rebuilt from the audit trail
+        rules = max(rules, rules_needed(audited_payouts(later)))
     context = Context(index, machine.applied_term, now_ms, rules, Actor("(restore)"))
     claims = list(later.claims) if later else []
     try:

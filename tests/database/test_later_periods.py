@@ -5,14 +5,19 @@ from __future__ import annotations
 import contextlib
 from copy import copy
 from typing import Any
+from unittest import mock
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from database.later import Backup
+from cli.backup.roll_forward import roll_forward
+from database.later import Backup, read_later
 from database.writer import InterruptedWriteError
 from demo.mongodb import EmbeddedServer
+from machine.machine import Machine
+from runtime.rules import NEWEST, Rules
+from settings import Settings
 from tests.database.test_later import Projected, few
 from tests.fleet.test_calendar import configure
 from tests.ledger.ledger_driver import Driver
@@ -58,6 +63,27 @@ def test_a_period_is_not_paid_again_wherever_the_projection_is_cut_short(
         assert restored.read("PERIOD PAGE", "x", 0) == page()
     else:
         assert chunks < 100
+
+
+@pytest.mark.parametrize("lacking", ["payouts", "audit"])
+def test_a_backup_from_before_the_upgrade_gets_a_payout_with_its_rules_version(
+    server: EmbeddedServer, client: Any, lacking: str
+) -> None:
+    lost = Projected(server.uri, client)
+    book = enroll(lost.run.book, count=3)
+    turns(book, 1)
+    lost.project()
+    backup, machine = lost.backup(), Machine("test")
+    machine.ledger, machine.rules = backup.ledger, Rules.PERIODS
+    turns(book, 2)
+    finish(book)
+    pay(book, "x", 0)
+    lost.project()
+    later = read_later(lost.settings, backup)._replace(**{lacking: ()})
+    with mock.patch("cli.backup.roll_forward._ask_mongodb", return_value=(later, "continued", "")):
+        roll_forward(mock.Mock(machine=machine), Settings(), (), mock.Mock(), mock.Mock())
+    assert machine.ledger.payout_records["x"].of_period.rules == NEWEST
+    assert machine.rules >= Rules.PAYOUT_RULES
 
 
 @pytest.mark.parametrize("chunks", range(1, 7))

@@ -433,7 +433,7 @@ class RaftNode:
 
     def _stamp(self) -> int:
         """Return the timestamp for this iteration's entries: log time according to this node's clock."""
-        if self._stamped_ms != self.now:
+        if self._stamped_ms != self.now or self.parts.log_clock.held:  # an entry or a pong may end a hold
             self._stamped_ms, leads = self.now, self._seen[0] is Role.LEADER
             self.at_ms = self.parts.log_clock.stamp(self.now, self.machine.at_ms, leads=leads)
         return self.at_ms

@@ -356,7 +356,8 @@ class Bench:
             (peer, AppendEntriesResponse(state.term, True, state.log.last_index, state.round))
         ]
         if pongs:
-            answers += [(peer, Pong(ping.nonce, ping.sent_ms)) for ping in self.network.take(Ping, peer)]
+            pings = self.network.take(Ping, peer)
+            answers += [(peer, Pong(ping.nonce, ping.sent_ms, wall_ms=self.at_ms)) for ping in pings]
         self.turn(*answers)
 
     def lead(self) -> None:

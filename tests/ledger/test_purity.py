@@ -16,6 +16,8 @@ ALLOWED = {
     "array",
     "bisect",
     "collections",
+    "contextlib",
+    "fractions",
     "functools",
     "hashlib",
     "heapq",

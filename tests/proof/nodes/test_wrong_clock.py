@@ -19,7 +19,7 @@ AHEAD = """
 import runpy, sys, time
 sys.path.insert(0, ".")
 real = time.time_ns
-time.time_ns = lambda: real() + 70 * 86400 * 10**9
+time.time_ns = lambda: real() + (70 * 86400 + 1800) * 10**9
 runpy.run_path("super_node.py", run_name="__main__")
 """
 WRONG_CLOCK = (sys.executable, "-c", AHEAD)

@@ -26,7 +26,8 @@ log = logging.getLogger(__name__)
 
 REPLAY_MS = 1000.0  # the time that the entries since the last snapshot may have taken to apply
 REPLAY_MS_PER_ROW = 0.005  # more for each key and follower: several times what it costs a snapshot
-REST = 10  # after a snapshot, the time limit is suspended for this multiple of the snapshot's duration
+REST = 10  # after a snapshot, the time limit is higher for this multiple of the snapshot's duration
+RESTING_FACTOR = 3  # by which it is higher: a slow snapshot must not make a restart slow
 LOG_BYTES = 64 << 20  # the size that those entries may have, unless the last snapshot is larger
 POLL_MS = 20.0  # how often a running child is looked at
 COMPACT_EVERY_MS = 20.0  # one log file at a time: each takes an fsync of the directory
@@ -143,10 +144,11 @@ class Snapshots:
         machine, latest = self._machine, self._store.latest()
         index, size = (0, 0) if latest is None else (latest.index, latest.bytes)
         rows = len(machine.kv.values) + len(machine.ledger.followers.in_order)
+        limit_ms = (REPLAY_MS + REPLAY_MS_PER_ROW * rows) * (1 if rested else RESTING_FACTOR)
         covered_ms, covered_bytes = self._work_covered
         return machine.applied_index > index and (
             machine.applied_index - index >= self._every_entries
-            or (rested and self._applier.spent_ms - covered_ms >= REPLAY_MS + REPLAY_MS_PER_ROW * rows)
+            or self._applier.spent_ms - covered_ms >= limit_ms
             or self._applier.applied_bytes - covered_bytes >= max(LOG_BYTES, size)
         )
 

@@ -174,7 +174,7 @@ def test_a_large_state_is_written_less_often(tmp_path: Path, monkeypatch: pytest
     assert 10 <= script.begun[0] - first <= 12
 
 
-def test_slow_snapshots_of_few_large_values_do_not_follow_each_other(
+def test_a_slow_snapshot_delays_the_next_one_but_only_to_three_times_the_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     script = Script()
@@ -182,8 +182,8 @@ def test_slow_snapshots_of_few_large_values_do_not_follow_each_other(
     bench = leading(tmp_path, fork=script)
     spend_on_each_entry(REPLAY_MS / 9.5, lambda: bench, monkeypatch)
     write(bench, 45)
-    assert len(script.begun) == 1
-    until(bench, lambda: bench.ask([b"SET", b"a", b"v"]) and len(script.begun) == 2)
+    first, second = script.begun
+    assert 29 <= second - first <= 31
 
 
 def test_the_log_does_not_outgrow_the_data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -6,6 +6,7 @@ UPTIME_SECONDS makes the run longer, and with -s it prints the truth beside the 
 
 from __future__ import annotations
 
+import asyncio
 import csv
 import io
 import json
@@ -18,8 +19,7 @@ import threading
 import time
 import urllib.request
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -77,23 +77,26 @@ class Script:
 
 @contextmanager
 def services(script: Script) -> Iterator[str]:
-    class Handler(BaseHTTPRequestHandler):
-        def do_GET(self) -> None:
-            self.send_response(503 if script.is_down(NAMES[self.path[1:]], time.time()) else 200)
-            self.end_headers()
+    """Serve all services from one thread. On a busy machine, starting a thread for each probe takes longer
+    than the probe's timeout, and that is downtime which the script does not know."""
 
-        def log_message(self, *_: object) -> None:
-            pass
+    async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer), suppress(OSError, asyncio.IncompleteReadError):
+            name = (await reader.readuntil(b"\r\n\r\n")).split()[1][1:].decode()
+            status = b"503 Down" if script.is_down(NAMES[name], time.time()) else b"200 OK"
+            writer.write(b"HTTP/1.0 %b\r\n\r\n" % status)
 
-    class Server(ThreadingHTTPServer):
-        request_queue_size = 512
-
-    with Server(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with asyncio.Runner() as runner:
+        server = runner.run(asyncio.start_server(answer, "127.0.0.1", 0, backlog=512))
+        loop = runner.get_loop()
+        thread = threading.Thread(target=loop.run_forever, daemon=True)
+        thread.start()
         try:
-            yield f"http://127.0.0.1:{server.server_port}"
+            yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
         finally:
-            server.shutdown()
+            loop.call_soon_threadsafe(loop.stop)
+            thread.join()
+            server.close()
 
 
 def program(cluster: Cluster, *words: str) -> str:

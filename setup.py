@@ -1,17 +1,12 @@
-"""`pip install .` makes one package of this checkout, and compiles it; pyproject.toml says all else.
+"""Compiles the package when pip builds a wheel. pyproject.toml describes everything else.
 
-The folders become parts of the package `super_node`, and their import statements say so: `from raft.node
-import …` becomes `from super_node.raft.node import …`. So no name of ours meets a name of the user's.
-
-mypyc makes C of the modules that every command goes through: the program stays the same and is faster. Where
-there is no C compiler, or no Python headers, the program is installed as Python; CC=false in the environment
-asks for that. `super-node --version` says what it is. An editable install is the checkout as it stands.
+mypyc translates the modules on a command's path to C, which makes the same program faster. Without a C
+compiler or Python's headers, the program is installed as Python; CC=false in the environment forces that.
+`super-node --version` prints which one is installed. An editable install runs the checkout.
 """
 
 from __future__ import annotations
 
-import ast
-import contextlib
 import os
 import shlex
 import shutil
@@ -27,17 +22,8 @@ from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 from setuptools.command.build_py import build_py
 
-HERE = Path(__file__).resolve().parent
-FOLDERS = (
-    "runtime", "settings", "status", "security", "ledger", "machine", "database", "checks", "clients", "raft",
-    "web", "fleet", "server", "remote", "tables", "pay", "follower", "notify", "cli", "demo",
-)  # fmt: skip
-OTHER_FILES = (
-    "super_node.py", "commands.py", "config.yaml", "web/openapi.json", "web/static/*",
-    "deploy/install.sh", "deploy/*.service",
-)  # fmt: skip
-SPEEDUPS = "runtime/_speedups.c"
-OLD_NAMES = "runtime/super_node.pth"
+SPEEDUPS = "super_node/runtime/_speedups.c"
+OLD_NAMES = "super_node/runtime/super_node.pth"
 # All of them are compiled, or none. A module that defines a msgspec.Struct cannot be among them: mypyc drops
 # the options of such a class.
 COMPILED = (
@@ -56,34 +42,6 @@ COMPILED = (
 )  # fmt: skip
 
 
-def program_files() -> list[str]:
-    """What the package is made of."""
-    patterns = (*(f"{folder}/**/*.py" for folder in FOLDERS), *OTHER_FILES)
-    return sorted(str(path.relative_to(HERE)) for pattern in patterns for path in HERE.glob(pattern))
-
-
-def qualified(source: bytes) -> bytes:
-    """The source with `super_node.` before each module of ours that it imports from, line for line."""
-    lines = source.splitlines(keepends=True)
-    for node in ast.walk(ast.parse(source)):
-        if isinstance(node, ast.ImportFrom) and str(node.module).split(".")[0] in (*FOLDERS, "commands"):
-            lines[node.lineno - 1] = lines[node.lineno - 1].replace(b"from ", b"from super_node.", 1)
-    return b"".join(lines)
-
-
-def lay_out(site_packages: Path) -> None:
-    """Writes all that is installed, but for what is compiled."""
-    package = site_packages / "super_node"
-    for name in program_files():
-        target = package / ("__init__.py" if name == "super_node.py" else name)
-        target.parent.mkdir(parents=True, exist_ok=True)
-        content = (HERE / name).read_bytes()
-        target.write_bytes(qualified(content) if name.endswith(".py") else content)
-    (package / "__main__.py").write_text("from super_node import main\n\nraise SystemExit(main())\n")
-    (package / "py.typed").touch()
-    shutil.copy(HERE / OLD_NAMES, site_packages)
-
-
 def extensions(directory: Path) -> list[Extension]:
     """What a C compiler has to make; mypyc writes its C files into the directory."""
     if not can_compile(directory):
@@ -91,16 +49,15 @@ def extensions(directory: Path) -> list[Extension]:
         return []
     from mypyc.build import mypycify
 
-    lay_out(directory)
-    with contextlib.chdir(directory):
-        compiled: list[Extension] = mypycify(
-            ["--config-file=", "--ignore-missing-imports", *(f"super_node/{name}" for name in COMPILED)],
-            opt_level="2",
-            debug_level="0",
-            multi_file=True,
-            group_name="super_node.compiled",
-            target_dir=str(directory / "c"),
-        )
+    options = ["--config-file=", "--ignore-missing-imports", f"--cache-dir={directory / 'cache'}"]
+    compiled: list[Extension] = mypycify(
+        [*options, *(f"super_node/{name}" for name in COMPILED)],
+        opt_level="2",
+        debug_level="0",
+        multi_file=True,
+        group_name="super_node.compiled",
+        target_dir=str(directory / "c"),
+    )
     for each in compiled:
         each.include_dirs.append(str(directory / "c/super_node"))  # mypyc forgets its own headers
         # So that the modules call each other directly.
@@ -135,23 +92,25 @@ class BuildOnAllCores(build_ext):
         super().build_extensions()
 
 
-class OnePackage(build_py):
-    """Builds the package, and names what a source package needs to build it."""
+class BuildWithOldNames(build_py):
+    """Puts super_node.pth beside the package, where Python reads it at startup."""
 
     def run(self) -> None:
+        super().run()
         if not self.editable_mode:
-            lay_out(Path(self.build_lib))
-
-    def get_source_files(self) -> list[str]:
-        return [*program_files(), SPEEDUPS, OLD_NAMES]
+            shutil.copy(OLD_NAMES, self.build_lib)
 
 
 if __name__ == "__main__":
+    if not Path("super_node/raft").is_dir():
+        sys.exit(
+            "super node: super_node/raft must be a symbolic link to raft/: install from a git clone or URL"
+        )
     # Not in build/, where setuptools would take up what older builds have left.
     with tempfile.TemporaryDirectory() as temporary:
         setup(
             ext_modules=extensions(Path(temporary)) if "bdist_wheel" in sys.argv else [],
-            cmdclass={"build_py": OnePackage, "build_ext": BuildOnAllCores},
+            cmdclass={"build_py": BuildWithOldNames, "build_ext": BuildOnAllCores},
             options={"build": {"build_base": temporary}}
             | ({} if "sdist" in sys.argv else {"egg_info": {"egg_base": temporary}}),
         )

@@ -29,7 +29,7 @@ import yaml
 from bench import checks, comeback, dashboards, distance, failover, followers, loads, periods, probes
 from bench.page import page, sections
 from bench.run import ROOT, SOURCES, Amounts, Run
-from cli.output import ended_by_sigterm, progress_bar
+from super_node.cli.output import ended_by_sigterm, progress_bar
 
 RESULTS, PAGE = ROOT / "bench/results.yaml", ROOT / "docs/benchmarks.md"
 IN_MEMORY = ("tmpfs", "ramfs")

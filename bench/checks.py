@@ -20,8 +20,8 @@ from bench.figures import rounded
 from bench.loads import fill
 from bench.run import Run
 from bench.servers import HOST, Server, cluster, running, until
-from remote.link import Link, fields
-from security.tls import Files
+from super_node.remote.link import Link, fields
+from super_node.security.tls import Files
 from tests.support.services import WELL
 from tests.support.usage import checkers_of
 

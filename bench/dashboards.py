@@ -20,7 +20,7 @@ from bench.loads import fill
 from bench.periods import enroll
 from bench.run import Run
 from bench.servers import HOST, cluster, running
-from remote.link import Link
+from super_node.remote.link import Link
 
 EVERY_S = 3.0  # as web/static/services.js asks
 QUERIES = (

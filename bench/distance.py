@@ -31,7 +31,7 @@ from bench.sites import (
     with_worst,
 )
 from bench.spread import REFUSALS, Etcd, Spread, SuperNodes
-from demo.mongodb import EmbeddedServer
+from super_node.demo.mongodb import EmbeddedServer
 
 ETCD = "etcd"
 CLIENTS = 4  # at each site, on the bad day

@@ -23,7 +23,7 @@ from typing import NamedTuple
 
 import hiredis
 
-from remote.link import TRY_AGAIN, Address
+from super_node.remote.link import TRY_AGAIN, Address
 
 _JOINING_AT_ONCE = 2000
 _TICK_S = 0.005  # how long it gathers what is to be sent

@@ -21,9 +21,9 @@ from bench.figures import percentile, rounded
 from bench.fleet import Fleet, name_of
 from bench.run import Run
 from bench.servers import HOST, Nodes, Server, cluster, until
-from demo.mongodb import STAND_IN, EmbeddedServer
-from remote.link import Link, fields
-from settings import RewardSettings
+from super_node.demo.mongodb import STAND_IN, EmbeddedServer
+from super_node.remote.link import Link, fields
+from super_node.settings import RewardSettings
 from tests.support.ports import free_port
 from tests.support.usage import usage_of
 

@@ -17,8 +17,8 @@ from bench.checks import A_MINUTE, Children, Intervals, Served, served
 from bench.figures import rounded
 from bench.run import Run
 from bench.servers import HOST, Server, cluster, running, until
-from remote.link import Link
-from security.tls import node_name
+from super_node.remote.link import Link
+from super_node.security.tls import node_name
 from tests.support.certificates import Authority
 from tests.support.ports import free_port
 

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 import redis
 
 from bench.run import SOURCES
-from settings import RewardSettings
+from super_node.settings import RewardSettings
 from tests.support.cluster import Cluster
 from tests.support.ports import free_port, free_ports
 

@@ -40,8 +40,7 @@ def steps_in(log: str) -> list[Step]:
 
 
 def _time_steps() -> None:
-    installed = hasattr(import_module("super_node"), "__path__")
-    sockets = import_module("super_node.runtime.sockets" if installed else "runtime.sockets")
+    sockets = import_module("super_node.runtime.sockets")
     poller = sockets.Poller  # never compiled, so its method can be replaced
     wait, began, cpu = poller.wait, float("inf"), 0.0
 

@@ -19,9 +19,9 @@ from pymongo import MongoClient
 from pymongo.errors import PyMongoError
 from pymongo.uri_parser import parse_uri, split_options
 
-from security.tls import reason as why
-from security.tls import stamp
-from settings import is_loopback_uri, redact_uri
+from super_node.security.tls import reason as why
+from super_node.security.tls import stamp
+from super_node.settings import is_loopback_uri, redact_uri
 
 logger = logging.getLogger(__name__)
 

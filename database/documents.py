@@ -18,9 +18,9 @@ from pymongo import ASCENDING, DESCENDING
 from pymongo.database import Database
 from pymongo.errors import OperationFailure
 
-from ledger import versioned
-from ledger.check_types import Check
-from ledger.claims import (
+from super_node.ledger import versioned
+from super_node.ledger.check_types import Check
+from super_node.ledger.claims import (
     Adjustment,
     AdjustmentRow,
     Claim,
@@ -31,17 +31,17 @@ from ledger.claims import (
     PayoutRecord,
     PayoutRow,
 )
-from ledger.followers import Follower, FollowerRow
-from ledger.intervals import ClosedInterval
-from ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, OutageRow, Row
-from ledger.payments import Moment, Page, PageRow, Signed, Unsigned
-from ledger.periods import Period
-from ledger.policy import Long, Spans, Time
-from ledger.records import AuditEntry, CorrectionRow, Owner
-from ledger.tally import Cut, FiguresRow, Part
-from ledger.terms import FormerOwner, Terms, Window
-from ledger.uptime import HEALTH_NAMES, Account, Outage, Totals, Untimed
-from runtime.rules import Rules
+from super_node.ledger.followers import Follower, FollowerRow
+from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, OutageRow, Row
+from super_node.ledger.payments import Moment, Page, PageRow, Signed, Unsigned
+from super_node.ledger.periods import Period
+from super_node.ledger.policy import Long, Spans, Time
+from super_node.ledger.records import AuditEntry, CorrectionRow, Owner
+from super_node.ledger.tally import Cut, FiguresRow, Part
+from super_node.ledger.terms import FormerOwner, Terms, Window
+from super_node.ledger.uptime import HEALTH_NAMES, Account, Outage, Totals, Untimed
+from super_node.runtime.rules import Rules
 
 Document = dict[str, Any]
 

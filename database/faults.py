@@ -16,7 +16,7 @@ from pymongo.errors import (
     ServerSelectionTimeoutError,
 )
 
-from database.client import DatabaseConfigError
+from super_node.database.client import DatabaseConfigError
 
 DUPLICATE_KEY = 11000
 WAITING = "outcomes wait in the replicated ledger, none is lost"

@@ -13,27 +13,35 @@ from pymongo.database import Database
 from pymongo.errors import PyMongoError
 from pymongo.read_preferences import Primary
 
-from database.client import DatabaseConfigError, Document, new_client
-from database.documents import FORMAT, plain, spans_of, summary_document, to_date, totals_of
-from database.faults import fault_of
-from database.queries import Query, run_together
-from ledger import versioned
-from ledger.check_types import Check
-from ledger.claims import Adjustment, Claim, OfPeriod, OwnClaim, PaidClaim, PayoutClaim, PayoutRecord
-from ledger.followers import KEPT_OUTCOMES, Follower, FollowerRow, PastOutcome
-from ledger.intervals import KEPT_CLOSED, ClosedInterval
-from ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
-from ledger.payments import Page, PageRow, Sums
-from ledger.periods import Period
-from ledger.policy import Policy
-from ledger.records import MAX_AUDIT_ENTRIES, AuditEntry, CorrectionRow, Owner
-from ledger.state import Ledger
-from ledger.takeover import Later
-from ledger.tally import Cut, Figures, FiguresRow, Part
-from ledger.terms import Away, FormerOwner, Terms, Window
-from ledger.uptime import HEALTH_NAMES, Account, Totals
-from runtime.rules import FIRST
-from settings import DatabaseSettings, redact_uri
+from super_node.database.client import DatabaseConfigError, Document, new_client
+from super_node.database.documents import FORMAT, plain, spans_of, summary_document, to_date, totals_of
+from super_node.database.faults import fault_of
+from super_node.database.queries import Query, run_together
+from super_node.ledger import versioned
+from super_node.ledger.check_types import Check
+from super_node.ledger.claims import (
+    Adjustment,
+    Claim,
+    OfPeriod,
+    OwnClaim,
+    PaidClaim,
+    PayoutClaim,
+    PayoutRecord,
+)
+from super_node.ledger.followers import KEPT_OUTCOMES, Follower, FollowerRow, PastOutcome
+from super_node.ledger.intervals import KEPT_CLOSED, ClosedInterval
+from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
+from super_node.ledger.payments import Page, PageRow, Sums
+from super_node.ledger.periods import Period
+from super_node.ledger.policy import Policy
+from super_node.ledger.records import MAX_AUDIT_ENTRIES, AuditEntry, CorrectionRow, Owner
+from super_node.ledger.state import Ledger
+from super_node.ledger.takeover import Later
+from super_node.ledger.tally import Cut, Figures, FiguresRow, Part
+from super_node.ledger.terms import Away, FormerOwner, Terms, Window
+from super_node.ledger.uptime import HEALTH_NAMES, Account, Totals
+from super_node.runtime.rules import FIRST
+from super_node.settings import DatabaseSettings, redact_uri
 
 LONGEST_WAIT_S = 180.0
 MOST_OUTCOMES = 1_000_000  # read in half a minute

@@ -20,11 +20,11 @@ from typing import Protocol
 from pymongo import MongoClient
 from pymongo.errors import PyMongoError
 
-from database.client import Connection, DatabaseConfigError
-from database.documents import Document
-from database.faults import fault_of
-from database.successors import succeeds
-from database.writer import (
+from super_node.database.client import Connection, DatabaseConfigError
+from super_node.database.documents import Document
+from super_node.database.faults import fault_of
+from super_node.database.successors import succeeds
+from super_node.database.writer import (
     Checkpoint,
     ForeignDataError,
     InterruptedWriteError,
@@ -32,9 +32,9 @@ from database.writer import (
     NewerFormatError,
     RefusedDocumentError,
 )
-from ledger.outbox import ProjectionBatch
-from settings import redact_uri
-from status.meter import DATABASE, Meter
+from super_node.ledger.outbox import ProjectionBatch
+from super_node.settings import redact_uri
+from super_node.status.meter import DATABASE, Meter
 
 logger = logging.getLogger(__name__)
 

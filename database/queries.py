@@ -12,7 +12,7 @@ from typing import NamedTuple
 from pymongo import ASCENDING, DESCENDING
 from pymongo.database import Database
 
-from database.client import Document
+from super_node.database.client import Document
 
 _WHOLE_BATCH = 2**31 - 1  # MongoDB ends a batch at 16 MiB; by default the first has only 101 documents
 # A pipeline may have 1,000 stages, but only 200 in a debug build and 50 on Atlas's free clusters. The first

@@ -18,14 +18,14 @@ from typing import Any, NamedTuple
 from pymongo import ASCENDING, DESCENDING, MongoClient
 from pymongo.errors import PyMongoError
 
-from database.client import Connection, DatabaseConfigError, Document, new_client
-from database.documents import plain, spans_of, to_date, totals_of
-from database.faults import brief, fault_of
-from database.queries import Query, run_together
-from ledger.claims import payment_state
-from ledger.uptime import Totals, overlap_ms, percent
-from runtime.program import PROGRAM
-from settings import DatabaseSettings, redact_uri
+from super_node.database.client import Connection, DatabaseConfigError, Document, new_client
+from super_node.database.documents import plain, spans_of, to_date, totals_of
+from super_node.database.faults import brief, fault_of
+from super_node.database.queries import Query, run_together
+from super_node.ledger.claims import payment_state
+from super_node.ledger.uptime import Totals, overlap_ms, percent
+from super_node.runtime.program import PROGRAM
+from super_node.settings import DatabaseSettings, redact_uri
 
 DAY = timedelta(days=1)
 AWAY_S = 5.0  # after a failure MongoDB counts as away so long: nobody waits for it

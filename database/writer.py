@@ -31,7 +31,7 @@ from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteError
 from pymongo.read_concern import ReadConcern
 from pymongo.write_concern import WriteConcern
 
-from database.documents import (
+from super_node.database.documents import (
     FORMAT,
     Document,
     checkpoint_document,
@@ -41,12 +41,12 @@ from database.documents import (
     row_document,
     summary_document,
 )
-from database.faults import DUPLICATE_KEY
-from ledger.followers import Follower
-from ledger.intervals import ClosedInterval
-from ledger.outbox import DayRow, IntervalRow, OutageRow, Row
-from ledger.tally import FiguresRow
-from ledger.terms import Terms
+from super_node.database.faults import DUPLICATE_KEY
+from super_node.ledger.followers import Follower
+from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.outbox import DayRow, IntervalRow, OutageRow, Row
+from super_node.ledger.tally import FiguresRow
+from super_node.ledger.terms import Terms
 
 _Row = TypeVar("_Row")
 # After the other collections, so a restore finds all shares of a closed period and all pages of a payout.

@@ -5,15 +5,20 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from raft.node import RaftNode, raft_node_worker
+    from super_node.raft.node import RaftNode, raft_node_worker
 
 __all__ = ["RaftNode", "raft_node_worker"]
+
+if __name__ == "raft":  # imported by its folder's name in a checkout
+    from super_node.runtime.old_names import become_alias
+
+    become_alias(__name__)
 
 
 def __getattr__(name: str) -> Any:
     """Import the node only when it is asked for: raft.core and settings must not need all of it."""
     if name in __all__:
-        from raft import node
+        from super_node.raft import node
 
         return getattr(node, name)
-    raise AttributeError(f"module 'raft' has no attribute {name!r}")
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -41,15 +41,15 @@ from contextlib import suppress
 from functools import partial
 from threading import get_ident
 
-from checks.rounds import Tester
-from clients.mailbox import Mailbox
-from clients.port import ClientPort
-from clients.request import NEVER, Request
-from fleet.fleet import Fleet
-from raft.core.configuration import Configuration
-from raft.core.effects import Effects
-from raft.core.invariants import ProtocolViolation
-from raft.core.messages import (
+from super_node.checks.rounds import Tester
+from super_node.clients.mailbox import Mailbox
+from super_node.clients.port import ClientPort
+from super_node.clients.request import NEVER, Request
+from super_node.fleet.fleet import Fleet
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.effects import Effects
+from super_node.raft.core.invariants import ProtocolViolation
+from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     Entry,
@@ -59,10 +59,10 @@ from raft.core.messages import (
     RequestVote,
     TimeoutNow,
 )
-from raft.core.reads import lease_until_ms
-from raft.core.state import Role
-from raft.peers.confirmations import Confirmations
-from raft.peers.messages import (
+from super_node.raft.core.reads import lease_until_ms
+from super_node.raft.core.state import Role
+from super_node.raft.peers.confirmations import Confirmations
+from super_node.raft.peers.messages import (
     Delivered,
     DigestReport,
     Forward,
@@ -73,21 +73,21 @@ from raft.peers.messages import (
     Pong,
     Published,
 )
-from raft.storage.errors import HungDiskError
-from raft.worker.clock import JUMP_MS, Clock, SystemClock
-from raft.worker.disk_trouble import DiskWatch, limit_ms
-from raft.worker.interfaces import Network, Storage
-from raft.worker.parts import Parts
-from raft.worker.requests import STOPPING
-from runtime.rules import OtherReleaseError
-from runtime.sockets import Stream
-from security.quiet_log import QuietLog
-from security.users import Users
-from server.assembly import Assembly
-from server.reload import reload_users
-from settings import Member, Settings, load_settings
-from status import NodeStatus, is_recovering
-from status.meter import Meter
+from super_node.raft.storage.errors import HungDiskError
+from super_node.raft.worker.clock import JUMP_MS, Clock, SystemClock
+from super_node.raft.worker.disk_trouble import DiskWatch, limit_ms
+from super_node.raft.worker.interfaces import Network, Storage
+from super_node.raft.worker.parts import Parts
+from super_node.raft.worker.requests import STOPPING
+from super_node.runtime.rules import OtherReleaseError
+from super_node.runtime.sockets import Stream
+from super_node.security.quiet_log import QuietLog
+from super_node.security.users import Users
+from super_node.server.assembly import Assembly
+from super_node.server.reload import reload_users
+from super_node.settings import Member, Settings, load_settings
+from super_node.status import NodeStatus, is_recovering
+from super_node.status.meter import Meter
 
 log = logging.getLogger(__name__)
 

@@ -22,7 +22,7 @@ from itertools import pairwise
 from operator import methodcaller
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
-from runtime.rules import Rules
+from super_node.runtime.rules import Rules
 
 # --- Replies ---
 #

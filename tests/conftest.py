@@ -62,7 +62,10 @@ def skipped_without_mongodb() -> Iterator[None]:
     try:
         yield
     except Exception as error:
-        from demo.mongodb import MONGOD, NoServerError  # here, so that a run for one mutant loads no pymongo
+        from super_node.demo.mongodb import (  # here, so that a run for one mutant loads no pymongo
+            MONGOD,
+            NoServerError,
+        )
 
         if isinstance(error, NoServerError):
             require_tool(MONGOD)
@@ -112,7 +115,7 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
 @pytest.fixture(autouse=True)
 def _storage_log() -> Iterator[None]:
     """`verify` silences the storage's log for the rest of its process: here that is the test only."""
-    log = logging.getLogger("raft.storage")
+    log = logging.getLogger("super_node.raft.storage")
     level = log.level
     yield
     log.setLevel(level)

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-import clients.server  # noqa: F401  # all commands are known once the node is imported
-import raft.node  # noqa: F401
-from commands import (
+import super_node.clients.server  # all commands are known once the node is imported
+import super_node.raft.node  # noqa: F401
+from super_node.commands import (
     COMMANDS,
     CONNECTION,
     CONTAINERS,
@@ -30,7 +30,7 @@ from commands import (
     glob_matcher,
     lookup,
 )
-from machine.strings import KeyValue
+from super_node.machine.strings import KeyValue
 from tests.machine.machine_support import RealRedis
 from tests.support.nodes import Nodes, through
 

@@ -7,11 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from setup import FOLDERS
-from tests.raft.core.test_tidy import LAYERS, ROOT
+from tests.raft.core.test_tidy import FOLDERS, LAYERS, PACKAGE, ROOT
 
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
-TOP = "|".join((*FOLDERS, "bench", "deploy", "docs", "tests", r"\.ci"))
+TOP = "|".join((*FOLDERS, "super_node", "bench", "deploy", "docs", "tests", r"\.ci"))
 # Anything below a folder of the repository, and any source file in backticks. Not: /etc/…, machine-1/…
 PATH = re.compile(rf"(?<![\w/.-])(?:{TOP})/[\w/.@-]*|(?<=`)\w[\w/]*\.(?:py|c)(?=`)")
 
@@ -51,7 +50,7 @@ def test_links_lead_to_files_and_headings(page: Path) -> None:
 def test_named_files_are_there(page: Path) -> None:
     named = {each.rstrip(".") for each in PATH.findall(page.read_text(encoding="utf-8"))}
     literal = {each for each in named if each.islower()}  # capitals stand for any name: crashes-TARGET
-    assert {each for each in literal if not (ROOT / each).exists()} == set()
+    assert {each for each in literal if not (ROOT / each).exists() and not (PACKAGE / each).exists()} == set()
 
 
 def test_a_link_leads_to_each_page_and_picture() -> None:

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 import yaml
 
-from commands import Error
-from machine.machine import Machine
-from raft.storage.errors import DamageError
-from raft.storage.identity import decode_identity
-from security.pem import UnfitFileError, read_certificates, read_key
-from security.users import Users
-from settings import ConfigError, load_settings, parse_yaml, settings_from
+from super_node.commands import Error
+from super_node.machine.machine import Machine
+from super_node.raft.storage.errors import DamageError
+from super_node.raft.storage.identity import decode_identity
+from super_node.security.pem import UnfitFileError, read_certificates, read_key
+from super_node.security.users import Users
+from super_node.settings import ConfigError, load_settings, parse_yaml, settings_from
 from tests.proof.fuzz import samples
 
 

@@ -24,34 +24,34 @@ import yaml
 from bson import Int64
 from prometheus_client.parser import text_string_to_metric_families
 
-from commands import COMMANDS, Error
-from database import documents
-from database.client import new_client
-from database.report import Line
 from docs.generate import http_api
 from docs.generate.commands import is_own
 from docs.generate.fields import DATA, Fields, of_entry
 from docs.generate.pages import FOLDER, PAGES, text_of
-from fleet.calendar import period_at
-from ledger.outbox import DayRow
-from ledger.payments import BackPay, Page, Share
-from ledger.period_commands import Planned
-from machine import sessions
-from pay import record
-from pay.compute import Payee, compute
-from pay.plan import Plan
-from pay.reading import list_periods
-from raft import RaftNode
-from runtime.rules import Rules
 from setup import HERE, program_files
-from status import NodeStatus
+from super_node.commands import COMMANDS, Error
+from super_node.database import documents
+from super_node.database.client import new_client
+from super_node.database.report import Line
+from super_node.fleet.calendar import period_at
+from super_node.ledger.outbox import DayRow
+from super_node.ledger.payments import BackPay, Page, Share
+from super_node.ledger.period_commands import Planned
+from super_node.machine import sessions
+from super_node.pay import record
+from super_node.pay.compute import Payee, compute
+from super_node.pay.plan import Plan
+from super_node.pay.reading import list_periods
+from super_node.raft import RaftNode
+from super_node.runtime.rules import Rules
+from super_node.status import NodeStatus
+from super_node.web import pages
+from super_node.web.computations import WorkerAsker
+from super_node.web.metric_table import METRICS, PREFIX
 from tests.database.conftest import server  # noqa: F401 - fixture
 from tests.ledger.ledger_driver import Driver
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
-from web import pages
-from web.computations import WorkerAsker
-from web.metric_table import METRICS, PREFIX
 
 
 @pytest.mark.parametrize("name", PAGES)
@@ -229,10 +229,10 @@ def nodes(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Nod
 
     try:
         with (
-            mock.patch("fleet.calendar.period_at", with_short_first_period),
+            mock.patch("super_node.fleet.calendar.period_at", with_short_first_period),
             # Each round of the scenario must see new results on the pages.
-            mock.patch("web.boards.REST", 0),
-            mock.patch("web.computations.REST", 0),
+            mock.patch("super_node.web.boards.REST", 0),
+            mock.patch("super_node.web.computations.REST", 0),
             mock.patch.multiple("web.public", FRESH_S=0, HISTORY_FRESH_S=0),
         ):
             made.start()

@@ -6,10 +6,22 @@ import hiredis
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from clients.resp import encode_reply
-from commands import Error, Simple
-from machine.sessions import decode_batch, decode_transaction, encode_batch, encode_transaction, pack, unpack
-from raft.core.configuration import Configuration, Server, decode_configuration, encode_configuration
+from super_node.clients.resp import encode_reply
+from super_node.commands import Error, Simple
+from super_node.machine.sessions import (
+    decode_batch,
+    decode_transaction,
+    encode_batch,
+    encode_transaction,
+    pack,
+    unpack,
+)
+from super_node.raft.core.configuration import (
+    Configuration,
+    Server,
+    decode_configuration,
+    encode_configuration,
+)
 from tests.proof.fuzz.machine_targets import VOCABULARY
 
 FAST = settings(max_examples=80, derandomize=True, database=None, suppress_health_check=list(HealthCheck))

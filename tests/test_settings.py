@@ -11,7 +11,7 @@ import msgspec
 import pytest
 import yaml
 
-from settings import ConfigError, Settings, is_loopback, load_settings, redact_uri
+from super_node.settings import ConfigError, Settings, is_loopback, load_settings, redact_uri
 from tests.saved_files import SAVED
 
 SHIPPED = Path(__file__).resolve().parents[1] / "config.yaml"
@@ -189,7 +189,7 @@ def test_a_missing_file_leads_to_init_and_to_that_of_the_service(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     service = tmp_path / "etc" / "config.yaml"
-    monkeypatch.setattr("settings.files.SERVICE_CONFIG", service)
+    monkeypatch.setattr("super_node.settings.files.SERVICE_CONFIG", service)
     with pytest.raises(ConfigError, match=" init`") as caught:
         load_settings(tmp_path / "config.yaml", {})
     assert str(service.parent) not in str(caught.value)

@@ -3,51 +3,71 @@
 from __future__ import annotations
 
 import ast
+import subprocess
+import sys
 import tomllib
-from functools import cache
-from pathlib import Path
 
-from setup import COMPILED, FOLDERS, program_files, qualified
+import pytest
 
-ROOT = Path(__file__).resolve().parent.parent
+from setup import COMPILED
+from tests.raft.core.test_tidy import FOLDERS, PACKAGE, ROOT, SOURCES, name_of, parse
+
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
-
-
-@cache
-def modules() -> dict[str, ast.Module]:
-    """As they are installed."""
-    names = [name for name in program_files() if name.endswith(".py")]
-    return {name: ast.parse(qualified((ROOT / name).read_bytes())) for name in names}
+RELEASED_IMPORTS = (
+    "import raft; from raft import RaftNode; assert RaftNode is raft.RaftNode is super_node.RaftNode",
+    "from raft import *; assert raft_node_worker is super_node.raft_node_worker",
+    "import raft.node; assert raft.node is super_node.raft.node",
+    "from raft.core.core import RaftCore; assert RaftCore is super_node.raft.core.core.RaftCore",
+    "import database.client; assert database.client is super_node.database.client",
+    "from database import client; assert client is super_node.database.client",
+    "from settings import ConfigError; assert ConfigError is super_node.ConfigError",
+    "import settings.keys; assert settings.load_settings is super_node.load_settings",
+    "from status import NodeStatus; assert NodeStatus is super_node.status.NodeStatus",
+)
+LOADED_ONCE = """
+files = [os.path.realpath(each.__file__) for each in set(sys.modules.values()) if vars(each).get("__file__")]
+assert len(files) == len(set(files)), [each for each in files if files.count(each) > 1]
+"""
 
 
 def test_what_is_compiled_is_there_and_defines_no_struct() -> None:
-    assert [name for name in COMPILED if "msgspec.Struct" in (ROOT / name).read_text()] == []
+    assert [name for name in COMPILED if "msgspec.Struct" in (PACKAGE / name).read_text()] == []
 
 
-def test_every_module_is_installed() -> None:
+def test_the_top_level_has_only_the_documented_code() -> None:
     folders = {path.parent.name for path in ROOT.glob("*/__init__.py")}
-    assert folders == {*FOLDERS, "tests", "bench", "docs"}
-    assert {path.name for path in ROOT.glob("*.py")} - set(program_files()) == {"setup.py"}
+    assert folders == {"raft", "database", "super_node", "tests", "bench", "docs"}
+    assert {path.name for path in ROOT.glob("*.py")} == {
+        "super_node.py",
+        "setup.py",
+        "settings.py",
+        "status.py",
+    }
 
 
-def test_installed_every_import_of_our_own_goes_through_the_package() -> None:
-    """`import raft.node` would not: only `from raft.node import …` is rewritten."""
-    for name, tree in modules().items():
-        for node in ast.walk(tree):
+def test_every_folder_with_modules_is_a_package() -> None:
+    """setuptools would leave any other folder out of the wheel."""
+    assert {path.parent for path in SOURCES if not path.with_name("__init__.py").exists()} == set()
+
+
+def test_the_program_imports_its_modules_by_their_one_name() -> None:
+    """In a checkout `from raft import …` would work too, but not in every installation."""
+    for path in SOURCES:
+        for node in ast.walk(parse(path)):
             imported = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
             imported += [str(node.module)] if isinstance(node, ast.ImportFrom) else []
-            assert not {each.split(".")[0] for each in imported} & {*FOLDERS, "commands"}, name
+            assert not {each.split(".")[0] for each in imported} & {*FOLDERS, "commands"}, name_of(path)
 
 
-def test_only_import_statements_are_rewritten() -> None:
-    source = (
-        b'"""\nfrom raft import x\n"""\nfrom webbrowser import open\nif x:\n    from raft.node import y\n'
-    )
-    assert qualified(source) == source.replace(b"from raft.node", b"from super_node.raft.node")
+@pytest.mark.parametrize("program", RELEASED_IMPORTS)
+def test_released_imports_work_in_a_checkout_and_load_nothing_twice(program: str) -> None:
+    script = f"import os, sys, super_node\n{program}\n{LOADED_ONCE}"
+    subprocess.run([sys.executable, "-c", script], cwd=ROOT, check=True)
 
 
 def test_messages_name_the_program_as_it_was_typed() -> None:
-    for name, tree in modules().items():
+    for path in SOURCES:
+        name, tree = name_of(path), parse(path)
         docstrings = {node.value for node in ast.walk(tree) if isinstance(node, ast.Expr)}
         texts = [node for node in ast.walk(tree) if isinstance(node, ast.Constant) and node not in docstrings]
         assert not [text.value for text in texts if "super_node.py " in str(text.value)], (

@@ -9,10 +9,10 @@ import argparse
 import os
 from unittest import mock
 
-import super_node
 from docs.generate.fields import DATA, field_table, of_entry
 from docs.generate.markdown import Blocks, code, code_block, escaped, link, sentence, table
-from runtime.program import PROGRAM
+from super_node.cli.main import COMMANDS, build_parser
+from super_node.runtime.program import PROGRAM
 
 _NAME = "super-node"
 _WIDTH = 100  # of a usage line
@@ -47,13 +47,13 @@ the fix; a restart does not help. | Invalid arguments or settings. |
 
 def page() -> Blocks:
     with mock.patch.dict(os.environ, clear=True):  # the default of --config comes from the environment
-        parser = super_node.build_parser(list(super_node.COMMANDS))
+        parser = build_parser(list(COMMANDS))
     yield _INTRODUCTION
     yield table(
         ("Command", "Description"),
         (
             (link("Running a node"), f"`{_NAME} --id N` runs node N of the configuration."),
-            *((link(name), _prose(summary)) for name, (_, summary) in super_node.COMMANDS.items()),
+            *((link(name), _prose(summary)) for name, (_, summary) in COMMANDS.items()),
         ),
     )
     yield f"See also {link('Exit codes')} and {link('Environment variables')}."

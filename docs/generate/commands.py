@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import raft.node  # noqa: F401  # a node imports every module that defines a command
-from commands import COMMANDS, NO_KEY, Command, Reach
+import super_node.raft.node  # noqa: F401  # a node imports every module that defines a command
 from docs.generate.fields import DATA, Tree, field_table, of_entry
 from docs.generate.markdown import Blocks, code, code_block, escaped, link, listed, sentence, table
-from security.users import categories
+from super_node.commands import COMMANDS, NO_KEY, Command, Reach
+from super_node.security.users import categories
 
 # The commands that Redis does not have, by their first word.
 OWN = {

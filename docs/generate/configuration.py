@@ -10,8 +10,8 @@ import msgspec
 from msgspec import inspect
 
 from docs.generate.markdown import Blocks, code, code_block, link, listed, table
-from settings import PREFIX, Settings, shipped_file
-from settings.values import all_keys
+from super_node.settings import PREFIX, Settings, shipped_file
+from super_node.settings.values import all_keys
 
 _INTRODUCTION = """\
 # Configuration reference

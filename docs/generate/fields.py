@@ -14,11 +14,11 @@ from typing import Any, NamedTuple, TypeAlias
 import yaml
 
 from docs.generate.markdown import code, listed, sentence, table
-from runtime.program import ROOT
+from super_node.runtime.program import PACKAGE
 
 Tree: TypeAlias = dict[str, Any]
 
-OPENAPI: Tree = json.loads((ROOT / "web/openapi.json").read_text(encoding="utf-8"))
+OPENAPI: Tree = json.loads((PACKAGE / "web/openapi.json").read_text(encoding="utf-8"))
 DATA: Tree = yaml.safe_load(Path(__file__).with_name("fields.yaml").read_text(encoding="utf-8"))
 
 

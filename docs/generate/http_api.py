@@ -15,7 +15,7 @@ from docs.generate.fields import (
     types_of,
 )
 from docs.generate.markdown import Blocks, code, link, listed, sentence, table
-from web.site import ANY_USER, needed
+from super_node.web.site import ANY_USER, needed
 
 BASE: str = OPENAPI["servers"][0]["url"]
 OPERATIONS: dict[str, Tree] = {BASE + path: each["get"] for path, each in OPENAPI["paths"].items()}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from docs.generate.markdown import Blocks, code, escaped, sentence, table
-from web.metric_table import GROUPS, METRICS, PREFIX
+from super_node.web.metric_table import GROUPS, METRICS, PREFIX
 
 _INTRODUCTION = """\
 # Metrics reference

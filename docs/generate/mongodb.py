@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from database.documents import EXPIRING, KEYS, TTL_KEY
 from docs.generate.fields import DATA, field_table, of_entry
 from docs.generate.markdown import Blocks, code, link, table
+from super_node.database.documents import EXPIRING, KEYS, TTL_KEY
 
 _INTRODUCTION = """\
 # MongoDB reference

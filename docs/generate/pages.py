@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from docs.generate import cli, commands, configuration, http_api, metrics, mongodb, python
-from runtime.program import ROOT
+from super_node.runtime.program import ROOT
 
 FOLDER = ROOT / "docs/reference"
 PAGES = {

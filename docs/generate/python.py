@@ -9,12 +9,12 @@ from typing import Any
 import yaml
 
 import super_node
-from database import client
 from docs.generate.fields import DATA, of_entry
 from docs.generate.markdown import Blocks, code, code_block, escaped, link, sentence, table
-from raft import RaftNode
-from runtime.program import ROOT
-from status import NodeStatus
+from super_node.database import client
+from super_node.raft import RaftNode
+from super_node.runtime.program import ROOT
+from super_node.status import NodeStatus
 
 _INTRODUCTION = """\
 # Python API reference
@@ -36,8 +36,8 @@ Raft protocol, which the node's own threads call. "Paper" and "thesis" refer to 
 Ongaro's dissertation."""
 
 _CLIENT = """\
-Creates MongoDB clients with the node's timeouts and write concern. In a checkout, import this module as
-`database.client`. In an installation, import it as `super_node.database.client`."""
+Creates MongoDB clients with the node's timeouts and write concern. Import this module as
+`super_node.database.client`. The name `database.client` leads to the same module."""
 
 
 def page() -> Blocks:

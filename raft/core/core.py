@@ -22,12 +22,12 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 
-from raft.core import election, reads, reconfiguration, replication, snapshots, transfer
-from raft.core.configuration import Configuration
-from raft.core.effects import Effects, HardState
-from raft.core.invariants import InvariantViolation, ProtocolViolation, require
-from raft.core.log import LogReader
-from raft.core.messages import (
+from super_node.raft.core import election, reads, reconfiguration, replication, snapshots, transfer
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.effects import Effects, HardState
+from super_node.raft.core.invariants import InvariantViolation, ProtocolViolation, require
+from super_node.raft.core.log import LogReader
+from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     Entry,
@@ -41,7 +41,7 @@ from raft.core.messages import (
     RequestVoteResponse,
     TimeoutNow,
 )
-from raft.core.state import CoreOptions, CoreState, Role
+from super_node.raft.core.state import CoreOptions, CoreState, Role
 
 # A term so far ahead is damage: at one election a millisecond it takes 34 years to get there. Whoever
 # followed it would drag the whole cluster along, and from the largest number there is no next term.

@@ -17,7 +17,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from raft.core.messages import Entry, Message
+from super_node.raft.core.messages import Entry, Message
 
 
 class HardState(msgspec.Struct, frozen=True):

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from raft.core.configuration import Configuration
-from raft.core.messages import Entry, EntryKind, RequestVote, RequestVoteResponse
-from raft.core.replication import maybe_commit
-from raft.core.state import CoreState, Role
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.messages import Entry, EntryKind, RequestVote, RequestVoteResponse
+from super_node.raft.core.replication import maybe_commit
+from super_node.raft.core.state import CoreState, Role
 
 
 def on_election_timeout(state: CoreState) -> None:

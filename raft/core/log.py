@@ -10,9 +10,9 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from typing import Final, Protocol
 
-from raft.core.effects import AppendLog, LogOperation, ResetLog, TruncateLog
-from raft.core.invariants import InvariantViolation, require
-from raft.core.messages import Entry
+from super_node.raft.core.effects import AppendLog, LogOperation, ResetLog, TruncateLog
+from super_node.raft.core.invariants import InvariantViolation, require
+from super_node.raft.core.messages import Entry
 
 ENTRY_OVERHEAD: Final = 120  # bytes that an entry takes besides its data: roughly in memory, at most on disk
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from raft.core.messages import ReadIndexRequest, ReadIndexResponse
-from raft.core.replication import broadcast_append_entries
-from raft.core.state import ROUND_GAP_MS, CoreState, PendingRead, Role
+from super_node.raft.core.messages import ReadIndexRequest, ReadIndexResponse
+from super_node.raft.core.replication import broadcast_append_entries
+from super_node.raft.core.state import ROUND_GAP_MS, CoreState, PendingRead, Role
 
 
 def request_read(state: CoreState, request_id: int) -> None:

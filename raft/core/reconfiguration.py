@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from raft.core.configuration import (
+from super_node.raft.core.configuration import (
     Configuration,
     ConfigurationFormatError,
     decode_configuration,
     encode_configuration,
 )
-from raft.core.messages import Entry, EntryKind, TimeoutNow
-from raft.core.replication import maybe_commit, send_append_entries
-from raft.core.state import CoreState, Role
+from super_node.raft.core.messages import Entry, EntryKind, TimeoutNow
+from super_node.raft.core.replication import maybe_commit, send_append_entries
+from super_node.raft.core.state import CoreState, Role
 
 
 def change_configuration(state: CoreState, configuration: Configuration) -> int | str:

@@ -7,11 +7,11 @@ durable and loaded.
 
 from __future__ import annotations
 
-from raft.core.configuration import Configuration
-from raft.core.invariants import ProtocolViolation, require
-from raft.core.messages import AppendEntriesResponse, InstallSnapshot, InstallSnapshotResponse
-from raft.core.replication import hear_leader
-from raft.core.state import CoreState, Role
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.invariants import ProtocolViolation, require
+from super_node.raft.core.messages import AppendEntriesResponse, InstallSnapshot, InstallSnapshotResponse
+from super_node.raft.core.replication import hear_leader
+from super_node.raft.core.state import CoreState, Role
 
 _LARGEST_INDEX = 2**62  # what is appended behind it still has an index of 64 bits
 

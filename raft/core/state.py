@@ -25,11 +25,11 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final
 
-from raft.core.configuration import Configuration, decode_configuration
-from raft.core.effects import Effects, HardState
-from raft.core.invariants import InvariantViolation, require
-from raft.core.log import LogReader, RaftLog
-from raft.core.messages import Entry, EntryKind, ReadIndexResponse
+from super_node.raft.core.configuration import Configuration, decode_configuration
+from super_node.raft.core.effects import Effects, HardState
+from super_node.raft.core.invariants import InvariantViolation, require
+from super_node.raft.core.log import LogReader, RaftLog
+from super_node.raft.core.messages import Entry, EntryKind, ReadIndexResponse
 
 NEVER: Final[float] = float("inf")
 ROUND_GAP_MS: Final[float] = 2.0  # the longest that a read waits for a round to begin

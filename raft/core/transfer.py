@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from raft.core.election import start_election
-from raft.core.messages import TimeoutNow
-from raft.core.replication import send_append_entries
-from raft.core.state import CoreState, Role
+from super_node.raft.core.election import start_election
+from super_node.raft.core.messages import TimeoutNow
+from super_node.raft.core.replication import send_append_entries
+from super_node.raft.core.state import CoreState, Role
 
 
 def begin_transfer(state: CoreState, target: int | None) -> str | None:

@@ -9,8 +9,8 @@ import time
 from collections import Counter
 from collections.abc import Callable
 
-from raft.peers.dialer import Handover, Incoming, shut_down
-from raft.peers.handshake import (
+from super_node.raft.peers.dialer import Handover, Incoming, shut_down
+from super_node.raft.peers.handshake import (
     DEADLINE_S,
     HandshakeError,
     Hello,
@@ -19,10 +19,10 @@ from raft.peers.handshake import (
     receive,
     wrap_incoming,
 )
-from runtime.sockets import Stream
-from security import ports
-from security.quiet_log import QuietLog
-from security.tls import Certificates
+from super_node.runtime.sockets import Stream
+from super_node.security import ports
+from super_node.security.quiet_log import QuietLog
+from super_node.security.tls import Certificates
 
 MAX_HANDSHAKES = 32
 

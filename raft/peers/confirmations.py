@@ -11,8 +11,8 @@ from __future__ import annotations
 import logging
 import threading
 
-from raft.core.state import CoreState
-from raft.peers.handshake import NOTHING, Mark
+from super_node.raft.core.state import CoreState
+from super_node.raft.peers.handshake import NOTHING, Mark
 
 log = logging.getLogger(__name__)
 

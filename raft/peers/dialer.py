@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, NamedTuple
 
-from raft.peers.handshake import Address, HandshakeError, NoTlsError, Welcome, wrap_outgoing
-from runtime.rules import FIRST
-from runtime.sockets import Stream
-from security.quiet_log import QuietLog
-from security.tls import Certificates
+from super_node.raft.peers.handshake import Address, HandshakeError, NoTlsError, Welcome, wrap_outgoing
+from super_node.runtime.rules import FIRST
+from super_node.runtime.sockets import Stream
+from super_node.security.quiet_log import QuietLog
+from super_node.security.tls import Certificates
 
 CONNECT_TIMEOUT_S = 1.0  # one SYN: the second would leave after 1 s, and a new dial does as well
 STABLE_S = 1.0  # a connection that lived so long was a success

@@ -28,7 +28,7 @@ from typing import Any, Final
 import google_crc32c
 import msgspec
 
-from raft.peers.messages import PeerMessage
+from super_node.raft.peers.messages import PeerMessage
 
 MAGIC: Final = b"SNRF"
 WIRE_VERSION: Final = 1

@@ -21,7 +21,7 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
-from raft.peers.frames import (
+from super_node.raft.peers.frames import (
     DECODE_ERRORS,
     MAX_HELLO_BYTES,
     BadVersionError,
@@ -30,9 +30,9 @@ from raft.peers.frames import (
     FrameType,
     encode_frame,
 )
-from runtime.rules import FIRST
-from runtime.sockets import Stream
-from security.tls import FIRST_BYTE, Certificates, TlsSocket, node_name, reason
+from super_node.runtime.rules import FIRST
+from super_node.runtime.sockets import Stream
+from super_node.security.tls import FIRST_BYTE, Certificates, TlsSocket, node_name, reason
 
 PROTOCOL_VERSION = 2  # what the messages mean; WIRE_VERSION in frames.py is how they are framed
 DEADLINE_S = 2.0

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from raft.peers.dialer import Incoming, Outgoing
-from raft.peers.frames import FrameDecoder, FrameType, MessageCodec, MessageError
-from raft.peers.messages import PeerMessage
-from runtime.sockets import Buffer, receive_bytes, send, send_waiting
+from super_node.raft.peers.dialer import Incoming, Outgoing
+from super_node.raft.peers.frames import FrameDecoder, FrameType, MessageCodec, MessageError
+from super_node.raft.peers.messages import PeerMessage
+from super_node.runtime.sockets import Buffer, receive_bytes, send, send_waiting
 
 MESSAGES_A_READ: Final = 32  # of one peer in one turn, about: a flood of small ones shall not hold up others
 _FIRST_READ_BYTES = 4 * 1024

@@ -19,10 +19,10 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from raft.core.state import CoreState, Role
-from raft.peers.confirmations import Confirmations
-from raft.peers.dialer import Dialer, Handover
-from raft.peers.handshake import (
+from super_node.raft.core.state import CoreState, Role
+from super_node.raft.peers.confirmations import Confirmations
+from super_node.raft.peers.dialer import Dialer, Handover
+from super_node.raft.peers.handshake import (
     NOTHING,
     Address,
     HandshakeError,
@@ -33,12 +33,12 @@ from raft.peers.handshake import (
     Welcome,
     introduce,
 )
-from raft.peers.links import PeerStatistics
-from runtime.program import PROGRAM
-from runtime.rules import FIRST, NEWEST
-from runtime.sockets import Stream
-from security.quiet_log import QuietLog
-from security.tls import Certificates
+from super_node.raft.peers.links import PeerStatistics
+from super_node.runtime.program import PROGRAM
+from super_node.runtime.rules import FIRST, NEWEST
+from super_node.runtime.sockets import Stream
+from super_node.security.quiet_log import QuietLog
+from super_node.security.tls import Certificates
 
 MAX_GUESTS = 16
 GUEST_LINGER_S = 10.0  # a guest that has been gone for so long is forgotten

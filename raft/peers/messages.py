@@ -12,9 +12,9 @@ from typing import TypeAlias
 
 import msgspec
 
-from raft.core.configuration import Server
-from raft.core.messages import Message
-from status import Figures
+from super_node.raft.core.configuration import Server
+from super_node.raft.core.messages import Message
+from super_node.status import Figures
 
 
 class Ping(msgspec.Struct, frozen=True, array_like=True, tag="pi", gc=False):

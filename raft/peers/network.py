@@ -21,17 +21,17 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from raft.peers.acceptor import Acceptor
-from raft.peers.confirmations import Confirmations
-from raft.peers.dialer import Handover, Incoming, Outgoing
-from raft.peers.frames import MAX_HELLO_BYTES, FrameError, MessageCodec, MessageError
-from raft.peers.handshake import PROTOCOL_VERSION, Address, Hello, PeerAddress
-from raft.peers.links import IncomingLink, OutgoingLink
-from raft.peers.members import Peers
-from raft.peers.messages import PeerMessage
-from runtime.sockets import Buffer, Poller, listen
-from security.quiet_log import QuietLog
-from security.tls import Certificates
+from super_node.raft.peers.acceptor import Acceptor
+from super_node.raft.peers.confirmations import Confirmations
+from super_node.raft.peers.dialer import Handover, Incoming, Outgoing
+from super_node.raft.peers.frames import MAX_HELLO_BYTES, FrameError, MessageCodec, MessageError
+from super_node.raft.peers.handshake import PROTOCOL_VERSION, Address, Hello, PeerAddress
+from super_node.raft.peers.links import IncomingLink, OutgoingLink
+from super_node.raft.peers.members import Peers
+from super_node.raft.peers.messages import PeerMessage
+from super_node.runtime.sockets import Buffer, Poller, listen
+from super_node.security.quiet_log import QuietLog
+from super_node.security.tls import Certificates
 
 OUTBOX_BYTES = 64 * 1024 * 1024
 READ_BYTES = 256 * 1024  # per socket and turn, so that no peer starves the others

@@ -17,8 +17,8 @@ from pathlib import Path
 import google_crc32c
 import msgspec
 
-from raft.storage.disk import Disk, read_file, replace_file
-from raft.storage.errors import DiskFullError
+from super_node.raft.storage.disk import Disk, read_file, replace_file
+from super_node.raft.storage.errors import DiskFullError
 
 NAME = "confirmed.json"
 MAX_BYTES = 1 << 20

@@ -16,7 +16,7 @@ from threading import Thread, get_ident
 from time import monotonic
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
-from raft.storage.errors import DiskFullError, HungDiskError, StorageError
+from super_node.raft.storage.errors import DiskFullError, HungDiskError, StorageError
 
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT})  # the errors that a node outlives
 LARGE_FILE_BYTES = 64 << 20  # its space is given back a moment after unlink() has returned

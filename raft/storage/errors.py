@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from runtime.rules import OtherReleaseError
+from super_node.runtime.rules import OtherReleaseError
 
 
 class StorageError(Exception):

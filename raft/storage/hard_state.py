@@ -18,10 +18,10 @@ from pathlib import Path
 
 import google_crc32c
 
-from raft.core.effects import HardState
-from raft.core.invariants import require
-from raft.storage.disk import Disk, read_file, replace_file, reserve_file
-from raft.storage.errors import CorruptFileError, FormatVersionError, StorageError
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.invariants import require
+from super_node.raft.storage.disk import Disk, read_file, replace_file, reserve_file
+from super_node.raft.storage.errors import CorruptFileError, FormatVersionError, StorageError
 
 __all__ = ["HardState", "HardStateFile", "decode_hard_state", "encode_hard_state"]
 

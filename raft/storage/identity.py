@@ -10,10 +10,10 @@ from typing import Annotated
 
 import msgspec
 
-from raft.core.configuration import Server
-from raft.storage import hard_state, segments, snapshot_format
-from raft.storage.disk import Disk, read_file, replace_file
-from raft.storage.errors import (
+from super_node.raft.core.configuration import Server
+from super_node.raft.storage import hard_state, segments, snapshot_format
+from super_node.raft.storage.disk import Disk, read_file, replace_file
+from super_node.raft.storage.errors import (
     DamageError,
     DirectoryLockedError,
     FormatVersionError,

@@ -12,15 +12,15 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from raft.core.invariants import InvariantViolation, require
-from raft.core.messages import Entry, EntryKind
-from raft.storage import segments
-from raft.storage.disk import Disk, SyncError, is_full
-from raft.storage.errors import CompactedError, DiskFullError, StorageError
-from raft.storage.preparer import SegmentPreparer
-from raft.storage.record import HEADER_SIZE, RECORD_OVERHEAD, encode_records, record_size
-from raft.storage.recovery import Recovery, remove_all
-from raft.storage.segments import Segment, TermIndex
+from super_node.raft.core.invariants import InvariantViolation, require
+from super_node.raft.core.messages import Entry, EntryKind
+from super_node.raft.storage import segments
+from super_node.raft.storage.disk import Disk, SyncError, is_full
+from super_node.raft.storage.errors import CompactedError, DiskFullError, StorageError
+from super_node.raft.storage.preparer import SegmentPreparer
+from super_node.raft.storage.record import HEADER_SIZE, RECORD_OVERHEAD, encode_records, record_size
+from super_node.raft.storage.recovery import Recovery, remove_all
+from super_node.raft.storage.segments import Segment, TermIndex
 
 SEGMENT_BYTES = 16 << 20
 LOW_BYTES = 2 << 20  # a full disk leaves the log less than this: a leader should hand over

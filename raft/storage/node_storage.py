@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from raft.core.configuration import ConfigurationFormatError, Server, decode_configuration
-from raft.core.effects import HardState
-from raft.storage.disk import Disk, ensure_directory
-from raft.storage.errors import DamageError
-from raft.storage.hard_state import HardStateFile
-from raft.storage.identity import DirectoryLock, Identity, check_identity, correct_addresses
-from raft.storage.log_store import SEGMENT_BYTES, LogStore
-from raft.storage.snapshots import SnapshotStore
+from super_node.raft.core.configuration import ConfigurationFormatError, Server, decode_configuration
+from super_node.raft.core.effects import HardState
+from super_node.raft.storage.disk import Disk, ensure_directory
+from super_node.raft.storage.errors import DamageError
+from super_node.raft.storage.hard_state import HardStateFile
+from super_node.raft.storage.identity import DirectoryLock, Identity, check_identity, correct_addresses
+from super_node.raft.storage.log_store import SEGMENT_BYTES, LogStore
+from super_node.raft.storage.snapshots import SnapshotStore
 
 
 @dataclass(eq=False)

@@ -10,9 +10,9 @@ import logging
 import threading
 from pathlib import Path
 
-from raft.storage.disk import Disk, is_full
-from raft.storage.errors import StorageError
-from raft.storage.segments import Segment, discard, new_file
+from super_node.raft.storage.disk import Disk, is_full
+from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.segments import Segment, discard, new_file
 
 SPARE_BYTES = 1 << 20  # left to the rest of the node, above all to its hard state
 RETRY_S = 0.2

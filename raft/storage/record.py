@@ -55,7 +55,7 @@ from dataclasses import dataclass
 
 import google_crc32c
 
-from raft.core.messages import Entry, EntryKind
+from super_node.raft.core.messages import Entry, EntryKind
 
 VERSION = 1
 MAGIC = b"SNRAFTLG"

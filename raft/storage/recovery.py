@@ -10,10 +10,10 @@ from array import array
 from dataclasses import dataclass
 from pathlib import Path
 
-from raft.storage import segments
-from raft.storage.disk import Disk, read_part
-from raft.storage.errors import CorruptLogError, FormatVersionError, StorageError
-from raft.storage.record import (
+from super_node.raft.storage import segments
+from super_node.raft.storage.disk import Disk, read_part
+from super_node.raft.storage.errors import CorruptLogError, FormatVersionError, StorageError
+from super_node.raft.storage.record import (
     HEADER_SIZE,
     VERSION,
     FormatError,
@@ -22,7 +22,7 @@ from raft.storage.record import (
     find_evidence,
     scan_segment,
 )
-from raft.storage.segments import Segment, TermIndex
+from super_node.raft.storage.segments import Segment, TermIndex
 
 logger = logging.getLogger(__name__)
 

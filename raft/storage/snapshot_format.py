@@ -43,7 +43,7 @@ from dataclasses import dataclass
 
 import google_crc32c
 
-from raft.storage.record import FormatError, VersionMismatchError
+from super_node.raft.storage.record import FormatError, VersionMismatchError
 
 VERSION = 1
 MAGIC = b"SNSNAPSH"

@@ -18,10 +18,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from raft.core.invariants import require
-from raft.storage import segments
-from raft.storage.disk import Disk, is_full
-from raft.storage.errors import (
+from super_node.raft.core.invariants import require
+from super_node.raft.storage import segments
+from super_node.raft.storage.disk import Disk, is_full
+from super_node.raft.storage.errors import (
     CorruptSnapshotError,
     DiskFullError,
     FormatVersionError,
@@ -29,8 +29,8 @@ from raft.storage.errors import (
     SnapshotRefusedError,
     StorageError,
 )
-from raft.storage.record import FormatError, VersionMismatchError
-from raft.storage.snapshot_format import (
+from super_node.raft.storage.record import FormatError, VersionMismatchError
+from super_node.raft.storage.snapshot_format import (
     FOOTER_SIZE,
     VERSION,
     SnapshotEncoder,

@@ -9,8 +9,8 @@ from functools import partial
 
 import msgspec
 
-from clients.request import NEVER, Request
-from commands import (
+from super_node.clients.request import NEVER, Request
+from super_node.commands import (
     COMMANDS,
     INTERNAL,
     LEADER,
@@ -26,14 +26,14 @@ from commands import (
     lookup,
     wrong_use,
 )
-from raft.core.configuration import Configuration, Server
-from raft.core.core import RaftCore
-from raft.core.reconfiguration import caught_up, refuse_removal
-from raft.core.state import CoreState, Role
-from raft.storage.snapshots import RawReader, SnapshotStore
-from raft.worker.interfaces import Members
-from raft.worker.requests import NO_SPACE, NOT_LEADER, Requests
-from settings import Member
+from super_node.raft.core.configuration import Configuration, Server
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.reconfiguration import caught_up, refuse_removal
+from super_node.raft.core.state import CoreState, Role
+from super_node.raft.storage.snapshots import RawReader, SnapshotStore
+from super_node.raft.worker.interfaces import Members
+from super_node.raft.worker.requests import NO_SPACE, NOT_LEADER, Requests
+from super_node.settings import Member
 
 log = logging.getLogger(__name__)
 

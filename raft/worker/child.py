@@ -27,10 +27,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
 
-from machine.machine import Machine
-from raft.storage.errors import DiskFullError
-from raft.storage.snapshots import SnapshotStore
-from runtime.sockets import end_with_parent, give_way
+from super_node.machine.machine import Machine
+from super_node.raft.storage.errors import DiskFullError
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.runtime.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0
 NICE = 19

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from math import inf
 from typing import Protocol
 
-from raft.worker.member_clocks import AGREEMENT_MS, MemberClocks
-from status.meter import CLOCK, Meter
+from super_node.raft.worker.member_clocks import AGREEMENT_MS, MemberClocks
+from super_node.status.meter import CLOCK, Meter
 
 TOLERANCE_MS = 2000  # a wall clock that differs by more from the others' is wrong
 JUMP_MS = 2 * TOLERANCE_MS  # smaller ones are no jumps: to begin to correct a clock moves it by TOLERANCE_MS

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import logging
 
-from clients.request import NEVER
-from raft.core.state import CoreState, Role
-from raft.worker.clock import LogClock
-from raft.worker.pings import PingBoard
-from status.meter import CLOCK, Meter
+from super_node.clients.request import NEVER
+from super_node.raft.core.state import CoreState, Role
+from super_node.raft.worker.clock import LogClock
+from super_node.raft.worker.pings import PingBoard
+from super_node.status.meter import CLOCK, Meter
 
 log = logging.getLogger(__name__)
 

@@ -22,13 +22,13 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from machine.machine import InvariantError, Machine
-from machine.snapshot import row_count
-from raft.core.core import RaftCore
-from raft.peers.messages import DigestReport
-from raft.worker.child import ChildSnapshot, Result, fork_result
-from raft.worker.interfaces import Network
-from runtime.program import PROGRAM
+from super_node.machine.machine import InvariantError, Machine
+from super_node.machine.snapshot import row_count
+from super_node.raft.core.core import RaftCore
+from super_node.raft.peers.messages import DigestReport
+from super_node.raft.worker.child import ChildSnapshot, Result, fork_result
+from super_node.raft.worker.interfaces import Network
+from super_node.runtime.program import PROGRAM
 
 log = logging.getLogger(__name__)
 

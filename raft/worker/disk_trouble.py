@@ -24,13 +24,13 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from raft.core.core import RaftCore
-from raft.core.state import Role
-from raft.storage.disk import DiskCall
-from raft.worker.interfaces import Log
-from raft.worker.requests import NO_SPACE
-from raft.worker.router import RequestRouter
-from status.meter import FULL_DISK, Meter
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.state import Role
+from super_node.raft.storage.disk import DiskCall
+from super_node.raft.worker.interfaces import Log
+from super_node.raft.worker.requests import NO_SPACE
+from super_node.raft.worker.router import RequestRouter
+from super_node.status.meter import FULL_DISK, Meter
 
 LIMIT = 1.6  # in longest election timeouts; looks, answers and the end of the process fit into the rest of 2
 LEAST_MS = 1000.0

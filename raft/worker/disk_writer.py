@@ -7,11 +7,11 @@ import threading
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
-from raft.storage.errors import DiskFullError
-from raft.worker.clock import Clock
-from raft.worker.interfaces import Storage
-from status.meter import FULL_DISK, Meter
+from super_node.raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
+from super_node.raft.storage.errors import DiskFullError
+from super_node.raft.worker.clock import Clock
+from super_node.raft.worker.interfaces import Storage
+from super_node.status.meter import FULL_DISK, Meter
 
 log = logging.getLogger(__name__)
 

@@ -19,23 +19,36 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 
-from clients.request import BUSY, NEVER, Request
-from commands import INTERNAL, LEADER, OK, PLAIN, READ, WRITE, Command, Error, Reach, Reply, Words, lookup
-from machine.machine import Machine
-from machine.sessions import (
+from super_node.clients.request import BUSY, NEVER, Request
+from super_node.commands import (
+    INTERNAL,
+    LEADER,
+    OK,
+    PLAIN,
+    READ,
+    WRITE,
+    Command,
+    Error,
+    Reach,
+    Reply,
+    Words,
+    lookup,
+)
+from super_node.machine.machine import Machine
+from super_node.machine.sessions import (
     MAX_NAME_BYTES,
     BatchFormatError,
     decode_transaction,
     encode_commands,
     is_node_session,
 )
-from raft.core.state import CoreState
-from raft.peers.messages import Forward, ForwardReply
-from raft.worker.admin import transfer, worker_command
-from raft.worker.interfaces import Network
-from raft.worker.requests import NO_SPACE, NOT_TAKEN, RETRY_MS, UNKNOWN_COMMAND, Requests
-from raft.worker.writes import MAX_ENTRY_COMMANDS, WORD_BYTES, Proposals
-from runtime.rules import NEWEST
+from super_node.raft.core.state import CoreState
+from super_node.raft.peers.messages import Forward, ForwardReply
+from super_node.raft.worker.admin import transfer, worker_command
+from super_node.raft.worker.interfaces import Network
+from super_node.raft.worker.requests import NO_SPACE, NOT_TAKEN, RETRY_MS, UNKNOWN_COMMAND, Requests
+from super_node.raft.worker.writes import MAX_ENTRY_COMMANDS, WORD_BYTES, Proposals
+from super_node.runtime.rules import NEWEST
 
 SESSIONS = 8
 MAX_JOINED_BYTES = 256 * 1024  # of a Forward; the request that passes it is its last

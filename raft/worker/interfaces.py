@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
-from raft.core.effects import HardState
-from raft.core.log import LogReader
-from raft.core.messages import Entry
-from raft.peers.handshake import PeerAddress
-from raft.peers.messages import PeerMessage
-from raft.storage.identity import Identity
-from raft.storage.snapshots import SnapshotStore
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.log import LogReader
+from super_node.raft.core.messages import Entry
+from super_node.raft.peers.handshake import PeerAddress
+from super_node.raft.peers.messages import PeerMessage
+from super_node.raft.storage.identity import Identity
+from super_node.raft.storage.snapshots import SnapshotStore
 
 
 class Log(LogReader, Protocol):

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from raft.core.messages import EntryKind
-from raft.core.state import CoreState
-from raft.worker.pings import PingBoard
+from super_node.raft.core.messages import EntryKind
+from super_node.raft.core.state import CoreState
+from super_node.raft.worker.pings import PingBoard
 
 AGREEMENT_MS = 60_000  # clocks this close agree, and log time may move this far without a majority
 

@@ -6,12 +6,12 @@ import logging
 
 from msgspec.structs import replace
 
-from raft.core.configuration import Server
-from raft.core.state import CoreState
-from raft.peers.members import peer_addresses
-from raft.worker.interfaces import Members
-from raft.worker.startup import servers_of
-from settings import Member
+from super_node.raft.core.configuration import Server
+from super_node.raft.core.state import CoreState
+from super_node.raft.peers.members import peer_addresses
+from super_node.raft.worker.interfaces import Members
+from super_node.raft.worker.startup import servers_of
+from super_node.settings import Member
 
 log = logging.getLogger(__name__)
 

@@ -7,31 +7,31 @@ import threading
 from collections.abc import Callable
 from typing import Protocol
 
-from clients.mailbox import Mailbox
-from raft.core.configuration import Configuration, encode_configuration
-from raft.core.core import RaftCore
-from raft.peers.confirmations import Confirmations
-from raft.worker.clock import Clock, LogClock
-from raft.worker.clock_check import ClockCheck
-from raft.worker.digests import DigestComparison
-from raft.worker.disk_trouble import FullDisk
-from raft.worker.disk_writer import DiskWriter
-from raft.worker.interfaces import Network, Storage
-from raft.worker.member_clocks import MemberClocks
-from raft.worker.own_membership import OwnMembership
-from raft.worker.pings import PingBoard
-from raft.worker.placement import Placement
-from raft.worker.relay import Relay
-from raft.worker.router import RequestRouter
-from raft.worker.snapshot_receiver import SnapshotReceiver
-from raft.worker.snapshot_sender import SnapshotSender
-from raft.worker.snapshots import Snapshots
-from raft.worker.startup import core_options, restore, warn_of_differences
-from raft.worker.status_board import StatusBoard
-from raft.worker.writes import Applier, Publish
-from security.users import Users
-from settings import Settings
-from status.meter import Meter
+from super_node.clients.mailbox import Mailbox
+from super_node.raft.core.configuration import Configuration, encode_configuration
+from super_node.raft.core.core import RaftCore
+from super_node.raft.peers.confirmations import Confirmations
+from super_node.raft.worker.clock import Clock, LogClock
+from super_node.raft.worker.clock_check import ClockCheck
+from super_node.raft.worker.digests import DigestComparison
+from super_node.raft.worker.disk_trouble import FullDisk
+from super_node.raft.worker.disk_writer import DiskWriter
+from super_node.raft.worker.interfaces import Network, Storage
+from super_node.raft.worker.member_clocks import MemberClocks
+from super_node.raft.worker.own_membership import OwnMembership
+from super_node.raft.worker.pings import PingBoard
+from super_node.raft.worker.placement import Placement
+from super_node.raft.worker.relay import Relay
+from super_node.raft.worker.router import RequestRouter
+from super_node.raft.worker.snapshot_receiver import SnapshotReceiver
+from super_node.raft.worker.snapshot_sender import SnapshotSender
+from super_node.raft.worker.snapshots import Snapshots
+from super_node.raft.worker.startup import core_options, restore, warn_of_differences
+from super_node.raft.worker.status_board import StatusBoard
+from super_node.raft.worker.writes import Applier, Publish
+from super_node.security.users import Users
+from super_node.settings import Settings
+from super_node.status.meter import Meter
 
 
 class Owner(Protocol):

@@ -8,8 +8,8 @@ from collections.abc import Container, Iterable
 from dataclasses import dataclass, field
 from math import inf
 
-from status import Figures, Heard
-from status.meter import Histogram, Meter
+from super_node.status import Figures, Heard
+from super_node.status.meter import Histogram, Meter
 
 REMEMBERED_PINGS = 32  # per peer; an answer to an older ping comes too late to count
 MISSED_PINGS = 2  # unanswered in a row before a member counts as silent

@@ -17,11 +17,11 @@ from __future__ import annotations
 import logging
 from math import inf
 
-from raft.core.state import CoreState, Role
-from raft.peers.messages import Standing
-from raft.worker.pings import PingBoard
-from status import entries_under_way
-from status.meter import SLOW_S, Meter
+from super_node.raft.core.state import CoreState, Role
+from super_node.raft.peers.messages import Standing
+from super_node.raft.worker.pings import PingBoard
+from super_node.status import entries_under_way
+from super_node.status.meter import SLOW_S, Meter
 
 log = logging.getLogger(__name__)
 

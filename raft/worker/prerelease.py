@@ -5,13 +5,13 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from machine.prerelease import PrereleaseError, wrote_entry, wrote_state
-from raft.core.messages import EntryKind
-from raft.storage import segments, snapshot_format
-from raft.storage.disk import Disk, read_part
-from raft.storage.errors import StorageError
-from raft.storage.record import HEADER_SIZE, decode_header, decode_records, scan_segment
-from raft.storage.snapshots import SnapshotFile
+from super_node.machine.prerelease import PrereleaseError, wrote_entry, wrote_state
+from super_node.raft.core.messages import EntryKind
+from super_node.raft.storage import segments, snapshot_format
+from super_node.raft.storage.disk import Disk, read_part
+from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.record import HEADER_SIZE, decode_header, decode_records, scan_segment
+from super_node.raft.storage.snapshots import SnapshotFile
 
 LOST_ENTRIES = "lost-entries"  # 74e8c6b made this file when it missed entries that it had acknowledged
 BEGINNING = 1 << 20  # bytes of the log: the first leader's first entry stands in them

@@ -15,15 +15,15 @@ import itertools
 from collections import deque
 from functools import partial
 
-from clients.request import BriefRead, ExpiryBy, Request
-from clients.resp import encode_reply
-from commands import INTERNAL, PLAIN, Command, Reply, lookup, unwrapped
-from machine.machine import Machine
-from machine.sessions import encode_transaction
-from raft.core.core import RaftCore
-from raft.core.state import Role
-from raft.worker.clock import Clock
-from raft.worker.requests import NO_SPACE, Requests
+from super_node.clients.request import BriefRead, ExpiryBy, Request
+from super_node.clients.resp import encode_reply
+from super_node.commands import INTERNAL, PLAIN, Command, Reply, lookup, unwrapped
+from super_node.machine.machine import Machine
+from super_node.machine.sessions import encode_transaction
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.state import Role
+from super_node.raft.worker.clock import Clock
+from super_node.raft.worker.requests import NO_SPACE, Requests
 
 READS_PER_TURN = 512  # about; a slow one fills a turn
 _EMPTY_TRANSACTION = [b"~EXEC", encode_transaction([], [])]  # leaders of every release take it from a peer

@@ -15,14 +15,14 @@ import logging
 from collections import deque
 from dataclasses import dataclass
 
-from clients.mailbox import Mailbox, Parcel, weight, why_unfit
-from clients.request import NEVER
-from raft.core.invariants import ProtocolViolation
-from raft.core.state import CoreState
-from raft.peers.messages import Delivered, Published
-from raft.worker.interfaces import Network
-from runtime.rules import Rules
-from security.quiet_log import QuietLog
+from super_node.clients.mailbox import Mailbox, Parcel, weight, why_unfit
+from super_node.clients.request import NEVER
+from super_node.raft.core.invariants import ProtocolViolation
+from super_node.raft.core.state import CoreState
+from super_node.raft.peers.messages import Delivered, Published
+from super_node.raft.worker.interfaces import Network
+from super_node.runtime.rules import Rules
+from super_node.security.quiet_log import QuietLog
 
 WINDOW = 256 * 1024
 PARCEL = 32 * 1024  # of one Published; the message that passes it is its last

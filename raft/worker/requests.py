@@ -10,12 +10,12 @@ from __future__ import annotations
 import threading
 from collections import deque
 
-from clients.request import BUSY, NEVER, BriefRead, Request
-from commands import Error
-from machine.machine import Machine
-from raft.core.state import CoreState
-from raft.worker.interfaces import Network
-from runtime.rules import FIRST
+from super_node.clients.request import BUSY, NEVER, BriefRead, Request
+from super_node.commands import Error
+from super_node.machine.machine import Machine
+from super_node.raft.core.state import CoreState
+from super_node.raft.worker.interfaces import Network
+from super_node.runtime.rules import FIRST
 
 NO_LEADER = Error("CLUSTERDOWN no leader is known and none was elected in time; the command was not executed")
 NOT_TAKEN = Error("CLUSTERDOWN the leader did not take the command in time; it was not executed")

@@ -9,21 +9,21 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from clients.request import NEVER, Request
-from commands import NODE, PLAIN, Command, Error
-from machine.machine import Machine
-from raft.core.core import RaftCore
-from raft.core.state import Role
-from raft.peers.messages import Forward
-from raft.storage.snapshots import SnapshotStore
-from raft.worker.admin import Backups, Membership, Transfers, worker_command
-from raft.worker.clock import Clock
-from raft.worker.forwarding import Forwarding, accept, may_be_logged
-from raft.worker.interfaces import Network
-from raft.worker.reads import Reads, may_pass_on
-from raft.worker.requests import NOT_LEADER, Requests
-from raft.worker.writes import Proposals
-from runtime.rules import NEWEST
+from super_node.clients.request import NEVER, Request
+from super_node.commands import NODE, PLAIN, Command, Error
+from super_node.machine.machine import Machine
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.state import Role
+from super_node.raft.peers.messages import Forward
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.worker.admin import Backups, Membership, Transfers, worker_command
+from super_node.raft.worker.clock import Clock
+from super_node.raft.worker.forwarding import Forwarding, accept, may_be_logged
+from super_node.raft.worker.interfaces import Network
+from super_node.raft.worker.reads import Reads, may_pass_on
+from super_node.raft.worker.requests import NOT_LEADER, Requests
+from super_node.raft.worker.writes import Proposals
+from super_node.runtime.rules import NEWEST
 
 
 class RequestRouter:

@@ -10,19 +10,19 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import NamedTuple
 
-from machine.machine import Machine
-from machine.prerelease import refuse_state
-from machine.snapshot import SnapshotFormatError
-from raft.core.configuration import Configuration, decode_configuration
-from raft.core.core import RaftCore
-from raft.core.messages import InstallSnapshot, InstallSnapshotResponse
-from raft.core.snapshots import takes_chunk
-from raft.core.state import Role
-from raft.storage.errors import DiskFullError, SnapshotRefusedError
-from raft.storage.snapshot_format import SnapshotHeader
-from raft.storage.snapshots import NewSnapshotFile
-from raft.worker.interfaces import Network, Storage
-from raft.worker.writes import Applier
+from super_node.machine.machine import Machine
+from super_node.machine.prerelease import refuse_state
+from super_node.machine.snapshot import SnapshotFormatError
+from super_node.raft.core.configuration import Configuration, decode_configuration
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
+from super_node.raft.core.snapshots import takes_chunk
+from super_node.raft.core.state import Role
+from super_node.raft.storage.errors import DiskFullError, SnapshotRefusedError
+from super_node.raft.storage.snapshot_format import SnapshotHeader
+from super_node.raft.storage.snapshots import NewSnapshotFile
+from super_node.raft.worker.interfaces import Network, Storage
+from super_node.raft.worker.writes import Applier
 
 log = logging.getLogger(__name__)
 

@@ -25,13 +25,13 @@ import math
 from collections import deque
 from dataclasses import dataclass, field
 
-from raft.core.invariants import ProtocolViolation
-from raft.core.messages import InstallSnapshot, InstallSnapshotResponse
-from raft.core.snapshots import needs_snapshot
-from raft.core.state import CoreState
-from raft.storage.errors import CorruptSnapshotError
-from raft.storage.snapshots import RawReader, SnapshotInfo, SnapshotStore
-from raft.worker.interfaces import Network
+from super_node.raft.core.invariants import ProtocolViolation
+from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
+from super_node.raft.core.snapshots import needs_snapshot
+from super_node.raft.core.state import CoreState
+from super_node.raft.storage.errors import CorruptSnapshotError
+from super_node.raft.storage.snapshots import RawReader, SnapshotInfo, SnapshotStore
+from super_node.raft.worker.interfaces import Network
 
 log = logging.getLogger(__name__)
 

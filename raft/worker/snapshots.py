@@ -12,15 +12,15 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from clients.request import NEVER, Request
-from commands import NODE, OK, Error, Reach, Reply, command
-from machine.machine import Machine
-from raft.storage.errors import StorageError
-from raft.storage.snapshots import SnapshotStore
-from raft.worker.child import ChildSnapshot, Outcome, Result, take_snapshot
-from raft.worker.interfaces import Log
-from raft.worker.snapshot_sender import SnapshotSender
-from raft.worker.writes import Applier
+from super_node.clients.request import NEVER, Request
+from super_node.commands import NODE, OK, Error, Reach, Reply, command
+from super_node.machine.machine import Machine
+from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.worker.child import ChildSnapshot, Outcome, Result, take_snapshot
+from super_node.raft.worker.interfaces import Log
+from super_node.raft.worker.snapshot_sender import SnapshotSender
+from super_node.raft.worker.writes import Applier
 
 log = logging.getLogger(__name__)
 

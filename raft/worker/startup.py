@@ -6,15 +6,20 @@ import logging
 import time
 from collections.abc import Callable, Iterable
 
-from machine.machine import Machine
-from machine.snapshot import SnapshotFormatError
-from raft.core.configuration import Configuration, ConfigurationFormatError, Server, decode_configuration
-from raft.core.state import CoreOptions
-from raft.storage.errors import IdentityError, StorageError
-from raft.storage.identity import Identity
-from raft.storage.snapshots import SnapshotInfo, SnapshotStore
-from runtime.rules import OtherReleaseError
-from settings import Member, RaftSettings
+from super_node.machine.machine import Machine
+from super_node.machine.snapshot import SnapshotFormatError
+from super_node.raft.core.configuration import (
+    Configuration,
+    ConfigurationFormatError,
+    Server,
+    decode_configuration,
+)
+from super_node.raft.core.state import CoreOptions
+from super_node.raft.storage.errors import IdentityError, StorageError
+from super_node.raft.storage.identity import Identity
+from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
+from super_node.runtime.rules import OtherReleaseError
+from super_node.settings import Member, RaftSettings
 
 log = logging.getLogger(__name__)
 

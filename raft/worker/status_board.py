@@ -8,21 +8,21 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from machine.machine import Machine
-from raft.core.configuration import Configuration
-from raft.core.core import RaftCore
-from raft.core.state import CoreOptions, CoreState, Role
-from raft.peers.confirmations import Confirmations
-from raft.peers.members import SET_BACK, how_to_replace
-from raft.worker.clock import LogClock
-from raft.worker.digests import DigestComparison
-from raft.worker.interfaces import Network
-from raft.worker.pings import PingBoard
-from raft.worker.requests import Requests
-from raft.worker.snapshots import Snapshots
-from settings import Member, Settings
-from status import NodeStatus, Timing
-from status.meter import Meter
+from super_node.machine.machine import Machine
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.state import CoreOptions, CoreState, Role
+from super_node.raft.peers.confirmations import Confirmations
+from super_node.raft.peers.members import SET_BACK, how_to_replace
+from super_node.raft.worker.clock import LogClock
+from super_node.raft.worker.digests import DigestComparison
+from super_node.raft.worker.interfaces import Network
+from super_node.raft.worker.pings import PingBoard
+from super_node.raft.worker.requests import Requests
+from super_node.raft.worker.snapshots import Snapshots
+from super_node.settings import Member, Settings
+from super_node.status import NodeStatus, Timing
+from super_node.status.meter import Meter
 
 _logger = logging.getLogger(__name__)
 

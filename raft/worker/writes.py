@@ -13,18 +13,18 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from clients.request import NEVER, Request
-from commands import Error, Reply, Words
-from machine.machine import Machine
-from machine.prerelease import PrereleaseError, wrote_entry
-from machine.sessions import decode_batch, encode_batch
-from raft.core.core import RaftCore
-from raft.core.invariants import require
-from raft.core.messages import Entry, EntryKind
-from raft.worker.clock import Clock
-from raft.worker.digests import DigestComparison
-from raft.worker.requests import NOT_LEADER, Requests
-from security.users import Users
+from super_node.clients.request import NEVER, Request
+from super_node.commands import Error, Reply, Words
+from super_node.machine.machine import Machine
+from super_node.machine.prerelease import PrereleaseError, wrote_entry
+from super_node.machine.sessions import decode_batch, encode_batch
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.invariants import require
+from super_node.raft.core.messages import Entry, EntryKind
+from super_node.raft.worker.clock import Clock
+from super_node.raft.worker.digests import DigestComparison
+from super_node.raft.worker.requests import NOT_LEADER, Requests
+from super_node.security.users import Users
 
 log = logging.getLogger(__name__)
 

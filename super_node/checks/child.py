@@ -16,12 +16,12 @@ from contextlib import suppress
 
 import msgspec
 
-from checks.dial import MOST_ADDRESSES
-from checks.names import CONTROL_LOOKUPS, LOOKUPS
-from checks.probe import Prober
-from checks.rounds import LENGTH, MOST_TRIALS, Order, Setup, Trial, framed
-from checks.schedule import Schedule
-from runtime.sockets import end_with_parent, give_way
+from super_node.checks.dial import MOST_ADDRESSES
+from super_node.checks.names import CONTROL_LOOKUPS, LOOKUPS
+from super_node.checks.probe import Prober
+from super_node.checks.rounds import LENGTH, MOST_TRIALS, Order, Setup, Trial, framed
+from super_node.checks.schedule import Schedule
+from super_node.runtime.sockets import end_with_parent, give_way
 
 NICE = 10  # at 19 a busy machine would leave it nothing, and no service would be probed
 # The resolver has up to two sockets in a lookup. The constant part includes checks.reference.

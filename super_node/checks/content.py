@@ -14,10 +14,10 @@ from contextlib import contextmanager, suppress
 from fractions import Fraction
 from typing import Any
 
-from checks.jsonpath import compile_path
-from checks.result import Number, Result
-from ledger.check_types import Check
-from ledger.findings import Fault, Saw
+from super_node.checks.jsonpath import compile_path
+from super_node.checks.result import Number, Result
+from super_node.ledger.check_types import Check
+from super_node.ledger.findings import Fault, Saw
 
 MOST_BYTES = 1024 * 1024  # of a body, after decompression
 LEAST_PIECE = 16  # bytes that a piece counts for, so that a body in single bytes costs little

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
-from settings import PUBLIC
+from super_node.settings import PUBLIC
 
 Address = IPv4Address | IPv6Address
 

@@ -23,15 +23,15 @@ from urllib.parse import quote, unquote, unquote_to_bytes, urlsplit
 
 import pycurl
 
-from checks.content import MOST_BYTES, Body, judge
-from checks.dial import Attempt, Line
-from checks.names import ascii_host
-from checks.result import ProbeError, Result
-from checks.rounds import Setup
-from checks.trust import bundle
-from ledger.check_types import TYPES, Check, Target
-from ledger.findings import Fault, Saw
-from runtime.program import VERSION
+from super_node.checks.content import MOST_BYTES, Body, judge
+from super_node.checks.dial import Attempt, Line
+from super_node.checks.names import ascii_host
+from super_node.checks.result import ProbeError, Result
+from super_node.checks.rounds import Setup
+from super_node.checks.trust import bundle
+from super_node.ledger.check_types import TYPES, Check, Target
+from super_node.ledger.findings import Fault, Saw
+from super_node.runtime.program import VERSION
 
 # Ends a stream that decodes to nothing. The count includes what waits in the socket's buffer.
 MOST_WIRE_BYTES = 16 * MOST_BYTES

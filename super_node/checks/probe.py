@@ -12,15 +12,14 @@ from collections.abc import Callable, Coroutine
 from importlib import import_module
 from typing import Any, Protocol
 
-from checks.dial import Attempt, Line
-from checks.guard import Guard
-from checks.jsonpath import compile_path
-from checks.names import Names, ascii_host, resolve
-from checks.result import ProbeError, Result
-from checks.rounds import Setup
-from ledger.check_types import TYPES, Check, Target, parse_check
-from ledger.findings import REFERENCE_ANSWERED, RESPONDED, SILENT, Saw
-from runtime.program import own_module
+from super_node.checks.dial import Attempt, Line
+from super_node.checks.guard import Guard
+from super_node.checks.jsonpath import compile_path
+from super_node.checks.names import Names, ascii_host, resolve
+from super_node.checks.result import ProbeError, Result
+from super_node.checks.rounds import Setup
+from super_node.ledger.check_types import TYPES, Check, Target, parse_check
+from super_node.ledger.findings import REFERENCE_ANSWERED, RESPONDED, SILENT, Saw
 
 # A control's timeout, as a share of the probe's. It starts by half time, so it ends before the probe does.
 CONTROL_SHARE = 0.4
@@ -62,7 +61,7 @@ class Prober:
     ) -> None:
         self._guard, self._names, self._line = Guard(setup.settings.networks), Names(resolve), line
         self._types: dict[str, TypeProbe] = {
-            module: import_module(own_module(f"checks.{module}")).Probe(setup)
+            module: import_module(f"super_node.checks.{module}").Probe(setup)
             for module in {each.module for each in TYPES.values()}
         }
         self._references = [parse_check(url.encode(), []) for url in setup.settings.reference]

@@ -25,19 +25,29 @@ import msgspec
 from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
 
-from checks.names import ascii_host
-from checks.rounds import LENGTH, MOST_TRIALS, Order, Report, Round, Setup, Trial, Tried, back_by_s, framed
-from commands import RefusedError
-from ledger.check_types import parse_check
-from runtime.program import own_module
-from runtime.sockets import Poller, send_waiting
-from security.pem import UnfitFileError, read_certificates
-from security.quiet_log import QuietLog
-from settings import CheckSettings, ConfigError
+from super_node.checks.names import ascii_host
+from super_node.checks.rounds import (
+    LENGTH,
+    MOST_TRIALS,
+    Order,
+    Report,
+    Round,
+    Setup,
+    Trial,
+    Tried,
+    back_by_s,
+    framed,
+)
+from super_node.commands import RefusedError
+from super_node.ledger.check_types import parse_check
+from super_node.runtime.sockets import Poller, send_waiting
+from super_node.security.pem import UnfitFileError, read_certificates
+from super_node.security.quiet_log import QuietLog
+from super_node.settings import CheckSettings, ConfigError
 
 log = logging.getLogger(__name__)
 
-COMMAND = (sys.executable, "-P", "-m", own_module("checks.child"))
+COMMAND = (sys.executable, "-P", "-m", "super_node.checks.child")
 PATIENCE_S = 5.0  # a child hangs if it has not ended its round so long after back_by_s
 START_S = 30.0  # and none hangs before it is so old
 MANY_A_SECOND = 30  # tests; fewer cost the node nothing that shows

@@ -9,8 +9,8 @@ from typing import Protocol
 
 import msgspec
 
-from ledger.check_types import Check
-from settings import CheckSettings
+from super_node.ledger.check_types import Check
+from super_node.settings import CheckSettings
 
 MOST_TRIALS = 8  # that a node runs at once
 

@@ -11,13 +11,13 @@ from operator import attrgetter
 
 from msgspec.structs import replace
 
-from checks.fresh import Freshness, Values
-from checks.moments import WAIT_S, in_body, in_tail, slack_s, wait_s
-from checks.probe import Prober
-from checks.result import Result
-from checks.rounds import Order, Report, Round, Trial, Tried, back_by_s
-from ledger.check_types import Check
-from ledger.findings import PASSED, Saw, pack
+from super_node.checks.fresh import Freshness, Values
+from super_node.checks.moments import WAIT_S, in_body, in_tail, slack_s, wait_s
+from super_node.checks.probe import Prober
+from super_node.checks.result import Result
+from super_node.checks.rounds import Order, Report, Round, Trial, Tried, back_by_s
+from super_node.ledger.check_types import Check
+from super_node.ledger.findings import PASSED, Saw, pack
 
 TICK_S = (0.005, 0.05)  # shortest, longest. Probes start at ticks: several together cost less than each alone
 JITTER_S = 0.003  # a tick that is no later than this is on time

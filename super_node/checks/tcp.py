@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import time
 
-from checks.content import Body
-from checks.dial import Attempt, Line
-from checks.result import Result
-from checks.rounds import Setup
-from ledger.check_types import Check, Target
-from ledger.findings import Fault, Saw
+from super_node.checks.content import Body
+from super_node.checks.dial import Attempt, Line
+from super_node.checks.result import Result
+from super_node.checks.rounds import Setup
+from super_node.ledger.check_types import Check, Target
+from super_node.ledger.findings import Fault, Saw
 
 
 class Probe:

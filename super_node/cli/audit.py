@@ -10,13 +10,13 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any
 
-from cli.fleet.roster import RETRY_S, NotFoundError, Roster, read_roster
-from cli.options import Between, add_config, add_json
-from cli.output import failed, print_columns, print_json, progress_bar
-from ledger.records import MAX_AUDIT_ENTRIES
-from remote.cluster import ClusterClient, ClusterError, OldRulesError, UnavailableError, connect
-from remote.link import client_settings
-from runtime.formatting import counted, utc_minute
+from super_node.cli.fleet.roster import RETRY_S, NotFoundError, Roster, read_roster
+from super_node.cli.options import Between, add_config, add_json
+from super_node.cli.output import failed, print_columns, print_json, progress_bar
+from super_node.ledger.records import MAX_AUDIT_ENTRIES
+from super_node.remote.cluster import ClusterClient, ClusterError, OldRulesError, UnavailableError, connect
+from super_node.remote.link import client_settings
+from super_node.runtime.formatting import counted, utc_minute
 
 _HEAD = ("time", "user", "action", "about", "old", "new")
 _SHOWN = 100  # entries in the table, unless --count says otherwise

@@ -10,13 +10,13 @@ import argparse
 import re
 from pathlib import Path
 
-from cli.deployment import give_to_node
-from cli.options import add_config, command_line, whole_number
-from cli.output import failed
-from runtime.program import PROGRAM
-from security.authority import make_ca, make_certificate
-from security.tls import client_name, node_name
-from settings import Settings, load_settings
+from super_node.cli.deployment import give_to_node
+from super_node.cli.options import add_config, command_line, whole_number
+from super_node.cli.output import failed
+from super_node.runtime.program import PROGRAM
+from super_node.security.authority import make_ca, make_certificate
+from super_node.security.tls import client_name, node_name
+from super_node.settings import Settings, load_settings
 
 HERE = ("localhost", "127.0.0.1")  # for commands on the node's own machine
 _USER = re.compile(r"[A-Za-z0-9._-]{1,64}")  # what may stand in the name of a file

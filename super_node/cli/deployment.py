@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from cli.options import command_line
-from settings import SERVICE_CONFIG, Settings, is_loopback, is_loopback_uri
+from super_node.cli.options import command_line
+from super_node.settings import SERVICE_CONFIG, Settings, is_loopback, is_loopback_uri
 
 _UNIT_FOLDERS = (Path("/etc/systemd/system"), Path("/usr/lib/systemd/system"))
 UNIT = "super-node@.service"

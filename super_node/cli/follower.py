@@ -5,12 +5,12 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from cli.options import add_config
-from cli.process import StopSignal, configure_logging, end_with_any_thread
-from follower import access_file
-from follower.pool import Follower, FollowerPool
-from remote.link import addresses, client_settings
-from settings import ConfigError
+from super_node.cli.options import add_config
+from super_node.cli.process import StopSignal, configure_logging, end_with_any_thread
+from super_node.follower import access_file
+from super_node.follower.pool import Follower, FollowerPool
+from super_node.remote.link import addresses, client_settings
+from super_node.settings import ConfigError
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

@@ -22,15 +22,15 @@ from urllib.parse import urlsplit
 from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
 
-from cli.certs import follower_user
-from cli.options import add_config, add_json, command_line
-from cli.output import failed, print_json, printable
-from clients.connection import shown_address
-from commands import RefusedError
-from follower.access_file import Access, file_name, to_text
-from ledger.arguments import outside_id
-from remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError
-from remote.link import (
+from super_node.cli.certs import follower_user
+from super_node.cli.options import add_config, add_json, command_line
+from super_node.cli.output import failed, print_json, printable
+from super_node.clients.connection import shown_address
+from super_node.commands import RefusedError
+from super_node.follower.access_file import Access, file_name, to_text
+from super_node.ledger.arguments import outside_id
+from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError
+from super_node.remote.link import (
     REPLY_TIMEOUT_S,
     TRY_AGAIN,
     Link,
@@ -40,10 +40,10 @@ from remote.link import (
     fields,
     is_unknown_command,
 )
-from runtime.program import PROGRAM
-from security.pem import for_openssl, read_certificates
-from security.users import hash_of
-from settings import Settings
+from super_node.runtime.program import PROGRAM
+from super_node.security.pem import for_openssl, read_certificates
+from super_node.security.users import hash_of
+from super_node.settings import Settings
 
 RETRY_S = 10.0  # for a leader, and for a new cluster to put its rules in force
 AT_ONCE = 500  # followers

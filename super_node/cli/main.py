@@ -2,8 +2,6 @@
 
 Each of these modules has add_options(parser) and run(options), which returns the exit code: 0 done, 1 failed,
 2 wrong arguments or settings. To add a command, write such a module and give it a line in COMMANDS.
-
-Installed, this is the package's __init__.py. Programs import the names in __all__ from it, here as there.
 """
 
 from __future__ import annotations
@@ -15,18 +13,11 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from importlib import import_module
-from typing import TYPE_CHECKING
 
-from cli.options import add_config, config_file, whole_number
-from cli.streams import escape_unencodable
-from runtime.program import INSTALLED, PROGRAM, VERSION, how_it_runs, own_module
-from runtime.threads import run_program
-
-if TYPE_CHECKING:
-    from raft import RaftNode, raft_node_worker
-    from settings import ConfigError, load_settings
-
-__all__ = ["ConfigError", "RaftNode", "load_settings", "main", "raft_node_worker"]
+from super_node.cli.options import add_config, config_file, whole_number
+from super_node.cli.streams import escape_unencodable
+from super_node.runtime.program import INSTALLED, PROGRAM, VERSION, how_it_runs
+from super_node.runtime.threads import run_program
 
 NODE = "cli.node"  # runs where no command is given
 COMMANDS = {
@@ -57,6 +48,7 @@ OLD_COMMANDS = {
     ),
     "compile": (0, "a checkout runs from its sources; `pip install .` compiles them and installs super-node"),
 }
+LINKED = {"super_node.raft", "super_node.database"}  # symbolic links in a checkout
 # What `import` calls the packages of requirements.txt. Any other module that is missing is a mistake of ours.
 PACKAGES = {
     "Crypto",
@@ -84,14 +76,6 @@ PACKAGES = {
 }
 
 
-def __getattr__(name: str) -> object:
-    """Imports a name of __all__ when it is asked for: most commands need no node."""
-    if name not in __all__:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    home = "settings" if name in ("ConfigError", "load_settings") else "raft"
-    return getattr(import_module(own_module(home)), name)
-
-
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command line with these arguments (default: sys.argv), and return the exit code."""
     return run_program(lambda: _exit_code(None)) if arguments is None else _exit_code(arguments)
@@ -104,10 +88,13 @@ def _exit_code(arguments: Sequence[str] | None) -> int:
         sys.stdout.flush()
         return exit_code
     except ModuleNotFoundError as error:
-        if error.name not in PACKAGES:
+        if error.name in LINKED:
+            fix = "this copy of the checkout has lost its symbolic links; use `git clone` or `cp -a`"
+        elif error.name in PACKAGES:
+            fix = "install super-node again" if INSTALLED else "run `make setup`, then use .venv/bin/python"
+        else:
             raise
-        cure = "install super-node again" if INSTALLED else "run `make setup`, then use .venv/bin/python"
-        print(f"{PROGRAM}: the package {error.name} is missing: {cure}", file=sys.stderr)
+        print(f"{PROGRAM}: the package {error.name} is missing: {fix}", file=sys.stderr)
         return 2
     except BrokenPipeError:  # as in `payout --csv | head`: nobody reads the rest
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # else Python complains when it ends
@@ -145,8 +132,8 @@ def _run(given: Sequence[str] | None) -> int:
     if options.command is not None and options.id is not None:
         parser.error(f"--id N runs a node; it does not go with {options.command}")
     with importing():
-        module = import_module(own_module(COMMANDS[options.command][0] if options.command else NODE))
-    from settings import ConfigError  # here, as it needs a package
+        module = import_module(f"super_node.{COMMANDS[options.command][0] if options.command else NODE}")
+    from super_node.settings import ConfigError  # here, as it needs a package
 
     try:
         exit_code: int = module.run(options)
@@ -182,9 +169,5 @@ def build_parser(arguments: Sequence[str]) -> argparse.ArgumentParser:
     for name, (module, text) in COMMANDS.items():
         command = commands.add_parser(name, help=text)
         if name in arguments:
-            import_module(own_module(module)).add_options(command)
+            import_module(f"super_node.{module}").add_options(command)
     return parser
-
-
-if __name__ == "__main__":
-    sys.exit(main())

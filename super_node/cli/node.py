@@ -14,17 +14,23 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Protocol
 
-from cli.options import command_line
-from cli.process import NodeSignals, StopSignal, configure_logging, end_with_any_thread, ended_after
-from database.client import DatabaseConfigError, check_uri
-from raft.storage.errors import DamageError
-from runtime.program import VERSION, how_it_runs, own_module
-from runtime.rules import OtherReleaseError
-from runtime.sockets import end_with_parent, try_port
-from security.pem import UnfitFileError
-from security.quiet_log import QuietLog
-from security.users import UsersError
-from settings import ConfigError, Settings, ambiguities, load_settings, meant_path
+from super_node.cli.options import command_line
+from super_node.cli.process import (
+    NodeSignals,
+    StopSignal,
+    configure_logging,
+    end_with_any_thread,
+    ended_after,
+)
+from super_node.database.client import DatabaseConfigError, check_uri
+from super_node.raft.storage.errors import DamageError
+from super_node.runtime.program import VERSION, how_it_runs
+from super_node.runtime.rules import OtherReleaseError
+from super_node.runtime.sockets import end_with_parent, try_port
+from super_node.security.pem import UnfitFileError
+from super_node.security.quiet_log import QuietLog
+from super_node.security.users import UsersError
+from super_node.settings import ConfigError, Settings, ambiguities, load_settings, meant_path
 
 # A full collection looks at every object of the state, and holds up all threads. The state has no cycles;
 # those that come up are young, and found by the smaller ones.
@@ -143,7 +149,7 @@ def wait_for_own_name(host: str, signals: StopSignal) -> bool:
 
 def _new_node(node_id: int, settings: Settings, source: str) -> Node:
     """Raises ConfigError."""
-    from raft.node import RaftNode
+    from super_node.raft.node import RaftNode
 
     try:
         return RaftNode(node_id, settings=settings)
@@ -201,5 +207,5 @@ def _stop(node: Node) -> bool:
 def _unexpected(error: Exception) -> bool:
     """Whether a failed start deserves a traceback: an OSError (port taken, no right) or an error of ours says
     all there is to say in its text."""
-    ours = type(error).__module__.startswith(own_module("raft."))
+    ours = type(error).__module__.startswith("super_node.raft.")
     return not (ours or isinstance(error, (OSError, OtherReleaseError)))

@@ -8,17 +8,17 @@ import threading
 from pathlib import Path
 from typing import Any
 
-from cli.options import Between, add_config
-from cli.output import failed
-from notify.addresses import OPERATOR, Addresses, check_mail_server
-from notify.daemon import RETRY_S, AddressFile, serve
-from notify.delivery import AddressError, Message, send
-from notify.marks import converted, pages
-from notify.messages import FollowerState
-from remote.cluster import ClusterError, connect
-from remote.link import client_settings
-from runtime.program import PROGRAM
-from settings import ConfigError, Settings
+from super_node.cli.options import Between, add_config
+from super_node.cli.output import failed
+from super_node.notify.addresses import OPERATOR, Addresses, check_mail_server
+from super_node.notify.daemon import RETRY_S, AddressFile, serve
+from super_node.notify.delivery import AddressError, Message, send
+from super_node.notify.marks import converted, pages
+from super_node.notify.messages import FollowerState
+from super_node.remote.cluster import ClusterError, connect
+from super_node.remote.link import client_settings
+from super_node.runtime.program import PROGRAM
+from super_node.settings import ConfigError, Settings
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

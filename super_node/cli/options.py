@@ -7,8 +7,8 @@ import os
 import shlex
 from pathlib import Path
 
-from runtime.numbers import UNITS, parse_whole
-from runtime.program import PROGRAM
+from super_node.runtime.numbers import UNITS, parse_whole
+from super_node.runtime.program import PROGRAM
 
 
 def config_file() -> Path:

@@ -19,8 +19,8 @@ from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, T
 from rich.table import Table
 from rich.text import Text
 
-from cli.streams import json_for
-from runtime.program import PROGRAM
+from super_node.cli.streams import json_for
+from super_node.runtime.program import PROGRAM
 
 Stage = Callable[[str, int | None], None]  # what is being done now; how much there is, None: nobody knows
 Advance = Callable[[int], None]  # so much more is done

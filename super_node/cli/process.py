@@ -16,7 +16,7 @@ from typing import TextIO
 
 import msgspec
 
-from cli.streams import json_for
+from super_node.cli.streams import json_for
 
 log = logging.getLogger("super_node")
 

@@ -21,22 +21,30 @@ from pathlib import Path
 
 import msgspec
 
-from cli.deployment import give_to_node, service_of, start_line
-from cli.node import check_address, check_data_dir
-from cli.options import add_config, add_json, whole_number
-from cli.output import ended_by_sigterm, failed, print_json, tell_step
-from raft.core.configuration import Server
-from raft.peers.members import SET_BACK
-from raft.storage import confirmed, identity
-from raft.storage.disk import Disk, ensure_directory
-from raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
-from raft.storage.identity import DirectoryLock
-from remote.cluster import ClusterClient, UnavailableError
-from remote.link import REPLY_TIMEOUT_S, Link, LinkLost, client_address, error_text, fields, is_not_a_member
-from remote.reports import ask_cluster, ask_node
-from runtime.program import PROGRAM
-from runtime.sockets import try_port
-from settings import Member, SecuritySettings, Settings, load_settings
+from super_node.cli.deployment import give_to_node, service_of, start_line
+from super_node.cli.node import check_address, check_data_dir
+from super_node.cli.options import add_config, add_json, whole_number
+from super_node.cli.output import ended_by_sigterm, failed, print_json, tell_step
+from super_node.raft.core.configuration import Server
+from super_node.raft.peers.members import SET_BACK
+from super_node.raft.storage import confirmed, identity
+from super_node.raft.storage.disk import Disk, ensure_directory
+from super_node.raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
+from super_node.raft.storage.identity import DirectoryLock
+from super_node.remote.cluster import ClusterClient, UnavailableError
+from super_node.remote.link import (
+    REPLY_TIMEOUT_S,
+    Link,
+    LinkLost,
+    client_address,
+    error_text,
+    fields,
+    is_not_a_member,
+)
+from super_node.remote.reports import ask_cluster, ask_node
+from super_node.runtime.program import PROGRAM
+from super_node.runtime.sockets import try_port
+from super_node.settings import Member, SecuritySettings, Settings, load_settings
 
 RETRY_S = 30.0  # for one change of the members, whatever happens to the leader meanwhile
 

@@ -15,15 +15,15 @@ from rich.markup import escape
 from rich.table import Table
 from rich.text import Text
 
-from cli.deployment import database_is_local, install_line, start_line
-from cli.options import Between, add_config, add_json, command_line
-from cli.output import console, print_json
-from cli.status_timing import timing_table
-from ledger.arguments import MEMBER_PREFIX
-from remote.link import Failure, client_settings, whole_number
-from remote.reports import ClusterReport, NodeReport, ask_cluster
-from runtime.formatting import duration
-from settings import DatabaseSettings, Settings, is_loopback
+from super_node.cli.deployment import database_is_local, install_line, start_line
+from super_node.cli.options import Between, add_config, add_json, command_line
+from super_node.cli.output import console, print_json
+from super_node.cli.status_timing import timing_table
+from super_node.ledger.arguments import MEMBER_PREFIX
+from super_node.remote.link import Failure, client_settings, whole_number
+from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
+from super_node.runtime.formatting import duration
+from super_node.settings import DatabaseSettings, Settings, is_loopback
 
 _SETTLED_S = 5
 _SOME_FOLLOWERS = ("FOLLOWER", "LIST", "0", "COUNT", "100")

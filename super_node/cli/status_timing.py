@@ -6,7 +6,7 @@ from rich import box
 from rich.markup import escape
 from rich.table import Table
 
-from remote.reports import ClusterReport
+from super_node.remote.reports import ClusterReport
 
 _SETTINGS = {
     "priority": "priority",

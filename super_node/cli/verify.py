@@ -6,11 +6,11 @@ import argparse
 from contextlib import suppress
 from pathlib import Path
 
-from cli.backup import verify as stored_data
-from cli.options import add_json
-from cli.output import failed, printable
-from cli.payouts import verify as payout_record
-from raft.storage.snapshot_format import MAGIC
+from super_node.cli.backup import verify as stored_data
+from super_node.cli.options import add_json
+from super_node.cli.output import failed, printable
+from super_node.cli.payouts import verify as payout_record
+from super_node.raft.storage.snapshot_format import MAGIC
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

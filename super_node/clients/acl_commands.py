@@ -6,10 +6,10 @@ from __future__ import annotations
 import secrets
 from functools import partial
 
-from clients.connection import MAX_ANSWER_BYTES, Connection
-from commands import ANY, CONNECTION, OK, Error, Reply, Words, command, integer, shown
-from machine.users import MAX_WORDS, TOO_LONG, wrong_rule
-from security.users import Denied, User, Users, categories, checked_rule, permitted
+from super_node.clients.connection import MAX_ANSWER_BYTES, Connection
+from super_node.commands import ANY, CONNECTION, OK, Error, Reply, Words, command, integer, shown
+from super_node.machine.users import MAX_WORDS, TOO_LONG, wrong_rule
+from super_node.security.users import Denied, User, Users, categories, checked_rule, permitted
 
 _acl = partial(command, kind=CONNECTION, group="server")
 _admin = partial(_acl, admin=True)

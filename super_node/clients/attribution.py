@@ -8,12 +8,12 @@ Owner: the worker.
 
 from __future__ import annotations
 
-from clients.connection import Connection
-from commands import COMMANDS, READ, WRITE, Command, Reach, Words, lookup
-from ledger.state import ADMIN, OWNER, USER, Ledger
-from machine.users import UserTable
-from runtime.rules import Rules
-from security.users import User
+from super_node.clients.connection import Connection
+from super_node.commands import COMMANDS, READ, WRITE, Command, Reach, Words, lookup
+from super_node.ledger.state import ADMIN, OWNER, USER, Ledger
+from super_node.machine.users import UserTable
+from super_node.runtime.rules import Rules
+from super_node.security.users import User
 
 
 def concerns_ledger(connection: Connection, found: Command, words: Words) -> bool:

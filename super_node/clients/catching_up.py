@@ -11,11 +11,11 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
-from clients import attribution, costs, logins
-from clients.cluster_commands import counts_keys
-from clients.connection import Connection
-from clients.request import Request
-from commands import OK, Command, Error, Reach, Words
+from super_node.clients import attribution, costs, logins
+from super_node.clients.cluster_commands import counts_keys
+from super_node.clients.connection import Connection
+from super_node.clients.request import Request
+from super_node.commands import OK, Command, Error, Reach, Words
 
 _SEND_CLIENTS = (b"CLUSTER SLOTS", b"CLUSTER SHARDS")
 

@@ -17,12 +17,12 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from clients.connection import REDIS_VERSION, Connection, ServerState
-from commands import ANY, CONNECTION, Error, Reply, Words, command
-from security.ports import most_clients
-from settings import Member
-from status import NodeStatus
-from status.meter import by_shown_name
+from super_node.clients.connection import REDIS_VERSION, Connection, ServerState
+from super_node.commands import ANY, CONNECTION, Error, Reply, Words, command
+from super_node.security.ports import most_clients
+from super_node.settings import Member
+from super_node.status import NodeStatus
+from super_node.status.meter import by_shown_name
 
 _command = partial(command, kind=CONNECTION, group="cluster")
 

@@ -20,8 +20,8 @@ from collections import deque
 from functools import cache, partial
 from typing import NamedTuple
 
-from clients.connection import Connection
-from commands import (
+from super_node.clients.connection import Connection
+from super_node.commands import (
     ANY,
     COMMANDS,
     CONNECTION,
@@ -34,7 +34,7 @@ from commands import (
     Words,
     command,
 )
-from machine.arguments import SYNTAX_ERROR
+from super_node.machine.arguments import SYNTAX_ERROR
 
 _server = partial(command, kind=CONNECTION, group="server")
 

@@ -19,20 +19,20 @@ from collections import deque
 from time import monotonic
 from typing import Final, Protocol
 
-from clients.mailbox import Mailbox
-from clients.request import Request
-from clients.resp import OK_BYTES, RequestParser
-from clients.subscriptions import Subscriptions
-from commands import PLAIN, Command, Error, Reply, Words, lookup, unwrapped
-from machine.machine import Machine
-from machine.script_table import UNKNOWN
-from runtime.sockets import Poller, Stream, send, send_waiting
-from security.quiet_log import QuietLog
-from security.tls import TlsSocket
-from security.users import User, Users
-from settings import Settings
-from status import NodeStatus
-from status.meter import SLOW_S, Meter
+from super_node.clients.mailbox import Mailbox
+from super_node.clients.request import Request
+from super_node.clients.resp import OK_BYTES, RequestParser
+from super_node.clients.subscriptions import Subscriptions
+from super_node.commands import PLAIN, Command, Error, Reply, Words, lookup, unwrapped
+from super_node.machine.machine import Machine
+from super_node.machine.script_table import UNKNOWN
+from super_node.runtime.sockets import Poller, Stream, send, send_waiting
+from super_node.security.quiet_log import QuietLog
+from super_node.security.tls import TlsSocket
+from super_node.security.users import User, Users
+from super_node.settings import Settings
+from super_node.status import NodeStatus
+from super_node.status.meter import SLOW_S, Meter
 
 REDIS_VERSION = "7.4.0"  # whose behaviour clients may rely on; redis-py with a cache takes no older one
 

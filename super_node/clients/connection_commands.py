@@ -9,14 +9,14 @@ import binascii
 import time
 from functools import partial
 
-from clients.connection import (
+from super_node.clients.connection import (
     MOST_WRONG_SECRETS,
     REDIS_VERSION,
     Connection,
     Raw,
 )
-from clients.resp import encode_push
-from commands import (
+from super_node.clients.resp import encode_push
+from super_node.commands import (
     ANY,
     CONNECTION,
     OK,
@@ -31,11 +31,11 @@ from commands import (
     integer,
     shown,
 )
-from machine import script_table
-from machine.arguments import SYNTAX_ERROR
-from security.ports import most_clients
-from security.users import WRONG_PASS, User
-from status.meter import KEPT_COMMANDS, SLOW_S
+from super_node.machine import script_table
+from super_node.machine.arguments import SYNTAX_ERROR
+from super_node.security.ports import most_clients
+from super_node.security.users import WRONG_PASS, User
+from super_node.status.meter import KEPT_COMMANDS, SLOW_S
 
 _connection = partial(command, kind=CONNECTION, group="connection")
 _server = partial(command, kind=CONNECTION, group="server")

@@ -12,8 +12,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import islice
 
-from clients.connection import Connection, Queue, ServerState
-from commands import (
+from super_node.clients.connection import Connection, Queue, ServerState
+from super_node.commands import (
     MOST_EFFORT,
     WRITE,
     Command,
@@ -25,13 +25,13 @@ from commands import (
     is_prefix_pattern,
     lookup,
 )
-from ledger.notice_commands import FOLLOWERS_A_PAGE, MARKS_A_PAGE, NOTICES_A_PAGE
-from ledger.own_claims import CLAIMS_A_PAGE
-from ledger.payments import ROWS_A_PAGE
-from ledger.payouts import MOST_LISTED, PIECE
-from ledger.queries import MAX_EXAMINED, MAX_TOP_COUNT
-from machine.arguments import scan_options
-from machine.strings import KeyValue
+from super_node.ledger.notice_commands import FOLLOWERS_A_PAGE, MARKS_A_PAGE, NOTICES_A_PAGE
+from super_node.ledger.own_claims import CLAIMS_A_PAGE
+from super_node.ledger.payments import ROWS_A_PAGE
+from super_node.ledger.payouts import MOST_LISTED, PIECE
+from super_node.ledger.queries import MAX_EXAMINED, MAX_TOP_COUNT
+from super_node.machine.arguments import scan_options
+from super_node.machine.strings import KeyValue
 
 BUDGET_US = 200_000  # below the shortest election timeout of the shipped settings
 FEW_BULK = 16  # so many bulk commands fit into a transaction, whatever the data

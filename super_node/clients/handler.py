@@ -18,10 +18,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from clients.connection import MAX_ANSWER_BYTES, Connection, LocalCommands, Raw, ServerState
-from clients.resp import encode_reply
-from clients.transactions import AskWorker
-from commands import Command, Error, Reach, RefusedError, Reply, Words
+from super_node.clients.connection import MAX_ANSWER_BYTES, Connection, LocalCommands, Raw, ServerState
+from super_node.clients.resp import encode_reply
+from super_node.clients.transactions import AskWorker
+from super_node.commands import Command, Error, Reach, RefusedError, Reply, Words
 
 log = logging.getLogger(__name__)
 

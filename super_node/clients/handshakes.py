@@ -13,10 +13,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from clients.connection import close_gently, shown_address
-from runtime.sockets import Stream
-from security import ports
-from security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
+from super_node.clients.connection import close_gently, shown_address
+from super_node.runtime.sockets import Stream
+from super_node.security import ports
+from super_node.security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
 
 DEADLINE_S = 10.0
 LEAST = 100  # handshakes for which there is room, however many clients are connected, if descriptors allow

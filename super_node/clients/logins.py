@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from clients.connection import STRANGER_LOOKUPS, Connection
-from clients.request import BriefRead, Request
-from commands import CONNECTION, READ, WRITE, Command, Error, Words
+from super_node.clients.connection import STRANGER_LOOKUPS, Connection
+from super_node.clients.request import BriefRead, Request
+from super_node.commands import CONNECTION, READ, WRITE, Command, Error, Words
 
 _LOGINS = (b"AUTH", b"HELLO")
 ABOUT_ALL = (b"ACL USERS", b"ACL LIST")

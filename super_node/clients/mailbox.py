@@ -8,9 +8,9 @@ import threading
 from collections import deque
 from typing import NamedTuple, TypeAlias
 
-from clients.subscriptions import MAX_NAME_BYTES
-from commands import Error, shown
-from ledger.events import is_own_channel
+from super_node.clients.subscriptions import MAX_NAME_BYTES
+from super_node.commands import Error, shown
+from super_node.ledger.events import is_own_channel
 
 MAX_PAYLOAD_BYTES = 1024 * 1024  # a heartbeat may have to wait behind one message
 MAX_OUTGOING = 256 * 1024  # weight; beyond it publishers wait

@@ -16,11 +16,20 @@ from contextlib import suppress
 from time import monotonic
 from typing import Final
 
-from clients import attribution, catching_up, costs, logins, private_fields, pubsub, tracking, validation
-from clients.acl_commands import make_fit_for_log
-from clients.bulk_queue import Admission, BulkQueue
-from clients.catching_up import Need
-from clients.connection import (
+from super_node.clients import (
+    attribution,
+    catching_up,
+    costs,
+    logins,
+    private_fields,
+    pubsub,
+    tracking,
+    validation,
+)
+from super_node.clients.acl_commands import make_fit_for_log
+from super_node.clients.bulk_queue import Admission, BulkQueue
+from super_node.clients.catching_up import Need
+from super_node.clients.connection import (
     LARGE_ANSWERS,
     STRANGER_S,
     STRANGER_WORD_BYTES,
@@ -29,11 +38,11 @@ from clients.connection import (
     LocalCommands,
     ServerState,
 )
-from clients.handler import Handler, carry_out
-from clients.request import Request
-from clients.resp import NULL_ARRAY, array_items, encode_reply
-from clients.transactions import AskWorker, queue_instead, refused, unfit
-from commands import (
+from super_node.clients.handler import Handler, carry_out
+from super_node.clients.request import Request
+from super_node.clients.resp import NULL_ARRAY, array_items, encode_reply
+from super_node.clients.transactions import AskWorker, queue_instead, refused, unfit
+from super_node.commands import (
     CONNECTION,
     LEADER,
     NODE,
@@ -48,9 +57,9 @@ from commands import (
     Words,
     is_bulk,
 )
-from machine.users import CHANGED, UserTable
-from runtime.sockets import Buffer, receive_bytes
-from security.users import permitted
+from super_node.machine.users import CHANGED, UserTable
+from super_node.runtime.sockets import Buffer, receive_bytes
+from super_node.security.users import permitted
 
 log = logging.getLogger(__name__)
 

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from clients.connection import Connection
-from clients.resp import array_items, encode_reply
-from commands import Words
-from ledger.check_types import PRIVATE_FIELDS
-from security.users import Denied, permitted
+from super_node.clients.connection import Connection
+from super_node.clients.resp import array_items, encode_reply
+from super_node.commands import Words
+from super_node.ledger.check_types import PRIVATE_FIELDS
+from super_node.security.users import Denied, permitted
 
 
 def _is_follower_info(words: Words) -> bool:

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from functools import partial
 
-from clients.connection import Connection, Raw
-from clients.mailbox import why_unfit
-from clients.subscriptions import Sort
-from commands import ALL, ANY, CONNECTION, ONE, Error, Reach, Reply, Words, command, compile_glob
-from machine.users import CHANGED
-from runtime.rules import Rules
+from super_node.clients.connection import Connection, Raw
+from super_node.clients.mailbox import why_unfit
+from super_node.clients.subscriptions import Sort
+from super_node.commands import ALL, ANY, CONNECTION, ONE, Error, Reach, Reply, Words, command, compile_glob
+from super_node.machine.users import CHANGED
+from super_node.runtime.rules import Rules
 
 PUBLISHING = (b"PUBLISH", b"SPUBLISH")
 

@@ -11,8 +11,8 @@ from collections.abc import Callable
 from enum import Enum
 from typing import Final
 
-from clients.resp import OK_BYTES, encode_reply
-from commands import OK, Error, Reply, Words
+from super_node.clients.resp import OK_BYTES, encode_reply
+from super_node.commands import OK, Error, Reply, Words
 
 MAX_ANSWERS_BYTES: Final = 128 * 1024 * 1024  # of one request; who leaves half as much unread is dropped
 _LARGE: Final = 64 * 1024

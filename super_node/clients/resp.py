@@ -10,8 +10,8 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
-from commands import OK, Error, Reply, Simple
-from runtime.sockets import in_c
+from super_node.commands import OK, Error, Reply, Simple
+from super_node.runtime.sockets import in_c
 
 OK_BYTES: Final = b"+OK\r\n"
 NULL_ARRAY: Final = b"*-1\r\n"

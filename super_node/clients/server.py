@@ -15,18 +15,18 @@ import threading
 import time
 from collections.abc import Callable
 
-from clients import acl_commands, cluster_commands, command_docs, slow_log  # noqa: F401  # their commands
-from clients.connection import Backend, Connection, ServerState, close_gently, shown_address
-from clients.handler import Handler
-from clients.handshakes import Handshakes
-from clients.port import ClientPort
-from runtime.sockets import Poller, Stream, listen
-from security import ports
-from security.quiet_log import QuietLog
-from security.tls import Certificates
-from security.users import Users
-from settings import Settings
-from status.meter import Meter
+from super_node.clients import acl_commands, cluster_commands, command_docs, slow_log  # noqa: F401  # their commands
+from super_node.clients.connection import Backend, Connection, ServerState, close_gently, shown_address
+from super_node.clients.handler import Handler
+from super_node.clients.handshakes import Handshakes
+from super_node.clients.port import ClientPort
+from super_node.runtime.sockets import Poller, Stream, listen
+from super_node.security import ports
+from super_node.security.quiet_log import QuietLog
+from super_node.security.tls import Certificates
+from super_node.security.users import Users
+from super_node.settings import Settings
+from super_node.status.meter import Meter
 
 OnClient = Callable[[Stream, object], None]
 OnFatal = Callable[[str, BaseException], None]

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from functools import partial
 
-from clients.connection import Connection
-from commands import ANY, CONNECTION, OK, Error, RefusedError, Reply, Words, command, integer
+from super_node.clients.connection import Connection
+from super_node.commands import ANY, CONNECTION, OK, Error, RefusedError, Reply, Words, command, integer
 
 _server = partial(command, kind=CONNECTION, group="server", admin=True)  # other clients' data is in it
 

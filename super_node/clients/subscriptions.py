@@ -6,9 +6,9 @@ from __future__ import annotations
 from enum import Enum
 from typing import Protocol
 
-from clients.resp import encode_push
-from commands import LONGEST_PATTERN, Glob, RefusedError, Reply, compile_glob
-from security.users import User
+from super_node.clients.resp import encode_push
+from super_node.commands import LONGEST_PATTERN, Glob, RefusedError, Reply, compile_glob
+from super_node.security.users import User
 
 MAX_SUBSCRIPTIONS = 10_000  # of one connection
 MAX_NAME_BYTES = LONGEST_PATTERN  # of a channel or pattern: they are kept

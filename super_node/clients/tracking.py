@@ -17,10 +17,22 @@ from collections import deque
 from functools import partial
 from time import monotonic
 
-from clients.connection import Connection
-from clients.resp import encode_push
-from commands import ANY, CONNECTION, OK, READ, Command, Error, Reply, Words, command, lookup, shown
-from machine.arguments import SYNTAX_ERROR
+from super_node.clients.connection import Connection
+from super_node.clients.resp import encode_push
+from super_node.commands import (
+    ANY,
+    CONNECTION,
+    OK,
+    READ,
+    Command,
+    Error,
+    Reply,
+    Words,
+    command,
+    lookup,
+    shown,
+)
+from super_node.machine.arguments import SYNTAX_ERROR
 
 AGAIN_S = (0.001, 0.02, 1.0)  # from the answer to the first repeat, and from each repeat to the next
 MAX_WAITING_BYTES = 64 * 1024 * 1024  # of the repeats of all connections

@@ -11,12 +11,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from functools import partial
 
-from clients import costs, private_fields
-from clients.bulk_queue import Admission
-from clients.connection import Connection, LocalCommands, Queue
-from clients.connection_commands import describe
-from clients.resp import NULL_ARRAY, NULL_BYTES, OK_BYTES, array_items, encoded_length
-from commands import (
+from super_node.clients import costs, private_fields
+from super_node.clients.bulk_queue import Admission
+from super_node.clients.connection import Connection, LocalCommands, Queue
+from super_node.clients.connection_commands import describe
+from super_node.clients.resp import NULL_ARRAY, NULL_BYTES, OK_BYTES, array_items, encoded_length
+from super_node.commands import (
     ALL,
     ANY,
     CONNECTION,
@@ -31,8 +31,8 @@ from commands import (
     Words,
     command,
 )
-from machine.sessions import MAX_NAME_BYTES, ONCE_WITH_USER, ONCE_WITHOUT_USER, encode_transaction
-from security.users import Denied, User
+from super_node.machine.sessions import MAX_NAME_BYTES, ONCE_WITH_USER, ONCE_WITHOUT_USER, encode_transaction
+from super_node.security.users import Denied, User
 
 _transactions = partial(command, kind=CONNECTION, group="transactions", quick=True)
 

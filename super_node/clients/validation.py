@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from checks.jsonpath import compile_path
-from clients import accounts
-from clients.connection import Connection
-from commands import Command, Error, Reach, RefusedError, Words, lookup
-from ledger import owners, roster, windows
-from ledger.check_types import MOST_WORDS_8, Check, parse_check, parse_check_8
-from runtime.rules import Rules
-from runtime.zones import zone_named
+from super_node.checks.jsonpath import compile_path
+from super_node.clients import accounts
+from super_node.clients.connection import Connection
+from super_node.commands import Command, Error, Reach, RefusedError, Words, lookup
+from super_node.ledger import owners, roster, windows
+from super_node.ledger.check_types import MOST_WORDS_8, Check, parse_check, parse_check_8
+from super_node.runtime.rules import Rules
+from super_node.runtime.zones import zone_named
 
 _NOT_UPGRADED = Error(
     "ERR this URL or option requires release 0.9.0 on every node: upgrade the nodes that run an older release"

@@ -26,12 +26,12 @@ from rich.live import Live
 from rich.panel import Panel
 from rich.text import Text
 
-from cli.options import Between, add_config
-from cli.output import failed
-from cli.process import StopSignal, TextFormatter
-from demo.fleet import Flaky, fleet
-from demo.mongodb import DemoDatabase
-from demo.plan import (
+from super_node.cli.options import Between, add_config
+from super_node.cli.output import failed
+from super_node.cli.process import StopSignal, TextFormatter
+from super_node.demo.fleet import Flaky, fleet
+from super_node.demo.mongodb import DemoDatabase
+from super_node.demo.plan import (
     DemoError,
     child_environment,
     plan_members,
@@ -39,15 +39,15 @@ from demo.plan import (
     ports_in_use,
     prepare_directory,
 )
-from demo.protection import ADMIN, MONITOR, Protection, protect
-from demo.services import Services
-from demo.story import Story
-from fleet.intervals import policy
-from follower.pool import Follower, FollowerPool
-from remote.link import OPEN, Link, LinkLost, client_address
-from remote.reports import ask_cluster
-from runtime.program import INSTALLED, PROGRAM, START, own_module
-from settings import DEMO_CLUSTER, Member, Settings, load_settings, settings_from, shipped_file
+from super_node.demo.protection import ADMIN, MONITOR, Protection, protect
+from super_node.demo.services import Services
+from super_node.demo.story import Story
+from super_node.fleet.intervals import policy
+from super_node.follower.pool import Follower, FollowerPool
+from super_node.remote.link import OPEN, Link, LinkLost, client_address
+from super_node.remote.reports import ask_cluster
+from super_node.runtime.program import INSTALLED, PROGRAM, START
+from super_node.settings import DEMO_CLUSTER, Member, Settings, load_settings, settings_from, shipped_file
 
 STOP_S = 25.0  # for all nodes; then they are killed
 FIRST_LEADER_S = 30.0
@@ -282,7 +282,7 @@ class Demo:
         """All on one connection; with users each on its own, as it may speak for itself alone."""
         handler = logging.FileHandler(self._log_file("followers"), encoding="utf-8")
         handler.setFormatter(TextFormatter("followers"))
-        log = logging.getLogger(own_module("follower.pool"))
+        log = logging.getLogger("super_node.follower.pool")
         log.handlers, log.propagate = [handler], False
         log.setLevel(logging.INFO)
         nodes = [client_address(member) for member in self._members]

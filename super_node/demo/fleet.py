@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from follower.pool import Command, Follower
+from super_node.follower.pool import Command, Follower
 
 MISSED = (9, 3, 6, 2, 4)  # turns in ten that the flaky ones miss, in a row: the first is banned soon
 

@@ -20,12 +20,12 @@ from urllib.parse import urlsplit
 
 from pymongo.errors import OperationFailure, PyMongoError
 
-from database.client import DatabaseConfigError, new_client
-from database.documents import COLLECTIONS
-from demo.plan import DemoError, port_free
-from runtime.program import ROOT, own_module
-from runtime.sockets import try_port
-from settings import DEMO_CLUSTER, DatabaseSettings, is_loopback, redact_uri
+from super_node.database.client import DatabaseConfigError, new_client
+from super_node.database.documents import COLLECTIONS
+from super_node.demo.plan import DemoError, port_free
+from super_node.runtime import program
+from super_node.runtime.sockets import try_port
+from super_node.settings import DEMO_CLUSTER, DatabaseSettings, is_loopback, redact_uri
 
 MONGOD = "mongod"
 STAND_IN = "secantusd-py"
@@ -40,11 +40,12 @@ _TO_CONNECT = re.compile(
     "tls|tlsCAFile|tlsCertificateKeyFile|tlsInsecure|tlsAllow[a-z]+)="
 ).match
 
-# Asks to be killed with the parent, then becomes the server. Arguments: ROOT, the parent's id, the command.
-_LAUNCHER = f"""
+# Asks to be killed with the parent, then becomes the server. Arguments: the folder that holds
+# super_node/, the parent's id, the command.
+_LAUNCHER = """
 import os, signal, sys
 sys.path.insert(0, sys.argv[1])
-from {own_module("runtime.sockets")} import end_with_parent
+from super_node.runtime.sockets import end_with_parent
 end_with_parent(int(sys.argv[2]), signal.SIGKILL)
 os.execv(sys.argv[3], sys.argv[3:])
 """
@@ -139,7 +140,15 @@ class EmbeddedServer:
         command = [path, *self._arguments(), *self._options]
         with self.log_path.open("ab") as log:
             self._process = subprocess.Popen(
-                [sys.executable, "-P", "-c", _LAUNCHER, str(ROOT), str(os.getpid()), *command],
+                [
+                    sys.executable,
+                    "-P",
+                    "-c",
+                    _LAUNCHER,
+                    str(program.PACKAGE.parent),
+                    str(os.getpid()),
+                    *command,
+                ],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=subprocess.STDOUT,

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from cli.fleet.roster import read_roster
-from pay.money import display
-from pay.plan import plan_of
-from pay.reading import list_periods
-from pay.settlement import Settlement
-from remote.cluster import ClusterClient
-from settings import Settings
+from super_node.cli.fleet.roster import read_roster
+from super_node.pay.money import display
+from super_node.pay.plan import plan_of
+from super_node.pay.reading import list_periods
+from super_node.pay.settlement import Settlement
+from super_node.remote.cluster import ClusterClient
+from super_node.settings import Settings
 
 _OWNER = ("carla-rossi", "NAME", "Carla Rossi", "ACCOUNT", "carla@example.org")
 

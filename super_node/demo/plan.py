@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
-from runtime.sockets import try_port
-from settings import DEMO_CLUSTER, Member, Settings
+from super_node.runtime.sockets import try_port
+from super_node.settings import DEMO_CLUSTER, Member, Settings
 
 MARKER = ".super-node-demo"  # stands in a directory that the demo made, and may empty
 # Small enough that somebody is banned, and comes back, while one watches. The flaky followers and the

@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from cli.certs import certify_client, certify_node, follower_user, operator_user
-from security.authority import make_ca
-from security.users import hash_of
-from settings import LoginSettings, SecuritySettings, TlsSettings
+from super_node.cli.certs import certify_client, certify_node, follower_user, operator_user
+from super_node.security.authority import make_ca
+from super_node.security.users import hash_of
+from super_node.settings import LoginSettings, SecuritySettings, TlsSettings
 
 ADMIN, MONITOR = "admin", "monitor"
 _MONITOR_RIGHTS = (

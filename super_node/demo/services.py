@@ -17,19 +17,19 @@ from pathlib import Path
 from socketserver import ThreadingTCPServer
 from typing import Any, NamedTuple
 
-from cli.fleet.lease import Lease
-from cli.fleet.plan import make_plan
-from cli.fleet.roster import read_roster
-from cli.fleet.sheet import read_fleet_table, validate
-from database.report import to_csv
-from demo.owners import pay_so_far
-from demo.plan import services_address
-from ledger.findings import FAILED, PASSED, Saw
-from ledger.services import NO_MAJORITY
-from pay.compute import PlanError
-from remote.cluster import ClusterClient, ClusterError
-from remote.link import TRY_AGAIN, Address, Link, LinkLost, client_address, error_text, fields
-from settings import ConfigError, Settings
+from super_node.cli.fleet.lease import Lease
+from super_node.cli.fleet.plan import make_plan
+from super_node.cli.fleet.roster import read_roster
+from super_node.cli.fleet.sheet import read_fleet_table, validate
+from super_node.database.report import to_csv
+from super_node.demo.owners import pay_so_far
+from super_node.demo.plan import services_address
+from super_node.ledger.findings import FAILED, PASSED, Saw
+from super_node.ledger.services import NO_MAJORITY
+from super_node.pay.compute import PlanError
+from super_node.remote.cluster import ClusterClient, ClusterError
+from super_node.remote.link import TRY_AGAIN, Address, Link, LinkLost, client_address, error_text, fields
+from super_node.settings import ConfigError, Settings
 
 HEALTHY, BAD_LINK, ONE_PLACE = "web-healthy", "web-bad-link", "web-one-place"
 SLOW, BROKEN, AWAY = "web-slow", "web-broken", "web-away"

@@ -7,12 +7,12 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
-from cli.payouts.payout import pay_out
-from cli.payouts.protocol import RETRY_S
-from follower.pool import FollowerPool
-from remote.cluster import ClusterClient, ClusterError, connect
-from remote.link import client_address
-from settings import Settings
+from super_node.cli.payouts.payout import pay_out
+from super_node.cli.payouts.protocol import RETRY_S
+from super_node.follower.pool import FollowerPool
+from super_node.remote.cluster import ClusterClient, ClusterError, connect
+from super_node.remote.link import client_address
+from super_node.settings import Settings
 
 PAUSE = 4  # intervals between two scenes
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 
-from clients.request import Request
-from commands import NODE, OK, command
-from ledger.board import Board, Row, Summary, rows_of
-from machine.machine import Machine
+from super_node.clients.request import Request
+from super_node.commands import NODE, OK, command
+from super_node.ledger.board import Board, Row, Summary, rows_of
+from super_node.machine.machine import Machine
 
 SCANNED = 1000  # followers per iteration
 

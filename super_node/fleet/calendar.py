@@ -9,11 +9,11 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
-from commands import Words
-from ledger.period_commands import Planned
-from ledger.periods import Periods
-from runtime.zones import zone_named
-from settings import PayoutSettings
+from super_node.commands import Words
+from super_node.ledger.period_commands import Planned
+from super_node.ledger.periods import Periods
+from super_node.runtime.zones import zone_named
+from super_node.settings import PayoutSettings
 
 PLANNED = 36  # periods, the running one included
 

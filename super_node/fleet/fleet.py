@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from checks.rounds import Tester
-from fleet.board import BoardScan
-from fleet.health_checks import HealthChecks
-from fleet.intervals import IntervalKeeper
-from fleet.projector_feed import ProjectorFeed
-from fleet.summary import LedgerSummary
-from fleet.trials import Trials
-from raft.core.configuration import Server
-from raft.core.state import Role
-from raft.peers.messages import Found
-from raft.worker.parts import Parts
-from settings import Settings
+from super_node.checks.rounds import Tester
+from super_node.fleet.board import BoardScan
+from super_node.fleet.health_checks import HealthChecks
+from super_node.fleet.intervals import IntervalKeeper
+from super_node.fleet.projector_feed import ProjectorFeed
+from super_node.fleet.summary import LedgerSummary
+from super_node.fleet.trials import Trials
+from super_node.raft.core.configuration import Server
+from super_node.raft.core.state import Role
+from super_node.raft.peers.messages import Found
+from super_node.raft.worker.parts import Parts
+from super_node.settings import Settings
 
 
 class Fleet:

@@ -10,19 +10,19 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from checks.rounds import Round, Tester
-from clients.request import NEVER
-from ledger.arguments import member_name
-from ledger.findings import FINDING, Findings, Saw, pack
-from ledger.followers import EXCUSED
-from ledger.intervals import OpenInterval
-from ledger.services import to_test, upcoming
-from ledger.terms import MAX_CHECKS
-from raft.core.invariants import ProtocolViolation
-from raft.peers.messages import Found
-from raft.worker.clock import TOLERANCE_MS
-from raft.worker.parts import Parts
-from runtime.rules import Rules
+from super_node.checks.rounds import Round, Tester
+from super_node.clients.request import NEVER
+from super_node.ledger.arguments import member_name
+from super_node.ledger.findings import FINDING, Findings, Saw, pack
+from super_node.ledger.followers import EXCUSED
+from super_node.ledger.intervals import OpenInterval
+from super_node.ledger.services import to_test, upcoming
+from super_node.ledger.terms import MAX_CHECKS
+from super_node.raft.core.invariants import ProtocolViolation
+from super_node.raft.peers.messages import Found
+from super_node.raft.worker.clock import TOLERANCE_MS
+from super_node.raft.worker.parts import Parts
+from super_node.runtime.rules import Rules
 
 MAX_FINDINGS = 3 * MAX_CHECKS  # per node and interval; a node may send its findings twice
 PING_TIMEOUT = 0.25  # share of an interval after which a member is reported as silent, until it replies

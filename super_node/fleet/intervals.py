@@ -18,19 +18,19 @@ from itertools import islice
 
 import msgspec
 
-from fleet.calendar import due_plan
-from fleet.health_checks import HealthChecks
-from fleet.weekly import due_repeats
-from ledger.arguments import member_name
-from ledger.intervals import MOST_TURNS, OpenInterval
-from ledger.period_commands import due_closing
-from ledger.policy import Policy
-from ledger.rewards import FOUND, next_system_command
-from ledger.terms import AwayRules
-from raft.core.configuration import Server
-from raft.worker.parts import Parts
-from runtime.rules import Rules
-from settings import Settings
+from super_node.fleet.calendar import due_plan
+from super_node.fleet.health_checks import HealthChecks
+from super_node.fleet.weekly import due_repeats
+from super_node.ledger.arguments import member_name
+from super_node.ledger.intervals import MOST_TURNS, OpenInterval
+from super_node.ledger.period_commands import due_closing
+from super_node.ledger.policy import Policy
+from super_node.ledger.rewards import FOUND, next_system_command
+from super_node.ledger.terms import AwayRules
+from super_node.raft.core.configuration import Server
+from super_node.raft.worker.parts import Parts
+from super_node.runtime.rules import Rules
+from super_node.settings import Settings
 
 log = logging.getLogger(__name__)
 

@@ -6,9 +6,9 @@ import math
 import threading
 from collections.abc import Callable
 
-from ledger.notices import Lease
-from ledger.outbox import ProjectionBatch
-from ledger.state import Ledger
+from super_node.ledger.notices import Lease
+from super_node.ledger.outbox import ProjectionBatch
+from super_node.ledger.state import Ledger
 
 ROWS_PER_BATCH = 1200  # what the worker copies per iteration; one batch of an interval fits
 IMPORT_GAP_MS, MAX_IMPORT_WAIT_MS = 500, 20_000

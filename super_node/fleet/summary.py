@@ -10,12 +10,12 @@ from operator import attrgetter
 
 import msgspec
 
-from clients.request import Request
-from commands import NODE, command
-from ledger.followers import ACTIVE, MEMBER, Follower
-from ledger.pages import closed_intervals
-from ledger.state import Ledger
-from machine.machine import Machine
+from super_node.clients.request import Request
+from super_node.commands import NODE, command
+from super_node.ledger.followers import ACTIVE, MEMBER, Follower
+from super_node.ledger.pages import closed_intervals
+from super_node.ledger.state import Ledger
+from super_node.machine.machine import Machine
 
 MIN_SCANNED = 1000  # followers per iteration
 MAX_ITERATIONS = 100  # for a scan of all followers

@@ -11,14 +11,14 @@ from concurrent.futures import Future
 from itertools import count
 from typing import NamedTuple
 
-from checks.rounds import MOST_TRIALS, Tester, Trial, Tried
-from clients.request import NEVER, Request
-from commands import ANY, NODE, Error, RefusedError, Reply, Words, command
-from ledger import arguments
-from ledger.check_types import SYNTAX, Check, parse_check
-from ledger.findings import Saw, pack
-from ledger.why import Why
-from machine.machine import Machine
+from super_node.checks.rounds import MOST_TRIALS, Tester, Trial, Tried
+from super_node.clients.request import NEVER, Request
+from super_node.commands import ANY, NODE, Error, RefusedError, Reply, Words, command
+from super_node.ledger import arguments
+from super_node.ledger.check_types import SYNTAX, Check, parse_check
+from super_node.ledger.findings import Saw, pack
+from super_node.ledger.why import Why
+from super_node.machine.machine import Machine
 
 LIMIT_S = 15.0  # besides WITHIN: for the probe's timeout, and for the probing process to start
 

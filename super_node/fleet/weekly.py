@@ -8,10 +8,10 @@ from datetime import UTC, datetime, timedelta
 from itertools import count
 from zoneinfo import ZoneInfo
 
-from commands import Words
-from ledger.outbox import DAY_MS
-from ledger.terms import Window
-from runtime.zones import zone_named
+from super_node.commands import Words
+from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.terms import Window
+from super_node.runtime.zones import zone_named
 
 log = logging.getLogger(__name__)
 

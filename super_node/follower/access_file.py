@@ -16,10 +16,10 @@ from pathlib import Path
 
 import msgspec
 
-from remote.link import Address, addresses
-from security.pem import kept_in_memory
-from settings import ConfigError, SecuritySettings, decode_text
-from settings.keys import LoginSettings, TlsSettings
+from super_node.remote.link import Address, addresses
+from super_node.security.pem import kept_in_memory
+from super_node.settings import ConfigError, SecuritySettings, decode_text
+from super_node.settings.keys import LoginSettings, TlsSettings
 
 _KEYS = ("follower", "user", "secret", "connect", "version")
 ANY_OWN = "*"  # in place of a follower's id, in an owner's file

@@ -20,8 +20,17 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from remote.link import OPEN, REPLY_TIMEOUT_S, TRY_AGAIN, Address, Link, LinkLost, error_text, login_options
-from settings import ConfigError, SecuritySettings
+from super_node.remote.link import (
+    OPEN,
+    REPLY_TIMEOUT_S,
+    TRY_AGAIN,
+    Address,
+    Link,
+    LinkLost,
+    error_text,
+    login_options,
+)
+from super_node.settings import ConfigError, SecuritySettings
 
 LATE_S = 0.05  # after an interval should be open, its followers begin to answer: it opens a little late
 AGAIN_S = 0.5  # after a turn that it does not answer, a follower asks for its next one this often

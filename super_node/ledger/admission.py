@@ -8,16 +8,16 @@ from operator import attrgetter
 
 import msgspec
 
-from commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
-from ledger import arguments
-from ledger.events import BanEvent
-from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, OUTSIDE, Follower
-from ledger.intervals import PIECE
-from ledger.notices import BY_PROBE, BY_RETIREMENT
-from ledger.outbox import BanRow
-from ledger.state import ADMIN, Context, Ledger
-from ledger.uptime import DOWN, HAS_LEFT, UNKNOWN, Measured
-from runtime.rules import Rules
+from super_node.commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.ledger import arguments
+from super_node.ledger.events import BanEvent
+from super_node.ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, OUTSIDE, Follower
+from super_node.ledger.intervals import PIECE
+from super_node.ledger.notices import BY_PROBE, BY_RETIREMENT
+from super_node.ledger.outbox import BanRow
+from super_node.ledger.state import ADMIN, Context, Ledger
+from super_node.ledger.uptime import DOWN, HAS_LEFT, UNKNOWN, Measured
+from super_node.runtime.rules import Rules
 
 _follower = partial(command, kind=WRITE, on=Ledger, group="followers")
 

@@ -12,8 +12,8 @@ from typing import TypeVar
 
 import msgspec
 
-from commands import LEAST, MOST, RefusedError
-from commands import integer as any_integer
+from super_node.commands import LEAST, MOST, RefusedError
+from super_node.commands import integer as any_integer
 
 MEMBER_PREFIX = "node-"
 _Decoded = TypeVar("_Decoded")

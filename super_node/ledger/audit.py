@@ -8,11 +8,11 @@ from itertools import islice
 
 import msgspec
 
-from commands import MOST, READ, Reach, Reply, Words, command
-from ledger import arguments
-from ledger.records import AuditEntry
-from ledger.state import Context, Ledger
-from runtime.rules import Rules
+from super_node.commands import MOST, READ, Reach, Reply, Words, command
+from super_node.ledger import arguments
+from super_node.ledger.records import AuditEntry
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
 
 ENTRIES_A_PAGE, _MAX_EXAMINED = 1000, 50_000
 

@@ -7,13 +7,13 @@ from functools import partial
 
 import msgspec
 
-from commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
-from ledger import arguments
-from ledger.records import BY_OWNERS
-from ledger.state import Context, Ledger
-from ledger.terms import Away, AwayRules
-from ledger.times import JUST_NOW_MS, YEAR_S, moment, month_begins
-from runtime.rules import Rules
+from super_node.commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.ledger import arguments
+from super_node.ledger.records import BY_OWNERS
+from super_node.ledger.state import Context, Ledger
+from super_node.ledger.terms import Away, AwayRules
+from super_node.ledger.times import JUST_NOW_MS, YEAR_S, moment, month_begins
+from super_node.runtime.rules import Rules
 
 MOST_ANNOUNCED = 100  # in the budget's month or year, and after it
 _MEAN_MONTH_MS = 2_629_746_000

@@ -6,12 +6,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from commands import WRITE, Reach, RefusedError, Reply, Words, command
-from ledger import arguments
-from ledger.claims import Adjustment, Claim, OwnClaim, PayoutClaim, key
-from ledger.followers import Follower
-from ledger.state import Context, Ledger
-from runtime.rules import Rules
+from super_node.commands import WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.ledger import arguments
+from super_node.ledger.claims import Adjustment, Claim, OwnClaim, PayoutClaim, key
+from super_node.ledger.followers import Follower
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
 
 # How the ids of a payout's claims end where its name alone would be mistaken for another claim.
 PAYOUTS_OWN = OF_PAYOUT, UNDONE = " (payout)", " (undone)"

@@ -11,13 +11,13 @@ from functools import cache
 
 import msgspec
 
-from ledger.followers import ACTIVE, KEPT_OUTCOMES, OUTSIDE, Follower
-from ledger.periods import Period
-from ledger.roster import why_not_up
-from ledger.state import Ledger
-from ledger.tally import period_times
-from ledger.terms import Away, Terms
-from ledger.uptime import HEALTH_NAMES, UP, Account, Totals
+from super_node.ledger.followers import ACTIVE, KEPT_OUTCOMES, OUTSIDE, Follower
+from super_node.ledger.periods import Period
+from super_node.ledger.roster import why_not_up
+from super_node.ledger.state import Ledger
+from super_node.ledger.tally import period_times
+from super_node.ledger.terms import Away, Terms
+from super_node.ledger.uptime import HEALTH_NAMES, UP, Account, Totals
 
 RETIRED = "retired"
 _BY_OUTCOME = {"hit": "up", "missed": "down"}

@@ -18,9 +18,9 @@ from typing import Annotated, Any, NamedTuple
 
 import msgspec
 
-from commands import RefusedError, Words
-from ledger import arguments
-from runtime.rules import Rules
+from super_node.commands import RefusedError, Words
+from super_node.ledger import arguments
+from super_node.runtime.rules import Rules
 
 MAX_URL_BYTES, MAX_TEXT_BYTES, MAX_HEADERS, MAX_REDIRECTS = 1024, 256, 8, 10
 MAX_SENT_BYTES = 4096  # BODY, SEND and the headers together: 80 MiB for the most checks that a cluster takes

@@ -8,11 +8,11 @@ from typing import Annotated, Any
 
 import msgspec
 
-from commands import Error, Reply
-from ledger.large_dict import LargeDict
-from ledger.payments import Sums
-from ledger.policy import Long, Time
-from runtime.rules import Rules
+from super_node.commands import Error, Reply
+from super_node.ledger.large_dict import LargeDict
+from super_node.ledger.payments import Sums
+from super_node.ledger.policy import Long, Time
+from super_node.runtime.rules import Rules
 
 WAITING, PAID = "waiting", "paid"  # what has become of an accepted claim
 

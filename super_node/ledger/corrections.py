@@ -10,15 +10,15 @@ from operator import attrgetter
 
 import msgspec
 
-from commands import WRITE, RefusedError, Reply, Words, command
-from ledger import arguments, times, windows
-from ledger.followers import OUTSIDE, Follower
-from ledger.policy import Spans
-from ledger.records import Correction, CorrectionRow
-from ledger.state import Context, Ledger
-from ledger.terms import FormerOwner
-from ledger.uptime import DOWN, overlap_ms
-from runtime.rules import Rules
+from super_node.commands import WRITE, RefusedError, Reply, Words, command
+from super_node.ledger import arguments, times, windows
+from super_node.ledger.followers import OUTSIDE, Follower
+from super_node.ledger.policy import Spans
+from super_node.ledger.records import Correction, CorrectionRow
+from super_node.ledger.state import Context, Ledger
+from super_node.ledger.terms import FormerOwner
+from super_node.ledger.uptime import DOWN, overlap_ms
+from super_node.runtime.rules import Rules
 
 MAX_CORRECTIONS = 100_000
 # The work of one piece. A follower counts 1, more for its kept outages, and _CHANGE more if it changes.

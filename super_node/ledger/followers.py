@@ -10,10 +10,10 @@ from typing import Annotated, NamedTuple
 
 import msgspec
 
-from ledger.arguments import MEMBER_PREFIX
-from ledger.large_dict import LargeDict
-from ledger.policy import Long, Time
-from runtime.rules import Rules
+from super_node.ledger.arguments import MEMBER_PREFIX
+from super_node.ledger.large_dict import LargeDict
+from super_node.ledger.policy import Long, Time
+from super_node.runtime.rules import Rules
 
 MEMBER, OUTSIDE = "member", "outside"
 ACTIVE, BANNED, LEFT = "active", "banned", "left"

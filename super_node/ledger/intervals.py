@@ -14,10 +14,10 @@ from typing import Annotated
 
 import msgspec
 
-from ledger.findings import Findings
-from ledger.followers import ACTIVE, Follower, Followers
-from ledger.policy import Long, Policy, Time
-from runtime.rules import Rules
+from super_node.ledger.findings import Findings
+from super_node.ledger.followers import ACTIVE, Follower, Followers
+from super_node.ledger.policy import Long, Policy, Time
+from super_node.runtime.rules import Rules
 
 KEPT_CLOSED = 1000
 MOST_TURNS = 10_000  # in an interval, unless turn_every is too low for that

@@ -7,14 +7,14 @@ from typing import NamedTuple
 
 import msgspec
 
-from commands import RefusedError
-from ledger import payouts
-from ledger.balances import claim_of
-from ledger.claims import Claim, OfPeriod
-from ledger.payments import ROWS_A_PAGE, Page, PageRow, Payment, Sums
-from ledger.period_payouts import put_page
-from ledger.shares import payouts_by_period
-from ledger.state import Context, Ledger
+from super_node.commands import RefusedError
+from super_node.ledger import payouts
+from super_node.ledger.balances import claim_of
+from super_node.ledger.claims import Claim, OfPeriod
+from super_node.ledger.payments import ROWS_A_PAGE, Page, PageRow, Payment, Sums
+from super_node.ledger.period_payouts import put_page
+from super_node.ledger.shares import payouts_by_period
+from super_node.ledger.state import Context, Ledger
 
 
 class PeriodList(NamedTuple):

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping
 
-from ledger.findings import FAILED, FINDING, NOT_DIALED, PASSED, Saw
-from ledger.followers import ACTIVE, BANNED, HIT, LEFT, MAX_FOLLOWERS, MEMBER, MISSED, Follower
-from ledger.intervals import PIECE, OpenInterval, Verdict
-from ledger.state import Ledger
-from ledger.uptime import DOWN, NO_REPORT, UNKNOWN, UP, Measured, reason_of
+from super_node.ledger.findings import FAILED, FINDING, NOT_DIALED, PASSED, Saw
+from super_node.ledger.followers import ACTIVE, BANNED, HIT, LEFT, MAX_FOLLOWERS, MEMBER, MISSED, Follower
+from super_node.ledger.intervals import PIECE, OpenInterval, Verdict
+from super_node.ledger.state import Ledger
+from super_node.ledger.uptime import DOWN, NO_REPORT, UNKNOWN, UP, Measured, reason_of
 
 MAX_SWEPT = 10_000  # followers that one log entry looks at
 _REPORTED, _PASSED = Measured(UP), Measured(UP, probed=True)

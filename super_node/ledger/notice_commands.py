@@ -10,7 +10,7 @@ from functools import partial
 from itertools import islice
 from operator import attrgetter
 
-from commands import (
+from super_node.commands import (
     ANY,
     COMMANDS,
     OK,
@@ -24,18 +24,18 @@ from commands import (
     up_to_url,
     wrong_use,
 )
-from ledger import arguments
-from ledger.arguments import integer
-from ledger.balances import claim_of
-from ledger.claims import key
-from ledger.followers import MEMBER
-from ledger.notices import MOST_WATCHED, OF_FOLLOWER, PLACE_MARK, Notice, request_lease
-from ledger.owners import MAIL, abbreviated, email_of
-from ledger.payments import Page
-from ledger.state import Context, Ledger
-from ledger.uptime import describe_reason
-from ledger.watch import DOWN, FLAPPING
-from runtime.rules import Rules
+from super_node.ledger import arguments
+from super_node.ledger.arguments import integer
+from super_node.ledger.balances import claim_of
+from super_node.ledger.claims import key
+from super_node.ledger.followers import MEMBER
+from super_node.ledger.notices import MOST_WATCHED, OF_FOLLOWER, PLACE_MARK, Notice, request_lease
+from super_node.ledger.owners import MAIL, abbreviated, email_of
+from super_node.ledger.payments import Page
+from super_node.ledger.state import Context, Ledger
+from super_node.ledger.uptime import describe_reason
+from super_node.ledger.watch import DOWN, FLAPPING
+from super_node.runtime.rules import Rules
 
 _URL = re.compile(r"[A-Za-z0-9]{1,32}://[!-~]*")
 LONGEST_ADDRESS = 1024

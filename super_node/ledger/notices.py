@@ -35,14 +35,23 @@ from typing import Annotated, Protocol
 
 import msgspec
 
-from commands import Words
-from ledger import arguments, unmeasured, uptime
-from ledger.followers import Follower
-from ledger.intervals import OpenInterval
-from ledger.outbox import DAY_MS
-from ledger.terms import AllTerms
-from ledger.watch import CERTIFICATE, DOWN, DOWN_AFTER, FLAPPING, STABLE, UP, Watch, certificate_days
-from runtime.rules import Rules
+from super_node.commands import Words
+from super_node.ledger import arguments, unmeasured, uptime
+from super_node.ledger.followers import Follower
+from super_node.ledger.intervals import OpenInterval
+from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.terms import AllTerms
+from super_node.ledger.watch import (
+    CERTIFICATE,
+    DOWN,
+    DOWN_AFTER,
+    FLAPPING,
+    STABLE,
+    UP,
+    Watch,
+    certificate_days,
+)
+from super_node.runtime.rules import Rules
 
 LONGEST_LEASE_MS = 600_000
 MOST_NOTICES = 50_000  # the oldest go

@@ -20,18 +20,18 @@ from typing import Annotated
 
 import msgspec
 
-from ledger.claims import Adjustment, Claim, OwnClaim, PaidClaim, PayoutClaim, PayoutRecord
-from ledger.followers import OUTCOME_NAMES, Follower
-from ledger.intervals import ClosedInterval
-from ledger.payments import PageRow
-from ledger.periods import Period
-from ledger.policy import Long, Time
-from ledger.records import AuditEntry, CorrectionRow, Owner
-from ledger.tally import FiguresRow
-from ledger.terms import Terms, Window
-from ledger.uptime import Account, Outage, Totals
-from ledger.why import Why
-from runtime.rules import Rules
+from super_node.ledger.claims import Adjustment, Claim, OwnClaim, PaidClaim, PayoutClaim, PayoutRecord
+from super_node.ledger.followers import OUTCOME_NAMES, Follower
+from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.payments import PageRow
+from super_node.ledger.periods import Period
+from super_node.ledger.policy import Long, Time
+from super_node.ledger.records import AuditEntry, CorrectionRow, Owner
+from super_node.ledger.tally import FiguresRow
+from super_node.ledger.terms import Terms, Window
+from super_node.ledger.uptime import Account, Outage, Totals
+from super_node.ledger.why import Why
+from super_node.runtime.rules import Rules
 
 DEFAULT_BYTES = 256 * 2**20
 MOST_ROWS = 2_000_000  # waiting ones; a payout alone can make a million

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from functools import partial
 
-from commands import READ, WRITE, RefusedError, Reply, Words, command
-from ledger import arguments
-from ledger.claims import PAID, WAITING, OwnClaim, PaidClaim, PayoutClaim, key
-from ledger.state import Context, Ledger
-from runtime.rules import Rules
+from super_node.commands import READ, WRITE, RefusedError, Reply, Words, command
+from super_node.ledger import arguments
+from super_node.ledger.claims import PAID, WAITING, OwnClaim, PaidClaim, PayoutClaim, key
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
 
 CLAIMS_A_PAGE = 1000
 

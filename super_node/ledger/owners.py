@@ -13,12 +13,12 @@ from itertools import islice
 
 import msgspec
 
-from commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
-from ledger import arguments, notices
-from ledger.outbox import DAY_MS
-from ledger.records import Owner
-from ledger.state import Context, Ledger
-from runtime.rules import NEWEST, Rules
+from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.ledger import arguments, notices
+from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.records import Owner
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import NEWEST, Rules
 
 MAX_OWNERS = 100_000
 MAX_EMAIL_BYTES = 254  # RFC 5321, 4.5.3.1.3, without the angle brackets

@@ -10,18 +10,18 @@ from typing import Any
 
 import msgspec
 
-from commands import READ, Reply, Words, command
-from ledger.arguments import integer
-from ledger.claims import Claim, OwnClaim, PayoutClaim, payment_state
-from ledger.followers import OUTSIDE, Follower
-from ledger.intervals import ClosedInterval
-from ledger.outbox import DAY_MS
-from ledger.queries import follower_info, list_followers
-from ledger.state import Context, Ledger
-from ledger.tally import period_times
-from ledger.uptime import HEALTH_NAMES
-from ledger.why import Trail
-from runtime.rules import Rules
+from super_node.commands import READ, Reply, Words, command
+from super_node.ledger.arguments import integer
+from super_node.ledger.claims import Claim, OwnClaim, PayoutClaim, payment_state
+from super_node.ledger.followers import OUTSIDE, Follower
+from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.queries import follower_info, list_followers
+from super_node.ledger.state import Context, Ledger
+from super_node.ledger.tally import period_times
+from super_node.ledger.uptime import HEALTH_NAMES
+from super_node.ledger.why import Trail
+from super_node.runtime.rules import Rules
 
 _MOST = 1000  # of anything on a page
 _page = partial(command, kind=READ, on=Ledger, group="internal")

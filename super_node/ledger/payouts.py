@@ -17,15 +17,15 @@ from typing import Any
 
 import msgspec
 
-from commands import OK, READ, WRITE, RefusedError, Reply, Words, command
-from ledger import arguments, notices, versioned
-from ledger.arguments import integer
-from ledger.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, claim_of, free_id, make_claim
-from ledger.claims import Claim, OfPeriod, Payout, PayoutRecord, PayoutRow, key
-from ledger.followers import MEMBER, Follower
-from ledger.shares import PeriodReader, payouts_by_period
-from ledger.state import Context, Ledger
-from runtime.rules import Rules
+from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
+from super_node.ledger import arguments, notices, versioned
+from super_node.ledger.arguments import integer
+from super_node.ledger.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, claim_of, free_id, make_claim
+from super_node.ledger.claims import Claim, OfPeriod, Payout, PayoutRecord, PayoutRow, key
+from super_node.ledger.followers import MEMBER, Follower
+from super_node.ledger.shares import PeriodReader, payouts_by_period
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
 
 PIECE, PERIOD_PIECE = 1000, 400  # followers
 MOST_LISTED = 1000

@@ -9,15 +9,15 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta
 
-from commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
-from ledger import arguments, notices
-from ledger.arguments import integer
-from ledger.followers import MAX_FOLLOWERS, OUTSIDE, Follower
-from ledger.payments import LAST_MS, Share, Unsigned
-from ledger.periods import ALL_KEPT, MAX_KEPT, MIN_KEPT, Period
-from ledger.shares import PeriodReader, payouts_by_period
-from ledger.state import Context, Ledger
-from runtime.rules import Rules
+from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.ledger import arguments, notices
+from super_node.ledger.arguments import integer
+from super_node.ledger.followers import MAX_FOLLOWERS, OUTSIDE, Follower
+from super_node.ledger.payments import LAST_MS, Share, Unsigned
+from super_node.ledger.periods import ALL_KEPT, MAX_KEPT, MIN_KEPT, Period
+from super_node.ledger.shares import PeriodReader, payouts_by_period
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
 
 MOST_LISTED = 1000
 # The work of one entry or page. A follower counts 1, and _HEAVY more if it is cut or read.

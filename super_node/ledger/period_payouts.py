@@ -11,16 +11,16 @@ from functools import partial
 
 import msgspec
 
-from commands import OK, READ, WRITE, RefusedError, Reply, Words, command
-from ledger import arguments, payouts
-from ledger.arguments import integer
-from ledger.claims import OfPeriod, PayoutRecord, key
-from ledger.payments import Page, PageRow, Sums
-from ledger.period_commands import readable_period
-from ledger.periods import Period
-from ledger.shares import payouts_by_period
-from ledger.state import Context, Ledger
-from runtime.rules import Rules
+from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
+from super_node.ledger import arguments, payouts
+from super_node.ledger.arguments import integer
+from super_node.ledger.claims import OfPeriod, PayoutRecord, key
+from super_node.ledger.payments import Page, PageRow, Sums
+from super_node.ledger.period_commands import readable_period
+from super_node.ledger.periods import Period
+from super_node.ledger.shares import payouts_by_period
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
 
 MAX_PLAN_BYTES = 16_384
 MAX_PAGES = 20_000

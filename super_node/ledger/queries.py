@@ -8,16 +8,16 @@ from typing import Any, Final
 
 import msgspec
 
-from commands import COMMANDS, MOST, READ, Reach, RefusedError, Reply, Words, command, wrong_use
-from ledger import away, versioned
-from ledger.arguments import follower_id, integer
-from ledger.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
-from ledger.intervals import ClosedInterval, OpenInterval
-from ledger.state import Context, Ledger
-from ledger.terms import FormerOwner
-from ledger.uptime import HEALTH_NAMES
-from ledger.why import Trail
-from runtime.rules import Rules
+from super_node.commands import COMMANDS, MOST, READ, Reach, RefusedError, Reply, Words, command, wrong_use
+from super_node.ledger import away, versioned
+from super_node.ledger.arguments import follower_id, integer
+from super_node.ledger.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
+from super_node.ledger.intervals import ClosedInterval, OpenInterval
+from super_node.ledger.state import Context, Ledger
+from super_node.ledger.terms import FormerOwner
+from super_node.ledger.uptime import HEALTH_NAMES
+from super_node.ledger.why import Trail
+from super_node.runtime.rules import Rules
 
 _follower = partial(command, kind=READ, on=Ledger, group="followers")
 _reward = partial(command, kind=READ, on=Ledger, group="rewards")

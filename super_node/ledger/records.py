@@ -7,7 +7,7 @@ from operator import attrgetter
 
 import msgspec
 
-from ledger.policy import Long, Spans, Time
+from super_node.ledger.policy import Long, Spans, Time
 
 MAX_AUDIT_ENTRIES = 250_000  # in the ledger; MongoDB keeps all
 _DROPPED_AT_ONCE = 5000

@@ -9,11 +9,11 @@ from collections.abc import Collection, Mapping
 from functools import partial
 from itertools import islice
 
-from commands import ANY, OK, WRITE, Error, Reach, RefusedError, Reply, Words, command
-from ledger import admission, arguments, measurement, services
-from ledger.arguments import integer
-from ledger.findings import Findings
-from ledger.followers import (
+from super_node.commands import ANY, OK, WRITE, Error, Reach, RefusedError, Reply, Words, command
+from super_node.ledger import admission, arguments, measurement, services
+from super_node.ledger.arguments import integer
+from super_node.ledger.findings import Findings
+from super_node.ledger.followers import (
     ACTIVE,
     BANNED,
     EXCUSED,
@@ -25,11 +25,11 @@ from ledger.followers import (
     OUTSIDE,
     Follower,
 )
-from ledger.intervals import PIECE, ClosedInterval, OpenInterval, Verdict
-from ledger.outbox import ExplainedOutcome, PackedOutcome, day_of
-from ledger.policy import Policy
-from ledger.state import OUTBOX_FULL, Context, Ledger
-from runtime.rules import Rules
+from super_node.ledger.intervals import PIECE, ClosedInterval, OpenInterval, Verdict
+from super_node.ledger.outbox import ExplainedOutcome, PackedOutcome, day_of
+from super_node.ledger.policy import Policy
+from super_node.ledger.state import OUTBOX_FULL, Context, Ledger
+from super_node.runtime.rules import Rules
 
 LEADER_CHANGED, NO_QUORUM = "the leader changed", "there was no quorum"
 FOUND = b"FOUND"

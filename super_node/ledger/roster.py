@@ -7,16 +7,28 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from commands import ANY, OK, READ, WRITE, Error, Reach, RefusedError, Reply, Words, command, lookup
-from ledger import admission, arguments, owners, services
-from ledger.check_types import Check, parse_check
-from ledger.followers import OUTSIDE, Follower
-from ledger.notices import Lease, request_lease
-from ledger.state import Context, Ledger
-from ledger.terms import FormerOwner, Terms, audited
-from ledger.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Account
-from ledger.why import Why
-from runtime.rules import Rules
+from super_node.commands import (
+    ANY,
+    OK,
+    READ,
+    WRITE,
+    Error,
+    Reach,
+    RefusedError,
+    Reply,
+    Words,
+    command,
+    lookup,
+)
+from super_node.ledger import admission, arguments, owners, services
+from super_node.ledger.check_types import Check, parse_check
+from super_node.ledger.followers import OUTSIDE, Follower
+from super_node.ledger.notices import Lease, request_lease
+from super_node.ledger.state import Context, Ledger
+from super_node.ledger.terms import FormerOwner, Terms, audited
+from super_node.ledger.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Account
+from super_node.ledger.why import Why
+from super_node.runtime.rules import Rules
 
 MAX_TRANSFERS = 1000  # of one follower
 RENEWED_MS = 5000  # by each FLEET APPLY

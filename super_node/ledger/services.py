@@ -6,16 +6,16 @@ from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import partial
 
-from commands import ANY, OK, WRITE, Reach, RefusedError, Reply, Words, command
-from ledger import admission, arguments, unmeasured
-from ledger.check_types import MOST_WORDS_8, SYNTAX, USE_8, Check, parse_check, parse_check_8
-from ledger.findings import Findings
-from ledger.followers import EXCUSED, HIT, MISSED
-from ledger.intervals import ClosedInterval, Decided, OpenInterval
-from ledger.state import Context, Ledger
-from ledger.terms import MAX_CHECKS, MOST_POINTS, Terms
-from ledger.why import Trail, Why
-from runtime.rules import Rules
+from super_node.commands import ANY, OK, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.ledger import admission, arguments, unmeasured
+from super_node.ledger.check_types import MOST_WORDS_8, SYNTAX, USE_8, Check, parse_check, parse_check_8
+from super_node.ledger.findings import Findings
+from super_node.ledger.followers import EXCUSED, HIT, MISSED
+from super_node.ledger.intervals import ClosedInterval, Decided, OpenInterval
+from super_node.ledger.state import Context, Ledger
+from super_node.ledger.terms import MAX_CHECKS, MOST_POINTS, Terms
+from super_node.ledger.why import Trail, Why
+from super_node.runtime.rules import Rules
 
 MAX_WEIGHT = 1_000_000
 _WEIGHT = f"weight (1 to {MAX_WEIGHT})"

@@ -9,9 +9,9 @@ from typing import Annotated, Any
 
 import msgspec
 
-from commands import LEAST, MOST, OK, WRITE, Error, RefusedError, Reply, Simple, Words, command
-from ledger.arguments import integer, whole
-from ledger.claims import (
+from super_node.commands import LEAST, MOST, OK, WRITE, Error, RefusedError, Reply, Simple, Words, command
+from super_node.ledger.arguments import integer, whole
+from super_node.ledger.claims import (
     Adjustment,
     Claim,
     Claims,
@@ -22,11 +22,19 @@ from ledger.claims import (
     PayoutClaim,
     PayoutRecord,
 )
-from ledger.events import Events
-from ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, Follower, Followers
-from ledger.intervals import PIECE, PIECE_MS, ClosedInterval, Decided, Intervals, OpenInterval, Verdict
-from ledger.notices import Lease, Notice, Notices
-from ledger.outbox import (
+from super_node.ledger.events import Events
+from super_node.ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, Follower, Followers
+from super_node.ledger.intervals import (
+    PIECE,
+    PIECE_MS,
+    ClosedInterval,
+    Decided,
+    Intervals,
+    OpenInterval,
+    Verdict,
+)
+from super_node.ledger.notices import Lease, Notice, Notices
+from super_node.ledger.outbox import (
     DAY_MS,
     DEFAULT_BYTES,
     DayRow,
@@ -37,14 +45,14 @@ from ledger.outbox import (
     Row,
     day_of,
 )
-from ledger.payments import PageRow
-from ledger.periods import Period, Periods
-from ledger.policy import Policy, Spans
-from ledger.records import AuditEntry, AuditTrail, Correction, Owner
-from ledger.tally import FiguresRow, Tally, counted_until
-from ledger.terms import AllTerms, AwayRules, Terms, Window, audited
-from ledger.unmeasured import Unmeasured
-from ledger.uptime import (
+from super_node.ledger.payments import PageRow
+from super_node.ledger.periods import Period, Periods
+from super_node.ledger.policy import Policy, Spans
+from super_node.ledger.records import AuditEntry, AuditTrail, Correction, Owner
+from super_node.ledger.tally import FiguresRow, Tally, counted_until
+from super_node.ledger.terms import AllTerms, AwayRules, Terms, Window, audited
+from super_node.ledger.unmeasured import Unmeasured
+from super_node.ledger.uptime import (
     DOWN,
     HAS_LEFT,
     IS_BANNED,
@@ -56,9 +64,9 @@ from ledger.uptime import (
     Timeline,
     Untimed,
 )
-from ledger.watch import Watch
-from ledger.why import Trail
-from runtime.rules import Rules
+from super_node.ledger.watch import Watch
+from super_node.ledger.why import Trail
+from super_node.runtime.rules import Rules
 
 # Everything that is replicated, by its path from a Ledger, with its type: a snapshot keeps it and the digest
 # covers it. A new attribute of the ledger needs a line here; unless it is a table, with its rules version.

@@ -15,20 +15,29 @@ from typing import NamedTuple
 
 import msgspec
 
-from ledger.claims import Adjustment, Claim, OfPeriod, PaidClaim, Payout, PayoutClaim, PayoutRecord, key
-from ledger.corrections import new_correction
-from ledger.followers import ACTIVE, BANNED, LEFT, MEMBER, Follower, FollowerRow, PastOutcome
-from ledger.intervals import KEPT_CLOSED, ClosedInterval
-from ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
-from ledger.payments import PageRow
-from ledger.period_payouts import has_pages
-from ledger.periods import Period
-from ledger.records import AuditEntry, CorrectionRow, Owner
-from ledger.state import Context, InvariantError, Ledger
-from ledger.tally import Cut, FiguresRow, Tally
-from ledger.terms import Terms, Window
-from ledger.uptime import UNKNOWN, Account, Measured, Outage, overlap_ms
-from runtime.rules import Rules
+from super_node.ledger.claims import (
+    Adjustment,
+    Claim,
+    OfPeriod,
+    PaidClaim,
+    Payout,
+    PayoutClaim,
+    PayoutRecord,
+    key,
+)
+from super_node.ledger.corrections import new_correction
+from super_node.ledger.followers import ACTIVE, BANNED, LEFT, MEMBER, Follower, FollowerRow, PastOutcome
+from super_node.ledger.intervals import KEPT_CLOSED, ClosedInterval
+from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
+from super_node.ledger.payments import PageRow
+from super_node.ledger.period_payouts import has_pages
+from super_node.ledger.periods import Period
+from super_node.ledger.records import AuditEntry, CorrectionRow, Owner
+from super_node.ledger.state import Context, InvariantError, Ledger
+from super_node.ledger.tally import Cut, FiguresRow, Tally
+from super_node.ledger.terms import Terms, Window
+from super_node.ledger.uptime import UNKNOWN, Account, Measured, Outage, overlap_ms
+from super_node.runtime.rules import Rules
 
 
 class Later(NamedTuple):

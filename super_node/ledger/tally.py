@@ -11,11 +11,11 @@ from collections.abc import Iterable
 
 import msgspec
 
-from ledger.followers import Follower
-from ledger.periods import Period, Periods
-from ledger.policy import Long, Spans, Time
-from ledger.terms import Terms
-from ledger.uptime import Account, Totals, overlap_ms
+from super_node.ledger.followers import Follower
+from super_node.ledger.periods import Period, Periods
+from super_node.ledger.policy import Long, Spans, Time
+from super_node.ledger.terms import Terms
+from super_node.ledger.uptime import Account, Totals, overlap_ms
 
 
 class Cut(msgspec.Struct, array_like=True, gc=False):

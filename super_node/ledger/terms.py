@@ -14,11 +14,11 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import Meta
 
-from ledger.arguments import MEMBER_PREFIX
-from ledger.check_types import PRIVATE_FIELDS, Check
-from ledger.intervals import OpenInterval
-from ledger.policy import Amount, Long, Spans, Time
-from runtime.rules import Rules
+from super_node.ledger.arguments import MEMBER_PREFIX
+from super_node.ledger.check_types import PRIVATE_FIELDS, Check
+from super_node.ledger.intervals import OpenInterval
+from super_node.ledger.policy import Amount, Long, Spans, Time
+from super_node.runtime.rules import Rules
 
 MAX_CHECKS = 20_000  # what all nodes find in one interval has to fit into one log entry
 MOST_POINTS = 10**9  # of one turn, as without a weight: with it no sum outgrows 64 bits

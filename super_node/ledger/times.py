@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
-from commands import RefusedError
-from ledger import arguments
-from ledger.outbox import DAY_MS
-from ledger.state import Context
-from runtime.rules import Rules
+from super_node.commands import RefusedError
+from super_node.ledger import arguments
+from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.state import Context
+from super_node.runtime.rules import Rules
 
 YEAR_S = 366 * 86_400
 JUST_NOW_MS = 2000  # a time in whole seconds is over when it arrives

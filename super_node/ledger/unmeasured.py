@@ -8,9 +8,9 @@ from functools import cache
 
 import msgspec
 
-from ledger.arguments import MEMBER_PREFIX
-from ledger.findings import SILENT, Findings, Saw
-from ledger.followers import EXCUSED
+from super_node.ledger.arguments import MEMBER_PREFIX
+from super_node.ledger.findings import SILENT, Findings, Saw
+from super_node.ledger.followers import EXCUSED
 
 FORBIDDEN, UNDIALABLE, UNUSABLE, SECRETS = "forbidden", "undialable", "unusable", "secrets"
 DARK, OVERLOADED, SPLIT = "dark", "overloaded", "split"

@@ -16,10 +16,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from ledger.policy import Spans
-from ledger.terms import Away
-from ledger.why import describe
-from runtime.rules import NEWEST, Rules
+from super_node.ledger.policy import Spans
+from super_node.ledger.terms import Away
+from super_node.ledger.why import describe
+from super_node.runtime.rules import NEWEST, Rules
 
 UNKNOWN, UP, DOWN, MAINTENANCE = range(4)
 HEALTH_NAMES = ("unknown", "up", "down", "maintenance")

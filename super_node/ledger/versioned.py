@@ -20,8 +20,8 @@ from typing import Annotated, Any, NamedTuple, Union, get_args, get_origin
 
 import msgspec
 
-from ledger.state import InvariantError
-from runtime.rules import FIRST, Rules
+from super_node.ledger.state import InvariantError
+from super_node.runtime.rules import FIRST, Rules
 
 _UNIONS = (Union, type(int | str))
 _current: dict[type, type] = {}  # for each struct that type_at has made, the struct that it was made from

@@ -10,8 +10,8 @@ from typing import Annotated
 
 import msgspec
 
-from ledger.findings import FINDING, Saw, split_status
-from runtime.rules import Rules
+from super_node.ledger.findings import FINDING, Saw, split_status
+from super_node.runtime.rules import Rules
 
 # Kinds of notices.
 DOWN, UP, FLAPPING, STABLE, CERTIFICATE = "down", "up", "flapping", "stable", "certificate"

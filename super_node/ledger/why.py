@@ -10,8 +10,8 @@ from typing import Any
 
 import msgspec
 
-from ledger.findings import FINDING, PASSED, Fault, Saw, split_status
-from runtime.rules import NEWEST, Rules
+from super_node.ledger.findings import FINDING, PASSED, Fault, Saw, split_status
+from super_node.runtime.rules import NEWEST, Rules
 
 KEPT_TURNS = 10  # of each follower; MongoDB has the earlier ones
 _DAY_MS, _QUARTER_MS = 86_400_000, 900_000

@@ -13,12 +13,12 @@ from typing import Any
 
 import msgspec
 
-from commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
-from ledger import arguments, times
-from ledger.outbox import DAY_MS
-from ledger.state import Context, Ledger
-from ledger.terms import Window
-from runtime.rules import Rules
+from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.ledger import arguments, times
+from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.state import Context, Ledger
+from super_node.ledger.terms import Window
+from super_node.runtime.rules import Rules
 
 MAX_WINDOWS = 200  # each follower's count looks at the occurrences for its group
 KEPT_MS = 35 * DAY_MS  # after its end; by then every follower's time in it is counted

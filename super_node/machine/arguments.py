@@ -9,7 +9,7 @@ from enum import Flag, auto
 
 import msgspec
 
-from commands import MOST, Error, RefusedError, integer
+from super_node.commands import MOST, Error, RefusedError, integer
 
 SYNTAX_ERROR = Error("ERR syntax error")
 

@@ -11,7 +11,7 @@ from heapq import heapify, heappop, heappush, heapreplace
 from itertools import islice
 from zlib import crc32
 
-from runtime.sockets import breathe
+from super_node.runtime.sockets import breathe
 
 _LOAD = 16  # keys per bucket above which the table grows; below a quarter of it, it shrinks
 _CROWDED = 256  # keys in one bucket from which removal by search would be slow

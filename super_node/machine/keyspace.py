@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from commands import (
+from super_node.commands import (
     ALL,
     ANY,
     LEAST,
@@ -25,15 +25,15 @@ from commands import (
     glob_matcher,
     integer,
 )
-from machine.arguments import (
+from super_node.machine.arguments import (
     SYNTAX_ERROR,
     copy_replaces,
     expire_conditions,
     invalid_expire_time,
     scan_options,
 )
-from machine.strings import KeyValue
-from runtime.rules import Rules
+from super_node.machine.strings import KeyValue
+from super_node.runtime.rules import Rules
 
 _LARGEST_CURSOR = 2**64 - 1
 _FEW_KEYS = 1024  # FLUSHALL tells them apart from keys that did not exist

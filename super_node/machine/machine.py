@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from types import MethodType
 
-from commands import (
+from super_node.commands import (
     ANY,
     COMMANDS,
     CONTAINERS,
@@ -34,7 +34,7 @@ from commands import (
     lookup,
     size_of,
 )
-from ledger import (  # noqa: F401  # they describe commands
+from super_node.ledger import (  # noqa: F401  # they describe commands
     audit,
     away,
     corrections,
@@ -48,10 +48,10 @@ from ledger import (  # noqa: F401  # they describe commands
     roster,
     services,
 )
-from ledger.state import UNNAMED, Actor, Context, Ledger
-from ledger.state import InvariantError as InvariantError  # Machine.digest raises it
-from machine import keyspace, script_table, snapshot  # noqa: F401  # keyspace describes commands
-from machine.sessions import (
+from super_node.ledger.state import UNNAMED, Actor, Context, Ledger
+from super_node.ledger.state import InvariantError as InvariantError  # Machine.digest raises it
+from super_node.machine import keyspace, script_table, snapshot  # noqa: F401  # keyspace describes commands
+from super_node.machine.sessions import (
     SessionTable,
     batch_fingerprint,
     decode_commands,
@@ -59,10 +59,10 @@ from machine.sessions import (
     fingerprint,
     session_and_number,
 )
-from machine.strings import LONGEST_VALUE, KeyValue
-from machine.users import CHANGED, UserTable, audited_change
-from runtime.rules import FIRST, NEWEST, OtherReleaseError, Rules
-from security.rights import mark_of
+from super_node.machine.strings import LONGEST_VALUE, KeyValue
+from super_node.machine.users import CHANGED, UserTable, audited_change
+from super_node.runtime.rules import FIRST, NEWEST, OtherReleaseError, Rules
+from super_node.security.rights import mark_of
 
 # What carries out a command, its fewest and its most words, and whether it writes.
 _Row = tuple[Callable[[Words], Reply], int, int, bool]

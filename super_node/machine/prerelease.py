@@ -23,8 +23,8 @@ from typing import Literal, TypeVar
 
 import msgspec
 
-from ledger.claims import Claim, key
-from ledger.followers import (
+from super_node.ledger.claims import Claim, key
+from super_node.ledger.followers import (
     ACTIVE,
     BANNED,
     EXCUSED,
@@ -35,14 +35,21 @@ from ledger.followers import (
     OUTSIDE,
     Follower,
 )
-from ledger.intervals import MOST_TURNS, OpenInterval
-from ledger.policy import Policy
-from ledger.state import InvariantError, Ledger
-from machine.machine import Machine
-from machine.sessions import ANSWER_COST, PRINT_BYTES, SESSION_COST, Session, SessionTable, decode_batch
-from machine.snapshot import MAGIC, SnapshotFormatError
-from runtime.program import PROGRAM, VERSION
-from runtime.rules import OtherReleaseError
+from super_node.ledger.intervals import MOST_TURNS, OpenInterval
+from super_node.ledger.policy import Policy
+from super_node.ledger.state import InvariantError, Ledger
+from super_node.machine.machine import Machine
+from super_node.machine.sessions import (
+    ANSWER_COST,
+    PRINT_BYTES,
+    SESSION_COST,
+    Session,
+    SessionTable,
+    decode_batch,
+)
+from super_node.machine.snapshot import MAGIC, SnapshotFormatError
+from super_node.runtime.program import PROGRAM, VERSION
+from super_node.runtime.rules import OtherReleaseError
 
 NAME = "74e8c6b"
 T = TypeVar("T")

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from hashlib import sha1
 
-from commands import Error, RefusedError, Reply, Words, integer
-from machine import scripts as does
-from machine.scripts import Script, in_any_database
-from machine.strings import KeyValue
-from runtime.rules import Rules
+from super_node.commands import Error, RefusedError, Reply, Words, integer
+from super_node.machine import scripts as does
+from super_node.machine.scripts import Script, in_any_database
+from super_node.machine.strings import KeyValue
+from super_node.runtime.rules import Rules
 
 # By the version of the rules that brought them: SHA-1, what it does, which releases of a library send it.
 TABLE: dict[Rules, list[tuple[str, Script, str]]] = {

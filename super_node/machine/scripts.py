@@ -14,10 +14,10 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from commands import LEAST, MOST, RefusedError, Reply, Words, integer
-from machine.arguments import expiry_ms, invalid_expire_time
-from machine.keyspace import rename
-from machine.strings import KeyValue, set_value
+from super_node.commands import LEAST, MOST, RefusedError, Reply, Words, integer
+from super_node.machine.arguments import expiry_ms, invalid_expire_time
+from super_node.machine.keyspace import rename
+from super_node.machine.strings import KeyValue, set_value
 
 _LONGEST_SHARED_TOKEN = 256  # bytes; each key of a lock gets a copy
 _LONGEST_BACKOFF_MS = 2**53 - 1

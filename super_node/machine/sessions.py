@@ -43,7 +43,7 @@ from typing import Any
 
 import msgspec
 
-from commands import CONTAINERS, OK, Error, RefusedError, Reply, Simple, integer
+from super_node.commands import CONTAINERS, OK, Error, RefusedError, Reply, Simple, integer
 
 KEPT = 64
 MAX_ANSWER_BYTES = 4096

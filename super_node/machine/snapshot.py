@@ -28,13 +28,13 @@ from typing import Any, Protocol, TypeVar, get_origin
 
 import msgspec
 
-from ledger import state as ledger_state
-from ledger import versioned
-from ledger.state import InvariantError, Ledger
-from machine.sessions import Session, SessionTable
-from machine.strings import KeyValue
-from machine.users import UserTable
-from runtime.rules import FIRST, OtherReleaseError
+from super_node.ledger import state as ledger_state
+from super_node.ledger import versioned
+from super_node.ledger.state import InvariantError, Ledger
+from super_node.machine.sessions import Session, SessionTable
+from super_node.machine.strings import KeyValue
+from super_node.machine.users import UserTable
+from super_node.runtime.rules import FIRST, OtherReleaseError
 
 
 class State(Protocol):

@@ -13,7 +13,7 @@ from __future__ import annotations
 from functools import partial
 from io import BytesIO
 
-from commands import (
+from super_node.commands import (
     ALL,
     ANY,
     KEY_VALUES,
@@ -31,14 +31,14 @@ from commands import (
     integer,
     wrong_arity,
 )
-from machine.arguments import (
+from super_node.machine.arguments import (
     SetOptions,
     expiry_ms,
     getex_options,
     set_options,
 )
-from machine.keys import ExpiryTimes, KeyIndex, KeyVersions
-from runtime.rules import Rules
+from super_node.machine.keys import ExpiryTimes, KeyIndex, KeyVersions
+from super_node.runtime.rules import Rules
 
 LONGEST_VALUE = 64 * 1024 * 1024  # bytes, by APPEND; a SET is bounded by limits.max_request_bytes
 ANSWER_TOO_LARGE = Error(f"ERR the answer would have more than {LONGEST_VALUE} bytes: ask for less at a time")

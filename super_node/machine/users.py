@@ -13,9 +13,9 @@ import re
 from functools import partial
 from typing import Any
 
-from commands import ANY, OK, WRITE, Error, RefusedError, Reply, Words, command
-from runtime.rules import Rules
-from security.rights import NAME, Rights, rights_of
+from super_node.commands import ANY, OK, WRITE, Error, RefusedError, Reply, Words, command
+from super_node.runtime.rules import Rules
+from super_node.security.rights import NAME, Rights, rights_of
 
 MAX_USERS = 1_000_000
 MAX_USER_BYTES = 8192  # of its rules, as ACL LIST shows them

@@ -17,9 +17,9 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NamedTuple
 
-from ledger.owners import MAIL
-from notify.delivery import AddressError, service_for
-from tables.reader import WHOLE_LEDGER, Table, TableError, read_table
+from super_node.ledger.owners import MAIL
+from super_node.notify.delivery import AddressError, service_for
+from super_node.tables.reader import WHOLE_LEDGER, Table, TableError, read_table
 
 OPERATOR, MAIL_SERVER = "(operator)", "(mail server)"
 # Not `url`: in the fleet's file, that column holds the health checks.

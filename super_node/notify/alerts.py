@@ -6,9 +6,9 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from remote.reports import ClusterReport
-from runtime.program import PROGRAM
-from status import ENDS_SOON_DAYS, LOW_DISK_BYTES
+from super_node.remote.reports import ClusterReport
+from super_node.runtime.program import PROGRAM
+from super_node.status import ENDS_SOON_DAYS, LOW_DISK_BYTES
 
 MAX_DATABASE_LAG = 50_000  # rows: more than one interval queues for MongoDB
 _DATABASE_DOWN, _DATABASE_BLOCKED, _DATABASE_BEHIND = _DATABASE_ALERTS = (

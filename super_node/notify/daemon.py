@@ -10,17 +10,17 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from clients.connection import shown_address
-from notify.addresses import OPERATOR, Addresses, read_addresses
-from notify.alerts import Alert, AlertTracker, cluster_alerts
-from notify.delivery import AddressError, send
-from notify.mail import Connections
-from notify.marks import Marks
-from notify.notifier import Notifier
-from remote.cluster import connect
-from remote.reports import ClusterReport, ask_cluster
-from runtime.threads import DaemonThreads
-from settings import Member, Settings
+from super_node.clients.connection import shown_address
+from super_node.notify.addresses import OPERATOR, Addresses, read_addresses
+from super_node.notify.alerts import Alert, AlertTracker, cluster_alerts
+from super_node.notify.delivery import AddressError, send
+from super_node.notify.mail import Connections
+from super_node.notify.marks import Marks
+from super_node.notify.notifier import Notifier
+from super_node.remote.cluster import connect
+from super_node.remote.reports import ClusterReport, ask_cluster
+from super_node.runtime.threads import DaemonThreads
+from super_node.settings import Member, Settings
 
 POLL_S = 5.0  # how often the nodes and the address file are polled
 RETRY_S = 3.0  # longer than an election, but short: no alert is raised while a request is retried

@@ -22,10 +22,10 @@ from apprise.plugins import url_to_dict
 from apprise.plugins.custom_json import NotifyJSON
 from apprise.plugins.email import NotifyEmail
 
-from ledger.owners import MAIL
-from notify import mail, webhook
-from runtime.formatting import counted
-from runtime.threads import DaemonThreads
+from super_node.ledger.owners import MAIL
+from super_node.notify import mail, webhook
+from super_node.runtime.formatting import counted
+from super_node.runtime.threads import DaemonThreads
 
 ANSWER_S = 60.0  # for the response to an HTTP request
 SEND_S = 120.0  # for one message in all; an email has mail.ACCEPT_S more

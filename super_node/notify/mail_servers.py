@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from notify.delivery import MailServerBusy, MailServerDown
+from super_node.notify.delivery import MailServerBusy, MailServerDown
 
 CONNECTIONS = 3  # as many as Exchange Online allows
 FEWER_S = 60.0  # a server that has failed beside other connections gets fewer for so long

@@ -20,7 +20,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from remote.cluster import ClusterError
+from super_node.remote.cluster import ClusterError
 
 LEASE_S = 15
 NO_NOTICE = str(2**62)  # NOTICE LIST has none after it

@@ -7,17 +7,17 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 from urllib.parse import quote
 
-from ledger import notices, watch
-from ledger.arguments import MEMBER_PREFIX
-from ledger.findings import Saw
-from ledger.followers import ACTIVE, BANNED, LEFT
-from ledger.payments import UNOWNED
-from ledger.uptime import code_of
-from notify.alerts import Alert
-from notify.delivery import Message
-from remote.reports import UnmeasuredServices, explain_unmeasured
-from runtime.formatting import counted, duration, utc_minute
-from runtime.program import PROGRAM
+from super_node.ledger import notices, watch
+from super_node.ledger.arguments import MEMBER_PREFIX
+from super_node.ledger.findings import Saw
+from super_node.ledger.followers import ACTIVE, BANNED, LEFT
+from super_node.ledger.payments import UNOWNED
+from super_node.ledger.uptime import code_of
+from super_node.notify.alerts import Alert
+from super_node.notify.delivery import Message
+from super_node.remote.reports import UnmeasuredServices, explain_unmeasured
+from super_node.runtime.formatting import counted, duration, utc_minute
+from super_node.runtime.program import PROGRAM
 
 DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how many
 IN_FULL, LISTED = 10, 200  # different events of one message that get advice; events in all

@@ -19,21 +19,21 @@ from typing import NamedTuple
 
 import msgspec
 
-from ledger.notices import DOWN_AFTER_MARK, MOST_NOTICES, OF_FOLLOWER, OF_PAYOUT, PLACE_MARK
-from ledger.outbox import DAY_MS
-from ledger.watch import DOWN_AFTER
-from notify import messages, payments, shared_outages
-from notify.addresses import Addresses, Row
-from notify.alerts import Alert, AlertTracker
-from notify.delivery import AddressError, Message, mail_account
-from notify.mail import Account
-from notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
-from notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
-from notify.messages import Event, FollowerState, Sums
-from remote.cluster import ClusterError, NoPermissionError
-from runtime.formatting import counted
-from runtime.program import PROGRAM
-from settings import NotifySettings
+from super_node.ledger.notices import DOWN_AFTER_MARK, MOST_NOTICES, OF_FOLLOWER, OF_PAYOUT, PLACE_MARK
+from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.watch import DOWN_AFTER
+from super_node.notify import messages, payments, shared_outages
+from super_node.notify.addresses import Addresses, Row
+from super_node.notify.alerts import Alert, AlertTracker
+from super_node.notify.delivery import AddressError, Message, mail_account
+from super_node.notify.mail import Account
+from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
+from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
+from super_node.notify.messages import Event, FollowerState, Sums
+from super_node.remote.cluster import ClusterError, NoPermissionError
+from super_node.runtime.formatting import counted
+from super_node.runtime.program import PROGRAM
+from super_node.settings import NotifySettings
 
 AT_ONCE = 16  # places for messages, apart from those to email addresses; failing addresses may use half
 SLOW_S = 1.0  # a slower message frees its place

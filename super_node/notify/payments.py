@@ -6,10 +6,10 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from ledger.notices import PAYOUT
-from notify.addresses import Addresses
-from notify.marks import Marks
-from notify.messages import Event, FollowerState, Payment, is_zero
+from super_node.ledger.notices import PAYOUT
+from super_node.notify.addresses import Addresses
+from super_node.notify.marks import Marks
+from super_node.notify.messages import Event, FollowerState, Payment, is_zero
 
 
 class _Line(NamedTuple):

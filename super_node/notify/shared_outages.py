@@ -10,10 +10,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from ledger.notices import BAN, BAN_OVER
-from ledger.watch import DOWN, UP
-from notify.addresses import Addresses
-from notify.messages import Event
+from super_node.ledger.notices import BAN, BAN_OVER
+from super_node.ledger.watch import DOWN, UP
+from super_node.notify.addresses import Addresses
+from super_node.notify.messages import Event
 
 LONGEST_WAIT_MS = 300_000  # with longer turns, no message waits
 

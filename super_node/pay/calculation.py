@@ -10,11 +10,11 @@ from collections.abc import Iterable
 from fractions import Fraction
 from typing import NamedTuple
 
-from ledger.payments import Line, Payment
-from ledger.uptime import percent
-from pay.compute import FACTOR_DECIMALS, Result, base_of
-from pay.money import display, to_money, to_units, trimmed
-from pay.plan import Plan, thresholds
+from super_node.ledger.payments import Line, Payment
+from super_node.ledger.uptime import percent
+from super_node.pay.compute import FACTOR_DECIMALS, Result, base_of
+from super_node.pay.money import display, to_money, to_units, trimmed
+from super_node.pay.plan import Plan, thresholds
 
 _DIGITS = 10  # of a figure that is not money: enough to recompute an amount to the cent
 

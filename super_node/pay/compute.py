@@ -17,9 +17,9 @@ from typing import Literal
 
 import msgspec
 
-from ledger.payments import UNOWNED, BackPay, Line, Money, Payment, Share, Sums
-from pay.money import display, to_money, to_units, trimmed
-from pay.plan import Plan
+from super_node.ledger.payments import UNOWNED, BackPay, Line, Money, Payment, Share, Sums
+from super_node.pay.money import display, to_money, to_units, trimmed
+from super_node.pay.plan import Plan
 
 FACTOR_DECIMALS = 18
 _ONE = 10**18  # the factor 1

@@ -11,15 +11,15 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
-from ledger.payments import BackPay, Line, Share
-from pay import history
-from pay.compute import Result
-from pay.history import Entry, History, Span
-from pay.plan import Plan
-from pay.reading import list_periods, read_names
-from pay.record import PeriodInfo
-from pay.statement import Downtime, Payout, Renderer, Statement, total_ms
-from runtime.asking import Asker, Paged, ask_json, ask_pages
+from super_node.ledger.payments import BackPay, Line, Share
+from super_node.pay import history
+from super_node.pay.compute import Result
+from super_node.pay.history import Entry, History, Span
+from super_node.pay.plan import Plan
+from super_node.pay.reading import list_periods, read_names
+from super_node.pay.record import PeriodInfo
+from super_node.pay.statement import Downtime, Payout, Renderer, Statement, total_ms
+from super_node.runtime.asking import Asker, Paged, ask_json, ask_pages
 
 _Outages = dict[str, dict[str, list[Downtime]]]  # by owner and follower
 _Row = TypeVar("_Row", Line, Share, BackPay)

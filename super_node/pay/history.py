@@ -12,10 +12,10 @@ from typing import Any
 
 import msgspec
 
-from ledger.owners import abbreviated
-from pay.compute import Result
-from pay.record import PeriodInfo
-from pay.statement import Change, Downtime, total_ms
+from super_node.ledger.owners import abbreviated
+from super_node.pay.compute import Result
+from super_node.pay.record import PeriodInfo
+from super_node.pay.statement import Change, Downtime, total_ms
 
 Span = tuple[int, int]
 

@@ -6,10 +6,10 @@ import csv
 import io
 from collections.abc import Sequence
 
-from ledger.owners import MAIL
-from ledger.payments import Payment
-from pay.transfers import Order, identifier
-from settings import PayoutSettings
+from super_node.ledger.owners import MAIL
+from super_node.ledger.payments import Payment
+from super_node.pay.transfers import Order, identifier
+from super_node.settings import PayoutSettings
 
 ACCOUNT = MAIL
 MAX_ROWS = 5000

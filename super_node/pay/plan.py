@@ -10,9 +10,9 @@ import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
-from ledger.payments import Money, Text
-from pay.money import display, to_money, to_units
-from settings import ConfigError, PayoutSettings, ambiguities, exact_amount, iso_currency, steps_of
+from super_node.ledger.payments import Money, Text
+from super_node.pay.money import display, to_money, to_units
+from super_node.settings import ConfigError, PayoutSettings, ambiguities, exact_amount, iso_currency, steps_of
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

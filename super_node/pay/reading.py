@@ -8,11 +8,11 @@ from typing import Any
 
 import msgspec
 
-from ledger.payments import Page, Share, Sums
-from pay.plan import Plan
-from pay.record import PeriodInfo
-from runtime.asking import Asker, ClusterError, Paged, ask_json, ask_pages, fields
-from runtime.zones import zone_named
+from super_node.ledger.payments import Page, Share, Sums
+from super_node.pay.plan import Plan
+from super_node.pay.record import PeriodInfo
+from super_node.runtime.asking import Asker, ClusterError, Paged, ask_json, ask_pages, fields
+from super_node.runtime.zones import zone_named
 
 Progress = Callable[[int, int], None]  # so many followers are done, of how many
 

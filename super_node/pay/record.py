@@ -20,9 +20,9 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta
 
-from ledger.payments import BackPay, Money, Share, Sums, Text, Unsigned
-from pay.compute import Payee, PlanError, Result, compute
-from pay.plan import Plan
+from super_node.ledger.payments import BackPay, Money, Share, Sums, Text, Unsigned
+from super_node.pay.compute import Payee, PlanError, Result, compute
+from super_node.pay.plan import Plan
 
 FORMAT = "super-node payout record"
 VERSION = 1

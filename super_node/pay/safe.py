@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ledger.owners import ETHEREUM
-from ledger.payments import Payment
-from pay.transfers import Order
-from settings import PayoutSettings, iso_currency
+from super_node.ledger.owners import ETHEREUM
+from super_node.ledger.payments import Payment
+from super_node.pay.transfers import Order
+from super_node.settings import PayoutSettings, iso_currency
 
 ACCOUNT = ETHEREUM
 MAX_ROWS = 500

@@ -16,10 +16,10 @@ from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
 from anyascii import anyascii
 
-from ledger.owners import IBAN
-from ledger.payments import Payment
-from pay.transfers import Order, identifier
-from settings import PayoutSettings
+from super_node.ledger.owners import IBAN
+from super_node.ledger.payments import Payment
+from super_node.pay.transfers import Order, identifier
+from super_node.settings import PayoutSettings
 
 ACCOUNT = IBAN
 MAX_ROWS = sys.maxsize  # the scheme has no limit

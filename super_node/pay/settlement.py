@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
-from ledger.payments import UNOWNED, BackPay, Share, Sums
-from pay.compute import Payee, PlanError, Result, back_pay_of, compute
-from pay.money import to_money, to_units
-from pay.plan import Plan
-from pay.reading import (
+from super_node.ledger.payments import UNOWNED, BackPay, Share, Sums
+from super_node.pay.compute import Payee, PlanError, Result, back_pay_of, compute
+from super_node.pay.money import to_money, to_units
+from super_node.pay.plan import Plan
+from super_node.pay.reading import (
     Payout,
     Period,
     Progress,
@@ -26,7 +26,7 @@ from pay.reading import (
     read_shares,
     totals_of,
 )
-from runtime.asking import Asker, ClusterError
+from super_node.runtime.asking import Asker, ClusterError
 
 
 class Settlement:

@@ -11,14 +11,14 @@ from datetime import datetime
 from html import escape
 from typing import NamedTuple
 
-from ledger.owners import abbreviated
-from ledger.payments import LAST_MS, BackPay, Line, Payment
-from pay.calculation import Calculation, number, seconds
-from pay.compute import Result
-from pay.money import display
-from pay.plan import Plan
-from pay.record import PeriodInfo
-from runtime.zones import zone_named
+from super_node.ledger.owners import abbreviated
+from super_node.ledger.payments import LAST_MS, BackPay, Line, Payment
+from super_node.pay.calculation import Calculation, number, seconds
+from super_node.pay.compute import Result
+from super_node.pay.money import display
+from super_node.pay.plan import Plan
+from super_node.pay.record import PeriodInfo
+from super_node.runtime.zones import zone_named
 
 RECORD_FILE, PREVIEW_FILE = "payout.json", "preview.json"
 

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from datetime import date
 from typing import NamedTuple, Protocol
 
-from ledger.payments import Payment
-from settings import PayoutSettings
+from super_node.ledger.payments import Payment
+from super_node.settings import PayoutSettings
 
 _HASH_DIGITS = 16
 

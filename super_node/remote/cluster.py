@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
-from clients.connection import shown_address
-from remote.link import (
+from super_node.clients.connection import shown_address
+from super_node.remote.link import (
     REPLY_TIMEOUT_S,
     TRY_AGAIN,
     Address,
@@ -23,11 +23,11 @@ from remote.link import (
     error_text,
     is_unknown_command,
 )
-from remote.link import TryNextNode as TryNextNode
-from remote.nearest import nearest
-from remote.reports import NodeReport, open_if
-from runtime.asking import ClusterError as ClusterError
-from settings import Member, SecuritySettings, Settings
+from super_node.remote.link import TryNextNode as TryNextNode
+from super_node.remote.nearest import nearest
+from super_node.remote.reports import NodeReport, open_if
+from super_node.runtime.asking import ClusterError as ClusterError
+from super_node.settings import Member, SecuritySettings, Settings
 
 ROUND_PAUSE_S = 0.2  # after every node has failed once
 

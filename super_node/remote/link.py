@@ -22,11 +22,11 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from remote.tls_problems import client_files, shown_at, tls_problem, wrong_certificate
-from runtime.asking import fields as fields
-from runtime.program import PROGRAM
-from security.pem import for_openssl
-from settings import ConfigError, Member, SecuritySettings, Settings, load_settings
+from super_node.remote.tls_problems import client_files, shown_at, tls_problem, wrong_certificate
+from super_node.runtime.asking import fields as fields
+from super_node.runtime.program import PROGRAM
+from super_node.security.pem import for_openssl
+from super_node.settings import ConfigError, Member, SecuritySettings, Settings, load_settings
 
 Address = tuple[str, int]
 OPEN = SecuritySettings()  # no TLS, no login

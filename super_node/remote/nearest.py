@@ -11,8 +11,8 @@ from concurrent.futures import Future
 from queue import Empty, SimpleQueue
 from typing import Protocol, TypeVar
 
-from remote.link import LinkLost, TryNextNode
-from runtime.threads import DaemonThreads
+from super_node.remote.link import LinkLost, TryNextNode
+from super_node.runtime.threads import DaemonThreads
 
 EQUALLY_NEAR_S = 0.15  # nodes that are ready within this time of the first count as equally near
 

@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ledger import unmeasured
-from ledger.notices import EXCUSED_IN_ROW
-from ledger.payments import LAST_MS
-from remote.link import (
+from super_node.ledger import unmeasured
+from super_node.ledger.notices import EXCUSED_IN_ROW
+from super_node.ledger.payments import LAST_MS
+from super_node.remote.link import (
     NO_REPLY,
     OPEN,
     REPLY_TIMEOUT_S,
@@ -27,13 +27,13 @@ from remote.link import (
     error_text,
     whole_number,
 )
-from remote.nearest import nearest
-from runtime.formatting import counted, duration, utc_minute
-from runtime.program import PROGRAM
-from runtime.rules import FIRST
-from runtime.threads import DaemonThreads
-from settings import Member, SecuritySettings
-from status import ENDS_SOON_DAYS
+from super_node.remote.nearest import nearest
+from super_node.runtime.formatting import counted, duration, utc_minute
+from super_node.runtime.program import PROGRAM
+from super_node.runtime.rules import FIRST
+from super_node.runtime.threads import DaemonThreads
+from super_node.settings import Member, SecuritySettings
+from super_node.status import ENDS_SOON_DAYS
 
 SILENT_S = 1.5  # how long to wait for a node that the other nodes do not hear either
 _POLL_S = 0.1

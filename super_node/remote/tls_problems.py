@@ -9,9 +9,9 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 
-from security.pem import read_certificates, read_key
-from security.tls import Holder, holders, out_of_date
-from settings import SecuritySettings
+from super_node.security.pem import read_certificates, read_key
+from super_node.security.tls import Holder, holders, out_of_date
+from super_node.settings import SecuritySettings
 
 _OTHER_HOST = (62, 64)  # OpenSSL's codes for a certificate that lacks the name, or the address
 

@@ -1,9 +1,12 @@
-"""For programs that import `raft` or `settings` from the installed package, as releases before 0.6.0 had it.
+"""Keeps `import raft`, `database.client`, `settings` and `status` working: each leads to `super_node.NAME`.
 
-super_node.pth has Python ask here once nothing else has such a name, so the user's own modules always win.
-For a program that uses what those releases offered, `raft` leads to `super_node.raft`, and so on. Elsewhere
-an old name fails as any missing module does, and says what to import: `try: import settings` must not find
-ours.
+This module and super_node.pth are frozen. They serve released programs, and get no new names.
+
+Installed, super_node.pth makes Python ask here only if no other module has the name, so the user's own
+modules always win. A program gets the alias only if it uses what the releases before 0.6.0 offered.
+Otherwise the name fails like any missing module: `try: import settings` must not find ours.
+
+In a checkout, Python finds the files of these four names first, and each file calls become_alias().
 """
 
 from __future__ import annotations
@@ -14,11 +17,9 @@ from collections.abc import Iterator, Sequence
 from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
-from importlib.util import find_spec
+from importlib.util import find_spec, module_from_spec
 from itertools import pairwise
 from types import CodeType, ModuleType
-
-from runtime.program import own_module
 
 _OFFERED = {"raft", "database.client", "settings.load_settings", "status.NodeStatus"}
 _MOVED = {"meter": "status.meter", "sockets": "runtime.sockets"}
@@ -38,6 +39,28 @@ class _Alias(Loader):
             sys.modules[module.__name__] = real
 
 
+class _BelowAliases(MetaPathFinder):
+    """Finds the modules below an alias in a checkout, such as `raft.node`."""
+
+    def find_spec(self, name: str, _path: object, _target: object = None, /) -> ModuleSpec | None:
+        return _alias_spec(name, f"super_node.{name}") if _is_alias(name.rpartition(".")[0]) else None
+
+
+def become_alias(name: str) -> None:
+    """Replace the top-level module that Python is importing with an alias of `super_node.NAME`."""
+    alias = module_from_spec(ModuleSpec(name, loader := _Alias(f"super_node.{name}"), is_package=True))
+    loader.exec_module(alias)
+    sys.modules[name] = alias
+    if not any(isinstance(finder, _BelowAliases) for finder in sys.meta_path):
+        sys.meta_path.append(_BelowAliases())
+
+
+def _alias_spec(name: str, real_name: str) -> ModuleSpec | None:
+    real = find_spec(real_name)
+    is_package = real is not None and real.submodule_search_locations is not None
+    return real and ModuleSpec(name, _Alias(real_name), is_package=is_package)
+
+
 def find(asking: MetaPathFinder, name: str, path: Sequence[str] | None) -> ModuleSpec | None:
     """What the finder `asking` of sys.meta_path answers for an old name, or for a module below one."""
     first = name.partition(".")[0]
@@ -47,12 +70,10 @@ def find(asking: MetaPathFinder, name: str, path: Sequence[str] | None) -> Modul
     others = (finder for finder in later if getattr(finder, "__name__", "") != "SuperNodeOldNames")
     if any(finder.find_spec(name, path) for finder in others):
         return None
-    real_name = own_module(_MOVED.get(name, name))
+    real_name = f"super_node.{_MOVED.get(name, name)}"
     importer = _importer()
     if first == "raft" or name != first or _is_alias("raft") or not _OFFERED.isdisjoint(_uses(importer)):
-        real = find_spec(real_name)
-        is_package = real is not None and real.submodule_search_locations is not None
-        return real and ModuleSpec(name, _Alias(real_name), is_package=is_package)
+        return _alias_spec(name, real_name)
     if importer.co_name == "find_spec":  # that of importlib.util, which only asks
         return None
     raise ModuleNotFoundError(f"No module named {name!r}; that of super node is {real_name} now", name=name)

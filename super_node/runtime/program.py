@@ -1,9 +1,6 @@
 """The program itself: its version, where its files are, and what a person types to run it.
 
 It needs no package, so that `--help` and `--version` work before any is installed.
-
-In a checkout the folders are top-level packages: `raft`. Installed, they are parts of one package:
-`super_node.raft`. setup.py rewrites the import statements; a module named in a text needs own_module().
 """
 
 from __future__ import annotations
@@ -16,16 +13,11 @@ from importlib.util import find_spec
 from pathlib import Path
 
 VERSION = "0.9.0"
-ROOT = Path(__file__).resolve().parent.parent  # config.yaml and deploy/ are here, also once it is installed
-_PACKAGE = __name__.removesuffix("runtime.program")
-INSTALLED = bool(_PACKAGE)
+PACKAGE = Path(__file__).resolve().parent.parent
+INSTALLED = not PACKAGE.with_name("super_node.py").exists()
+ROOT = PACKAGE if INSTALLED else PACKAGE.parent  # has config.yaml and deploy/
 # Starts this very program in another process. -P: no file in the working directory is taken for a module.
 START = (sys.executable, "-P", "-m", "super_node") if INSTALLED else (sys.executable, f"{ROOT}/super_node.py")
-
-
-def own_module(name: str) -> str:
-    """The name by which to import a module of this program, such as "cli.status"."""
-    return _PACKAGE + name
 
 
 def _as_typed() -> str:
@@ -51,7 +43,7 @@ def how_it_runs() -> str:
     """Whether this program is compiled, and if not, why: for people."""
     if not INSTALLED:
         return "not compiled: a checkout runs from its sources"
-    module = find_spec(own_module("raft.core.core"))
+    module = find_spec("super_node.raft.core.core")
     if module is not None and not str(module.origin).endswith(".py"):
         return "compiled"
     return "not compiled: no C compiler, or no Python headers, were there when it was installed"

@@ -21,8 +21,6 @@ import threading
 from contextlib import suppress
 from typing import Any, Protocol, TypeVar
 
-from runtime.program import own_module
-
 SHORT_BYTES = 64 * 1024  # the kernel copies this in about 10 µs
 _PIECE_BYTES = 1 << 20
 _Function = TypeVar("_Function")
@@ -80,7 +78,7 @@ class Buffer:
 def in_c(name: str, twin: _Function) -> _Function:
     """The function of this name in _speedups.c if that was compiled; else its twin in Python."""
     try:
-        found: _Function = getattr(importlib.import_module(own_module("runtime._speedups")), name)
+        found: _Function = getattr(importlib.import_module("super_node.runtime._speedups"), name)
     except ImportError:
         return twin
     return found

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from security.pem import UnfitFileError, read_certificates, read_key
+from super_node.security.pem import UnfitFileError, read_certificates, read_key
 
 CA_DAYS = 3650
 DAYS = 825  # of the certificates that a CA signs

@@ -17,7 +17,7 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 
-from settings import read_limited
+from super_node.settings import read_limited
 
 MAX_FILE_BYTES = 4 * 1024 * 1024  # several times a system's bundle of CAs
 # PEM is ASCII. Without these bytes it reads the same in every encoding, even where a file mixes them.

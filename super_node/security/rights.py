@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import re
 
-from commands import LONGEST_PATTERN
+from super_node.commands import LONGEST_PATTERN
 
 NAME = re.compile(r"[A-Za-z0-9_.@-]{1,64}")  # no colon: it parts a user's name from its session's
 HASH = re.compile(r"#[0-9a-f]{64}")

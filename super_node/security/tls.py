@@ -21,10 +21,10 @@ from urllib.parse import quote, unquote
 
 from cryptography import x509
 
-from runtime.program import PROGRAM
-from runtime.sockets import Buffer, receive, send
-from security.pem import UnfitFileError, for_openssl, read_certificates
-from settings import TlsSettings
+from super_node.runtime.program import PROGRAM
+from super_node.runtime.sockets import Buffer, receive, send
+from super_node.security.pem import UnfitFileError, for_openssl, read_certificates
+from super_node.settings import TlsSettings
 
 FIRST_BYTE = b"\x16"  # of every TLS connection
 RECORD_BYTES = 17 * 1024  # the largest piece that TLS encrypts in one, with what it adds

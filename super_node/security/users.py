@@ -37,7 +37,7 @@ from pathlib import Path
 from typing import TypeVar
 from weakref import WeakValueDictionary
 
-from commands import (
+from super_node.commands import (
     COMMANDS,
     CONNECTION,
     CONTAINERS,
@@ -56,9 +56,9 @@ from commands import (
     lookup,
     up_to_url,
 )
-from security.redis_rights import ONLY_IN_REDIS
-from security.rights import HASH, NAME, Rights, UnknownRuleError, mark_of, rights_of
-from settings import NOT_UTF_8, decode_text, is_misread, read_limited
+from super_node.security.redis_rights import ONLY_IN_REDIS
+from super_node.security.rights import HASH, NAME, Rights, UnknownRuleError, mark_of, rights_of
+from super_node.settings import NOT_UTF_8, decode_text, is_misread, read_limited
 
 SHORTEST_SECRET = 20  # characters; ACL GENPASS makes 64
 NO_AUTH = Error("NOAUTH Authentication required.")

@@ -6,9 +6,9 @@ import socket
 from collections.abc import Container
 from ipaddress import ip_address
 
-from raft.core.configuration import Configuration
-from runtime.program import PROGRAM
-from settings import ClusterSettings, Member
+from super_node.raft.core.configuration import Configuration
+from super_node.runtime.program import PROGRAM
+from super_node.settings import ClusterSettings, Member
 
 
 def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> str | None:

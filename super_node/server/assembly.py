@@ -7,35 +7,35 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Protocol
 
-from checks.process import ChildTester
-from checks.rounds import Tester
-from clients.connection import Backend
-from clients.request import Request
-from clients.server import ClientServer
-from database.client import new_client
-from database.projector import Projector
-from database.report import Records
-from fleet.fleet import Fleet
-from ledger.events import BanEvent
-from raft.core.configuration import Configuration
-from raft.peers.confirmations import Confirmations
-from raft.peers.members import peer_addresses
-from raft.peers.network import PeerNetwork
-from raft.storage.confirmed import ConfirmedFile
-from raft.storage.disk import Disk
-from raft.storage.node_storage import NodeStorage
-from raft.worker.interfaces import Network, Storage
-from raft.worker.parts import Owner, Parts
-from raft.worker.prerelease import refuse_prerelease
-from raft.worker.startup import founding_configuration, servers_of
-from runtime.sockets import Stream
-from security.tls import certificates_of
-from server.advice import why_unreachable
-from server.monitor import Monitor, alert_ban
-from server.reload import CertificateWatch
-from settings import Member
-from web.metrics import Metrics
-from web.server import HttpServer
+from super_node.checks.process import ChildTester
+from super_node.checks.rounds import Tester
+from super_node.clients.connection import Backend
+from super_node.clients.request import Request
+from super_node.clients.server import ClientServer
+from super_node.database.client import new_client
+from super_node.database.projector import Projector
+from super_node.database.report import Records
+from super_node.fleet.fleet import Fleet
+from super_node.ledger.events import BanEvent
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.peers.confirmations import Confirmations
+from super_node.raft.peers.members import peer_addresses
+from super_node.raft.peers.network import PeerNetwork
+from super_node.raft.storage.confirmed import ConfirmedFile
+from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.worker.interfaces import Network, Storage
+from super_node.raft.worker.parts import Owner, Parts
+from super_node.raft.worker.prerelease import refuse_prerelease
+from super_node.raft.worker.startup import founding_configuration, servers_of
+from super_node.runtime.sockets import Stream
+from super_node.security.tls import certificates_of
+from super_node.server.advice import why_unreachable
+from super_node.server.monitor import Monitor, alert_ban
+from super_node.server.reload import CertificateWatch
+from super_node.settings import Member
+from super_node.web.metrics import Metrics
+from super_node.web.server import HttpServer
 
 log = logging.getLogger(__name__)
 

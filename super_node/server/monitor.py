@@ -7,14 +7,14 @@ import os
 import threading
 import time
 
-from clients.server import ClientServer
-from ledger.events import BanEvent
-from raft.storage.confirmed import ConfirmedFile
-from raft.worker.parts import Owner, Parts
-from security.tls import Certificates
-from server.advice import why_no_election
-from status import Figures, NodeStatus, why_no_quorum
-from status.meter import BAN, LOOK_S, NO_QUORUM, Meter
+from super_node.clients.server import ClientServer
+from super_node.ledger.events import BanEvent
+from super_node.raft.storage.confirmed import ConfirmedFile
+from super_node.raft.worker.parts import Owner, Parts
+from super_node.security.tls import Certificates
+from super_node.server.advice import why_no_election
+from super_node.status import Figures, NodeStatus, why_no_quorum
+from super_node.status.meter import BAN, LOOK_S, NO_QUORUM, Meter
 
 log = logging.getLogger(__name__)
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import logging
 import time
 
-from raft.worker.parts import Owner
-from runtime.program import PROGRAM
-from security.tls import Certificates
-from security.users import Users
-from settings import Settings
-from status import ENDS_SOON_DAYS
-from status.meter import CERTIFICATE
+from super_node.raft.worker.parts import Owner
+from super_node.runtime.program import PROGRAM
+from super_node.security.tls import Certificates
+from super_node.security.users import Users
+from super_node.settings import Settings
+from super_node.status import ENDS_SOON_DAYS
+from super_node.status.meter import CERTIFICATE
 
 log = logging.getLogger(__name__)
 

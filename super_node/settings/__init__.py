@@ -7,9 +7,9 @@ file or the variable, the key, what it wants and what it got. No value that may 
 A key's type decides what its value means, and not YAML: 07101 is the port 7101, 1.10 the version "1.10".
 """
 
-from settings.amounts import ambiguities, exact_amount, iso_currency, steps_of
-from settings.conflicts import is_loopback, is_loopback_uri
-from settings.files import (
+from super_node.settings.amounts import ambiguities, exact_amount, iso_currency, steps_of
+from super_node.settings.conflicts import is_loopback, is_loopback_uri
+from super_node.settings.files import (
     NOT_UTF_8,
     SERVICE_CONFIG,
     decode_text,
@@ -20,7 +20,7 @@ from settings.files import (
     shipped_file,
     yaml_problem,
 )
-from settings.keys import (
+from super_node.settings.keys import (
     DEMO_CLUSTER,
     PUBLIC,
     CheckSettings,
@@ -48,8 +48,8 @@ from settings.keys import (
     WebSettings,
     redact_uri,
 )
-from settings.loading import PREFIX, load_settings, settings_from
-from settings.values import meant_path
+from super_node.settings.loading import PREFIX, load_settings, settings_from
+from super_node.settings.values import meant_path
 
 __all__ = [
     "DEMO_CLUSTER",

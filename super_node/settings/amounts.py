@@ -13,8 +13,8 @@ from decimal import Decimal
 
 from msgspec.structs import replace
 
-from runtime.numbers import has_two_readings, parse_decimal, parse_number
-from settings.keys import ConfigError, PayoutSettings
+from super_node.runtime.numbers import has_two_readings, parse_decimal, parse_number
+from super_node.settings.keys import ConfigError, PayoutSettings
 
 _AMOUNTS = ("pool", "rate", "minimum")
 _DIGITS = r"(?P<number>[-+0-9.,'’_ ]*[0-9])"

@@ -9,10 +9,10 @@ from decimal import Decimal
 from itertools import pairwise
 from urllib.parse import urlsplit
 
-from runtime.program import PROGRAM
-from runtime.zones import zone_named
-from settings.amounts import steps_of
-from settings.keys import A_NETWORK, PUBLIC, ConfigError, Settings, redact_uri
+from super_node.runtime.program import PROGRAM
+from super_node.runtime.zones import zone_named
+from super_node.settings.amounts import steps_of
+from super_node.settings.keys import A_NETWORK, PUBLIC, ConfigError, Settings, redact_uri
 
 _MAKE_CERTS = (
     f"`{PROGRAM} init` writes all files of a new cluster; for this one, `{PROGRAM} certs init`, "

@@ -12,8 +12,8 @@ from typing import Any
 
 import yaml
 
-from runtime.program import PROGRAM, ROOT
-from settings.keys import ConfigError
+from super_node.runtime.program import PROGRAM, ROOT
+from super_node.settings.keys import ConfigError
 
 SERVICE_CONFIG = Path("/etc/super-node/config.yaml")  # where deploy/install.sh puts it
 MAX_CONFIG_BYTES = 4 * 1024 * 1024  # room for 100,000 networks; PyYAML needs seconds for a megabyte

@@ -13,12 +13,12 @@ import msgspec
 import yaml
 from msgspec import Meta, inspect
 
-from runtime.program import PROGRAM
-from settings.amounts import with_exact_amounts
-from settings.conflicts import conflicts
-from settings.files import parse_yaml, read_yaml
-from settings.keys import ConfigError, Settings
-from settings.values import WRONG, Reading, all_keys, bare, choices, meant_key, scalar, shown
+from super_node.runtime.program import PROGRAM
+from super_node.settings.amounts import with_exact_amounts
+from super_node.settings.conflicts import conflicts
+from super_node.settings.files import parse_yaml, read_yaml
+from super_node.settings.keys import ConfigError, Settings
+from super_node.settings.values import WRONG, Reading, all_keys, bare, choices, meant_key, scalar, shown
 
 logger = logging.getLogger(__name__)
 

@@ -16,10 +16,10 @@ from typing import Any
 import msgspec
 from msgspec import inspect
 
-from runtime.numbers import UNITS, parse_whole
-from settings.amounts import read_amount, read_factor, read_uptime
-from settings.files import NOT_UTF_8, ODD_SPACE, is_misread
-from settings.keys import AMOUNT, DECIMAL, PERCENT, ConfigError, Settings
+from super_node.runtime.numbers import UNITS, parse_whole
+from super_node.settings.amounts import read_amount, read_factor, read_uptime
+from super_node.settings.files import NOT_UTF_8, ODD_SPACE, is_misread
+from super_node.settings.keys import AMOUNT, DECIMAL, PERCENT, ConfigError, Settings
 
 logger = logging.getLogger(__name__)
 

@@ -11,9 +11,9 @@ from math import nan
 
 import msgspec
 
-from runtime.program import VERSION
-from runtime.rules import FIRST
-from settings import Member
+from super_node.runtime.program import VERSION
+from super_node.runtime.rules import FIRST
+from super_node.settings import Member
 
 ENDS_SOON_DAYS = 30  # before a certificate ends, operators are told
 LOW_DISK_BYTES = 10**9  # likewise, if less is free

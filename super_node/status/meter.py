@@ -16,8 +16,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from runtime.program import VERSION, how_it_runs
-from status import Figures, History, Trouble
+from super_node.runtime.program import VERSION, how_it_runs
+from super_node.status import Figures, History, Trouble
 
 LOOK_S = 1.0  # how often look() is to be called
 WINDOW = 5  # looks that rates and percentiles are taken over

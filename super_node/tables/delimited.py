@@ -7,9 +7,9 @@ import io
 import re
 from collections.abc import Collection, Iterator
 
-from settings import is_misread
-from tables.cells import MB, Cell, Line, TableError, Unreadable, too_large
-from tables.encodings import SAVE_AS_UTF_8
+from super_node.settings import is_misread
+from super_node.tables.cells import MB, Cell, Line, TableError, Unreadable, too_large
+from super_node.tables.encodings import SAVE_AS_UTF_8
 
 SEPARATORS = ",;\t|: "  # LibreOffice also offers the last two
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*[\r\n]', re.IGNORECASE)  # Excel's first line

@@ -13,7 +13,7 @@ import io
 import json
 import re
 
-from settings import decode_text
+from super_node.settings import decode_text
 
 SAVE_AS_UTF_8 = 'save the file as "CSV UTF-8" or as xlsx'
 

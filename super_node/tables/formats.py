@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from decimal import Decimal
 from functools import lru_cache
 
-from tables.cells import Value
+from super_node.tables.cells import Value
 
 # The formats that a file may use without defining them (18.8.30). All other ids show the plain number.
 BUILT_IN = {

@@ -6,8 +6,8 @@ import re
 from collections.abc import Callable
 from fractions import Fraction
 
-from runtime.numbers import decimal_mark, parse_number
-from tables.reader import Row, Table
+from super_node.runtime.numbers import decimal_mark, parse_number
+from super_node.tables.reader import Row, Table
 
 __all__ = ["number_reader", "parse_number"]
 

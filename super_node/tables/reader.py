@@ -14,7 +14,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import NamedTuple
 
-from tables.cells import (
+from super_node.tables.cells import (
     COMPUTED_ZERO,
     MAX_COLUMNS,
     MB,
@@ -28,9 +28,9 @@ from tables.cells import (
     column_letters,
     too_large,
 )
-from tables.delimited import Delimited, separators_of
-from tables.encodings import SAVE_AS_UTF_8, decode, is_doubtful
-from tables.xlsx import SAVE_AS_XLSX, Sheet, Workbook
+from super_node.tables.delimited import Delimited, separators_of
+from super_node.tables.encodings import SAVE_AS_UTF_8, decode, is_doubtful
+from super_node.tables.xlsx import SAVE_AS_XLSX, Sheet, Workbook
 
 __all__ = [
     "LIMITS",

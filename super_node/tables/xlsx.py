@@ -18,9 +18,19 @@ from functools import lru_cache
 from typing import IO, NamedTuple
 from xml.parsers import expat
 
-from tables.cells import COMPUTED_ZERO, MB, Cell, Limits, Line, TableError, Unreadable, Value, too_large
-from tables.delimited import trimmed
-from tables.formats import BUILT_IN, formatted
+from super_node.tables.cells import (
+    COMPUTED_ZERO,
+    MB,
+    Cell,
+    Limits,
+    Line,
+    TableError,
+    Unreadable,
+    Value,
+    too_large,
+)
+from super_node.tables.delimited import trimmed
+from super_node.tables.formats import BUILT_IN, formatted
 
 SAVE_AS_XLSX = "save it as xlsx or CSV"
 _CHUNK = 1 << 16

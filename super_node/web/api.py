@@ -12,8 +12,8 @@ from urllib.parse import parse_qsl, unquote_to_bytes
 
 import msgspec
 
-from commands import Error, RefusedError
-from database.report import (
+from super_node.commands import Error, RefusedError
+from super_node.database.report import (
     DAY,
     RECORD_KINDS,
     AwayError,
@@ -25,13 +25,13 @@ from database.report import (
     notes,
     total,
 )
-from database.xlsx import to_xlsx
-from ledger.arguments import follower_id
-from ledger.check_types import PRIVATE_FIELDS
-from runtime.program import PROGRAM
-from web.fleet_view import FleetView
-from web.overview import Overview
-from web.pages import JSON, MAX_NUMBER, Later, Page, json_page, number, refusal
+from super_node.database.xlsx import to_xlsx
+from super_node.ledger.arguments import follower_id
+from super_node.ledger.check_types import PRIVATE_FIELDS
+from super_node.runtime.program import PROGRAM
+from super_node.web.fleet_view import FleetView
+from super_node.web.overview import Overview
+from super_node.web.pages import JSON, MAX_NUMBER, Later, Page, json_page, number, refusal
 
 PATH = "/api/v1/"
 MOST = 1000  # rows on a page

@@ -6,9 +6,9 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from commands import Error
-from ledger.board import Board
-from web.pages import Later, Page, refusal
+from super_node.commands import Error
+from super_node.ledger.board import Board
+from super_node.web.pages import Later, Page, refusal
 
 MIN_FRESH_S = 1.0
 REST = 100  # a result is reused for this many times its CPU time, so renewing it takes at most 1%

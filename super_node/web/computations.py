@@ -15,11 +15,11 @@ from dataclasses import dataclass, field
 from queue import Empty, SimpleQueue
 from typing import Any, Generic, TypeVar
 
-from clients.request import BUSY, Request
-from commands import Error, RefusedError
-from web import api
-from web.boards import MIN_FRESH_S, REST
-from web.pages import Later, Page, decoded, refusal
+from super_node.clients.request import BUSY, Request
+from super_node.commands import Error, RefusedError
+from super_node.web import api
+from super_node.web.boards import MIN_FRESH_S, REST
+from super_node.web.pages import Later, Page, decoded, refusal
 
 PATIENCE_S = 7.0  # of a request; the computation continues, and a later request gets its result
 BURST_CPU_S = 10.0  # what computations may cost before they are limited to 1 ÷ REST of the time

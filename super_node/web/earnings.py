@@ -18,15 +18,15 @@ from urllib.parse import quote
 
 import msgspec
 
-from ledger.board import Board
-from ledger.payments import Line, Payment, Share
-from ledger.uptime import Totals
-from pay.calculation import Calculation
-from pay.compute import PlanError
-from pay.facts import by_owner
-from pay.money import to_money
-from pay.plan import Plan, plan_of, thresholds
-from pay.reading import (
+from super_node.ledger.board import Board
+from super_node.ledger.payments import Line, Payment, Share
+from super_node.ledger.uptime import Totals
+from super_node.pay.calculation import Calculation
+from super_node.pay.compute import PlanError
+from super_node.pay.facts import by_owner
+from super_node.pay.money import to_money
+from super_node.pay.plan import Plan, plan_of, thresholds
+from super_node.pay.reading import (
     Payout,
     Period,
     list_payouts,
@@ -36,10 +36,10 @@ from pay.reading import (
     read_shares,
     totals_of,
 )
-from pay.settlement import Settlement
-from runtime.asking import Asker, ClusterError
-from runtime.program import PROGRAM
-from settings import ConfigError, PayoutSettings
+from super_node.pay.settlement import Settlement
+from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.program import PROGRAM
+from super_node.settings import ConfigError, PayoutSettings
 
 PAGE = 100  # services
 MOST_STATEMENTS = 24

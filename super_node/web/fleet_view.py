@@ -9,13 +9,13 @@ from functools import cached_property, lru_cache
 from heapq import nlargest, nsmallest
 from typing import Any, NamedTuple
 
-from commands import RefusedError
-from ledger.board import RETIRED, Board, Row, Summary
-from ledger.uptime import HEALTH_NAMES
-from status import NodeStatus
-from web.boards import Boards
-from web.overview import cluster_troubles, is_measuring
-from web.pages import Later, Page, json_page, number
+from super_node.commands import RefusedError
+from super_node.ledger.board import RETIRED, Board, Row, Summary
+from super_node.ledger.uptime import HEALTH_NAMES
+from super_node.status import NodeStatus
+from super_node.web.boards import Boards
+from super_node.web.overview import cluster_troubles, is_measuring
+from super_node.web.pages import Later, Page, json_page, number
 
 PAGE = 100  # rows
 MOST_PAGES = 200  # a deeper page would mean one long sort, in which no other thread runs

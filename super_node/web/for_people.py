@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from html import escape
 
-from web.pages import Later, Page
+from super_node.web.pages import Later, Page
 
 _FOR_PROGRAMS = ("/api/", "/health/", "/static/", "/status", "/metrics")
 _EXPLANATIONS = {

@@ -15,14 +15,14 @@ from prometheus_client.metrics_core import (
 )
 from prometheus_client.registry import Collector
 
-from ledger.board import Board, Summary
-from ledger.state import Ledger
-from ledger.uptime import HEALTH_NAMES
-from security.users import Users
-from status import NodeStatus, is_recovering
-from status.meter import Histogram, Meter, by_shown_name
-from web.metric_table import METRICS, PREFIX
-from web.pages import Page
+from super_node.ledger.board import Board, Summary
+from super_node.ledger.state import Ledger
+from super_node.ledger.uptime import HEALTH_NAMES
+from super_node.security.users import Users
+from super_node.status import NodeStatus, is_recovering
+from super_node.status.meter import Histogram, Meter, by_shown_name
+from super_node.web.metric_table import METRICS, PREFIX
+from super_node.web.pages import Page
 
 _NOT_EXECUTED = ("CLUSTERDOWN", "BUSY", "INDETERMINATE")  # errors of commands that a majority has not taken
 

@@ -12,14 +12,22 @@ from typing import Any
 
 import msgspec
 
-from commands import Error
-from ledger.board import Board
-from runtime.formatting import counted
-from runtime.program import PROGRAM
-from settings import Member
-from status import ENDS_SOON_DAYS, LOW_DISK_BYTES, Figures, History, NodeStatus, why_no_quorum, why_not_ready
-from status.meter import Meter
-from web.pages import Later, Page, json_page
+from super_node.commands import Error
+from super_node.ledger.board import Board
+from super_node.runtime.formatting import counted
+from super_node.runtime.program import PROGRAM
+from super_node.settings import Member
+from super_node.status import (
+    ENDS_SOON_DAYS,
+    LOW_DISK_BYTES,
+    Figures,
+    History,
+    NodeStatus,
+    why_no_quorum,
+    why_not_ready,
+)
+from super_node.status.meter import Meter
+from super_node.web.pages import Later, Page, json_page
 
 FRESH_S = 1.0
 PATIENCE_S = 0.5  # a worker that hangs: show what it said before

@@ -14,19 +14,19 @@ from urllib.parse import unquote
 
 import msgspec
 
-from clients.request import Request
-from commands import Error, RefusedError
-from database.report import Records
-from ledger import arguments
-from ledger.state import OWNER
-from pay.reading import Owner, Owners, as_payout
-from settings import PayoutSettings
-from web import api
-from web.boards import Boards
-from web.computations import Computations, WorkerAsker
-from web.earnings import Earnings, EarningsReader, has_statements
-from web.pages import TEXT, Later, Page, json_page, page_number, refusal
-from web.statements import NO_STATEMENT, Statements
+from super_node.clients.request import Request
+from super_node.commands import Error, RefusedError
+from super_node.database.report import Records
+from super_node.ledger import arguments
+from super_node.ledger.state import OWNER
+from super_node.pay.reading import Owner, Owners, as_payout
+from super_node.settings import PayoutSettings
+from super_node.web import api
+from super_node.web.boards import Boards
+from super_node.web.computations import Computations, WorkerAsker
+from super_node.web.earnings import Earnings, EarningsReader, has_statements
+from super_node.web.pages import TEXT, Later, Page, json_page, page_number, refusal
+from super_node.web.statements import NO_STATEMENT, Statements
 
 PAGES, API = "/o/", api.PATH + "owners/"
 KEPT_PAYOUTS = 3

@@ -16,8 +16,8 @@ from urllib.parse import parse_qsl
 import hiredis
 import msgspec
 
-from commands import Error, RefusedError
-from status import NodeStatus, why_not_ready
+from super_node.commands import Error, RefusedError
+from super_node.status import NodeStatus, why_not_ready
 
 JSON = "application/json"
 TEXT = "text/plain; charset=utf-8"

@@ -15,18 +15,18 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from commands import RefusedError
-from database.documents import to_date
-from database.report import Records, ReportError
-from ledger.board import RETIRED, Board, Row
-from ledger.outbox import DAY_MS, day_of
-from ledger.uptime import HEALTH_NAMES, percent
-from status import NodeStatus
-from web.boards import Boards
-from web.computations import Computations
-from web.fleet_view import naturally, newest_outages
-from web.overview import is_measuring
-from web.pages import Later, Page, json_page, page_number, refusal
+from super_node.commands import RefusedError
+from super_node.database.documents import to_date
+from super_node.database.report import Records, ReportError
+from super_node.ledger.board import RETIRED, Board, Row
+from super_node.ledger.outbox import DAY_MS, day_of
+from super_node.ledger.uptime import HEALTH_NAMES, percent
+from super_node.status import NodeStatus
+from super_node.web.boards import Boards
+from super_node.web.computations import Computations
+from super_node.web.fleet_view import naturally, newest_outages
+from super_node.web.overview import is_measuring
+from super_node.web.pages import Later, Page, json_page, page_number, refusal
 
 PAGE_PATHS, DATA_PATH = ("/public", "/public/"), "/api/v1/public"
 PATHS = (*PAGE_PATHS, DATA_PATH)

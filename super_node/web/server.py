@@ -25,21 +25,21 @@ from typing import Any
 
 import h11
 
-from clients.connection import MOST_WRONG_SECRETS
-from clients.request import BUSY, Request
-from commands import Error
-from database.report import Records
-from ledger.board import Board
-from runtime.sockets import Buffer, Poller, Stream, listen, receive_bytes
-from security import ports
-from security.quiet_log import QuietLog
-from security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
-from security.users import Users
-from settings import PayoutSettings, WebSettings
-from status import NodeStatus
-from status.meter import Meter
-from web.pages import TEXT, Later, Page, decoded
-from web.site import Header, Site
+from super_node.clients.connection import MOST_WRONG_SECRETS
+from super_node.clients.request import BUSY, Request
+from super_node.commands import Error
+from super_node.database.report import Records
+from super_node.ledger.board import Board
+from super_node.runtime.sockets import Buffer, Poller, Stream, listen, receive_bytes
+from super_node.security import ports
+from super_node.security.quiet_log import QuietLog
+from super_node.security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
+from super_node.security.users import Users
+from super_node.settings import PayoutSettings, WebSettings
+from super_node.status import NodeStatus
+from super_node.status.meter import Meter
+from super_node.web.pages import TEXT, Later, Page, decoded
+from super_node.web.site import Header, Site
 
 MAX_CONNECTIONS = 128
 DEADLINE_S = 10.0  # for a request and the reading of its answer, and between two requests

@@ -18,26 +18,26 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote_to_bytes, urlsplit
 
-from clients import cluster_commands  # noqa: F401  # has commands that needed() names
-from clients.attribution import wrapped
-from clients.request import Request
-from commands import Error, RefusedError, Words
-from database.report import Records
-from ledger import audit, period_commands, queries, roster  # noqa: F401  # likewise
-from ledger.arguments import follower_id
-from ledger.board import Board
-from pay.plan import thresholds
-from security.users import NO_AUTH, WRONG_PASS, User, Users, permitted
-from settings import PayoutSettings, WebSettings, is_loopback
-from status import NodeStatus
-from status.meter import Meter
-from web import api, for_people, public
-from web.boards import Boards
-from web.fleet_view import FleetView
-from web.overview import Overview
-from web.owners import PAGES as OWNER_PAGES
-from web.owners import OwnerPages, is_for_owners
-from web.pages import JSON, ONLY_READING, TEXT, Later, Page, answer, json_page, refusal
+from super_node.clients import cluster_commands  # noqa: F401  # has commands that needed() names
+from super_node.clients.attribution import wrapped
+from super_node.clients.request import Request
+from super_node.commands import Error, RefusedError, Words
+from super_node.database.report import Records
+from super_node.ledger import audit, period_commands, queries, roster  # noqa: F401  # likewise
+from super_node.ledger.arguments import follower_id
+from super_node.ledger.board import Board
+from super_node.pay.plan import thresholds
+from super_node.security.users import NO_AUTH, WRONG_PASS, User, Users, permitted
+from super_node.settings import PayoutSettings, WebSettings, is_loopback
+from super_node.status import NodeStatus
+from super_node.status.meter import Meter
+from super_node.web import api, for_people, public
+from super_node.web.boards import Boards
+from super_node.web.fleet_view import FleetView
+from super_node.web.overview import Overview
+from super_node.web.owners import PAGES as OWNER_PAGES
+from super_node.web.owners import OwnerPages, is_for_owners
+from super_node.web.pages import JSON, ONLY_READING, TEXT, Later, Page, answer, json_page, refusal
 
 # Scripts, styles and pictures of our own, in files of their own; nothing from elsewhere, and no frames.
 _POLICY = (

@@ -6,14 +6,14 @@ import hashlib
 from base64 import b64encode
 from contextlib import suppress
 
-from database.report import Records, ReportError
-from pay import record
-from pay.facts import Facts
-from pay.reading import Payout, frozen_plan, list_periods
-from pay.settlement import Settlement
-from pay.statement import STYLE, Statement
-from runtime.asking import Asker
-from web.pages import Page, refusal
+from super_node.database.report import Records, ReportError
+from super_node.pay import record
+from super_node.pay.facts import Facts
+from super_node.pay.reading import Payout, frozen_plan, list_periods
+from super_node.pay.settlement import Settlement
+from super_node.pay.statement import STYLE, Statement
+from super_node.runtime.asking import Asker
+from super_node.web.pages import Page, refusal
 
 NO_STATEMENT = refusal("ERR this owner has no statement of such a payout", 404)
 _LONG = 100  # rows. A longer statement is rendered beforehand, so that it does not hold up the HTTP thread

@@ -8,13 +8,13 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from checks.dial import Line
-from checks.probe import Prober
-from checks.result import Result
-from checks.rounds import Setup
-from ledger.check_types import Check
-from ledger.findings import Saw
-from settings import CheckSettings
+from super_node.checks.dial import Line
+from super_node.checks.probe import Prober
+from super_node.checks.result import Result
+from super_node.checks.rounds import Setup
+from super_node.ledger.check_types import Check
+from super_node.ledger.findings import Saw
+from super_node.settings import CheckSettings
 from tests.support.services import Answer
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"

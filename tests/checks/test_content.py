@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from checks.content import Body, compare, judge
-from checks.result import Result
-from ledger.check_types import Check
-from ledger.findings import Fault, Saw
+from super_node.checks.content import Body, compare, judge
+from super_node.checks.result import Result
+from super_node.ledger.check_types import Check
+from super_node.ledger.findings import Fault, Saw
 
 
 def judged(data: bytes, content_type: bytes = b"", **options: Any) -> Result:

@@ -9,11 +9,11 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from checks.dial import MOST_ADDRESSES, Line
-from checks.guard import Address, Guard, address_of
-from checks.result import Result
-from ledger.check_types import Check
-from ledger.findings import Saw
+from super_node.checks.dial import MOST_ADDRESSES, Line
+from super_node.checks.guard import Address, Guard, address_of
+from super_node.checks.result import Result
+from super_node.ledger.check_types import Check
+from super_node.ledger.findings import Saw
 from tests.checks.support import results
 
 EVERYTHING = ("public", "0.0.0.0/0", "::/0", "fc00::/7", "100.64.0.0/10", "64:ff9b::/96", "::ffff:0:0/96")

@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from checks.dial import Line
-from checks.guard import Address
-from checks.process import ChildTester
-from ledger.check_types import Check
-from ledger.findings import REFERENCE_ANSWERED, Saw
-from settings import CheckSettings, ConfigError, load_settings
+from super_node.checks.dial import Line
+from super_node.checks.guard import Address
+from super_node.checks.process import ChildTester
+from super_node.ledger.check_types import Check
+from super_node.ledger.findings import REFERENCE_ANSWERED, Saw
+from super_node.settings import CheckSettings, ConfigError, load_settings
 from tests.checks.support import results, seen
 from tests.support.ports import free_port
 from tests.support.services import page, service

@@ -13,15 +13,15 @@ from typing import Any
 
 import pytest
 
-from checks import http, trust
-from checks.content import MOST_BYTES, Body, judge
-from checks.dial import Line
-from checks.probe import Prober
-from checks.result import Result
-from ledger.check_types import Check
-from ledger.findings import Fault, Saw, split_status
-from security.authority import DAYS
-from security.tls import Files, node_name
+from super_node.checks import http, trust
+from super_node.checks.content import MOST_BYTES, Body, judge
+from super_node.checks.dial import Line
+from super_node.checks.probe import Prober
+from super_node.checks.result import Result
+from super_node.ledger.check_types import Check
+from super_node.ledger.findings import Fault, Saw, split_status
+from super_node.security.authority import DAYS
+from super_node.security.tls import Files, node_name
 from tests.checks.support import CHUNKED, endless, results, seen, setup
 from tests.support.certificates import Authority
 from tests.support.ports import free_port

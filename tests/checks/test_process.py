@@ -16,15 +16,15 @@ from pathlib import Path
 
 import pytest
 
-from checks import process
-from checks.process import ChildTester
-from checks.rounds import Round, Trial
-from ledger.check_types import Check
-from ledger.findings import Saw
-from ledger.terms import MAX_CHECKS
-from runtime.program import ROOT
-from security.pem import UnfitFileError
-from settings import CheckSettings
+from super_node.checks import process
+from super_node.checks.process import ChildTester
+from super_node.checks.rounds import Round, Trial
+from super_node.ledger.check_types import Check
+from super_node.ledger.findings import Saw
+from super_node.ledger.terms import MAX_CHECKS
+from super_node.runtime.program import ROOT
+from super_node.security.pem import UnfitFileError
+from super_node.settings import CheckSettings
 from tests.support.services import service
 from tests.support.usage import checkers_of
 from tests.support.waiting import eventually

@@ -15,14 +15,14 @@ from typing import Any, NamedTuple
 import pytest
 from msgspec.structs import replace
 
-from checks import moments, names, schedule
-from checks.moments import BATCH, wait_s
-from checks.probe import Prober
-from checks.result import Result
-from checks.rounds import Order, Report, Round, Trial, back_by_s
-from checks.schedule import Schedule
-from ledger.check_types import Check
-from ledger.findings import FINDING, Fault, Saw
+from super_node.checks import moments, names, schedule
+from super_node.checks.moments import BATCH, wait_s
+from super_node.checks.probe import Prober
+from super_node.checks.result import Result
+from super_node.checks.rounds import Order, Report, Round, Trial, back_by_s
+from super_node.checks.schedule import Schedule
+from super_node.ledger.check_types import Check
+from super_node.ledger.findings import FINDING, Fault, Saw
 from tests.checks.support import setup
 from tests.support.services import service
 

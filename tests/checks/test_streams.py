@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from checks import http
-from checks.content import MOST_BYTES
-from checks.probe import Prober
-from checks.result import Result
-from ledger.check_types import Check
-from ledger.findings import Fault, Saw
+from super_node.checks import http
+from super_node.checks.content import MOST_BYTES
+from super_node.checks.probe import Prober
+from super_node.checks.result import Result
+from super_node.ledger.check_types import Check
+from super_node.ledger.findings import Fault, Saw
 from tests.checks.support import CHUNKED, endless, results, seen, setup
 from tests.support.services import Answer, service
 

@@ -14,10 +14,10 @@ from zoneinfo import ZoneInfo
 import pytest
 
 import super_node
-from cli.fleet.moments import moment
-from follower import access_file
-from follower.pool import Follower, FollowerPool
-from settings import ConfigError
+from super_node.cli.fleet.moments import moment
+from super_node.follower import access_file
+from super_node.follower.pool import Follower, FollowerPool
+from super_node.settings import ConfigError
 from tests.cli.test_follower_access import as_owner, nodes  # noqa: F401 - fixture
 from tests.support.nodes import Nodes
 from tests.support.waiting import eventually

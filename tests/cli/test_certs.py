@@ -12,13 +12,13 @@ import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import pkcs12
 
-import raft.node  # noqa: F401  # all commands
 import super_node
-from cli.certs import follower_user
-from commands import Error
-from security.authority import make_ca
-from security.users import Users, permitted
-from settings import load_settings
+import super_node.raft.node  # all commands
+from super_node.cli.certs import follower_user
+from super_node.commands import Error
+from super_node.security.authority import make_ca
+from super_node.security.users import Users, permitted
+from super_node.settings import load_settings
 from tests.support.cluster import ROOT
 
 NODES = """

@@ -7,16 +7,16 @@ from pathlib import Path
 
 import pytest
 
-from cli.deployment import UNIT, give_to_node, start_line
-from settings import settings_from
+from super_node.cli.deployment import UNIT, give_to_node, start_line
+from super_node.settings import settings_from
 
 
 def test_systemd_starts_the_node_of_the_services_config_alone(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("cli.deployment.SERVICE_CONFIG", tmp_path / "config.yaml")
-    monkeypatch.setattr("cli.deployment._UNIT_FOLDERS", (tmp_path,))
+    monkeypatch.setattr("super_node.cli.deployment.SERVICE_CONFIG", tmp_path / "config.yaml")
+    monkeypatch.setattr("super_node.cli.deployment._UNIT_FOLDERS", (tmp_path,))
     assert start_line(Path("config.yaml"), 2).endswith(" --id 2")
     Path(UNIT).touch()
     assert start_line(Path("config.yaml"), 2) == "sudo systemctl enable --now super-node@2"

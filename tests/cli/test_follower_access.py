@@ -15,12 +15,12 @@ import pytest
 from msgspec.structs import replace
 
 import super_node
-from follower import access_file
-from follower.access_file import Access, to_text
-from remote.link import login_options
-from runtime.program import PROGRAM
-from security.authority import make_ca
-from settings import ConfigError
+from super_node.follower import access_file
+from super_node.follower.access_file import Access, to_text
+from super_node.remote.link import login_options
+from super_node.runtime.program import PROGRAM
+from super_node.security.authority import make_ca
+from super_node.settings import ConfigError
 from tests.support.asking import word
 from tests.support.fake_nodes import FakeError, fake_cluster
 from tests.support.nodes import Nodes, through
@@ -87,7 +87,7 @@ def test_a_new_secret_ends_the_old_one_also_of_a_user_that_was_made_meanwhile(
 ) -> None:
     (first,) = json.loads(run("raced", "--json")[1])
     with monkeypatch.context() as patch:
-        patch.setattr("clients.acl_commands._named", lambda *_: None)
+        patch.setattr("super_node.clients.acl_commands._named", lambda *_: None)
         (second,) = json.loads(run("raced", "--json", "--new-secret")[1])
     assert as_owner(nodes, first) + as_owner(nodes, second) == ["WRONGPASS", "ok"]
 
@@ -109,7 +109,7 @@ def test_a_node_without_a_quorum_is_not_asked_for_each_name(
             return [["host", "127.0.0.1", "client_port", 1, "http_port", 2]]
         return None if words[-1] in ("default", "admin") else FakeError("CLUSTERDOWN no leader")
 
-    monkeypatch.setattr("cli.follower_access.RETRY_S", 0.0)
+    monkeypatch.setattr("super_node.cli.follower_access.RETRY_S", 0.0)
     with fake_cluster(nodes=1) as cluster:
         cluster.script = answer
         names = ["admin", *(f"w-{number}" for number in range(30))]

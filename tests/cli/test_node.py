@@ -9,8 +9,8 @@ from unittest.mock import Mock
 
 import pytest
 
-import cli.node
 import super_node
+import super_node.cli.node
 
 
 @pytest.fixture
@@ -21,7 +21,7 @@ def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.chdir(tmp_path / "elsewhere")
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     for name in ("check_address", "configure_logging", "NodeSignals", "supervise"):
-        monkeypatch.setattr(cli.node, name, lambda *_: 0)
+        monkeypatch.setattr(super_node.cli.node, name, lambda *_: 0)
     monkeypatch.setattr("gc.set_threshold", lambda *_: None)
     return tmp_path / "etc/config.yaml"
 
@@ -80,9 +80,9 @@ def test_a_node_waits_for_its_own_name(
     config: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, stopped: bool
 ) -> None:
     dns = [socket.gaierror(socket.EAI_NONAME, "not known"), OSError(errno.EADDRNOTAVAIL, "another's"), 7101]
-    monkeypatch.setattr(cli.node, "try_port", tried := Mock(side_effect=dns))
-    monkeypatch.setattr(cli.node, "supervise", runs := Mock(return_value=0))
-    monkeypatch.setattr(cli.node, "NodeSignals", lambda: Mock(wait=lambda _: stopped))
+    monkeypatch.setattr(super_node.cli.node, "try_port", tried := Mock(side_effect=dns))
+    monkeypatch.setattr(super_node.cli.node, "supervise", runs := Mock(return_value=0))
+    monkeypatch.setattr(super_node.cli.node, "NodeSignals", lambda: Mock(wait=lambda _: stopped))
     assert start(config, "cluster: {listen: localhost}") == 0
     assert (tried.call_count, runs.called) == ((1, False) if stopped else (3, True))
     assert caplog.text.count("localhost: waiting") == 1

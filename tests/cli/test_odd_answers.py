@@ -9,12 +9,12 @@ import msgspec
 import pytest
 from rich.console import Console
 
-from cli.status import to_table, to_tree
-from database.client import DatabaseConfigError, new_client
-from follower.pool import ban_seconds
-from remote.link import LinkLost, whole_number
-from remote.reports import NodeReport, ask_node, judge, parse_info
-from settings import redact_uri
+from super_node.cli.status import to_table, to_tree
+from super_node.database.client import DatabaseConfigError, new_client
+from super_node.follower.pool import ban_seconds
+from super_node.remote.link import LinkLost, whole_number
+from super_node.remote.reports import NodeReport, ask_node, judge, parse_info
+from super_node.settings import redact_uri
 from tests.proof.fuzz.target import Feed, piece
 from tests.proof.fuzz.tool_targets import MEMBERS, ScriptedLink, scripted
 
@@ -60,7 +60,10 @@ def script(*pieces: bytes) -> Feed:
 
 
 def test_text_that_is_no_utf8_is_read_nevertheless() -> None:
-    with scripted(script(b"$8\r\nrole:\xff\xfe\xfd\r\n")), patch("remote.reports.Link", ScriptedLink):
+    with (
+        scripted(script(b"$8\r\nrole:\xff\xfe\xfd\r\n")),
+        patch("super_node.remote.reports.Link", ScriptedLink),
+    ):
         report = ask_node(MEMBERS[0])
     assert report.problem is None and set(report.info["role"]) == {"\ufffd"}
 

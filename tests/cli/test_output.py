@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cli.output import MANY_ROWS, print_table, progress_bar
+from super_node.cli.output import MANY_ROWS, print_table, progress_bar
 
 
 def test_a_long_table_is_printed_without_rich_which_is_slow(
@@ -17,7 +17,7 @@ def test_a_long_table_is_printed_without_rich_which_is_slow(
         return [line.split() for line in capsys.readouterr().out.splitlines()]
 
     few = said(3)
-    monkeypatch.delattr("cli.output.Table")
+    monkeypatch.delattr("super_node.cli.output.Table")
     many = said(10 * MANY_ROWS)
     for lines in (few, many):
         assert lines[0] == ["payout", "[red]"] and lines[-1] == ["until", "now"]

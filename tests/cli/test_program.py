@@ -18,11 +18,12 @@ import pytest
 import redis
 
 import super_node
-from cli.node import supervise
-from cli.process import JsonFormatter, NodeSignals, configure_logging
-from raft.storage.errors import FormatVersionError
-from runtime.program import VERSION
-from runtime.rules import OtherReleaseError
+from super_node.cli.main import build_parser
+from super_node.cli.node import supervise
+from super_node.cli.process import JsonFormatter, NodeSignals, configure_logging
+from super_node.raft.storage.errors import FormatVersionError
+from super_node.runtime.program import VERSION
+from super_node.runtime.rules import OtherReleaseError
 from tests.support.cluster import ROOT, Cluster
 from tests.support.waiting import eventually
 
@@ -100,7 +101,7 @@ def test_a_missing_module_that_no_package_brings_is_not_hidden(
     def fail(_options: object) -> int:
         raise ModuleNotFoundError(name=missing)
 
-    monkeypatch.setattr(super_node, "_run", fail)
+    monkeypatch.setattr("super_node.cli.main._run", fail)
     with pytest.raises(ModuleNotFoundError):
         super_node.main(["status"])
 
@@ -201,9 +202,7 @@ def test_the_version_tells_whether_it_is_compiled(capsys: pytest.CaptureFixture[
 
 
 def test_addresses_with_ipv6() -> None:
-    options = super_node.build_parser(["follower"]).parse_args(
-        ["follower", "--id", "a", "--connect", "h:1,[::1]:2"]
-    )
+    options = build_parser(["follower"]).parse_args(["follower", "--id", "a", "--connect", "h:1,[::1]:2"])
     assert options.connect == [("h", 1), ("::1", 2)]
 
 
@@ -254,7 +253,7 @@ def _restore_hook_and_logging() -> Iterator[None]:
 
 def test_sighup_has_the_node_reload_and_time_has_it_refresh(monkeypatch: pytest.MonkeyPatch) -> None:
     before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
-    monkeypatch.setattr("cli.node.REFRESH_S", 0.0)
+    monkeypatch.setattr("super_node.cli.node.REFRESH_S", 0.0)
     node = FakeNode()
 
     def speak() -> None:
@@ -331,7 +330,7 @@ def test_json_lines() -> None:
 
 SIGNALS_AT_EVERY_STEP = """
 import signal, sys
-from cli.process import StopSignal
+from super_node.cli.process import StopSignal
 signals = StopSignal()
 assert not signals.wait(0.01)
 handler = signal.getsignal(signal.SIGTERM)

@@ -12,11 +12,11 @@ from msgspec.structs import replace
 from rich.console import Console
 
 import super_node
-from cli.status import missing, to_table, to_tree
-from remote.link import Failure
-from remote.reports import ClusterReport, NodeReport, ask_cluster, judge, parse_info
-from runtime.formatting import duration
-from settings import Member, load_settings, settings_from
+from super_node.cli.status import missing, to_table, to_tree
+from super_node.remote.link import Failure
+from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster, judge, parse_info
+from super_node.runtime.formatting import duration
+from super_node.settings import Member, load_settings, settings_from
 from tests.support.fake_nodes import FakeCluster, fake_cluster
 
 

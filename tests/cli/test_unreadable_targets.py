@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.backup.backup import BackupError, _check_target
-from cli.payouts.spreadsheet import SpreadsheetError, check_target
+from super_node.cli.backup.backup import BackupError, _check_target
+from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target
 from tests.raft.storage.test_disk import unreadable as unreadable
 
 

@@ -10,17 +10,17 @@ from typing import Any
 
 import redis
 
-from clients.mailbox import Mailbox
-from clients.request import BUSY, Request
-from clients.server import ClientServer
-from commands import LEADER, NODE, Command, Error, Words, lookup
-from machine.machine import Machine
-from runtime.rules import NEWEST
-from runtime.sockets import Poller, Stream
-from security.tls import Certificates
-from security.users import Users
-from settings import LimitSettings, Member, Settings
-from status import NodeStatus
+from super_node.clients.mailbox import Mailbox
+from super_node.clients.request import BUSY, Request
+from super_node.clients.server import ClientServer
+from super_node.commands import LEADER, NODE, Command, Error, Words, lookup
+from super_node.machine.machine import Machine
+from super_node.runtime.rules import NEWEST
+from super_node.runtime.sockets import Poller, Stream
+from super_node.security.tls import Certificates
+from super_node.security.users import Users
+from super_node.settings import LimitSettings, Member, Settings
+from super_node.status import NodeStatus
 from tests.support.policy import START_MS
 
 DEADLINE_S = 20.0

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from clients.accounts import verify
-from commands import RefusedError
-from ledger.owners import parse_account
-from runtime.rules import Rules
+from super_node.clients.accounts import verify
+from super_node.commands import RefusedError
+from super_node.ledger.owners import parse_account
+from super_node.runtime.rules import Rules
 from tests.ledger.ledger_driver import Driver
 
 CHECKSUMMED = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"  # an example in EIP-55

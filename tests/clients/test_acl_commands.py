@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 import redis
 
-import clients.port as port_module
-import raft.node  # noqa: F401  # all commands are known
-from clients.connection import STRANGER_WORD_BYTES, STRANGER_WORDS
-from commands import COMMANDS, Command, Reach
-from security.users import Users
+import super_node.clients.port as port_module
+import super_node.raft.node  # noqa: F401  # all commands are known
+from super_node.clients.connection import STRANGER_WORD_BYTES, STRANGER_WORDS
+from super_node.commands import COMMANDS, Command, Reach
+from super_node.security.users import Users
 from tests.clients.clients_support import DEADLINE_S, Harness, Wire, resp
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually

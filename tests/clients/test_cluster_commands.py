@@ -13,11 +13,11 @@ import redis
 from msgspec.structs import replace
 from redis.cluster import LoadBalancingStrategy, RedisCluster
 
-from clients.cluster_commands import cluster_id
-from commands import Error
-from runtime.program import VERSION
-from settings import Member
-from status import Figures, Heard
+from super_node.clients.cluster_commands import cluster_id
+from super_node.commands import Error
+from super_node.runtime.program import VERSION
+from super_node.settings import Member
+from super_node.status import Figures, Heard
 from tests.clients.clients_support import DEADLINE_S, Harness, Wire, make_status, resp
 from tests.support.waiting import eventually
 
@@ -303,7 +303,7 @@ def test_info_has_what_dashboards_for_redis_read(client: redis.Redis, harness: H
 def test_lag_is_the_seconds_since_a_member_has_answered(
     client: redis.Redis, harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("clients.cluster_commands.time", SimpleNamespace(monotonic=lambda: 160.0))
+    monkeypatch.setattr("super_node.clients.cluster_commands.time", SimpleNamespace(monotonic=lambda: 160.0))
     harness.backend.current = make_status(started_monotonic_s=100.0, heard=(Heard(2, 1.0, 152.5, Figures()),))
     info: Any = client.info("replication")
     assert (info["slave0"]["lag"], info["slave1"]["lag"]) == (7, 60)

@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-import raft.node  # noqa: F401  # all commands are known
-from clients.command_docs import Argument, arguments
-from commands import ANY, COMMANDS, NO_KEY, Command
+import super_node.raft.node  # noqa: F401  # all commands are known
+from super_node.clients.command_docs import Argument, arguments
+from super_node.commands import ANY, COMMANDS, NO_KEY, Command
 from tests.clients.clients_support import Harness, Wire, resp
 from tests.machine.machine_support import RealRedis
 from tests.support.waiting import eventually

@@ -8,12 +8,12 @@ from collections.abc import Iterator
 
 import pytest
 
-from clients import connection as connection_module
-from clients.connection import Connection, ServerState, close_gently
-from runtime.sockets import Poller
-from security.users import Users
-from settings import Settings
-from status.meter import Meter
+from super_node.clients import connection as connection_module
+from super_node.clients.connection import Connection, ServerState, close_gently
+from super_node.runtime.sockets import Poller
+from super_node.security.users import Users
+from super_node.settings import Settings
+from super_node.status.meter import Meter
 from tests.clients.clients_support import DEADLINE_S, Wire
 
 

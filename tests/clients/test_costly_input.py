@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 import redis
 
-import raft.node  # noqa: F401  # describes all commands
-from clients import costs, subscriptions
-from clients.bulk_queue import BulkQueue
-from clients.request import UNKNOWN, Request
-from commands import COMMANDS, MOST_EFFORT, OK, Error
-from security.users import Users
+import super_node.raft.node  # noqa: F401  # describes all commands
+from super_node.clients import costs, subscriptions
+from super_node.clients.bulk_queue import BulkQueue
+from super_node.clients.request import UNKNOWN, Request
+from super_node.commands import COMMANDS, MOST_EFFORT, OK, Error
+from super_node.security.users import Users
 from tests.clients.clients_support import Backend, Harness, Wire, resp
 from tests.support.policy import members_json, policy_json
 from tests.support.waiting import eventually

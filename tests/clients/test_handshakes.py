@@ -16,8 +16,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from clients import handshakes
-from security.tls import Certificates, Files, TlsSocket, client_name
+from super_node.clients import handshakes
+from super_node.security.tls import Certificates, Files, TlsSocket, client_name
 from tests.clients.clients_support import DEADLINE_S, Harness, Wire, resp
 from tests.support.certificates import Authority
 from tests.support.waiting import eventually

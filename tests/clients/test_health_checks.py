@@ -9,9 +9,9 @@ from typing import Any
 import hiredis
 import pytest
 
-import raft.worker.admin  # noqa: F401  # describes RAFT BACKUP
-from runtime.rules import NEWEST, Rules
-from security.users import Users
+import super_node.raft.worker.admin  # noqa: F401  # describes RAFT BACKUP
+from super_node.runtime.rules import NEWEST, Rules
+from super_node.security.users import Users
 from tests.clients.clients_support import Harness, Wire, resp
 from tests.support.policy import members_json, policy_json
 
@@ -115,7 +115,7 @@ def test_a_new_option_asks_for_the_upgrade_while_an_older_node_runs(harness: Har
 def test_no_error_or_log_repeats_a_secret(
     with_users: Harness, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("clients.connection.SLOW_S", 0.0)
+    monkeypatch.setattr("super_node.clients.connection.SLOW_S", 0.0)
     wire, line = with_users.connect(), CHECKS[0]
     mistyped = [line.replace("FOLLOWER", "FOLOWER"), line.replace(" web", ""), line.replace("CHECK web ", "")]
     replies = [ask(wire, each) for each in (line, f"ONCE s 1 {line}", *mistyped, f"ONCE s 2 {mistyped[0]}")]

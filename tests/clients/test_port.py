@@ -9,15 +9,15 @@ from collections import deque
 
 import pytest
 
-from clients.connection import Connection, ServerState
-from clients.handler import Handler
-from clients.port import ClientPort
-from clients.request import BUSY, Request
-from commands import Error
-from runtime.sockets import Poller
-from security.users import Users
-from settings import LimitSettings, Settings
-from status.meter import Meter
+from super_node.clients.connection import Connection, ServerState
+from super_node.clients.handler import Handler
+from super_node.clients.port import ClientPort
+from super_node.clients.request import BUSY, Request
+from super_node.commands import Error
+from super_node.runtime.sockets import Poller
+from super_node.security.users import Users
+from super_node.settings import LimitSettings, Settings
+from super_node.status.meter import Meter
 from tests.clients.clients_support import Backend, make_status, resp
 
 LIMIT = 1024

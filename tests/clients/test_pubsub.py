@@ -7,9 +7,9 @@ from collections.abc import Callable
 
 import pytest
 
-from clients import connection as connection_module
-from clients import handler as handler_module
-from clients import subscriptions
+from super_node.clients import connection as connection_module
+from super_node.clients import handler as handler_module
+from super_node.clients import subscriptions
 from tests.clients.clients_support import Harness, Wire, resp
 from tests.support.waiting import eventually
 

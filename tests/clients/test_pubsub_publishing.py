@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from clients.mailbox import MAX_OUTGOING, MAX_PAYLOAD_BYTES, Message, Parcel
-from commands import Error
-from ledger.events import Events, is_own_channel
-from runtime.rules import Rules
-from security.users import Users
+from super_node.clients.mailbox import MAX_OUTGOING, MAX_PAYLOAD_BYTES, Message, Parcel
+from super_node.commands import Error
+from super_node.ledger.events import Events, is_own_channel
+from super_node.runtime.rules import Rules
+from super_node.security.users import Users
 from tests.clients.clients_support import Backend, Harness, Wire, resp
 from tests.machine.machine_support import RealRedis
 from tests.support.asking import connect

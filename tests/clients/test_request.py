@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from clients.request import MAX_ANSWERS_BYTES, Request
-from commands import OK, Error
+from super_node.clients.request import MAX_ANSWERS_BYTES, Request
+from super_node.commands import OK, Error
 
 
 def make(done: list[list[bytes]], count: int = 3) -> Request:

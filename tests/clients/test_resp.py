@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from clients.resp import (
+from super_node.clients.resp import (
     MAX_INLINE_BYTES,
     STEPS_A_TAKE,
     RequestParser,
@@ -21,7 +21,7 @@ from clients.resp import (
     split_commands,
     split_inline,
 )
-from commands import OK, Error, Reply, Simple
+from super_node.commands import OK, Error, Reply, Simple
 from tests.clients.clients_support import resp
 
 

@@ -10,14 +10,14 @@ from collections.abc import Callable
 import pytest
 import redis
 
-from clients import connection as connection_module
-from clients import port
-from clients.handler import Handler
-from clients.port import MAX_BATCH_COMMANDS
-from clients.request import BUSY
-from clients.server import ClientServer
-from runtime.sockets import ListenError, Poller
-from settings import Settings
+from super_node.clients import connection as connection_module
+from super_node.clients import port
+from super_node.clients.handler import Handler
+from super_node.clients.port import MAX_BATCH_COMMANDS
+from super_node.clients.request import BUSY
+from super_node.clients.server import ClientServer
+from super_node.runtime.sockets import ListenError, Poller
+from super_node.settings import Settings
 from tests.clients.clients_support import DEADLINE_S, Backend, Harness, Wire, resp
 from tests.support.waiting import eventually
 

@@ -15,7 +15,7 @@ from tests.support.waiting import eventually
 @pytest.fixture
 def client(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> redis.Redis:
     """Every command is a slow one."""
-    monkeypatch.setattr("clients.connection.SLOW_S", 0.0)
+    monkeypatch.setattr("super_node.clients.connection.SLOW_S", 0.0)
     return harness.redis(client_name="app")
 
 

@@ -8,7 +8,7 @@ import threading
 import pytest
 import redis
 
-from commands import COMMANDS
+from super_node.commands import COMMANDS
 from tests.clients.clients_support import DEADLINE_S, Harness
 from tests.support.waiting import eventually
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from clients import tracking
-from clients.connection import Connection
-from clients.request import NEVER
+from super_node.clients import tracking
+from super_node.clients.connection import Connection
+from super_node.clients.request import NEVER
 from tests.clients.clients_support import Harness, Wire
 from tests.support.waiting import eventually
 

@@ -13,9 +13,9 @@ import redis
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-import raft.node  # noqa: F401  # has commands that are refused here
-from clients import handler, transactions
-from commands import Error
+import super_node.raft.node  # noqa: F401  # has commands that are refused here
+from super_node.clients import handler, transactions
+from super_node.commands import Error
 from tests.clients.clients_support import DEADLINE_S, Backend, Harness, Wire, resp
 from tests.machine.machine_support import RealRedis
 from tests.support.waiting import eventually

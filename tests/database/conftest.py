@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from database.client import new_client
-from demo.mongodb import EmbeddedServer
+from super_node.database.client import new_client
+from super_node.demo.mongodb import EmbeddedServer
 from tests.database.database_support import Projectors
 from tests.support.ports import free_port
 

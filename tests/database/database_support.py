@@ -9,13 +9,13 @@ from uuid import uuid4
 
 import msgspec
 
-from database.client import new_client
-from database.documents import interval_document, reward_document, row_document, summary_document
-from database.projector import Projector
-from ledger.claims import Claim
-from ledger.followers import Follower
-from ledger.intervals import ClosedInterval
-from ledger.outbox import DayRow, IntervalRecord, PackedOutcome, ProjectionBatch
+from super_node.database.client import new_client
+from super_node.database.documents import interval_document, reward_document, row_document, summary_document
+from super_node.database.projector import Projector
+from super_node.ledger.claims import Claim
+from super_node.ledger.followers import Follower
+from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.outbox import DayRow, IntervalRecord, PackedOutcome, ProjectionBatch
 
 
 class Model:

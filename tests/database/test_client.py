@@ -11,7 +11,7 @@ import pytest
 from pymongo.errors import ServerSelectionTimeoutError
 from pymongo.write_concern import WriteConcern
 
-from database.client import Connection, DatabaseConfigError, new_client
+from super_node.database.client import Connection, DatabaseConfigError, new_client
 from tests.support.certificates import Authority
 from tests.support.ports import free_port
 
@@ -100,7 +100,7 @@ def test_what_is_wrong_beside_the_password_is_told() -> None:
 def test_a_new_ca_counts_at_once_and_a_broken_one_never(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    caplog.set_level(logging.INFO, "database.client")
+    caplog.set_level(logging.INFO, "super_node.database.client")
     authorities = [Authority(tmp_path / name) for name in ("old", "new")]
     old, new = ((each.directory / "ca.pem").read_bytes() for each in authorities)
     ca = tmp_path / "ca.pem"

@@ -11,7 +11,7 @@ from bson.codec_options import CodecOptions
 from hypothesis import given
 from hypothesis import strategies as st
 
-from database.documents import (
+from super_node.database.documents import (
     COLLECTIONS,
     checkpoint_document,
     interval_document,
@@ -21,13 +21,13 @@ from database.documents import (
     to_data,
     to_date,
 )
-from ledger.check_types import Check
-from ledger.claims import Adjustment, Claim
-from ledger.followers import FollowerRow
-from ledger.intervals import ClosedInterval
-from ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow
-from ledger.terms import Away, Terms
-from ledger.why import Why
+from super_node.ledger.check_types import Check
+from super_node.ledger.claims import Adjustment, Claim
+from super_node.ledger.followers import FollowerRow
+from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow
+from super_node.ledger.terms import Away, Terms
+from super_node.ledger.why import Why
 from tests.ledger.findings_support import findings
 
 AWARE: CodecOptions = CodecOptions(tz_aware=True)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from pymongo.errors import OperationFailure
 
-from database.documents import ensure_indexes
+from super_node.database.documents import ensure_indexes
 
 DAY_S = 86_400
 HISTORY = [("node", 1), ("interval", -1)]

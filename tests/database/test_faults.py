@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from pymongo.errors import AutoReconnect, ConfigurationError, OperationFailure, WTimeoutError
 
-from database.client import DatabaseConfigError
-from database.faults import fault_of
-from database.writer import RefusedDocumentError
+from super_node.database.client import DatabaseConfigError
+from super_node.database.faults import fault_of
+from super_node.database.writer import RefusedDocumentError
 
 
 @pytest.mark.parametrize(

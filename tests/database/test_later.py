@@ -14,17 +14,24 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 from pymongo.monitoring import CommandListener
 
-from database.client import new_client
-from database.later import AwayError, Backup, InUseError, NothingLaterError, OtherLedgerError, read_later
-from database.writer import InterruptedWriteError, LedgerWriter
-from demo.mongodb import EmbeddedServer
-from ledger.claims import PayoutRow
-from ledger.followers import KEPT_OUTCOMES, FollowerRow
-from ledger.state import Context, Ledger
-from ledger.takeover import take_over
-from machine.machine import Machine
-from runtime.rules import NEWEST
-from settings import DatabaseSettings
+from super_node.database.client import new_client
+from super_node.database.later import (
+    AwayError,
+    Backup,
+    InUseError,
+    NothingLaterError,
+    OtherLedgerError,
+    read_later,
+)
+from super_node.database.writer import InterruptedWriteError, LedgerWriter
+from super_node.demo.mongodb import EmbeddedServer
+from super_node.ledger.claims import PayoutRow
+from super_node.ledger.followers import KEPT_OUTCOMES, FollowerRow
+from super_node.ledger.state import Context, Ledger
+from super_node.ledger.takeover import take_over
+from super_node.machine.machine import Machine
+from super_node.runtime.rules import NEWEST
+from super_node.settings import DatabaseSettings
 from tests.ledger.findings_support import allow_maintenance, check, close, findings, last
 from tests.ledger.ledger_driver import execute
 from tests.ledger.test_properties import Run, administration, steps
@@ -218,7 +225,7 @@ def test_no_turn_is_paid_twice_wherever_the_pieces_of_a_close_are_cut(
     book.open(outcomes="exceptions" if exceptions else "all")
     book.report(*fleet)
     lost.project()
-    with patch("ledger.rewards.PIECE", 2):
+    with patch("super_node.ledger.rewards.PIECE", 2):
         lost.do(close[:before])
         backup = lost.backup()
         lost.do(close[before : before + after])
@@ -244,7 +251,7 @@ def test_terms_that_came_during_an_interval_count_from_the_next_one_on(
     check(book, "a", "b", "c")
     book.ok("FOLLOWER WEIGHT", "a", 2)
     book.open()
-    with patch("ledger.rewards.PIECE", 2):
+    with patch("super_node.ledger.rewards.PIECE", 2):
         if pieces_before:
             book.close("node-1", "node-2", b"FOUND", msgspec.msgpack.encode(findings(seen)))
         lost.project()
@@ -339,7 +346,7 @@ def test_many_followers_that_left_fit_into_the_shortest_pipeline_that_a_server_a
         book.round("node-1", "node-2")
     lost.project()
     listener = Mock(spec=CommandListener)
-    with patch("database.later.new_client", partial(new_client, event_listeners=[listener])):
+    with patch("super_node.database.later.new_client", partial(new_client, event_listeners=[listener])):
         restored = lost.restore(backup)
     for name in left:
         assert restored.known(name).latest_outcomes() == lost.ledger.known(name).latest_outcomes() != []

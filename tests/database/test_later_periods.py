@@ -11,13 +11,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cli.backup.roll_forward import roll_forward
-from database.later import Backup, read_later
-from database.writer import InterruptedWriteError
-from demo.mongodb import EmbeddedServer
-from machine.machine import Machine
-from runtime.rules import NEWEST, Rules
-from settings import Settings
+from super_node.cli.backup.roll_forward import roll_forward
+from super_node.database.later import Backup, read_later
+from super_node.database.writer import InterruptedWriteError
+from super_node.demo.mongodb import EmbeddedServer
+from super_node.machine.machine import Machine
+from super_node.runtime.rules import NEWEST, Rules
+from super_node.settings import Settings
 from tests.database.test_later import Projected, few
 from tests.fleet.test_calendar import configure
 from tests.ledger.ledger_driver import Driver
@@ -80,7 +80,7 @@ def test_a_backup_from_before_the_upgrade_gets_a_payout_with_its_rules_version(
     pay(book, "x", 0)
     lost.project()
     later = read_later(lost.settings, backup)._replace(**{lacking: ()})
-    with mock.patch("cli.backup.roll_forward._ask_mongodb", return_value=(later, "continued", "")):
+    with mock.patch("super_node.cli.backup.roll_forward._ask_mongodb", return_value=(later, "continued", "")):
         roll_forward(mock.Mock(machine=machine), Settings(), (), mock.Mock(), mock.Mock())
     assert machine.ledger.payout_records["x"].of_period.rules == NEWEST
     assert machine.rules >= Rules.PAYOUT_RULES

@@ -12,10 +12,10 @@ import pytest
 from pymongo import monitoring
 from pymongo.errors import AutoReconnect
 
-from database.client import new_client
-from database.successors import successor_of
-from database.writer import LedgerWriter
-from demo.mongodb import EmbeddedServer
+from super_node.database.client import new_client
+from super_node.database.successors import successor_of
+from super_node.database.writer import LedgerWriter
+from super_node.demo.mongodb import EmbeddedServer
 from tests.database.database_support import Model, NodeSource, Projectors, stored
 from tests.support.mongodb import new_server
 from tests.support.ports import free_port
@@ -43,7 +43,11 @@ class At(monitoring.CommandListener):
 
 
 def lines(caplog: pytest.LogCaptureFixture, level: int = logging.INFO) -> list[str]:
-    return [r.getMessage() for r in caplog.records if r.name == "database.projector" and r.levelno >= level]
+    return [
+        r.getMessage()
+        for r in caplog.records
+        if r.name == "super_node.database.projector" and r.levelno >= level
+    ]
 
 
 def caught_up(model: Model) -> bool:
@@ -52,7 +56,7 @@ def caught_up(model: Model) -> bool:
 
 @pytest.fixture(autouse=True)
 def _log(caplog: pytest.LogCaptureFixture) -> None:
-    caplog.set_level(logging.INFO, "database.projector")
+    caplog.set_level(logging.INFO, "super_node.database.projector")
 
 
 # --- the plain way ---
@@ -314,7 +318,7 @@ def test_an_older_dump_that_is_restored_under_a_running_cluster_is_noticed(
     client: Any, server: Any, name: str, projectors: Projectors, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The checkpoint comes first, the other collections while all is written anew, or later."""
-    monkeypatch.setattr("database.projector.LOOK_AGAIN_S", (0.2,))
+    monkeypatch.setattr("super_node.database.projector.LOOK_AGAIN_S", (0.2,))
     model = Model()
     model.close_interval()
     model.claim("w1", 2)
@@ -361,7 +365,7 @@ def test_the_next_leader_looks_again_at_what_was_set_back(
     first.stop()
     client[name]["rewards"].delete_many({})  # whoever set it back was still at it
 
-    monkeypatch.setattr("database.projector.LOOK_AGAIN_S", (0.1,))
+    monkeypatch.setattr("super_node.database.projector.LOOK_AGAIN_S", (0.1,))
     source = NodeSource(model)
     projectors(source, server.uri, name, node_id=2).start()
     rewards = model.documents()["rewards"]

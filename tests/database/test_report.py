@@ -13,13 +13,13 @@ from unittest.mock import Mock
 import pytest
 from pymongo.monitoring import CommandListener
 
-from database.client import new_client
-from database.documents import ensure_indexes
-from database.report import DAY, UNTIMED_NOTE, Line, Records, ReportError, notes, to_csv, total
-from database.writer import LedgerWriter
-from ledger.uptime import percent
-from runtime.rules import NEWEST, Rules
-from settings import DatabaseSettings
+from super_node.database.client import new_client
+from super_node.database.documents import ensure_indexes
+from super_node.database.report import DAY, UNTIMED_NOTE, Line, Records, ReportError, notes, to_csv, total
+from super_node.database.writer import LedgerWriter
+from super_node.ledger.uptime import percent
+from super_node.runtime.rules import NEWEST, Rules
+from super_node.settings import DatabaseSettings
 from tests.ledger.findings_support import allow_maintenance
 from tests.ledger.ledger_driver import Driver
 from tests.support.ports import free_port
@@ -209,14 +209,16 @@ def test_a_report_needs_few_round_trips(
     story.day(TODAY - DAY, *names, rounds=1)
     story.write()
     listener = Mock(spec=CommandListener)
-    monkeypatch.setattr("database.report.new_client", partial(new_client, event_listeners=[listener]))
+    monkeypatch.setattr(
+        "super_node.database.report.new_client", partial(new_client, event_listeners=[listener])
+    )
     with closing(Records(DatabaseSettings(uri=server.uri, name=name), "test")) as records:
         lines = list(records.lines(TODAY - DAY, TODAY, members=False))
         assert ([each.follower for each in lines], listener.started.call_count) == (names, 2)
         assert records.record("f-000", (7,), 10).periods[0].answered == 1
         assert len(records.turns("f-000", 99, 10)) == 1
         assert listener.started.call_count == 4
-        monkeypatch.setattr("database.report._CHUNK", 40)
+        monkeypatch.setattr("super_node.database.report._CHUNK", 40)
         assert list(records.lines(TODAY - DAY, TODAY, members=False)) == lines
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from database.successors import succeeds, successor_of
+from super_node.database.successors import succeeds, successor_of
 
 
 @pytest.mark.parametrize("first", ["0" * 32, "5e" * 16, "f" * 32])

@@ -10,17 +10,17 @@ import pytest
 from pymongo import UpdateOne, monitoring
 from pymongo.errors import BulkWriteError
 
-from database.client import new_client
-from database.documents import reward_document
-from database.writer import (
+from super_node.database.client import new_client
+from super_node.database.documents import reward_document
+from super_node.database.writer import (
     Checkpoint,
     ForeignDataError,
     InterruptedWriteError,
     LedgerWriter,
     RefusedDocumentError,
 )
-from demo.mongodb import MONGOD
-from ledger.outbox import BanRow, ProjectionBatch
+from super_node.demo.mongodb import MONGOD
+from super_node.ledger.outbox import BanRow, ProjectionBatch
 from tests.database.database_support import Model, stored
 
 

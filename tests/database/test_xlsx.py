@@ -12,8 +12,8 @@ from typing import Any
 import openpyxl
 import pytest
 
-from database import xlsx
-from database.xlsx import TooManyRowsError, to_xlsx
+from super_node.database import xlsx
+from super_node.database.xlsx import TooManyRowsError, to_xlsx
 
 ODD = "0042 1e5 12:30 2026-11-01 TRUE =A1 -w1 +1 _x0041_ a_x0041_x0042_"  # Excel reads _x0041_ as A
 NAMES = [*ODD.split(), " a<&> "]

@@ -23,10 +23,10 @@ from urllib.request import urlopen
 import pytest
 import redis
 
-from demo.demo import readable_news
-from demo.plan import plan_members, port_free, ports_in_use
-from remote.link import OPEN, fields
-from remote.reports import ask_node
+from super_node.demo.demo import readable_news
+from super_node.demo.plan import plan_members, port_free, ports_in_use
+from super_node.remote.link import OPEN, fields
+from super_node.remote.reports import ask_node
 from tests.support.cluster import ROOT
 from tests.support.mongodb import need_server
 from tests.support.ports import DEMOS

@@ -6,8 +6,8 @@ from collections import Counter
 
 import pytest
 
-from demo.fleet import Flaky, Spammer, fleet
-from demo.plan import QUICK_RULES
+from super_node.demo.fleet import Flaky, Spammer, fleet
+from super_node.demo.plan import QUICK_RULES
 
 
 @pytest.mark.parametrize("count", [0, 1, 2, 3, 4, 12, 100, 1000])

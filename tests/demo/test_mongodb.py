@@ -16,11 +16,19 @@ from typing import Any
 import mongomock
 import pytest
 
-from database.client import DatabaseConfigError, new_client
-from demo import mongodb as embedded
-from demo.mongodb import DATA, MONGOD, STAND_IN, DemoDatabase, EmbeddedServer, answers, embedded_place
-from demo.plan import DemoError, port_free
-from settings import DEMO_CLUSTER, DatabaseSettings
+from super_node.database.client import DatabaseConfigError, new_client
+from super_node.demo import mongodb as embedded
+from super_node.demo.mongodb import (
+    DATA,
+    MONGOD,
+    STAND_IN,
+    DemoDatabase,
+    EmbeddedServer,
+    answers,
+    embedded_place,
+)
+from super_node.demo.plan import DemoError, port_free
+from super_node.settings import DEMO_CLUSTER, DatabaseSettings
 from tests.support.cluster import ROOT
 from tests.support.mongodb import need_server, new_server
 from tests.support.ports import free_port, free_ports
@@ -135,7 +143,7 @@ def test_no_process_is_left_when_the_parent_is_killed(tmp_path: Path) -> None:
     script = textwrap.dedent(
         f"""
         import sys, time
-        from demo.mongodb import EmbeddedServer
+        from super_node.demo.mongodb import EmbeddedServer
         server = EmbeddedServer({str(tmp_path)!r}, port={free_port()})
         server.start()
         print(server.pid, flush=True)

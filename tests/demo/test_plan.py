@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 import super_node
-from demo.plan import (
+from super_node.demo.plan import (
     MARKER,
     DemoError,
     child_environment,
@@ -19,7 +19,7 @@ from demo.plan import (
     ports_in_use,
     prepare_directory,
 )
-from settings import Settings, settings_from
+from super_node.settings import Settings, settings_from
 from tests.support.ports import free_port
 
 

@@ -10,9 +10,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-import setup
 import super_node
-from settings import load_settings
+from super_node.settings import load_settings
 from tests.support.cluster import ROOT
 
 DEPLOY = ROOT / "deploy"
@@ -54,9 +53,11 @@ def test_the_build_of_the_image_sees_the_sources_and_no_more() -> None:
     assert nothing == "*"
     seen = {path for rule in rules if rule.startswith("!") for path in ROOT.glob(rule[1:])}
     built_with = ("setup.py", "pyproject.toml", "README.md", "requirements.txt", "requirements.lock")
-    files = {ROOT / name for name in (*setup.program_files(), *built_with)}
-    folders = {ROOT / name for name in setup.FOLDERS}
-    assert seen == folders | {file for file in files if folders.isdisjoint(file.parents)}
+    linked = {ROOT / path.name for path in (ROOT / "super_node").iterdir() if path.is_symlink()}
+    assert seen == {ROOT / name for name in ("super_node", *built_with)} | linked - {DEPLOY} | {
+        DEPLOY / "install.sh",
+        *DEPLOY.glob("*.service"),
+    }
 
 
 @pytest.mark.needs_tool("docker-compose")

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import random
 
-from clients.request import Request
-from fleet.board import SCANNED, BoardScan
-from ledger.uptime import Totals
-from runtime.rules import Rules
+from super_node.clients.request import Request
+from super_node.fleet.board import SCANNED, BoardScan
+from super_node.ledger.uptime import Totals
+from super_node.runtime.rules import Rules
 from tests.ledger.findings_support import allow_maintenance, check, judge
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.periods_support import TIMES, plan, shares

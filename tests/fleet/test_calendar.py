@@ -7,10 +7,10 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from fleet.calendar import PLANNED, due_plan, period_at
-from ledger.period_commands import due_closing
-from runtime.rules import NEWEST
-from settings import PayoutSettings
+from super_node.fleet.calendar import PLANNED, due_plan, period_at
+from super_node.ledger.period_commands import due_closing
+from super_node.runtime.rules import NEWEST
+from super_node.settings import PayoutSettings
 from tests.fleet.test_intervals import run_interval, system
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.periods_support import plan, shares

@@ -7,14 +7,14 @@ from collections import deque
 
 import pytest
 
-from checks.rounds import Round
-from fleet.health_checks import MAX_FINDINGS, PING_TIMEOUT
-from ledger.findings import Saw, pack
-from machine.sessions import encode_batch
-from raft.core.configuration import Configuration
-from raft.core.messages import Entry, EntryKind
-from raft.peers.messages import Found, Ping, Pong
-from runtime.rules import Rules
+from super_node.checks.rounds import Round
+from super_node.fleet.health_checks import MAX_FINDINGS, PING_TIMEOUT
+from super_node.ledger.findings import Saw, pack
+from super_node.machine.sessions import encode_batch
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.messages import Entry, EntryKind
+from super_node.raft.peers.messages import Found, Ping, Pong
+from super_node.runtime.rules import Rules
 from tests.fleet.test_intervals import open_interval, run_interval, system
 from tests.raft.worker.runtime_support import INTERVAL_MS, Bench, following
 from tests.support.policy import members_json, policy_json

@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
-from fleet.projector_feed import MAX_IMPORT_WAIT_MS, ProjectorFeed
-from ledger.outbox import ProjectionBatch
+from super_node.fleet.projector_feed import MAX_IMPORT_WAIT_MS, ProjectorFeed
+from super_node.ledger.outbox import ProjectionBatch
 from tests.ledger.ledger_driver import Driver
 from tests.raft.worker.runtime_support import Bench, following, leading
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from clients.request import Request
-from fleet.summary import MIN_SCANNED, SHOWN, LedgerSummary
-from machine.machine import Machine
+from super_node.clients.request import Request
+from super_node.fleet.summary import MIN_SCANNED, SHOWN, LedgerSummary
+from super_node.machine.machine import Machine
 from tests.ledger.findings_support import allow_maintenance, check
 from tests.ledger.ledger_driver import Driver
 from tests.support.policy import START_MS, members_json, policy_json

@@ -6,11 +6,11 @@ from concurrent.futures import Future
 
 import pytest
 
-from checks.rounds import MOST_TRIALS, Trial, Tried
-from commands import COMMANDS
-from fleet.trials import LIMIT_S
-from ledger.findings import Saw, pack
-from runtime.rules import NEWEST
+from super_node.checks.rounds import MOST_TRIALS, Trial, Tried
+from super_node.commands import COMMANDS
+from super_node.fleet.trials import LIMIT_S
+from super_node.ledger.findings import Saw, pack
+from super_node.runtime.rules import NEWEST
 from tests.fleet.test_health_checks import Rounds, leader
 from tests.raft.worker.runtime_support import INTERVAL_MS, Bench, is_error
 

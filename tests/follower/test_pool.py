@@ -13,11 +13,11 @@ from typing import Any
 
 import pytest
 
-from demo.fleet import Flaky, Spammer
-from follower.access_file import Access, to_text
-from follower.pool import LISTEN_S, Follower, FollowerPool, readable_outcome
-from security.authority import make_ca
-from settings import LoginSettings, SecuritySettings, TlsSettings
+from super_node.demo.fleet import Flaky, Spammer
+from super_node.follower.access_file import Access, to_text
+from super_node.follower.pool import LISTEN_S, Follower, FollowerPool, readable_outcome
+from super_node.security.authority import make_ca
+from super_node.settings import LoginSettings, SecuritySettings, TlsSettings
 from tests.support.cluster import ROOT, running
 from tests.support.fake_nodes import FakeCluster, FakeError, FakeNode, fake_cluster
 from tests.support.ledger import follower_info
@@ -28,10 +28,10 @@ Start = Callable[..., FollowerPool]
 
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("follower.pool.REPLY_TIMEOUT_S", 1.0)
-    monkeypatch.setattr("follower.pool.PAUSE_S", 0.01)
-    monkeypatch.setattr("follower.pool.AGAIN_S", 0.05)
-    monkeypatch.setattr("follower.pool.LISTEN_S", 0.05)
+    monkeypatch.setattr("super_node.follower.pool.REPLY_TIMEOUT_S", 1.0)
+    monkeypatch.setattr("super_node.follower.pool.PAUSE_S", 0.01)
+    monkeypatch.setattr("super_node.follower.pool.AGAIN_S", 0.05)
+    monkeypatch.setattr("super_node.follower.pool.LISTEN_S", 0.05)
 
 
 @pytest.fixture
@@ -118,7 +118,7 @@ def test_goes_to_the_next_node_when_its_node_dies(cluster: FakeCluster, start: S
 def test_goes_on_when_the_first_nodes_are_dead_from_the_start(
     cluster: FakeCluster, start: Start, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("follower.pool.REPLY_TIMEOUT_S", 0.2)
+    monkeypatch.setattr("super_node.follower.pool.REPLY_TIMEOUT_S", 0.2)
     cluster.nodes[0].kill()
     cluster.nodes[1].silent = True
     start(Follower("a"))

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ledger import outbox
-from runtime.rules import NEWEST
+from super_node.ledger import outbox
+from super_node.runtime.rules import NEWEST
 from tests.ledger.ledger_driver import Driver
 
 outbox.ENTRIES_A_DICT = 4  # so that few entries need several

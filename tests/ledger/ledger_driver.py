@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from commands import INTERNAL, Error, RefusedError, Reply, lookup
-from ledger.outbox import DEFAULT_BYTES
-from ledger.state import UNNAMED, Actor, Context, Ledger
-from machine.machine import Machine
-from runtime.rules import NEWEST
+from super_node.commands import INTERNAL, Error, RefusedError, Reply, lookup
+from super_node.ledger.outbox import DEFAULT_BYTES
+from super_node.ledger.state import UNNAMED, Actor, Context, Ledger
+from super_node.machine.machine import Machine
+from super_node.runtime.rules import NEWEST
 from tests.support.policy import START_MS, members_json, policy_json
 
 

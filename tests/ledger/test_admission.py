@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ledger.policy import Policy
-from ledger.rewards import next_system_command
+from super_node.ledger.policy import Policy
+from super_node.ledger.rewards import next_system_command
 from tests.ledger.ledger_driver import Driver
 from tests.support.policy import POLICY, members_json, policy_json
 
@@ -311,7 +311,7 @@ def test_an_invalid_pardon_reason_is_an_error_and_the_ban_stands(book: Driver, r
 
 
 def test_a_full_register_refuses_new_followers(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ledger.state.MAX_FOLLOWERS", 2)
+    monkeypatch.setattr("super_node.ledger.state.MAX_FOLLOWERS", 2)
     book.join("a", "b")
     before = book.digest()
     assert str(book.do("FOLLOWER JOIN", "c", "1.0")).startswith("ERR the ledger is full")
@@ -321,7 +321,7 @@ def test_a_full_register_refuses_new_followers(book: Driver, monkeypatch: pytest
 
 def test_strangers_cannot_fill_the_register_for_good(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
     """Who never earned anything and has gone makes room; whoever has earned stays, and so do its claims."""
-    monkeypatch.setattr("ledger.state.MAX_FOLLOWERS", 4)
+    monkeypatch.setattr("super_node.ledger.state.MAX_FOLLOWERS", 4)
     book.join("s1", "good", "s2", "s3")
     book.do("REWARD CLAIM", "s1", 5, "too much")
     for _ in range(3):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from commands import RefusedError
-from ledger.arguments import duration, whole
+from super_node.commands import RefusedError
+from super_node.ledger.arguments import duration, whole
 from tests.ledger.findings_support import allow_maintenance
 from tests.ledger.ledger_driver import Driver
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ledger import audit, records
+from super_node.ledger import audit, records
 from tests.ledger.findings_support import allow_maintenance
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_roster import IBAN, SECRET_CHECK

@@ -12,11 +12,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from commands import RefusedError
-from ledger import services, versioned
-from ledger.check_types import OPTIONS, TYPES, Check, parse_check, parse_check_8
-from ledger.state import InvariantError
-from runtime.rules import Rules
+from super_node.commands import RefusedError
+from super_node.ledger import services, versioned
+from super_node.ledger.check_types import OPTIONS, TYPES, Check, parse_check, parse_check_8
+from super_node.ledger.state import InvariantError
+from super_node.runtime.rules import Rules
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_snapshot import restored
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ledger import corrections, uptime
-from ledger.services import to_test
+from super_node.ledger import corrections, uptime
+from super_node.ledger.services import to_test
 from tests.ledger.findings_support import allow_maintenance, check, close, judge, last
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_uptime import outages, times

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ledger.claims import Claims, key
-from ledger.large_dict import LargeDict
+from super_node.ledger.claims import Claims, key
+from super_node.ledger.large_dict import LargeDict
 from tests.ledger.test_takeover import claim
 
 

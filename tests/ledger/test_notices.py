@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from commands import Error
-from ledger import notice_commands, notices, state
-from ledger.outbox import DAY_MS
+from super_node.commands import Error
+from super_node.ledger import notice_commands, notices, state
+from super_node.ledger.outbox import DAY_MS
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_snapshot import restored
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from database.documents import plain, reward_document, row_document
-from ledger.claims import Claim, OwnClaim
-from ledger.outbox import BanRow, DayRow, IntervalRow, ProjectionBatch
-from ledger.uptime import Totals
+from super_node.database.documents import plain, reward_document, row_document
+from super_node.ledger.claims import Claim, OwnClaim
+from super_node.ledger.outbox import BanRow, DayRow, IntervalRow, ProjectionBatch
+from super_node.ledger.uptime import Totals
 from tests.ledger.ledger_driver import Driver
 
 
@@ -91,7 +91,7 @@ def test_each_day_ends_with_what_a_follower_had_however_long_mongodb_was_away(bo
 def test_past_their_bound_days_and_bans_are_dropped_and_the_totals_stay_right(
     book: Driver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ledger.outbox.MOST_ROWS", 2)
+    monkeypatch.setattr("super_node.ledger.outbox.MOST_ROWS", 2)
     book.join("a", "b")
     first = book.at_ms // DAY_MS
     for _ in range(5):  # without MongoDB; the last is the day of b's ban
@@ -113,7 +113,7 @@ def test_past_their_bound_days_and_bans_are_dropped_and_the_totals_stay_right(
 def test_intervals_without_an_outcome_for_mongodb_have_a_bound_too(
     book: Driver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ledger.outbox.MOST_RECORDS", 3)
+    monkeypatch.setattr("super_node.ledger.outbox.MOST_RECORDS", 3)
     book.take_office(outcomes="exceptions")
     book.join("a")
     for _ in range(5):

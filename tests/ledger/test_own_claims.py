@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ledger import outbox, own_claims
-from ledger.claims import PaidClaim
+from super_node.ledger import outbox, own_claims
+from super_node.ledger.claims import PaidClaim
 from tests.ledger.ledger_driver import Driver, under_rules
 
 

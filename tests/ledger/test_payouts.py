@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from database.documents import row_document
-from ledger import payouts
-from ledger.claims import Claim
+from super_node.database.documents import row_document
+from super_node.ledger import payouts
+from super_node.ledger.claims import Claim
 from tests.ledger.ledger_driver import Driver, under_rules
 
 

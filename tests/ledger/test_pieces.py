@@ -10,10 +10,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ledger.intervals import PIECE_MS
-from ledger.state import Ledger
-from machine.machine import Machine
-from runtime.rules import NEWEST, Rules
+from super_node.ledger.intervals import PIECE_MS
+from super_node.ledger.state import Ledger
+from super_node.machine.machine import Machine
+from super_node.runtime.rules import NEWEST, Rules
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_properties import MEMBERS, Run
 
@@ -39,7 +39,7 @@ rounds = st.lists(st.tuples(st.integers(1, 2), answering, st.lists(for_one, max_
 @pytest.fixture(autouse=True, scope="module")
 def _small_pieces() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("ledger.rewards.PIECE", 3)
+        patch.setattr("super_node.ledger.rewards.PIECE", 3)
         yield
 
 
@@ -95,7 +95,7 @@ def outcomes(ledger: Ledger) -> list[Any]:
 def test_pieces_give_what_one_entry_gives(played: list[tuple[int, set[str], list[Step]]]) -> None:
     whole, cut = fleet(), fleet()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("ledger.rewards.PIECE", 100)
+        patch.setattr("super_node.ledger.rewards.PIECE", 100)
         play(whole, played)
     play(cut, played)
     assert followers(cut.book.ledger) == followers(whole.book.ledger)
@@ -208,14 +208,14 @@ def test_an_interval_that_older_rules_have_opened_is_closed_in_pieces() -> None:
 
 
 def test_the_outbox_keeps_as_many_intervals_in_pieces_as_whole_ones(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ledger.outbox.MOST_RECORDS", 3)
+    monkeypatch.setattr("super_node.ledger.outbox.MOST_RECORDS", 3)
     run = fleet()
     play(run, [(1, {*FLEET, *MEMBERS}, [])] * 5)
     assert [row.interval for row in outcomes(run.book.ledger)] == [3] * 14 + [4] * 14 + [5] * 14
 
 
 def test_followers_are_told_to_come_when_the_close_is_through(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ledger.state.PIECE", 3)
+    monkeypatch.setattr("super_node.ledger.state.PIECE", 3)
     book = fleet().book
     book.open()
     assert book.do("FOLLOWER REPORT", "w0", 1, "x") == f"OK 2 {2000 + 4 * PIECE_MS}"
@@ -228,7 +228,7 @@ def test_many_decided_turns_are_judged_in_smaller_pieces_with_the_same_result(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def close(many: int) -> tuple[list[int], list[int]]:
-        monkeypatch.setattr("ledger.rewards.MANY_DECIDED", many)
+        monkeypatch.setattr("super_node.ledger.rewards.MANY_DECIDED", many)
         book = Driver()
         book.take_office()
         book.join(*FLEET)
@@ -242,6 +242,6 @@ def test_many_decided_turns_are_judged_in_smaller_pieces_with_the_same_result(
         assert book.ledger.outbox.records[0].interval.earned == 11 * 20
         return left, [book.info(name)["balance"] for name in FLEET]
 
-    monkeypatch.setattr("ledger.rewards.PIECE", 8)
+    monkeypatch.setattr("super_node.ledger.rewards.PIECE", 8)
     assert close(12) == ([4], [-10, *[20] * 11])
     assert close(11) == ([11, 7, 3], [-10, *[20] * 11])

@@ -34,7 +34,7 @@ ALLOWED = {
     "typing",
 }
 SCRIPT = """
-from ledger.rewards import next_system_command
+from super_node.ledger.rewards import next_system_command
 from ledger_driver import Driver
 book = Driver()
 book.take_office(*[f"node-{n}" for n in range(1, 6)])
@@ -52,14 +52,16 @@ print(book.digest(), book.ledger.pull(50))
 """
 
 
-@pytest.mark.parametrize("path", sorted((ROOT / "ledger").glob("*.py")), ids=lambda path: path.name)
+@pytest.mark.parametrize(
+    "path", sorted((ROOT / "super_node/ledger").rglob("*.py")), ids=lambda path: path.name
+)
 def test_the_ledger_imports_nothing_that_could_differ_between_nodes(path: Path) -> None:
     for node in ast.walk(ast.parse(path.read_text())):
         names = []
         if isinstance(node, ast.Import):
             names = [alias.name for alias in node.names]
         elif isinstance(node, ast.ImportFrom):
-            names = [node.module or ""]
+            names = [(node.module or "").removeprefix("super_node.")]
         for name in names:
             assert name in ALLOWED or name.split(".")[0] in ALLOWED, f"{path.name} imports {name}"
 

@@ -8,8 +8,8 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ledger.outbox import ProjectionBatch
-from machine.machine import Machine
+from super_node.ledger.outbox import ProjectionBatch
+from super_node.machine.machine import Machine
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_properties import Run, few, steps
 

@@ -8,11 +8,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from ledger import state as state_module
-from ledger.claims import Claim, PayoutClaim
-from ledger.followers import Follower, FollowerRow
-from ledger.outbox import DAY_MS, DayRow
-from ledger.takeover import Later, take_over
+from super_node.ledger import state as state_module
+from super_node.ledger.claims import Claim, PayoutClaim
+from super_node.ledger.followers import Follower, FollowerRow
+from super_node.ledger.outbox import DAY_MS, DayRow
+from super_node.ledger.takeover import Later, take_over
 from tests.ledger.ledger_driver import Driver
 
 

@@ -10,12 +10,12 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from ledger import measurement, uptime
-from ledger.findings import REFERENCE_ANSWERED, Findings, Saw, pack
-from ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow, day_of
-from ledger.services import to_test, upcoming
-from ledger.uptime import Totals, Untimed, percent
-from runtime.rules import NEWEST, Rules
+from super_node.ledger import measurement, uptime
+from super_node.ledger.findings import REFERENCE_ANSWERED, Findings, Saw, pack
+from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow, day_of
+from super_node.ledger.services import to_test, upcoming
+from super_node.ledger.uptime import Totals, Untimed, percent
+from super_node.runtime.rules import NEWEST, Rules
 from tests.ledger.findings_support import allow_maintenance, check, close, judge, last
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_properties import EVERYONE, Run, administration, steps
@@ -378,7 +378,7 @@ def test_an_upgrade_between_two_pieces_counts_no_earlier_time(
     book.round("a", "b")
     book.open()
     book.report("a")
-    monkeypatch.setattr("ledger.rewards.PIECE", 1)
+    monkeypatch.setattr("super_node.ledger.rewards.PIECE", 1)
     book.close()
     book.rules += 1
     book.ok("~PIECE", book.interval)

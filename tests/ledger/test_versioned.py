@@ -13,15 +13,15 @@ from typing import Annotated, Any
 import msgspec
 import pytest
 
-from ledger.check_types import Check
-from ledger.claims import PayoutRow
-from ledger.followers import FollowerRow
-from ledger.notices import Notice
-from ledger.outbox import DayRow
-from ledger.state import InvariantError
-from ledger.versioned import downgrade, fields, rules_needed, type_at, upgrade
-from ledger.why import Why
-from runtime.rules import FIRST, NEWEST, Rules
+from super_node.ledger.check_types import Check
+from super_node.ledger.claims import PayoutRow
+from super_node.ledger.followers import FollowerRow
+from super_node.ledger.notices import Notice
+from super_node.ledger.outbox import DayRow
+from super_node.ledger.state import InvariantError
+from super_node.ledger.versioned import downgrade, fields, rules_needed, type_at, upgrade
+from super_node.ledger.why import Why
+from super_node.runtime.rules import FIRST, NEWEST, Rules
 from tests.support.cluster import ROOT
 
 
@@ -81,11 +81,11 @@ def test_a_versioned_field_needs_a_default() -> None:
 
 SCRIPT = """
 import sys
-from database.documents import reward_document
-from database.later import _row
-from ledger.followers import FollowerRow
-from machine.machine import Machine
-from runtime.rules import Rules
+from super_node.database.documents import reward_document
+from super_node.database.later import _row
+from super_node.ledger.followers import FollowerRow
+from super_node.machine.machine import Machine
+from super_node.runtime.rules import Rules
 from tests.machine.machine_support import Driver
 from tests.released.formats import problems
 from tests.support.policy import members_json, policy_json
@@ -117,19 +117,21 @@ if run.machine.newest_rules > released:
 
 
 def output(directory: Path) -> str:
-    """Run SCRIPT with the packages in this directory in place of the project's."""
+    """Run SCRIPT with the package in this directory in place of the project's."""
     command, environment = [sys.executable, "-c", SCRIPT, str(NEWEST)], {"PYTHONPATH": str(ROOT)}
     return subprocess.check_output(command, cwd=directory, env=os.environ | environment, text=True)
 
 
 def add_fields(directory: Path, *structs: type) -> None:
-    """Follow "Add a follower field" of the architecture page for each struct, in a copy of two packages."""
-    for package in ("ledger", "runtime"):
-        shutil.copytree(ROOT / package, directory / package, ignore=shutil.ignore_patterns("__pycache__"))
-    rules = directory / "runtime/rules.py"
+    """Follow "Add a follower field" of the architecture page for each struct, in a copy of the package."""
+    shutil.copytree(
+        ROOT / "super_node", directory / "super_node", ignore=shutil.ignore_patterns("__pycache__")
+    )
+    rules = directory / "super_node/runtime/rules.py"
     rules.write_text(rules.read_text().replace("    FIRST = 1", f"    NEW = {NEWEST + 1}\n    FIRST = 1"))
     imports = (
-        "from typing import Annotated\nfrom ledger.policy import Long\nfrom runtime.rules import Rules\n"
+        "from typing import Annotated\nfrom super_node.ledger.policy import Long\n"
+        "from super_node.runtime.rules import Rules\n"
     )
     for struct in structs:
         file, source = directory / f"{struct.__module__.replace('.', '/')}.py", inspect.getsource(struct)

@@ -18,10 +18,10 @@ from pathlib import Path
 from typing import Any
 from zlib import crc32
 
-from commands import Error, Reply, Simple, lookup
-from database.documents import interval_document, reward_document, row_document
-from machine.machine import Machine
-from machine.sessions import encode_commands, encode_transaction
+from super_node.commands import Error, Reply, Simple, lookup
+from super_node.database.documents import interval_document, reward_document, row_document
+from super_node.machine.machine import Machine
+from super_node.machine.sessions import encode_commands, encode_transaction
 
 RECORD = Path(__file__).with_name("golden.txt")
 Words = list[bytes]

@@ -6,8 +6,8 @@ from typing import Any
 
 import redis
 
-from commands import Error, Reply
-from machine.machine import Machine
+from super_node.commands import Error, Reply
+from super_node.machine.machine import Machine
 from tests.support.policy import START_MS
 from tests.support.waiting import eventually
 

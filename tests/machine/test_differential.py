@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from commands import Reply
+from super_node.commands import Reply
 from tests.machine.machine_support import Driver, RealRedis
 
 # Times lie far apart and far from now, so that no clock decides: seconds are exact, milliseconds are compared

@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from commands import COMMANDS, READ, Reply
-from machine import keys as keys_module
-from machine.keys import ExpiryTimes, KeyIndex
-from machine.machine import Machine
-from machine.strings import KeyValue
+from super_node.commands import COMMANDS, READ, Reply
+from super_node.machine import keys as keys_module
+from super_node.machine.keys import ExpiryTimes, KeyIndex
+from super_node.machine.machine import Machine
+from super_node.machine.strings import KeyValue
 from tests.machine.machine_support import Driver
 from tests.support.policy import START_MS
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from commands import COMMANDS, Error, Kind
-from machine.machine import Machine, OutOfOrderError, UnknownCommandError
-from machine.sessions import encode_commands, encode_transaction
-from machine.strings import LONGEST_VALUE
+from super_node.commands import COMMANDS, Error, Kind
+from super_node.machine.machine import Machine, OutOfOrderError, UnknownCommandError
+from super_node.machine.sessions import encode_commands, encode_transaction
+from super_node.machine.strings import LONGEST_VALUE
 from tests.machine.machine_support import Driver
 from tests.support.policy import START_MS, members_json, policy_json
 

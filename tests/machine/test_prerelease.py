@@ -9,12 +9,12 @@ from hashlib import blake2b
 import msgspec
 import pytest
 
-from commands import RefusedError
-from machine import prerelease
-from machine.machine import Machine
-from machine.prerelease import load, wrote_entry, wrote_state
-from machine.sessions import encode_batch
-from machine.snapshot import MAGIC, SnapshotFormatError
+from super_node.commands import RefusedError
+from super_node.machine import prerelease
+from super_node.machine.machine import Machine
+from super_node.machine.prerelease import load, wrote_entry, wrote_state
+from super_node.machine.sessions import encode_batch
+from super_node.machine.snapshot import MAGIC, SnapshotFormatError
 from tests.released.kept import CLUSTER, state_of_74e8c6b
 
 

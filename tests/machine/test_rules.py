@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from commands import Error
-from machine.machine import Machine
-from machine.snapshot import SnapshotVersionError, load
-from runtime.rules import FIRST, NEWEST, OtherReleaseError
+from super_node.commands import Error
+from super_node.machine.machine import Machine
+from super_node.machine.snapshot import SnapshotVersionError, load
+from super_node.runtime.rules import FIRST, NEWEST, OtherReleaseError
 from tests.machine.machine_support import Driver
 from tests.support.policy import members_json, policy_json
 

@@ -10,11 +10,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from redis.lock import Lock
 
-from commands import COMMANDS, LEAST, MOST, Error
-from machine import scripts
-from machine.machine import Machine
-from machine.script_table import KNOWN, TABLE, sha_of
-from runtime.rules import NEWEST
+from super_node.commands import COMMANDS, LEAST, MOST, Error
+from super_node.machine import scripts
+from super_node.machine.machine import Machine
+from super_node.machine.script_table import KNOWN, TABLE, sha_of
+from super_node.runtime.rules import NEWEST
 from tests.machine.machine_support import Driver, as_bytes
 
 RELEASE = sha_of(Lock.LUA_RELEASE_SCRIPT.encode())
@@ -112,7 +112,7 @@ def test_the_window_slides_with_the_time_of_the_log(run: Driver) -> None:
 
 
 def test_a_search_of_all_keys_has_a_limit_for_each_entry(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("machine.strings.MOST_KEYS_TO_SEARCH", 2)
+    monkeypatch.setattr("super_node.machine.strings.MOST_KEYS_TO_SEARCH", 2)
     run = newest()
     clear = ("EVALSHA", sha(scripts.delete_matching), 1, "a*")
     run("MSET", "a1", 1, "a2", 1, "b", 1)

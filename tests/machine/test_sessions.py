@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from commands import OK, Error, RefusedError, Reply
-from machine import keys as keys_module
-from machine import snapshot
-from machine.machine import Machine
-from machine.sessions import (
+from super_node.commands import OK, Error, RefusedError, Reply
+from super_node.machine import keys as keys_module
+from super_node.machine import snapshot
+from super_node.machine.machine import Machine
+from super_node.machine.sessions import (
     IDLE_MS,
     KEPT,
     MAX_ANSWER_BYTES,
@@ -387,7 +387,7 @@ def test_what_changed_the_key_or_its_expiry_is_never_missed(
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(keys_module, "GENERATION_KEYS", generation)
         patch.setattr(keys_module, "_WEIGHED_AT_ONCE", 1)
-        patch.setattr("machine.keyspace._FEW_KEYS", few)
+        patch.setattr("super_node.machine.keyspace._FEW_KEYS", few)
         forgetful = Driver()
         check(forgetful, steps, watch_at, key, exact=False)
     check(Driver(), steps, watch_at, key, exact=True)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from clients.transactions import unfit
-from commands import COMMANDS, Error, Reply
-from machine.machine import Machine
-from machine.sessions import IDLE_MS
-from runtime.rules import NEWEST
-from security.users import User
+from super_node.clients.transactions import unfit
+from super_node.commands import COMMANDS, Error, Reply
+from super_node.machine.machine import Machine
+from super_node.machine.sessions import IDLE_MS
+from super_node.runtime.rules import NEWEST
+from super_node.security.users import User
 from tests.machine.machine_support import Driver
 
 NO_FILE, DEFAULT, ALICE = User(["default"]), User(["default"], b"default:"), User(["alice"], b"alice:")

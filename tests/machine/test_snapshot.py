@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from machine.machine import Machine
-from machine.snapshot import CHUNK, SnapshotFormatError, SnapshotVersionError
-from runtime.rules import NEWEST
+from super_node.machine.machine import Machine
+from super_node.machine.snapshot import CHUNK, SnapshotFormatError, SnapshotVersionError
+from super_node.runtime.rules import NEWEST
 from tests.machine.machine_support import Driver
 from tests.support.policy import START_MS, members_json, policy_json
 

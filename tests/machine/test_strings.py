@@ -6,8 +6,8 @@ import tracemalloc
 
 import pytest
 
-from commands import Reply, Simple
-from machine.machine import Machine
+from super_node.commands import Reply, Simple
+from super_node.machine.machine import Machine
 from tests.machine.machine_support import Driver, as_bytes
 
 SYNTAX = "ERR syntax error"

@@ -18,9 +18,9 @@ from typing import Any
 
 import pytest
 
-from notify import delivery, mail, webhook
-from notify.delivery import AddressError, Message, send, service_for
-from runtime.threads import DaemonThreads
+from super_node.notify import delivery, mail, webhook
+from super_node.notify.delivery import AddressError, Message, send, service_for
+from super_node.runtime.threads import DaemonThreads
 from tests.support.certificates import Authority
 from tests.support.inboxes import Got, MailServer, Webhook, inbox
 from tests.support.waiting import eventually
@@ -119,7 +119,7 @@ def test_a_header_that_never_ends_holds_one_thread_and_no_other_address(
 
 def test_a_message_in_flight_does_not_keep_the_program_from_exiting() -> None:
     program = (
-        "import threading; from runtime.threads import DaemonThreads\n"
+        "import threading; from super_node.runtime.threads import DaemonThreads\n"
         "with DaemonThreads() as pool: pool.submit(threading.Event().wait)"
     )
     assert subprocess.run([sys.executable, "-c", program], timeout=60, check=False).returncode == 0

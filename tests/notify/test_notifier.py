@@ -8,18 +8,18 @@ from typing import Any
 
 import pytest
 
-from commands import Error
-from ledger import notice_commands, notices
-from notify import notifier
-from notify.addresses import OPERATOR, Addresses, Row
-from notify.alerts import Alert, AlertTracker
-from notify.delivery import AddressError, Message
-from notify.mail_servers import CONNECTIONS
-from notify.marks import LEASE_S, Marks
-from notify.notifier import Notifier
-from remote.cluster import ClusterClient, ClusterError
-from remote.link import OPEN
-from settings import NotifySettings
+from super_node.commands import Error
+from super_node.ledger import notice_commands, notices
+from super_node.notify import notifier
+from super_node.notify.addresses import OPERATOR, Addresses, Row
+from super_node.notify.alerts import Alert, AlertTracker
+from super_node.notify.delivery import AddressError, Message
+from super_node.notify.mail_servers import CONNECTIONS
+from super_node.notify.marks import LEASE_S, Marks
+from super_node.notify.notifier import Notifier
+from super_node.remote.cluster import ClusterClient, ClusterError
+from super_node.remote.link import OPEN
+from super_node.settings import NotifySettings
 from tests.ledger.findings_support import judge
 from tests.ledger.ledger_driver import Driver
 from tests.support.fake_nodes import FakeError, fake_cluster
@@ -117,7 +117,7 @@ class World(Executor):
 def world(monkeypatch: pytest.MonkeyPatch) -> World:
     for name in ("NOTICES_A_PAGE", "FOLLOWERS_A_PAGE", "MARKS_A_PAGE"):
         monkeypatch.setattr(notice_commands, name, 2)
-    monkeypatch.setattr("notify.marks._BYTES_AT_ONCE", 1)
+    monkeypatch.setattr("super_node.notify.marks._BYTES_AT_ONCE", 1)
     return World()
 
 

@@ -11,13 +11,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import super_node
-from notify.addresses import Addresses, Row, read_addresses
-from notify.alerts import Alert, cluster_alerts
-from notify.daemon import AddressFile
-from notify.delivery import AddressError, Message, send, service_for
-from notify.messages import Event, of_events
-from remote.reports import NodeReport, judge, parse_info
-from settings import Member
+from super_node.notify.addresses import Addresses, Row, read_addresses
+from super_node.notify.alerts import Alert, cluster_alerts
+from super_node.notify.daemon import AddressFile
+from super_node.notify.delivery import AddressError, Message, send, service_for
+from super_node.notify.messages import Event, of_events
+from super_node.remote.reports import NodeReport, judge, parse_info
+from super_node.settings import Member
 from tests.support.cluster import Cluster
 from tests.support.inboxes import MailServer, Webhook, inbox
 from tests.support.ports import free_port
@@ -133,7 +133,7 @@ def test_the_index_of_patterns_finds_every_matching_row(patterns: list[str], nam
 def test_a_follower_is_compared_with_few_patterns(monkeypatch: pytest.MonkeyPatch, pattern: str) -> None:
     compared = []
     monkeypatch.setattr(
-        "notify.addresses.fnmatchcase", lambda *both: compared.append(both) or fnmatchcase(*both)
+        "super_node.notify.addresses.fnmatchcase", lambda *both: compared.append(both) or fnmatchcase(*both)
     )
     addresses = Addresses([Row(n, pattern.format(n), f"json://h/{n}", False) for n in range(200)])
     for n in range(200):

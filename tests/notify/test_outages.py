@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from ledger.payments import Page, Sums
-from remote.cluster import NoPermissionError
-from settings import NotifySettings
+from super_node.ledger.payments import Page, Sums
+from super_node.remote.cluster import NoPermissionError
+from super_node.settings import NotifySettings
 from tests.ledger import periods_support
 from tests.ledger.findings_support import check, close, judge
 from tests.notify.test_notifier import World

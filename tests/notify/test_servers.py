@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 
-from notify import mail, notifier
-from notify.addresses import Addresses, Row
-from notify.delivery import AddressError, MailServerBusy, MailServerDown, Message, send
-from notify.mail_servers import CONNECTIONS
-from notify.messages import as_text
+from super_node.notify import mail, notifier
+from super_node.notify.addresses import Addresses, Row
+from super_node.notify.delivery import AddressError, MailServerBusy, MailServerDown, Message, send
+from super_node.notify.mail_servers import CONNECTIONS
+from super_node.notify.messages import as_text
 from tests.notify.test_delivery import HELLO, rejecting
 from tests.notify.test_notifier import World
 from tests.support.inboxes import Got, Inbox, MailServer, Webhook, inbox

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from ledger.payments import Share
-from pay.compute import Payee
-from pay.plan import Plan, plan_of
-from settings import parse_yaml, settings_from
+from super_node.ledger.payments import Share
+from super_node.pay.compute import Payee
+from super_node.pay.plan import Plan, plan_of
+from super_node.settings import parse_yaml, settings_from
 
 DAY_MS = 86_400_000
 MONTH_MS = 30 * DAY_MS

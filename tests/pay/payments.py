@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ledger.payments import Payment
-from settings import PayoutSettings
+from super_node.ledger.payments import Payment
+from super_node.settings import PayoutSettings
 
 IBAN, SWISS_IBAN = "DE89370400440532013000", "CH9300762011623852957"
 ADDRESS = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"

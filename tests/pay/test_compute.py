@@ -13,11 +13,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from ledger.payments import BackPay, Share
-from pay.compute import Payee, PlanError, Result, back_pay_of, compute
-from pay.money import to_money, trimmed
-from pay.plan import Plan, Step
-from pay.record import PeriodInfo, encode, sha256_of, verify
+from super_node.ledger.payments import BackPay, Share
+from super_node.pay.compute import Payee, PlanError, Result, back_pay_of, compute
+from super_node.pay.money import to_money, trimmed
+from super_node.pay.plan import Plan, Step
+from super_node.pay.record import PeriodInfo, encode, sha256_of, verify
 from tests.pay.figures import DAY_MS, MONTH_MS, plan, share, with_accounts
 
 PAYEES = with_accounts("ann", "bob", "cat")

@@ -8,9 +8,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from pay.money import display, to_money, to_units
-from pay.plan import Plan, Step, in_words, plan_of
-from settings import ConfigError, Settings, load_settings, settings_from
+from super_node.pay.money import display, to_money, to_units
+from super_node.pay.plan import Plan, Step, in_words, plan_of
+from super_node.settings import ConfigError, Settings, load_settings, settings_from
 from tests.pay.figures import plan
 
 

@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cli.payouts import verify as verify_command
-from ledger.payments import BackPay
-from pay.compute import compute
-from pay.record import NotARecordError, PeriodInfo, encode, sha256_of, verify
-from raft.storage.snapshot_format import MAGIC
 from super_node import main
+from super_node.cli.payouts import verify as verify_command
+from super_node.ledger.payments import BackPay
+from super_node.pay.compute import compute
+from super_node.pay.record import NotARecordError, PeriodInfo, encode, sha256_of, verify
+from super_node.raft.storage.snapshot_format import MAGIC
 from tests.pay.figures import MONTH_MS, plan, share, with_accounts
 
 # Owners keep their records. Never regenerate this file: every later release must verify it, with this hash.

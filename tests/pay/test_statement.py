@@ -11,12 +11,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ledger.payments import BackPay, Share
-from pay.compute import Payee, compute
-from pay.history import completed
-from pay.plan import Plan, Step
-from pay.record import PeriodInfo
-from pay.statement import Change, Downtime, Payout, Renderer, Statement
+from super_node.ledger.payments import BackPay, Share
+from super_node.pay.compute import Payee, compute
+from super_node.pay.history import completed
+from super_node.pay.plan import Plan, Step
+from super_node.pay.record import PeriodInfo
+from super_node.pay.statement import Change, Downtime, Payout, Renderer, Statement
 from tests.pay.payments import IBAN
 
 HOUR_MS = 3_600_000

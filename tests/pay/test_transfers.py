@@ -14,8 +14,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from pay import paypal, safe, sepa
-from pay.transfers import Order, identifier, parts
+from super_node.pay import paypal, safe, sepa
+from super_node.pay.transfers import Order, identifier, parts
 from tests.pay.payments import ADDRESS, BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN, TOKEN, payment
 
 ORDER = Order("December", "2026-12", "EUR", BEGUN_AT_MS, date(2027, 1, 4), SETTINGS)

@@ -14,14 +14,14 @@ import pytest
 from tests.support.ports import free_port
 
 if TYPE_CHECKING:
-    from demo.mongodb import EmbeddedServer
+    from super_node.demo.mongodb import EmbeddedServer
     from tests.support.cluster import Cluster
 
 
 @pytest.fixture(scope="module")
 def mongodb(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedServer]:
     """Where the calm cluster writes what it has paid."""
-    from demo.mongodb import EmbeddedServer
+    from super_node.demo.mongodb import EmbeddedServer
 
     with EmbeddedServer(tmp_path_factory.mktemp("calm-mongodb"), port=free_port()) as server:
         yield server
@@ -31,7 +31,7 @@ def mongodb(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedServer
 def calm(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """Three nodes that no test stops. They are patient, so that a busy machine brings no election: no turn is
     excused."""
-    from demo.mongodb import NoServerError
+    from super_node.demo.mongodb import NoServerError
     from tests.support.cluster import running
     from tests.support.followers import REWARDS
     from tests.support.ledger import check_balances

@@ -17,9 +17,9 @@ import pytest
 import redis
 from redis.cluster import RedisCluster
 
-from database.client import new_client
-from demo.mongodb import EmbeddedServer
-from runtime.rules import NEWEST
+from super_node.database.client import new_client
+from super_node.demo.mongodb import EmbeddedServer
+from super_node.runtime.rules import NEWEST
 from tests.clients.clients_support import resp
 from tests.support.asking import connect, pack, read_replies
 from tests.support.cluster import ROOT, Cluster, running

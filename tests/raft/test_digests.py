@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from machine.machine import Machine
-from raft import RaftNode
+from super_node.machine.machine import Machine
+from super_node.raft import RaftNode
 from tests.support.asking import word
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from runtime.rules import NEWEST
+from super_node.runtime.rules import NEWEST
 from tests.support.cluster import ROOT, Cluster, running
 from tests.support.waiting import eventually
 

@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from raft import RaftNode, raft_node_worker
-from raft.core.messages import AppendEntries, Entry, EntryKind, RequestVote
-from settings import load_settings
+from super_node.raft import RaftNode, raft_node_worker
+from super_node.raft.core.messages import AppendEntries, Entry, EntryKind, RequestVote
+from super_node.settings import load_settings
 from tests.support.asking import connect, word
 from tests.support.cluster import Cluster
 from tests.support.nodes import Nodes, through

@@ -15,9 +15,9 @@ import pytest
 import yaml
 from redis.lock import Lock
 
-import raft.node  # noqa: F401  # with it all commands are known
-from commands import COMMANDS, Kind
-from runtime.rules import NEWEST
+import super_node.raft.node  # noqa: F401  # with it all commands are known
+from super_node.commands import COMMANDS, Kind
+from super_node.runtime.rules import NEWEST
 from tests.support.asking import LIMIT_S, REFUSED, ask_all, connect, pack, read_replies, word
 from tests.support.cluster import Cluster, running
 from tests.support.ports import free_ports

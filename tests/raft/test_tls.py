@@ -15,9 +15,9 @@ import msgspec
 import pytest
 from cryptography import x509
 
-from raft import RaftNode
-from security.tls import node_name
-from settings import Settings, TlsSettings, load_settings
+from super_node.raft import RaftNode
+from super_node.security.tls import node_name
+from super_node.settings import Settings, TlsSettings, load_settings
 from tests.support.certificates import Authority
 from tests.support.cluster import NAME, PROGRAM, ROOT, Cluster
 from tests.support.nodes import Nodes, through

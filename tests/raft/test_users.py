@@ -14,11 +14,11 @@ from typing import Any
 
 import pytest
 
-import clients.connection
-from raft import RaftNode
-from runtime.rules import NEWEST
-from security.users import hash_of
-from settings.keys import LimitSettings
+import super_node.clients.connection
+from super_node.raft import RaftNode
+from super_node.runtime.rules import NEWEST
+from super_node.security.users import hash_of
+from super_node.settings.keys import LimitSettings
 from tests.support.asking import Words, connect, pack, read_replies, word
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
@@ -257,7 +257,7 @@ def test_no_secret_is_kept_or_shown(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.DEBUG)
-    monkeypatch.setattr(clients.connection, "SLOW_S", 0.0)
+    monkeypatch.setattr(super_node.clients.connection, "SLOW_S", 0.0)
     secret, shown = "never to be seen anywhere", []
     setuser = ("ACL", "SETUSER", "shy", "on", f">{secret}")
     admin(nodes.leader(), "ACL", "SETUSER", "boss", *EVERYTHING)

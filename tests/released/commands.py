@@ -14,10 +14,10 @@ from pathlib import Path
 
 import yaml
 
-import raft.node  # noqa: F401  # registers all commands
-from commands import COMMANDS, INTERNAL, READ, WRITE
-from machine.script_table import KNOWN
-from runtime.rules import FIRST, NEWEST
+import super_node.raft.node  # noqa: F401  # registers all commands
+from super_node.commands import COMMANDS, INTERNAL, READ, WRITE
+from super_node.machine.script_table import KNOWN
+from super_node.runtime.rules import FIRST, NEWEST
 
 FILE = Path(__file__).with_name("commands.yaml")
 

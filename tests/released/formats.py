@@ -21,29 +21,29 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin
 import msgspec
 import yaml
 
-from database import documents
-from ledger.admission import Member
-from ledger.check_types import Check
-from ledger.claims import AdjustmentRow, ClaimRow, PayoutRow
-from ledger.followers import FollowerRow
-from ledger.intervals import ClosedInterval
-from ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, OutageRow, PackedOutcome
-from ledger.payments import Page
-from ledger.periods import Period
-from ledger.policy import Long, Policy, Time
-from ledger.records import AuditEntry, CorrectionRow, Owner
-from ledger.tally import Cut, Part, Tally
-from ledger.terms import Away, AwayRules, Terms, Window
-from ledger.uptime import Account
-from ledger.versioned import split, type_at
-from ledger.why import Why
-from machine import snapshot
-from machine.sessions import CommandBatch, Transaction
-from raft.core.configuration import Configuration
-from raft.peers import frames, handshake
-from raft.peers.messages import PeerMessage
-from raft.storage import confirmed, hard_state, identity, record, snapshot_format
-from runtime.rules import FIRST, NEWEST
+from super_node.database import documents
+from super_node.ledger.admission import Member
+from super_node.ledger.check_types import Check
+from super_node.ledger.claims import AdjustmentRow, ClaimRow, PayoutRow
+from super_node.ledger.followers import FollowerRow
+from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, OutageRow, PackedOutcome
+from super_node.ledger.payments import Page
+from super_node.ledger.periods import Period
+from super_node.ledger.policy import Long, Policy, Time
+from super_node.ledger.records import AuditEntry, CorrectionRow, Owner
+from super_node.ledger.tally import Cut, Part, Tally
+from super_node.ledger.terms import Away, AwayRules, Terms, Window
+from super_node.ledger.uptime import Account
+from super_node.ledger.versioned import split, type_at
+from super_node.ledger.why import Why
+from super_node.machine import snapshot
+from super_node.machine.sessions import CommandBatch, Transaction
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.peers import frames, handshake
+from super_node.raft.peers.messages import PeerMessage
+from super_node.raft.storage import confirmed, hard_state, identity, record, snapshot_format
+from super_node.runtime.rules import FIRST, NEWEST
 
 FILE = Path(__file__).with_name("formats.yaml")
 IN_MONGODB = {Time: "date", Long: "int64"}

@@ -6,8 +6,8 @@ import tarfile
 from functools import cache
 from pathlib import Path
 
-from machine.prerelease import NAME as PRERELEASE
-from raft.storage.snapshot_format import read_chunks
+from super_node.machine.prerelease import NAME as PRERELEASE
+from super_node.raft.storage.snapshot_format import read_chunks
 
 HERE = Path(__file__).parent
 CLUSTER = "released"

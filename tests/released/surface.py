@@ -35,9 +35,10 @@ import database.client
 import raft
 import settings
 import super_node
-from database.client import new_client
-from demo.mongodb import EmbeddedServer
-from status import NodeStatus
+from super_node.cli.main import COMMANDS as CLI_COMMANDS
+from super_node.database.client import new_client
+from super_node.demo.mongodb import EmbeddedServer
+from super_node.status import NodeStatus
 from tests.support.cluster import ROOT, Cluster
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
@@ -130,7 +131,7 @@ def surface(directory: Path, enough: Callable[[Tree], bool]) -> Tree:
         "settings": json.loads(msgspec.json.encode(settings.Settings())),
         "python": python(),
     }
-    variables = "\n".join(file.read_text() for file in (*ROOT.glob("*.py"), *ROOT.glob("cli/*.py")))
+    variables = "\n".join(file.read_text() for file in ROOT.glob("super_node/cli/*.py"))
     found["environment"] = dict.fromkeys(re.findall(r'"(SUPER_NODE_[A-Z]+)"', variables), "read")
     with EmbeddedServer(directory / "mongo", port=free_port()) as server:
         mongodb, checks = {"uri": server.uri, "name": "surface"}, {"networks": ["127.0.0.1"]}
@@ -199,7 +200,7 @@ def options() -> Tree:
     """The commands of super_node.py with what each takes."""
     found: Tree = {}
     with mock.patch.dict(os.environ, COLUMNS="200"):
-        for name in ("super_node.py", *super_node.COMMANDS, *(f"fleet {each}" for each in FLEET.split())):
+        for name in ("super_node.py", *CLI_COMMANDS, *(f"fleet {each}" for each in FLEET.split())):
             text = run(*(() if name == "super_node.py" else name.split()), "--help")[1]
             flags = re.findall(r"(?m)^  (?:-h, )?(--[a-z-]+)((?: \S+)?)", text)
             found[name] = {flag: "takes a value" if value.strip() else "switch" for flag, value in flags}
@@ -214,7 +215,9 @@ def python() -> Tree:
     clients = {
         name: parameters(each)
         for name, each in vars(database.client).items()
-        if inspect.isfunction(each) and each.__module__ == "database.client" and not name.startswith("_")
+        if inspect.isfunction(each)
+        and each.__module__ == "super_node.database.client"
+        and not name.startswith("_")
     }
     return {
         "raft": {"RaftNode": node, "raft_node_worker": parameters(raft.raft_node_worker)},

@@ -6,9 +6,9 @@ from unittest import mock
 
 import pytest
 
-from commands import COMMANDS, OK, PLAIN, READ, WRITE, Kind, command
-from machine.strings import KeyValue
-from runtime.rules import Rules
+from super_node.commands import COMMANDS, OK, PLAIN, READ, WRITE, Kind, command
+from super_node.machine.strings import KeyValue
+from super_node.runtime.rules import Rules
 from tests.released.commands import claimed, problems, recorded
 
 

@@ -13,15 +13,15 @@ import msgspec
 import pytest
 
 import super_node
-from cli.backup.restore import restore
-from cli.backup.verify import load_file
-from database.documents import interval_document, row_document
-from raft import RaftNode
-from raft.storage.snapshot_format import SnapshotEncoder
-from raft.worker.clock import SystemClock
-from runtime.rules import OtherReleaseError
-from settings import Settings, load_settings
-from status import NodeStatus
+from super_node.cli.backup.restore import restore
+from super_node.cli.backup.verify import load_file
+from super_node.database.documents import interval_document, row_document
+from super_node.raft import RaftNode
+from super_node.raft.storage.snapshot_format import SnapshotEncoder
+from super_node.raft.worker.clock import SystemClock
+from super_node.runtime.rules import OtherReleaseError
+from super_node.settings import Settings, load_settings
+from super_node.status import NodeStatus
 from tests.released.kept import CLUSTER, HERE, PRERELEASE, archive_of
 from tests.released.write import HOUR_MS, SERVICES, answer, with_users
 from tests.support.cluster import Cluster

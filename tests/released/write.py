@@ -23,8 +23,8 @@ from typing import Any
 
 import hiredis
 
-from machine.script_table import KNOWN
-from runtime.program import VERSION
+from super_node.machine.script_table import KNOWN
+from super_node.runtime.program import VERSION
 from tests.machine.machine_support import SCRIPT_ARGUMENTS
 from tests.released.kept import CLUSTER, archive_of
 from tests.support.asking import Words, connect, pack, read_replies

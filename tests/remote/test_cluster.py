@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError, try_nodes
-from remote.link import OPEN, Address, LinkLost
+from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError, try_nodes
+from super_node.remote.link import OPEN, Address, LinkLost
 from tests.support.fake_nodes import FakeCluster, FakeError, FakeNode, fake_cluster
 
 NODES = [("a", 1), ("b", 2), ("c", 3)]
@@ -44,7 +44,7 @@ def test_when_it_gives_up(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     clock, tried = Clock(), []
-    monkeypatch.setattr("remote.cluster.time", clock)
+    monkeypatch.setattr("super_node.remote.cluster.time", clock)
 
     def attempt(node: Address) -> None:
         tried.append(node[0])

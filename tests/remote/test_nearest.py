@@ -9,11 +9,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from remote.cluster import connect
-from remote.link import NO_REPLY, LinkLost
-from remote.nearest import nearest
-from remote.reports import ask_cluster
-from settings import load_settings
+from super_node.remote.cluster import connect
+from super_node.remote.link import NO_REPLY, LinkLost
+from super_node.remote.nearest import nearest
+from super_node.remote.reports import ask_cluster
+from super_node.settings import load_settings
 from tests.support.fake_nodes import FakeCluster, fake_cluster
 from tests.support.waiting import eventually
 
@@ -41,7 +41,7 @@ def test_without_a_connection_it_returns_every_failure() -> None:
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeCluster]:
     """Three equally near nodes, of which node 1 leads. Each replies to a command with its id."""
-    monkeypatch.setattr("remote.nearest.EQUALLY_NEAR_S", FOREVER_S)
+    monkeypatch.setattr("super_node.remote.nearest.EQUALLY_NEAR_S", FOREVER_S)
     with fake_cluster(3) as made:
         for node in made.nodes:
             role = "leader" if node.node_id == 1 else "follower"
@@ -54,7 +54,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeCluster]:
 def test_a_client_needs_one_connection_and_one_command_and_waits_for_no_other_node(
     cluster: FakeCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, leader_first: bool, expected: int
 ) -> None:
-    monkeypatch.setattr("remote.reports.REPLY_TIMEOUT_S", FOREVER_S)
+    monkeypatch.setattr("super_node.remote.reports.REPLY_TIMEOUT_S", FOREVER_S)
     cluster.nodes[2].silent = True
     with connect(load_settings(cluster.config(tmp_path)), 0, leader_first=leader_first) as client:
         assert client.ask("WORK") == expected
@@ -71,7 +71,7 @@ def test_a_node_without_a_leader_is_passed_over(cluster: FakeCluster, tmp_path: 
 def test_a_report_does_not_wait_long_for_a_node_that_no_other_node_hears(
     cluster: FakeCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("remote.reports.SILENT_S", 0.0)
+    monkeypatch.setattr("super_node.remote.reports.SILENT_S", 0.0)
     cluster.nodes[2].silent = True
     members = load_settings(cluster.config(tmp_path)).cluster.nodes
     report = ask_cluster(members, timeout_s=FOREVER_S, if_leader=["WORK"])

@@ -7,8 +7,8 @@ from fractions import Fraction
 
 import pytest
 
-import super_node
-from runtime.numbers import parse_number, parse_whole
+from super_node.cli.main import build_parser
+from super_node.runtime.numbers import parse_number, parse_whole
 
 
 @pytest.mark.parametrize(
@@ -72,4 +72,4 @@ def test_the_error_says_what_to_type(typed: str, unit: str, fix: str) -> None:
     ],
 )
 def test_options_take_the_same_numbers(words: list[str], option: str, meant: int) -> None:
-    assert getattr(super_node.build_parser(words).parse_args(words), option) == meant
+    assert getattr(build_parser(words).parse_args(words), option) == meant

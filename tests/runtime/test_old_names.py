@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from runtime import old_names
+from super_node.runtime import old_names
 
 
 class Finder:

@@ -12,8 +12,8 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from clients.resp import read_commands
-from runtime.sockets import SHORT_BYTES, Buffer, receive, receive_bytes, send
+from super_node.clients.resp import read_commands
+from super_node.runtime.sockets import SHORT_BYTES, Buffer, receive, receive_bytes, send
 from tests.clients.clients_support import resp
 
 Pair = tuple[socket.socket, socket.socket]

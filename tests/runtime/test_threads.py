@@ -7,12 +7,12 @@ import sys
 
 import pytest
 
-from runtime.program import ROOT
+from super_node.runtime.program import ROOT
 
 # The threads stand for connections to distant nodes that are still being opened when a command ends.
 PROGRAM = """
-import atexit, ssl, sys, super_node
-from runtime.threads import DaemonThreads
+import atexit, ssl, sys, super_node.cli.main
+from super_node.runtime.threads import DaemonThreads
 
 def connect():
     while True:
@@ -24,7 +24,7 @@ def command(arguments):
         DaemonThreads().submit(connect)
     return int(sys.argv[1])
 
-super_node._run = command
+super_node.cli.main._run = command
 sys.exit(super_node.main())
 """
 

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from remote.link import login_options
-from security.authority import make_ca, make_certificate
-from security.tls import load
-from settings import LoginSettings, SecuritySettings, TlsSettings
+from super_node.remote.link import login_options
+from super_node.security.authority import make_ca, make_certificate
+from super_node.security.tls import load
+from super_node.settings import LoginSettings, SecuritySettings, TlsSettings
 from tests.support.certificates import Authority
 
 SAVED: dict[str, Callable[[str], bytes]] = {

@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from raft import RaftNode
-from runtime.sockets import listen, try_port
-from security import ports
-from security.quiet_log import QuietLog
+from super_node.raft import RaftNode
+from super_node.runtime.sockets import listen, try_port
+from super_node.security import ports
+from super_node.security.quiet_log import QuietLog
 from tests.support.nodes import Nodes
 from tests.support.waiting import eventually
 

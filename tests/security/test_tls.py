@@ -19,9 +19,17 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
-from security.pem import UnfitFileError
-from security.tls import RECORD_BYTES, Contexts, TlsSocket, certificates_of, client_name, load, node_name
-from settings import TlsSettings
+from super_node.security.pem import UnfitFileError
+from super_node.security.tls import (
+    RECORD_BYTES,
+    Contexts,
+    TlsSocket,
+    certificates_of,
+    client_name,
+    load,
+    node_name,
+)
+from super_node.settings import TlsSettings
 from tests.support.certificates import Authority
 
 Pair = tuple[socket.socket, socket.socket]

@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 from redis.lock import Lock
 
-import raft.node  # noqa: F401  # all commands are known
-from commands import COMMANDS, CONNECTION, PLAIN, Command, Error, Reach, compile_glob
-from machine.script_table import sha_of
-from security.users import (
+import super_node.raft.node  # noqa: F401  # all commands are known
+from super_node.commands import COMMANDS, CONNECTION, PLAIN, Command, Error, Reach, compile_glob
+from super_node.machine.script_table import sha_of
+from super_node.security.users import (
     NO_AUTH,
     Denied,
     Refusals,
@@ -153,7 +153,7 @@ def test_load_lets_other_threads_run(tmp_path: Path, monkeypatch: pytest.MonkeyP
     found = users(tmp_path, *(f"user w-{n} on" for n in range(100)))
     pauses: list[float] = []
     slow_clock = SimpleNamespace(monotonic=itertools.count().__next__, sleep=pauses.append)
-    monkeypatch.setattr("security.users.time", slow_clock)
+    monkeypatch.setattr("super_node.security.users.time", slow_clock)
     assert found.load() == []
     assert len(pauses) >= 100
 

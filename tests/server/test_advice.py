@@ -6,9 +6,9 @@ import socket
 
 import pytest
 
-from raft.core.configuration import Configuration, Server
-from server.advice import why_no_election, why_unreachable
-from settings import ClusterSettings, Member
+from super_node.raft.core.configuration import Configuration, Server
+from super_node.server.advice import why_no_election, why_unreachable
+from super_node.settings import ClusterSettings, Member
 
 NAMES = {"debian": "127.0.1.1", "localhost": "127.0.0.1", "a": "10.0.0.1", "b": "10.0.0.2"}
 

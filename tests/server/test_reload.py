@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from raft import RaftNode
-from raft.worker.clock import SystemClock
-from security.authority import DAYS, make_certificate
-from security.tls import node_name
-from settings import load_settings
+from super_node.raft import RaftNode
+from super_node.raft.worker.clock import SystemClock
+from super_node.security.authority import DAYS, make_certificate
+from super_node.security.tls import node_name
+from super_node.settings import load_settings
 from tests.support.cluster import NAME, Cluster
 
 DAY_MS = 86_400_000

@@ -6,8 +6,8 @@ import logging
 
 import pytest
 
-from status import Figures, History
-from status.meter import (
+from super_node.status import Figures, History
+from super_node.status.meter import (
     BAN,
     FULL_DISK,
     KEPT_COMMANDS,
@@ -82,7 +82,7 @@ def test_the_history_has_a_sample_each_step_and_keeps_an_hour() -> None:
 
 
 def told(caplog: pytest.LogCaptureFixture) -> list[str]:
-    return [record.getMessage() for record in caplog.records if record.name == "status.meter"]
+    return [record.getMessage() for record in caplog.records if record.name == "super_node.status.meter"]
 
 
 def test_a_trouble_is_told_in_the_same_words_everywhere(caplog: pytest.LogCaptureFixture) -> None:

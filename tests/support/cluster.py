@@ -20,12 +20,12 @@ import msgspec
 import redis
 import yaml
 
-from cli.certs import HERE
-from demo.protection import protect
-from remote.link import login_options
-from security.authority import make_certificate
-from security.tls import node_name
-from settings import SecuritySettings
+from super_node.cli.certs import HERE
+from super_node.demo.protection import protect
+from super_node.remote.link import login_options
+from super_node.security.authority import make_certificate
+from super_node.security.tls import node_name
+from super_node.settings import SecuritySettings
 from tests.support.ports import absent_mongodb, free_ports
 from tests.support.waiting import eventually
 

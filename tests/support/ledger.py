@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from machine.machine import Machine
-from raft.core.messages import Entry
-from raft.storage.node_storage import NodeStorage
-from raft.worker.writes import apply_stored
+from super_node.machine.machine import Machine
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.worker.writes import apply_stored
 from tests.support.cluster import Cluster
 from tests.support.waiting import eventually
 

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from pymongo.errors import AutoReconnect, OperationFailure, PyMongoError
 
-from database.client import new_client
-from demo.mongodb import MONGOD, STAND_IN, EmbeddedServer, find_program
+from super_node.database.client import new_client
+from super_node.demo.mongodb import MONGOD, STAND_IN, EmbeddedServer, find_program
 from tests.support.ports import free_port, free_ports
 from tests.support.waiting import eventually
 

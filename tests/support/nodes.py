@@ -7,8 +7,8 @@ import socket
 from pathlib import Path
 from typing import Any
 
-from raft import RaftNode
-from settings import load_settings
+from super_node.raft import RaftNode
+from super_node.settings import load_settings
 from tests.support.asking import pack, read_replies
 from tests.support.cluster import Cluster
 from tests.support.waiting import eventually

@@ -16,8 +16,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from openpyxl import Workbook
 
-from tables.numbers import number_reader
-from tables.reader import Limits, Table, TableError, parse_table, protect, read_table
+from super_node.tables.numbers import number_reader
+from super_node.tables.reader import Limits, Table, TableError, parse_table, protect, read_table
 from tests.support.workbooks import text_cell, text_row, workbook_parts, zipped
 
 COLUMNS = {"name": (), "url": ("link",), "weight": ("size",)}

@@ -10,10 +10,10 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import Browser, Page, expect, sync_playwright
 
+from super_node.web.server import HttpServer
 from tests.conftest import require_tool
 from tests.database.conftest import client, name, server  # noqa: F401 - fixtures
 from tests.web.web_support import status
-from web.server import HttpServer
 
 Serve = Callable[..., HttpServer]
 FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-background-networking"]

@@ -8,11 +8,11 @@ import time
 from base64 import b64encode
 from typing import Any, NamedTuple
 
-from clients.request import Request
-from commands import Error
-from ledger.board import Board, Summary, rows_of
-from security.users import Users
-from settings import load_settings
+from super_node.clients.request import Request
+from super_node.commands import Error
+from super_node.ledger.board import Board, Summary, rows_of
+from super_node.security.users import Users
+from super_node.settings import load_settings
 from tests.cli.payouts.test_period_payout import TURN_MS, Office
 from tests.support.policy import policy_json
 from tests.web.conftest import Serve

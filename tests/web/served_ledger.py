@@ -9,20 +9,20 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from clients.request import Request
-from clients.resp import encode_reply
-from commands import OK, Reply, Words
-from fleet.board import BoardScan
-from ledger.board import Board
-from security.users import Users
-from status.meter import Meter
+from super_node.clients.request import Request
+from super_node.clients.resp import encode_reply
+from super_node.commands import OK, Reply, Words
+from super_node.fleet.board import BoardScan
+from super_node.ledger.board import Board
+from super_node.security.users import Users
+from super_node.status.meter import Meter
+from super_node.web.pages import Later, Page
+from super_node.web.server import decoded
+from super_node.web.site import Site
 from tests.ledger.findings_support import allow_maintenance, judge
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.periods_support import plan
 from tests.web.web_support import status
-from web.pages import Later, Page
-from web.server import decoded
-from web.site import Site
 
 SECRET = "a-secret-of-some-length"
 USERS = f"""

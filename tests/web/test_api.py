@@ -20,10 +20,10 @@ from hypothesis import settings as how
 from msgspec.structs import replace
 from schemathesis.generation import GenerationMode
 
-from ledger.findings import Saw
-from raft import RaftNode
-from security.tls import node_name
-from settings import SecuritySettings, TlsSettings, load_settings
+from super_node.ledger.findings import Saw
+from super_node.raft import RaftNode
+from super_node.security.tls import node_name
+from super_node.settings import SecuritySettings, TlsSettings, load_settings
 from tests.support.certificates import Authority
 from tests.support.cluster import ROOT, Cluster
 from tests.support.nodes import Nodes, through

@@ -7,10 +7,10 @@ from collections.abc import Callable
 
 import pytest
 
-from commands import RefusedError
-from web.boards import REST
-from web.computations import BURST_CPU_S, MAX_FAILED_S, Computations, WorkerAsker
-from web.pages import TEXT, Later, Page
+from super_node.commands import RefusedError
+from super_node.web.boards import REST
+from super_node.web.computations import BURST_CPU_S, MAX_FAILED_S, Computations, WorkerAsker
+from super_node.web.pages import TEXT, Later, Page
 
 
 class Node:

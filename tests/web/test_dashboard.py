@@ -12,9 +12,9 @@ from urllib.parse import unquote, urlsplit
 import pytest
 from playwright.sync_api import Page, Request, Route, expect
 
-from ledger.rewards import FEWEST_TURNS
-from ledger.why import KEPT_TURNS
-from runtime.rules import Rules
+from super_node.ledger.rewards import FEWEST_TURNS
+from super_node.ledger.why import KEPT_TURNS
+from super_node.runtime.rules import Rules
 from tests.ledger.findings_support import allow_maintenance, judge
 from tests.ledger.ledger_driver import Driver
 from tests.support.cluster import running

@@ -8,18 +8,18 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from clients.request import BUSY
-from security.users import Users
-from status import Figures, Heard
-from status.meter import Meter
+from super_node.clients.request import BUSY
+from super_node.security.users import Users
+from super_node.status import Figures, Heard
+from super_node.status.meter import Meter
+from super_node.web.boards import REST, Boards
+from super_node.web.fleet_view import PAGE
+from super_node.web.overview import UNSTORED_MS
+from super_node.web.pages import JSON, TEXT, Later, Page
+from super_node.web.site import Site
 from tests.ledger.ledger_driver import Driver
 from tests.web.served_ledger import ServedLedger, scanned, small_fleet
 from tests.web.web_support import status
-from web.boards import REST, Boards
-from web.fleet_view import PAGE
-from web.overview import UNSTORED_MS
-from web.pages import JSON, TEXT, Later, Page
-from web.site import Site
 
 BROWSER = "text/html,application/xhtml+xml,*/*;q=0.8"
 

@@ -12,19 +12,19 @@ import pytest
 from msgspec.structs import replace
 from prometheus_client.parser import text_string_to_metric_families
 
-from ledger.board import Board
-from ledger.state import Ledger
-from ledger.uptime import HEALTH_NAMES
-from raft import RaftNode
-from security.users import Users
-from status.meter import Meter
+from super_node.ledger.board import Board
+from super_node.ledger.state import Ledger
+from super_node.ledger.uptime import HEALTH_NAMES
+from super_node.raft import RaftNode
+from super_node.security.users import Users
+from super_node.status.meter import Meter
+from super_node.web.metrics import Metrics
+from super_node.web.pages import Later, Page
+from super_node.web.site import Site
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 from tests.web.served_ledger import scanned, small_fleet
 from tests.web.web_support import status
-from web.metrics import Metrics
-from web.pages import Later, Page
-from web.site import Site
 
 MONITORING = Path(__file__).resolve().parents[2] / "deploy/monitoring"
 

@@ -10,12 +10,12 @@ from urllib.request import urlopen
 
 import pytest
 
-from status import Figures, Heard, why_not_ready
-from status.meter import Meter
+from super_node.status import Figures, Heard, why_not_ready
+from super_node.status.meter import Meter
+from super_node.web.overview import Overview, health
 from tests.support.cluster import running
 from tests.support.waiting import eventually
 from tests.web.web_support import status
-from web.overview import Overview, health
 
 
 @pytest.mark.parametrize(

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import Page, expect
 
+from super_node.web import earnings
 from tests.cli.payouts.test_period_payout import POOL, Office, office  # noqa: F401 - a fixture
 from tests.web.conftest import Serve
 from tests.web.owner_support import Port, login, turns
 from tests.web.test_dashboard import EVIL, LONG
-from web import earnings
 
 # ruff: noqa: F811 - the fixtures are imported
 

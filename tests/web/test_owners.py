@@ -10,18 +10,18 @@ from urllib.parse import quote
 import jsonschema_rs
 import pytest
 
-from commands import Error
-from database.report import AwayError
+from super_node.commands import Error
+from super_node.database.report import AwayError
+from super_node.web import earnings, statements
 from tests.cli.payouts.test_period_payout import POOL, TURN_MS, Office, office  # noqa: F401 - a fixture
 from tests.support.cluster import ROOT
 from tests.web.conftest import Serve
 from tests.web.owner_support import Port, turns
-from web import earnings, statements
 
 # ruff: noqa: F811 - the fixture is imported
 
 ODD_NAME, ODD_PAYOUT = "Müller / 李 <b>& Söhne? 100%", "2026/12 #1?"
-OPENAPI = json.loads((ROOT / "web" / "openapi.json").read_text())
+OPENAPI = json.loads((ROOT / "super_node/web/openapi.json").read_text())
 
 
 def check_described(shown: dict[str, Any]) -> None:

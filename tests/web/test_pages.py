@@ -6,9 +6,9 @@ import json
 
 import pytest
 
+from super_node.web.pages import Page, answer
+from super_node.web.server import MAX_BODY_BYTES, MAX_HEAD_BYTES, MAX_UNSENT_BYTES, Exchange
 from tests.web.web_support import status
-from web.pages import Page, answer
-from web.server import MAX_BODY_BYTES, MAX_HEAD_BYTES, MAX_UNSENT_BYTES, Exchange
 
 
 def ask(path: str, **changes: object) -> Page:

@@ -13,20 +13,20 @@ import pytest
 from playwright.sync_api import Page as BrowserPage
 from playwright.sync_api import Request, Route, expect
 
-from database.report import AwayError, Records
-from ledger.outbox import DAY_MS
-from security.users import Users
-from settings import DatabaseSettings, WebSettings
-from status.meter import Meter
+from super_node.database.report import AwayError, Records
+from super_node.ledger.outbox import DAY_MS
+from super_node.security.users import Users
+from super_node.settings import DatabaseSettings, WebSettings
+from super_node.status.meter import Meter
+from super_node.web import public
+from super_node.web.boards import Boards
+from super_node.web.pages import Later, Page
+from super_node.web.public import PublicStatus
+from super_node.web.site import Site
 from tests.ledger.findings_support import judge
 from tests.web.served_ledger import USERS, ServedLedger, scanned, small_fleet
 from tests.web.test_dashboard import EVIL, NODE
 from tests.web.web_support import status
-from web import public
-from web.boards import Boards
-from web.pages import Later, Page
-from web.public import PublicStatus
-from web.site import Site
 
 
 class History(Records):

@@ -14,9 +14,14 @@ from typing import Any
 import openpyxl
 import pytest
 
-from database.report import DAY, FollowerRecord, Records, ReportError
-from settings import DatabaseSettings
-from status.meter import Meter
+from super_node.database.report import DAY, FollowerRecord, Records, ReportError
+from super_node.settings import DatabaseSettings
+from super_node.status.meter import Meter
+from super_node.web.api import Api
+from super_node.web.boards import Boards
+from super_node.web.fleet_view import FleetView
+from super_node.web.overview import Overview
+from super_node.web.pages import Later, Page
 from tests.database.test_report import TODAY, Story
 from tests.ledger.findings_support import allow_maintenance, check, judge
 from tests.support.mongodb import new_server
@@ -24,11 +29,6 @@ from tests.support.ports import free_port
 from tests.support.waiting import eventually
 from tests.web.conftest import Serve
 from tests.web.web_support import get, status
-from web.api import Api
-from web.boards import Boards
-from web.fleet_view import FleetView
-from web.overview import Overview
-from web.pages import Later, Page
 
 pytestmark = pytest.mark.time_machine(TODAY + DAY / 2)
 

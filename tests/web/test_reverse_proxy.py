@@ -17,8 +17,8 @@ from typing import NamedTuple
 import pytest
 
 import super_node
-from security.authority import make_ca, make_certificate
-from security.tls import node_name
+from super_node.security.authority import make_ca, make_certificate
+from super_node.security.tls import node_name
 from tests.conftest import require_tool
 from tests.support.certificates import Authority
 from tests.support.cluster import ROOT

@@ -15,15 +15,15 @@ from queue import Queue
 
 import pytest
 
-from clients.request import Request
-from commands import Error, Reply
-from security.tls import client_name
-from security.users import Users
+from super_node.clients.request import Request
+from super_node.commands import Error, Reply
+from super_node.security.tls import client_name
+from super_node.security.users import Users
+from super_node.web import boards
+from super_node.web.server import HttpServer
 from tests.support.certificates import Authority
 from tests.web.conftest import Serve
 from tests.web.web_support import get, status
-from web import boards
-from web.server import HttpServer
 
 SECRET = "a-secret-of-some-length"
 

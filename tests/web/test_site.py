@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from security.users import Users
-from settings import WebSettings
-from status.meter import Meter
+from super_node.security.users import Users
+from super_node.settings import WebSettings
+from super_node.status.meter import Meter
+from super_node.web.pages import Later, Page
+from super_node.web.site import Site, credentials
 from tests.web.web_support import status
-from web.pages import Later, Page
-from web.site import Site, credentials
 
 SECRET = "a-secret-of-some-length"
 FILE = f"""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import http.client
 
-from settings import Member
-from status import NodeStatus
-from web.server import HttpServer
+from super_node.settings import Member
+from super_node.status import NodeStatus
+from super_node.web.server import HttpServer
 
 MEMBERS = tuple(Member(id=n, host="h", raft_port=1, client_port=2, http_port=3) for n in (1, 2, 3))
 

@@ -20,17 +20,26 @@ from typing import Any
 import msgspec
 from rich.markup import escape
 
-from cli.backup.retention import drop_oldest, new_name
-from cli.backup.verify import ReadOnlyDisk
-from cli.options import Between, add_config, add_json
-from cli.output import Advance, DoneSoFar, Stage, console, ended_by_sigterm, failed, print_json, progress_bar
-from raft.storage.disk import Disk, ensure_directory
-from raft.storage.errors import CorruptFileError, DiskFullError, StorageError
-from raft.storage.snapshot_format import SnapshotHeader
-from raft.storage.snapshots import NewSnapshotFile, SnapshotFile
-from raft.worker.admin import PIECE_BYTES
-from remote.cluster import ClusterClient, TryNextNode, UnavailableError, connect
-from remote.link import (
+from super_node.cli.backup.retention import drop_oldest, new_name
+from super_node.cli.backup.verify import ReadOnlyDisk
+from super_node.cli.options import Between, add_config, add_json
+from super_node.cli.output import (
+    Advance,
+    DoneSoFar,
+    Stage,
+    console,
+    ended_by_sigterm,
+    failed,
+    print_json,
+    progress_bar,
+)
+from super_node.raft.storage.disk import Disk, ensure_directory
+from super_node.raft.storage.errors import CorruptFileError, DiskFullError, StorageError
+from super_node.raft.storage.snapshot_format import SnapshotHeader
+from super_node.raft.storage.snapshots import NewSnapshotFile, SnapshotFile
+from super_node.raft.worker.admin import PIECE_BYTES
+from super_node.remote.cluster import ClusterClient, TryNextNode, UnavailableError, connect
+from super_node.remote.link import (
     OPEN,
     REPLY_TIMEOUT_S,
     TRY_AGAIN,
@@ -42,9 +51,9 @@ from remote.link import (
     error_text,
     whole_number,
 )
-from remote.reports import parse_info
-from runtime.program import PROGRAM
-from settings import SecuritySettings
+from super_node.remote.reports import parse_info
+from super_node.runtime.program import PROGRAM
+from super_node.settings import SecuritySettings
 
 TAKE_S = 660.0  # for a snapshot: the node gives its own child ten minutes
 RESUMES = 6  # in a row without a new byte, then it is given up

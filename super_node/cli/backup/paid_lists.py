@@ -19,17 +19,25 @@ from typing import NamedTuple
 
 import msgspec
 
-from cli.output import printable
-from cli.payouts import money_list
-from commands import RefusedError
-from ledger import arguments
-from ledger.listed_payouts import PeriodList
-from ledger.payments import UNOWNED, Payment, Sums
-from pay.money import to_money
-from pay.plan import Plan, plan_of
-from settings import ConfigError, PayoutSettings, decode_text
-from tables.numbers import number_reader
-from tables.reader import WHOLE_LEDGER, NoHeaderError, Row, Table, TableError, parse_table, read_file
+from super_node.cli.output import printable
+from super_node.cli.payouts import money_list
+from super_node.commands import RefusedError
+from super_node.ledger import arguments
+from super_node.ledger.listed_payouts import PeriodList
+from super_node.ledger.payments import UNOWNED, Payment, Sums
+from super_node.pay.money import to_money
+from super_node.pay.plan import Plan, plan_of
+from super_node.settings import ConfigError, PayoutSettings, decode_text
+from super_node.tables.numbers import number_reader
+from super_node.tables.reader import (
+    WHOLE_LEDGER,
+    NoHeaderError,
+    Row,
+    Table,
+    TableError,
+    parse_table,
+    read_file,
+)
 
 logger = logging.getLogger(__name__)
 

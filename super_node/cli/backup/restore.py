@@ -24,16 +24,16 @@ from pathlib import Path
 import msgspec
 from rich.markup import escape
 
-from cli.backup.roll_forward import (
+from super_node.cli.backup.roll_forward import (
     RecoveredChanges,
     RollForwardError,
     describe_changes,
     roll_forward,
     to_warning,
 )
-from cli.backup.verify import LoadedFile, load_file, verify
-from cli.options import add_config, add_json, command_line
-from cli.output import (
+from super_node.cli.backup.verify import LoadedFile, load_file, verify
+from super_node.cli.options import add_config, add_json, command_line
+from super_node.cli.output import (
     Advance,
     DoneSoFar,
     Stage,
@@ -43,21 +43,21 @@ from cli.output import (
     print_json,
     progress_bar,
 )
-from database.documents import to_date
-from database.successors import successor_of
-from machine.machine import Machine
-from machine.snapshot import SnapshotFormatError, row_count
-from raft.core.configuration import Configuration, Server, encode_configuration
-from raft.core.effects import HardState
-from raft.storage.disk import Disk, ensure_directory
-from raft.storage.errors import CorruptFileError, DiskFullError, StorageError
-from raft.storage.hard_state import HardStateFile
-from raft.storage.identity import new_identity
-from raft.storage.snapshots import SnapshotStore
-from runtime.formatting import counted, duration
-from runtime.program import PROGRAM
-from runtime.rules import OtherReleaseError
-from settings import Settings, load_settings
+from super_node.database.documents import to_date
+from super_node.database.successors import successor_of
+from super_node.machine.machine import Machine
+from super_node.machine.snapshot import SnapshotFormatError, row_count
+from super_node.raft.core.configuration import Configuration, Server, encode_configuration
+from super_node.raft.core.effects import HardState
+from super_node.raft.storage.disk import Disk, ensure_directory
+from super_node.raft.storage.errors import CorruptFileError, DiskFullError, StorageError
+from super_node.raft.storage.hard_state import HardStateFile
+from super_node.raft.storage.identity import new_identity
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.runtime.formatting import counted, duration
+from super_node.runtime.program import PROGRAM
+from super_node.runtime.rules import OtherReleaseError
+from super_node.settings import Settings, load_settings
 
 TEMPORARY = ".restore-"
 

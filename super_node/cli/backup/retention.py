@@ -9,9 +9,9 @@ from datetime import UTC, datetime
 from itertools import islice
 from pathlib import Path
 
-from cli.backup.verify import ReadOnlyDisk
-from raft.storage.errors import StorageError
-from raft.storage.snapshots import SnapshotFile
+from super_node.cli.backup.verify import ReadOnlyDisk
+from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.snapshots import SnapshotFile
 
 _DATED = re.compile(r"\d{4}-\d\d-\d\dT\d{6}\.\d{6}Z\.backup(\.partial)?")
 ABANDONED_S = 86_400  # a partial file that nobody has written for so long is of a run that was killed

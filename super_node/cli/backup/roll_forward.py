@@ -8,22 +8,29 @@ from datetime import datetime
 
 import msgspec
 
-from cli.backup.paid_lists import Known, PaidListError, read_paid_list
-from cli.backup.verify import LoadedFile
-from cli.output import Advance, Stage
-from commands import RefusedError
-from database.documents import to_date
-from database.later import AwayError, Backup, InUseError, NothingLaterError, OtherLedgerError, read_later
-from ledger.claims import Claim, OwnClaim, Payout, PayoutClaim
-from ledger.listed_payouts import PeriodList, add_period_from_list
-from ledger.payouts import add_from_list
-from ledger.state import Actor, Context, InvariantError, Ledger
-from ledger.takeover import Later, audited_payouts, take_over
-from ledger.versioned import rules_needed
-from raft.core.configuration import ConfigurationFormatError, decode_configuration
-from runtime.formatting import counted
-from runtime.rules import Rules
-from settings import Settings
+from super_node.cli.backup.paid_lists import Known, PaidListError, read_paid_list
+from super_node.cli.backup.verify import LoadedFile
+from super_node.cli.output import Advance, Stage
+from super_node.commands import RefusedError
+from super_node.database.documents import to_date
+from super_node.database.later import (
+    AwayError,
+    Backup,
+    InUseError,
+    NothingLaterError,
+    OtherLedgerError,
+    read_later,
+)
+from super_node.ledger.claims import Claim, OwnClaim, Payout, PayoutClaim
+from super_node.ledger.listed_payouts import PeriodList, add_period_from_list
+from super_node.ledger.payouts import add_from_list
+from super_node.ledger.state import Actor, Context, InvariantError, Ledger
+from super_node.ledger.takeover import Later, audited_payouts, take_over
+from super_node.ledger.versioned import rules_needed
+from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
+from super_node.runtime.formatting import counted
+from super_node.runtime.rules import Rules
+from super_node.settings import Settings
 
 
 class RollForwardError(Exception):

@@ -19,25 +19,24 @@ import msgspec
 from rich.markup import escape
 from rich.table import Table
 
-from cli.output import Advance, DoneSoFar, console, failed, print_json, progress_bar
-from machine import prerelease
-from machine.machine import Machine
-from machine.snapshot import SnapshotFormatError
-from raft.core.configuration import ConfigurationFormatError, decode_configuration
-from raft.storage import hard_state, identity, segments, snapshot_format
-from raft.storage.disk import Disk
-from raft.storage.errors import (
+from super_node.cli.output import Advance, DoneSoFar, console, failed, print_json, progress_bar
+from super_node.machine import prerelease
+from super_node.machine.machine import Machine
+from super_node.machine.snapshot import SnapshotFormatError
+from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
+from super_node.raft.storage import hard_state, identity, segments, snapshot_format
+from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.errors import (
     CorruptFileError,
     DirectoryLockedError,
     IdentityError,
     StorageError,
 )
-from raft.storage.node_storage import NodeStorage
-from raft.storage.record import FormatError, VersionMismatchError, decode_header, scan_segment
-from raft.storage.snapshots import SnapshotFile
-from raft.worker.prerelease import refuse_prerelease
-from runtime.program import own_module
-from runtime.rules import OtherReleaseError
+from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.storage.record import FormatError, VersionMismatchError, decode_header, scan_segment
+from super_node.raft.storage.snapshots import SnapshotFile
+from super_node.raft.worker.prerelease import refuse_prerelease
+from super_node.runtime.rules import OtherReleaseError
 
 LARGE = 1 << 20  # bytes of a snapshot
 
@@ -287,7 +286,7 @@ def _check_segment(path: Path, advance: Advance) -> str:
 
 def run(directory: Path, *, as_json: bool) -> int:
     """Prints the report; 0 if all is sound, else 1 (also when a node is running there)."""
-    logging.getLogger(own_module("raft.storage")).setLevel(logging.CRITICAL)  # the report says it better
+    logging.getLogger("super_node.raft.storage").setLevel(logging.CRITICAL)  # the report says it better
     check = verify_backup if directory.is_file() else verify
     try:
         with progress_bar() as (stage, advance):

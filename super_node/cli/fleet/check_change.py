@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from cli.fleet.cells import SECRET_COLUMNS, UNCHANGED, Values, join_option, options_of
-from cli.fleet.roster import Follower
-from cli.fleet.sheet import Entry, as_bytes, reason
-from commands import RefusedError
-from ledger.check_types import PRIVATE_FIELDS, TYPES, Check, parse_check
-from runtime.rules import NEWEST
+from super_node.cli.fleet.cells import SECRET_COLUMNS, UNCHANGED, Values, join_option, options_of
+from super_node.cli.fleet.roster import Follower
+from super_node.cli.fleet.sheet import Entry, as_bytes, reason
+from super_node.commands import RefusedError
+from super_node.ledger.check_types import PRIVATE_FIELDS, TYPES, Check, parse_check
+from super_node.runtime.rules import NEWEST
 
 HIDDEN = "(not shown)"
 _SECRET_FIELDS = ("headers", "credentials", "secrets_lost")

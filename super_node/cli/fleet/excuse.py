@@ -5,14 +5,14 @@ from __future__ import annotations
 import argparse
 from datetime import UTC, datetime
 
-from cli.fleet.moments import EXAMPLES, add_timezone, moment
-from cli.fleet.roster import RETRY_S, read_roster
-from cli.options import add_json
-from cli.output import DoneSoFar, failed, print_json, progress_bar
-from ledger.uptime import MAX_OUTAGES
-from remote.cluster import ClusterClient, connect
-from remote.link import client_settings, fields
-from runtime.formatting import counted, duration, utc_minute
+from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
+from super_node.cli.fleet.roster import RETRY_S, read_roster
+from super_node.cli.options import add_json
+from super_node.cli.output import DoneSoFar, failed, print_json, progress_bar
+from super_node.ledger.uptime import MAX_OUTAGES
+from super_node.remote.cluster import ClusterClient, connect
+from super_node.remote.link import client_settings, fields
+from super_node.runtime.formatting import counted, duration, utc_minute
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

@@ -12,15 +12,15 @@ from typing import Any
 
 import yaml
 
-from cli.fleet.cells import COLUMNS, OPTION_COLUMNS, UNCHANGED, encode, join_option, options_of
-from cli.fleet.roster import RETRY_S, Follower, Owner, Roster, folded, read_roster
-from cli.output import failed, progress_bar
-from cli.private_files import write_private
-from database.xlsx import to_xlsx
-from remote.cluster import connect
-from remote.link import client_settings
-from runtime.formatting import counted
-from tables.reader import protect
+from super_node.cli.fleet.cells import COLUMNS, OPTION_COLUMNS, UNCHANGED, encode, join_option, options_of
+from super_node.cli.fleet.roster import RETRY_S, Follower, Owner, Roster, folded, read_roster
+from super_node.cli.output import failed, progress_bar
+from super_node.cli.private_files import write_private
+from super_node.database.xlsx import to_xlsx
+from super_node.remote.cluster import connect
+from super_node.remote.link import client_settings
+from super_node.runtime.formatting import counted
+from super_node.tables.reader import protect
 
 Cells = dict[str, str | int]
 _DUMPER: Any = getattr(yaml, "CSafeDumper", yaml.SafeDumper)

@@ -8,8 +8,8 @@ import unicodedata
 from collections.abc import Callable, Iterable, Sequence
 from itertools import count
 
-from commands import RefusedError
-from ledger.arguments import MEMBER_PREFIX
+from super_node.commands import RefusedError
+from super_node.ledger.arguments import MEMBER_PREFIX
 
 _MAX_STEM = 48  # leaves room for the hash, also in an owner's id
 _RESERVED = ("default",)  # a follower's login has the follower's id, and this user always exists

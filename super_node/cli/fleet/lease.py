@@ -9,9 +9,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
-from ledger.roster import RENEWED_MS
-from remote.cluster import ClusterClient, ClusterError, TryNextNode
-from remote.link import TRY_AGAIN, Link, LinkLost, error_text
+from super_node.ledger.roster import RENEWED_MS
+from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode
+from super_node.remote.link import TRY_AGAIN, Link, LinkLost, error_text
 
 LEASE_MS = RENEWED_MS  # how long a run waits for a run that was killed
 _POLL_S = 0.2

@@ -6,12 +6,12 @@ import argparse
 from collections import Counter
 from typing import Any
 
-from cli.fleet.roster import RETRY_S, Follower, Roster, read_roster
-from cli.options import add_json
-from cli.output import print_columns, print_json, progress_bar
-from remote.cluster import connect
-from remote.link import client_settings
-from runtime.formatting import counted, utc_minute
+from super_node.cli.fleet.roster import RETRY_S, Follower, Roster, read_roster
+from super_node.cli.options import add_json
+from super_node.cli.output import print_columns, print_json, progress_bar
+from super_node.remote.cluster import connect
+from super_node.remote.link import client_settings
+from super_node.runtime.formatting import counted, utc_minute
 
 _HEAD = ("name", "id", "owner", "group", "weight", "state", "health", "since", "uptime", "reason")
 

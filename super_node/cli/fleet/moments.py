@@ -7,8 +7,8 @@ import re
 from datetime import datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
-from runtime.zones import zone_named
-from settings import ConfigError
+from super_node.runtime.zones import zone_named
+from super_node.settings import ConfigError
 
 EXAMPLES = "'2027-01-31 02:00' with --timezone, 2027-01-31T02:00Z, now"
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")

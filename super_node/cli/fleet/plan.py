@@ -9,19 +9,19 @@ from collections.abc import Callable, Collection, Iterable
 
 import msgspec
 
-from cli.fleet.check_change import CheckError, Fields, check_change
-from cli.fleet.handover import inherited, may_share, newly_shared, renamed
-from cli.fleet.matching import Kind, Known, Matching, Spelling, Wanted, grouped, likeness, similar
-from cli.fleet.roster import Follower, Owner, Roster
-from cli.fleet.sheet import STEP, Entry, Problem, Sheet
-from ledger import arguments
-from ledger.check_types import Check
-from ledger.followers import LEFT
-from ledger.owners import MAX_OWNERS
-from ledger.services import MAX_WEIGHT
-from ledger.terms import MAX_CHECKS
-from runtime.formatting import counted
-from tables.encodings import SAVE_AS_UTF_8, depends_on_guess
+from super_node.cli.fleet.check_change import CheckError, Fields, check_change
+from super_node.cli.fleet.handover import inherited, may_share, newly_shared, renamed
+from super_node.cli.fleet.matching import Kind, Known, Matching, Spelling, Wanted, grouped, likeness, similar
+from super_node.cli.fleet.roster import Follower, Owner, Roster
+from super_node.cli.fleet.sheet import STEP, Entry, Problem, Sheet
+from super_node.ledger import arguments
+from super_node.ledger.check_types import Check
+from super_node.ledger.followers import LEFT
+from super_node.ledger.owners import MAX_OWNERS
+from super_node.ledger.services import MAX_WEIGHT
+from super_node.ledger.terms import MAX_CHECKS
+from super_node.runtime.formatting import counted
+from super_node.tables.encodings import SAVE_AS_UTF_8, depends_on_guess
 
 FOLLOWER, OWNER = "follower", "owner"
 ADD, CHANGE, ENROLL, RETIRE, FREE = "add", "change", "enroll", "retire", "remove_check"

@@ -7,10 +7,10 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TextIO
 
-from cli.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
-from cli.fleet.sheet import Problem
-from cli.output import printable
-from runtime.formatting import counted
+from super_node.cli.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
+from super_node.cli.fleet.sheet import Problem
+from super_node.cli.output import printable
+from super_node.runtime.formatting import counted
 
 ON_A_TERMINAL = 20  # lines of a section
 _ACCOUNTS, _TRANSFERS = "! Changed payment accounts", "! Transfers to another owner"

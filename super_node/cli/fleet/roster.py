@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from runtime.asking import Asker, ClusterError, Paged, ask_pages
+from super_node.runtime.asking import Asker, ClusterError, Paged, ask_pages
 
 RETRY_S = 15.0  # for each command: enough for an election
 

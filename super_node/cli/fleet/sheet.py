@@ -17,9 +17,9 @@ from urllib.parse import quote
 
 import msgspec
 
-from checks.jsonpath import compile_path
-from cli.fleet import yaml_table
-from cli.fleet.cells import (
+from super_node.checks.jsonpath import compile_path
+from super_node.cli.fleet import yaml_table
+from super_node.cli.fleet.cells import (
     COLUMNS,
     OPTION_COLUMNS,
     SECRET_COLUMNS,
@@ -29,16 +29,16 @@ from cli.fleet.cells import (
     decode,
     split_option,
 )
-from cli.fleet.roster import did_you_mean
-from clients.accounts import verify
-from commands import RefusedError
-from ledger import arguments
-from ledger.check_types import Check, parse_check
-from ledger.owners import parse_account, parse_email
-from ledger.services import MAX_WEIGHT
-from ledger.terms import MAX_CHECKS
-from tables.numbers import number_reader
-from tables.reader import Row, Table, TableError, column_of, parse_table, read_file
+from super_node.cli.fleet.roster import did_you_mean
+from super_node.clients.accounts import verify
+from super_node.commands import RefusedError
+from super_node.ledger import arguments
+from super_node.ledger.check_types import Check, parse_check
+from super_node.ledger.owners import parse_account, parse_email
+from super_node.ledger.services import MAX_WEIGHT
+from super_node.ledger.terms import MAX_CHECKS
+from super_node.tables.numbers import number_reader
+from super_node.tables.reader import Row, Table, TableError, column_of, parse_table, read_file
 
 STEP = 100  # rows between two reports of progress
 _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum:?|summe:?|gesamt:?", re.IGNORECASE)

@@ -13,15 +13,15 @@ from rich import box
 from rich.table import Table
 from rich.text import Text
 
-from cli.fleet.roster import RETRY_S, NotFoundError, read_roster
-from cli.options import add_json
-from cli.output import console, failed, print_json, progress_bar
-from commands import RefusedError
-from ledger.check_types import SYNTAX, parse_check
-from ledger.findings import FAILED, PASSED, Findings, Saw, pack
-from ledger.followers import EXCUSED, HIT, MISSED
-from remote.cluster import ClusterError, connect
-from remote.link import (
+from super_node.cli.fleet.roster import RETRY_S, NotFoundError, read_roster
+from super_node.cli.options import add_json
+from super_node.cli.output import console, failed, print_json, progress_bar
+from super_node.commands import RefusedError
+from super_node.ledger.check_types import SYNTAX, parse_check
+from super_node.ledger.findings import FAILED, PASSED, Findings, Saw, pack
+from super_node.ledger.followers import EXCUSED, HIT, MISSED
+from super_node.remote.cluster import ClusterError, connect
+from super_node.remote.link import (
     Link,
     LinkLost,
     client_address,
@@ -30,8 +30,8 @@ from remote.link import (
     fields,
     is_unknown_command,
 )
-from remote.reports import ClusterReport, NodeReport, ask_cluster
-from settings import SecuritySettings, Settings
+from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
+from super_node.settings import SecuritySettings, Settings
 
 REPLY_TIMEOUT_S = 50.0  # a node replies within LIMIT_S of fleet/trials.py plus the longest WITHIN
 UNREACHABLE, ERROR = "unreachable", "error"  # codes for a node that has not probed

@@ -7,14 +7,14 @@ from datetime import UTC, datetime
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from cli.fleet.moments import EXAMPLES, add_timezone, moment
-from cli.fleet.roster import RETRY_S, read_roster
-from cli.options import add_json
-from cli.output import print_columns, print_json
-from remote.cluster import ClusterClient, connect
-from remote.link import client_settings, fields
-from runtime.formatting import counted, duration, utc_minute
-from settings import ConfigError
+from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
+from super_node.cli.fleet.roster import RETRY_S, read_roster
+from super_node.cli.options import add_json
+from super_node.cli.output import print_columns, print_json
+from super_node.remote.cluster import ClusterClient, connect
+from super_node.remote.link import client_settings, fields
+from super_node.runtime.formatting import counted, duration, utc_minute
+from super_node.settings import ConfigError
 
 _HEAD = ("id", "for", "next", "length", "repeats", "reason")
 

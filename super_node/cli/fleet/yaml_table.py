@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from cli.fleet.cells import COLUMNS, SPLIT_COLUMNS
-from settings import NOT_UTF_8, decode_text, is_misread, yaml_problem
-from tables.cells import MAX_COLUMNS, too_large
-from tables.reader import LIMITS, Row, Table, TableError
+from super_node.cli.fleet.cells import COLUMNS, SPLIT_COLUMNS
+from super_node.settings import NOT_UTF_8, decode_text, is_misread, yaml_problem
+from super_node.tables.cells import MAX_COLUMNS, too_large
+from super_node.tables.reader import LIMITS, Row, Table, TableError
 
 SUFFIXES = (".yaml", ".yml")
 _LOADER: Any = getattr(yaml, "CBaseLoader", yaml.BaseLoader)

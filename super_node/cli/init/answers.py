@@ -5,8 +5,8 @@ from __future__ import annotations
 import ipaddress
 import re
 
-from database.client import check_uri
-from settings import (
+from super_node.database.client import check_uri
+from super_node.settings import (
     DEMO_CLUSTER,
     ClusterSettings,
     ConfigError,

@@ -21,14 +21,14 @@ from pathlib import Path
 import msgspec
 import yaml
 
-from cli.certs import certify_client, certify_node, operator_user
-from cli.deployment import UNIT, machine_folder
-from cli.init.answers import ADMIN
-from remote.tls_problems import client_files
-from runtime.program import ROOT
-from security.authority import is_for_host, make_ca
-from security.users import hash_of
-from settings import Member, Settings, load_settings, redact_uri, shipped_file
+from super_node.cli.certs import certify_client, certify_node, operator_user
+from super_node.cli.deployment import UNIT, machine_folder
+from super_node.cli.init.answers import ADMIN
+from super_node.remote.tls_problems import client_files
+from super_node.runtime.program import ROOT
+from super_node.security.authority import is_for_host, make_ca
+from super_node.security.users import hash_of
+from super_node.settings import Member, Settings, load_settings, redact_uri, shipped_file
 
 CONFIG, FLEET, LOGIN = "config.yaml", "fleet.csv", "dashboard-login.txt"
 VIEWER = "viewer"

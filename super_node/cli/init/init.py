@@ -16,8 +16,8 @@ from typing import TypeVar
 
 import msgspec
 
-from cli.deployment import database_is_local, install_line, machine_folder
-from cli.init.answers import (
+from super_node.cli.deployment import database_is_local, install_line, machine_folder
+from super_node.cli.init.answers import (
     ADMIN,
     APART,
     CLIENT_PORT,
@@ -28,7 +28,7 @@ from cli.init.answers import (
     members,
     new_settings,
 )
-from cli.init.files import (
+from super_node.cli.init.files import (
     CONFIG,
     FLEET,
     LOGIN,
@@ -38,10 +38,18 @@ from cli.init.files import (
     write_cluster,
     write_machine,
 )
-from cli.options import Between, add_json, config_file
-from cli.output import ended_by_sigterm, failed, print_json
-from runtime.program import INSTALLED, PROGRAM, START
-from settings import ConfigError, Member, Settings, is_loopback, load_settings, meant_path, redact_uri
+from super_node.cli.options import Between, add_json, config_file
+from super_node.cli.output import ended_by_sigterm, failed, print_json
+from super_node.runtime.program import INSTALLED, PROGRAM, START
+from super_node.settings import (
+    ConfigError,
+    Member,
+    Settings,
+    is_loopback,
+    load_settings,
+    meant_path,
+    redact_uri,
+)
 
 _URI_VARIABLE = "SUPER_NODE_DATABASE__URI"
 _DEFAULTS = Settings()

@@ -9,16 +9,16 @@ from typing import Any
 
 import msgspec
 
-from cli.output import print_columns
-from database.documents import to_date
-from database.xlsx import Cell
-from ledger.payments import UNOWNED, Line, Payment
-from ledger.uptime import percent
-from pay.compute import Result
-from pay.money import display
-from pay.plan import Plan, thresholds
-from pay.reading import Period
-from runtime.formatting import counted, utc_minute
+from super_node.cli.output import print_columns
+from super_node.database.documents import to_date
+from super_node.database.xlsx import Cell
+from super_node.ledger.payments import UNOWNED, Line, Payment
+from super_node.ledger.uptime import percent
+from super_node.pay.compute import Result
+from super_node.pay.money import display
+from super_node.pay.plan import Plan, thresholds
+from super_node.pay.reading import Period
+from super_node.runtime.formatting import counted, utc_minute
 
 HEAD = ("payout", "period", "owner", "name", "account", "amount", "currency", "carried", "note", "serial")
 _MOST_NAMED = 20  # in one warning

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import sys
 
-from pay.reading import list_payouts
-from remote.cluster import ClusterClient
+from super_node.pay.reading import list_payouts
+from super_node.remote.cluster import ClusterClient
 
 
 def warn_of_similar_names(cluster: ClusterClient, name: str) -> None:

@@ -8,11 +8,11 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from cli.options import command_line
-from cli.output import print_columns
-from database.documents import to_date
-from remote.cluster import ClusterClient, ClusterError, OldRulesError
-from runtime.formatting import counted, utc_minute
+from super_node.cli.options import command_line
+from super_node.cli.output import print_columns
+from super_node.database.documents import to_date
+from super_node.remote.cluster import ClusterClient, ClusterError, OldRulesError
+from super_node.runtime.formatting import counted, utc_minute
 
 
 class WaitingClaim(NamedTuple):

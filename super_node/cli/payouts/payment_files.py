@@ -18,17 +18,17 @@ from pathlib import Path
 
 import msgspec
 
-from cli.output import printable
-from cli.private_files import check_writable, write_private
-from clients import accounts
-from ledger.payments import Payment
-from pay import paypal, safe, sepa
-from pay.money import display
-from pay.plan import Plan
-from pay.transfers import Format, Order, parts
-from runtime.formatting import counted
-from runtime.zones import zone_named
-from settings import PayoutSettings
+from super_node.cli.output import printable
+from super_node.cli.private_files import check_writable, write_private
+from super_node.clients import accounts
+from super_node.ledger.payments import Payment
+from super_node.pay import paypal, safe, sepa
+from super_node.pay.money import display
+from super_node.pay.plan import Plan
+from super_node.pay.transfers import Format, Order, parts
+from super_node.runtime.formatting import counted
+from super_node.runtime.zones import zone_named
+from super_node.settings import PayoutSettings
 
 _FORMATS: dict[str, Format] = {"sepa": sepa, "safe": safe, "paypal": paypal}
 

@@ -14,12 +14,20 @@ import sys
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from cli.options import Between, add_config, add_csv, add_json, add_no_members, add_xlsx, command_line
-from cli.output import failed, print_json, print_table, progress_bar
-from cli.payouts import payment_files, period_payout
-from cli.payouts.names import warn_of_similar_names
-from cli.payouts.periods import period_name
-from cli.payouts.protocol import (
+from super_node.cli.options import (
+    Between,
+    add_config,
+    add_csv,
+    add_json,
+    add_no_members,
+    add_xlsx,
+    command_line,
+)
+from super_node.cli.output import failed, print_json, print_table, progress_bar
+from super_node.cli.payouts import payment_files, period_payout
+from super_node.cli.payouts.names import warn_of_similar_names
+from super_node.cli.payouts.periods import period_name
+from super_node.cli.payouts.protocol import (
     RETRY_S,
     Claim,
     all_claims,
@@ -28,15 +36,15 @@ from cli.payouts.protocol import (
     warn_if_empty,
     with_advice,
 )
-from cli.payouts.settlement import Bar
-from cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
-from cli.streams import print_csv
-from database.documents import to_date
-from database.report import to_csv
-from pay.reading import Payout, Progress, as_payout, list_payouts, quiet
-from remote.cluster import ClusterClient, ClusterError, connect
-from remote.link import client_settings
-from runtime.formatting import counted, utc_minute
+from super_node.cli.payouts.settlement import Bar
+from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
+from super_node.cli.streams import print_csv
+from super_node.database.documents import to_date
+from super_node.database.report import to_csv
+from super_node.pay.reading import Payout, Progress, as_payout, list_payouts, quiet
+from super_node.remote.cluster import ClusterClient, ClusterError, connect
+from super_node.remote.link import client_settings
+from super_node.runtime.formatting import counted, utc_minute
 
 _HEAD = ("follower", "points")
 _WITHOUT_PERIOD = (

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from cli.output import print_columns
-from database.documents import to_date
-from pay.money import display
-from pay.reading import Payout, Period, list_periods, totals_of
-from remote.cluster import ClusterClient, OldRulesError
+from super_node.cli.output import print_columns
+from super_node.database.documents import to_date
+from super_node.pay.money import display
+from super_node.pay.reading import Payout, Period, list_periods, totals_of
+from super_node.remote.cluster import ClusterClient, OldRulesError
 
 _MOST_SHOWN = 12  # periods, for people
 

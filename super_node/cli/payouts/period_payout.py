@@ -11,24 +11,24 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from cli.options import command_line
-from cli.output import print_json, printable, progress_bar
-from cli.payouts import money_list, payment_files, statements
-from cli.payouts.periods import find_period
-from cli.payouts.protocol import standing
-from cli.payouts.settlement import Bar, Recorder
-from cli.payouts.spreadsheet import check_target, write_xlsx
-from cli.streams import print_csv
-from database.documents import to_date
-from database.report import to_csv
-from pay import record
-from pay.compute import PlanError, Result
-from pay.plan import Plan, in_words, plan_of
-from pay.reading import Payout, Period, frozen_plan, list_payouts, list_periods
-from remote.cluster import ClusterClient, ClusterError
-from runtime.formatting import utc_minute
-from runtime.rules import Rules
-from settings import ConfigError, Settings, ambiguities
+from super_node.cli.options import command_line
+from super_node.cli.output import print_json, printable, progress_bar
+from super_node.cli.payouts import money_list, payment_files, statements
+from super_node.cli.payouts.periods import find_period
+from super_node.cli.payouts.protocol import standing
+from super_node.cli.payouts.settlement import Bar, Recorder
+from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
+from super_node.cli.streams import print_csv
+from super_node.database.documents import to_date
+from super_node.database.report import to_csv
+from super_node.pay import record
+from super_node.pay.compute import PlanError, Result
+from super_node.pay.plan import Plan, in_words, plan_of
+from super_node.pay.reading import Payout, Period, frozen_plan, list_payouts, list_periods
+from super_node.remote.cluster import ClusterClient, ClusterError
+from super_node.runtime.formatting import utc_minute
+from super_node.runtime.rules import Rules
+from super_node.settings import ConfigError, Settings, ambiguities
 
 ERRORS = (PlanError, payment_files.PaymentFileError, statements.StatementError)
 

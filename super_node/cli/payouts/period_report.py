@@ -7,20 +7,20 @@ from collections.abc import Sequence
 from fractions import Fraction
 from typing import Any
 
-from cli.output import failed, print_json, print_table, progress_bar
-from cli.payouts.periods import find_period
-from cli.payouts.protocol import RETRY_S, warn_if_empty, with_advice
-from cli.payouts.settlement import Bar
-from cli.payouts.spreadsheet import SpreadsheetError, write_xlsx
-from cli.streams import print_csv
-from database.documents import to_date
-from database.report import to_csv
-from ledger.payments import Share
-from ledger.uptime import Totals
-from pay.plan import thresholds
-from pay.reading import frozen_plan, list_payouts, read_shares
-from remote.cluster import ClusterError, connect
-from settings import Settings
+from super_node.cli.output import failed, print_json, print_table, progress_bar
+from super_node.cli.payouts.periods import find_period
+from super_node.cli.payouts.protocol import RETRY_S, warn_if_empty, with_advice
+from super_node.cli.payouts.settlement import Bar
+from super_node.cli.payouts.spreadsheet import SpreadsheetError, write_xlsx
+from super_node.cli.streams import print_csv
+from super_node.database.documents import to_date
+from super_node.database.report import to_csv
+from super_node.ledger.payments import Share
+from super_node.ledger.uptime import Totals
+from super_node.pay.plan import thresholds
+from super_node.pay.reading import frozen_plan, list_payouts, read_shares
+from super_node.remote.cluster import ClusterError, connect
+from super_node.settings import Settings
 
 _HEAD = ("follower", "owners", "weight", *Totals().shown(), "points")
 

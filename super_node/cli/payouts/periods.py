@@ -6,9 +6,9 @@ import re
 import time
 from collections.abc import Callable
 
-from cli.output import printable
-from pay.reading import Period, list_periods
-from remote.cluster import ClusterClient, ClusterError
+from super_node.cli.output import printable
+from super_node.pay.reading import Period, list_periods
+from super_node.remote.cluster import ClusterClient, ClusterError
 
 CURRENT = "current"
 CLOSING_WAIT_S = 180.0

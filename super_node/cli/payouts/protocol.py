@@ -8,10 +8,10 @@ from pathlib import Path
 
 import msgspec
 
-from pay.reading import Payout, Progress
-from remote.cluster import ClusterClient, ClusterError, OldRulesError, UnavailableError
-from runtime.formatting import utc_minute
-from settings import Settings, read_yaml
+from super_node.pay.reading import Payout, Progress
+from super_node.remote.cluster import ClusterClient, ClusterError, OldRulesError, UnavailableError
+from super_node.runtime.formatting import utc_minute
+from super_node.settings import Settings, read_yaml
 
 RETRY_S = 30.0  # for each command
 

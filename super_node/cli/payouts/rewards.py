@@ -8,12 +8,12 @@ import re
 import sys
 from datetime import UTC, datetime, timedelta
 
-from cli.options import add_config, add_csv, add_json, add_no_members, add_xlsx
-from cli.output import ended_by_sigterm, failed, print_json, print_table, progress_bar
-from cli.payouts import period_report
-from cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
-from cli.streams import print_csv
-from database.report import (
+from super_node.cli.options import add_config, add_csv, add_json, add_no_members, add_xlsx
+from super_node.cli.output import ended_by_sigterm, failed, print_json, print_table, progress_bar
+from super_node.cli.payouts import period_report
+from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
+from super_node.cli.streams import print_csv
+from super_node.database.report import (
     BY_TIME,
     DAY,
     UNTIMED_NOTE,
@@ -25,11 +25,11 @@ from database.report import (
     notes,
     total,
 )
-from remote.link import client_settings
-from remote.reports import ask_nearest
-from runtime.numbers import parse_whole
-from runtime.threads import DaemonThreads
-from settings import DEMO_CLUSTER, ConfigError, Settings
+from super_node.remote.link import client_settings
+from super_node.remote.reports import ask_nearest
+from super_node.runtime.numbers import parse_whole
+from super_node.runtime.threads import DaemonThreads
+from super_node.settings import DEMO_CLUSTER, ConfigError, Settings
 
 
 def since(text: str) -> datetime:

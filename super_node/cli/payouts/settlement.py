@@ -11,21 +11,21 @@ from typing import NamedTuple
 
 import msgspec
 
-from cli.output import Advance, DoneSoFar, Stage
-from cli.payouts.protocol import all_claims
-from ledger.payments import ROWS_A_PAGE, Page
-from pay import record
-from pay.compute import Result
-from pay.plan import Plan
-from pay.reading import (
+from super_node.cli.output import Advance, DoneSoFar, Stage
+from super_node.cli.payouts.protocol import all_claims
+from super_node.ledger.payments import ROWS_A_PAGE, Page
+from super_node.pay import record
+from super_node.pay.compute import Result
+from super_node.pay.plan import Plan
+from super_node.pay.reading import (
     Payout,
     Period,
     Progress,
     as_payout,
     frozen_plan,
 )
-from pay.settlement import Settlement
-from remote.cluster import ClusterClient, ClusterError
+from super_node.pay.settlement import Settlement
+from super_node.remote.cluster import ClusterClient, ClusterError
 
 
 class Bar(NamedTuple):

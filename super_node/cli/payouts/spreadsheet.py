@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from database.xlsx import Cell, TooManyRowsError, own_title, to_xlsx
+from super_node.database.xlsx import Cell, TooManyRowsError, own_title, to_xlsx
 
 
 class SpreadsheetError(Exception):

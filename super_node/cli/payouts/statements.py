@@ -14,19 +14,19 @@ from pathlib import Path
 
 import msgspec
 
-from cli.output import Advance, Stage, printable
-from cli.payouts.rewards import open_records
-from cli.private_files import check_writable, write_private
-from database.report import ReportError
-from ledger.payments import UNOWNED
-from pay.compute import Result
-from pay.facts import Facts
-from pay.plan import Plan
-from pay.record import PeriodInfo, Record, sha256_of
-from pay.statement import PREVIEW_FILE, RECORD_FILE
-from runtime.asking import Asker
-from runtime.formatting import counted, utc_minute
-from settings import Settings
+from super_node.cli.output import Advance, Stage, printable
+from super_node.cli.payouts.rewards import open_records
+from super_node.cli.private_files import check_writable, write_private
+from super_node.database.report import ReportError
+from super_node.ledger.payments import UNOWNED
+from super_node.pay.compute import Result
+from super_node.pay.facts import Facts
+from super_node.pay.plan import Plan
+from super_node.pay.record import PeriodInfo, Record, sha256_of
+from super_node.pay.statement import PREVIEW_FILE, RECORD_FILE
+from super_node.runtime.asking import Asker
+from super_node.runtime.formatting import counted, utc_minute
+from super_node.settings import Settings
 
 
 class StatementError(Exception):

@@ -13,10 +13,10 @@ from typing import Any
 
 import hiredis
 
-from clients.resp import encode_reply
-from remote.link import NO_REPLY, REPLY_TIMEOUT_S, Link, LinkLost, client_address, login_options
-from remote.tls_problems import shown_at
-from settings import Member, SecuritySettings
+from super_node.clients.resp import encode_reply
+from super_node.remote.link import NO_REPLY, REPLY_TIMEOUT_S, Link, LinkLost, client_address, login_options
+from super_node.remote.tls_problems import shown_at
+from super_node.settings import Member, SecuritySettings
 
 ANSWER_S = 30.0
 QUIET_S = 10.0  # without a message, until a PING; as long for its answer

@@ -16,17 +16,17 @@ from functools import partial
 from importlib import import_module
 from typing import Any
 
-from cli.options import add_config, add_json, command_line, whole_number
-from cli.output import failed
-from cli.shell.session import Session
-from cli.shell.text import escape_unprintable, in_one_line, split_line, to_json, to_text
-from commands import READ, WRITE, Command, lookup
-from machine import machine  # noqa: F401  # describes the reads and writes
-from remote.cluster import UnavailableError
-from remote.link import Address, LinkLost, client_address, client_settings
-from remote.nearest import nearest
-from runtime.program import PROGRAM
-from settings import ConfigError, Member, SecuritySettings
+from super_node.cli.options import add_config, add_json, command_line, whole_number
+from super_node.cli.output import failed
+from super_node.cli.shell.session import Session
+from super_node.cli.shell.text import escape_unprintable, in_one_line, split_line, to_json, to_text
+from super_node.commands import READ, WRITE, Command, lookup
+from super_node.machine import machine  # noqa: F401  # describes the reads and writes
+from super_node.remote.cluster import UnavailableError
+from super_node.remote.link import Address, LinkLost, client_address, client_settings
+from super_node.remote.nearest import nearest
+from super_node.runtime.program import PROGRAM
+from super_node.settings import ConfigError, Member, SecuritySettings
 
 _OWN_OPTIONS = ("--json", "--node", "--config")
 

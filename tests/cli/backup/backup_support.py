@@ -8,11 +8,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from clients.request import Request
-from machine.machine import Machine
-from raft.core.configuration import Configuration, encode_configuration
-from raft.storage.snapshots import SnapshotStore
-from raft.worker.admin import Backups
+from super_node.clients.request import Request
+from super_node.machine.machine import Machine
+from super_node.raft.core.configuration import Configuration, encode_configuration
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.worker.admin import Backups
 from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, FakeNode
 from tests.support.policy import START_MS, members_json, policy_json
 

@@ -14,16 +14,16 @@ from typing import Any
 
 import pytest
 
-import cli.backup.backup
 import super_node
-from cli.backup.backup import BackupError, back_up
-from machine.machine import Machine
-from raft.storage.disk import Disk
-from raft.storage.snapshot_format import SnapshotEncoder, SnapshotHeader
-from raft.storage.snapshots import SnapshotFile
-from raft.worker.admin import PIECE_BYTES
-from remote.cluster import ClusterClient
-from remote.link import OPEN, Address
+import super_node.cli.backup.backup
+from super_node.cli.backup.backup import BackupError, back_up
+from super_node.machine.machine import Machine
+from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.snapshot_format import SnapshotEncoder, SnapshotHeader
+from super_node.raft.storage.snapshots import SnapshotFile
+from super_node.raft.worker.admin import PIECE_BYTES
+from super_node.remote.cluster import ClusterClient
+from super_node.remote.link import OPEN, Address
 from tests.cli.backup.backup_support import SnapshotNode, write_snapshot
 from tests.support.cluster import ROOT
 from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, fake_cluster
@@ -50,9 +50,9 @@ def file(tmp_path: Path) -> Path:
 
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cli.backup.backup, "RESUME_PAUSE_S", 0.001)
-    monkeypatch.setattr(cli.backup.backup, "REPLY_TIMEOUT_S", 2.0)
-    monkeypatch.setattr("remote.nearest.EQUALLY_NEAR_S", 60.0)
+    monkeypatch.setattr(super_node.cli.backup.backup, "RESUME_PAUSE_S", 0.001)
+    monkeypatch.setattr(super_node.cli.backup.backup, "REPLY_TIMEOUT_S", 2.0)
+    monkeypatch.setattr("super_node.remote.nearest.EQUALLY_NEAR_S", 60.0)
 
 
 def take(file: Path, *addresses: Address, force: bool = False) -> Any:
@@ -149,7 +149,7 @@ def test_a_connection_that_breaks_is_taken_up_where_it_broke(node: SnapshotNode,
         return ...
 
     node.on_read(cut)
-    cli.backup.backup.REPLY_TIMEOUT_S = 0.2
+    super_node.cli.backup.backup.REPLY_TIMEOUT_S = 0.2
     take(file, node.address)
     assert load(file).digest() == digest
     assert reads.count(0) == 1 and reads.count(PIECE_BYTES) > 1

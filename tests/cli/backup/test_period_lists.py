@@ -12,14 +12,14 @@ from typing import Any
 import msgspec
 import pytest
 
-from cli.backup.paid_lists import Known, PaidListError, read_paid_list
-from cli.backup.roll_forward import _add_lists
-from cli.payouts import payout
-from commands import Error, RefusedError
-from ledger.listed_payouts import PeriodList
-from remote.cluster import ClusterError
-from runtime.rules import Rules
-from settings import PayoutSettings, load_settings
+from super_node.cli.backup.paid_lists import Known, PaidListError, read_paid_list
+from super_node.cli.backup.roll_forward import _add_lists
+from super_node.cli.payouts import payout
+from super_node.commands import Error, RefusedError
+from super_node.ledger.listed_payouts import PeriodList
+from super_node.remote.cluster import ClusterError
+from super_node.runtime.rules import Rules
+from super_node.settings import PayoutSettings, load_settings
 from tests.ledger.ledger_driver import Driver
 from tests.support.cluster import ROOT
 

@@ -15,17 +15,17 @@ from typing import Any
 import msgspec
 import pytest
 
-import cli.backup.restore
 import super_node
-from cli.backup.restore import Restored, RestoreError, restore
-from machine.machine import Machine
-from raft.core.configuration import decode_configuration
-from raft.core.effects import HardState
-from raft.storage.disk import Disk
-from raft.storage.node_storage import NodeStorage
-from raft.storage.snapshot_format import SnapshotEncoder, SnapshotHeader
-from raft.storage.snapshots import SnapshotFile, SnapshotStore
-from settings import Settings, settings_from
+import super_node.cli.backup.restore
+from super_node.cli.backup.restore import Restored, RestoreError, restore
+from super_node.machine.machine import Machine
+from super_node.raft.core.configuration import decode_configuration
+from super_node.raft.core.effects import HardState
+from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.storage.snapshot_format import SnapshotEncoder, SnapshotHeader
+from super_node.raft.storage.snapshots import SnapshotFile, SnapshotStore
+from super_node.settings import Settings, settings_from
 from tests.cli.backup.backup_support import TERM, FilledMachine, write_snapshot
 from tests.support.cluster import ROOT
 from tests.support.ports import absent_mongodb
@@ -224,7 +224,7 @@ def test_a_failure_at_any_rename_leaves_nothing(
             raise error
         real(old, new)
 
-    monkeypatch.setattr(cli.backup.restore.os, "rename", rename)
+    monkeypatch.setattr(super_node.cli.backup.restore.os, "rename", rename)
     with pytest.raises((RestoreError, KeyboardInterrupt)):
         run(file, settings)
     assert left_in(settings) == []
@@ -233,7 +233,7 @@ def test_a_failure_at_any_rename_leaves_nothing(
 def test_a_node_that_was_started_meanwhile_is_not_replaced(
     file: Path, settings: Settings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    checked = cli.backup.restore._check_built
+    checked = super_node.cli.backup.restore._check_built
 
     def check_built(*arguments: Any) -> None:
         checked(*arguments)
@@ -241,7 +241,7 @@ def test_a_node_that_was_started_meanwhile_is_not_replaced(
         directory.mkdir()
         (directory / "identity.json").write_text("mine")
 
-    monkeypatch.setattr(cli.backup.restore, "_check_built", check_built)
+    monkeypatch.setattr(super_node.cli.backup.restore, "_check_built", check_built)
     with pytest.raises(RestoreError, match="node-2: cannot be made"):
         run(file, settings)
     assert tree(Path(settings.storage.data_dir)) == {"node-2": b"/", "node-2/identity.json": b"mine"}
@@ -264,7 +264,7 @@ def test_a_disk_that_is_full_is_told_and_leaves_nothing(
 def test_what_does_not_read_back_is_not_restored(
     file: Path, settings: Settings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    build = cli.backup.restore._build
+    build = super_node.cli.backup.restore._build
 
     def build_and_damage(built: dict[int, Path], *others: Any) -> None:
         build(built, *others)
@@ -273,7 +273,7 @@ def test_what_does_not_read_back_is_not_restored(
         content[len(content) // 2] ^= 1
         path.write_bytes(content)
 
-    monkeypatch.setattr(cli.backup.restore, "_build", build_and_damage)
+    monkeypatch.setattr(super_node.cli.backup.restore, "_build", build_and_damage)
     with pytest.raises(RestoreError, match="does not read back"):
         run(file, settings)
     assert left_in(settings) == []
@@ -314,8 +314,8 @@ def test_everything_is_durable_before_it_has_its_name(
             events.append(f"rename {Path(new).name}")
         real(old, new)
 
-    monkeypatch.setattr(cli.backup.restore, "Disk", Watching)
-    monkeypatch.setattr(cli.backup.restore.os, "rename", rename)
+    monkeypatch.setattr(super_node.cli.backup.restore, "Disk", Watching)
+    monkeypatch.setattr(super_node.cli.backup.restore.os, "rename", rename)
     run(file, settings)
     assert events[-4:] == ["rename node-1", "rename node-2", "rename node-3", "fsync data"]
 

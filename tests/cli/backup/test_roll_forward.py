@@ -11,13 +11,13 @@ import msgspec
 import pytest
 
 import super_node
-from cli.backup.restore import Restored, RestoreError, restore
-from cli.backup.roll_forward import describe_changes
-from database.client import new_client
-from database.writer import LedgerWriter
-from demo.mongodb import EmbeddedServer
-from raft.storage.snapshots import SnapshotStore
-from settings import Settings
+from super_node.cli.backup.restore import Restored, RestoreError, restore
+from super_node.cli.backup.roll_forward import describe_changes
+from super_node.database.client import new_client
+from super_node.database.writer import LedgerWriter
+from super_node.demo.mongodb import EmbeddedServer
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.settings import Settings
 from tests.cli.backup.backup_support import FilledMachine, write_snapshot
 from tests.cli.backup.test_restore import config_of, opened, settings_of
 from tests.support.ports import absent_mongodb, free_port

@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 
 import super_node
-from machine.machine import Machine
-from raft.core.effects import HardState
-from raft.core.messages import Entry
-from raft.storage.disk import Disk
-from raft.storage.node_storage import NodeStorage
-from raft.storage.snapshot_format import SnapshotEncoder
-from raft.storage.snapshots import SnapshotFile
+from super_node.machine.machine import Machine
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.storage.snapshot_format import SnapshotEncoder
+from super_node.raft.storage.snapshots import SnapshotFile
 from tests.cli.backup.backup_support import write_snapshot
 
 

@@ -15,14 +15,14 @@ from unittest import mock
 import redis
 
 import super_node
-from cli.fleet.plan import Plan, make_plan
-from cli.fleet.roster import Roster, read_roster
-from cli.fleet.sheet import validate
-from commands import Error
-from remote.cluster import ClusterClient, try_nodes
-from remote.link import OPEN
-from runtime.rules import NEWEST
-from tables.reader import Table
+from super_node.cli.fleet.plan import Plan, make_plan
+from super_node.cli.fleet.roster import Roster, read_roster
+from super_node.cli.fleet.sheet import validate
+from super_node.commands import Error
+from super_node.remote.cluster import ClusterClient, try_nodes
+from super_node.remote.link import OPEN
+from super_node.runtime.rules import NEWEST
+from super_node.tables.reader import Table
 from tests.machine.machine_support import Driver
 from tests.support.policy import members_json, policy_json
 
@@ -78,7 +78,7 @@ class LocalCluster(ClusterClient):
         out, err = io.TextIOWrapper(io.BytesIO(), "utf-8"), io.StringIO()
         with contextlib.ExitStack() as stack:
             for module in ("apply", "export", "listing"):
-                stack.enter_context(mock.patch(f"cli.fleet.{module}.connect", return_value=self))
+                stack.enter_context(mock.patch(f"super_node.cli.fleet.{module}.connect", return_value=self))
             stack.enter_context(contextlib.redirect_stdout(out))
             stack.enter_context(contextlib.redirect_stderr(err))
             code = super_node.main(["fleet", *map(str, words), "--config", os.devnull])

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from cli.fleet.lease import LEASE_MS, Lease
-from cli.fleet.roster import read_roster
-from remote.cluster import ClusterError
-from remote.link import LinkLost
+from super_node.cli.fleet.lease import LEASE_MS, Lease
+from super_node.cli.fleet.roster import read_roster
+from super_node.remote.cluster import ClusterError
+from super_node.remote.link import LinkLost
 from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, Admin, LocalCluster
 
 FLEET = f"""Name,URL,Owner,E-mail,IBAN,Size,group
@@ -157,7 +157,7 @@ def test_only_prune_retires_and_only_a_retirement_is_reversed(admin: Admin) -> N
 def test_retired_followers_give_up_their_checks_for_room(
     admin: Admin, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for module in ("cli.fleet.sheet", "cli.fleet.plan", "ledger.services"):
+    for module in ("super_node.cli.fleet.sheet", "super_node.cli.fleet.plan", "super_node.ledger.services"):
         monkeypatch.setattr(f"{module}.MAX_CHECKS", 2)
     assert admin.errors("name,url\na,HOST/a\nb,HOST/b\nc,HOST/c\n")
     admin.apply("name,url\na,HOST/a\nb,HOST/b\n")

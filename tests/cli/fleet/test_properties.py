@@ -10,12 +10,12 @@ from typing import Any
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from cli.fleet.cells import COLUMNS
-from cli.fleet.export import export
-from cli.fleet.plan import make_plan
-from cli.fleet.roster import Roster
-from cli.fleet.sheet import SheetError, read_fleet_table, validate
-from tables.reader import Row, Table
+from super_node.cli.fleet.cells import COLUMNS
+from super_node.cli.fleet.export import export
+from super_node.cli.fleet.plan import make_plan
+from super_node.cli.fleet.roster import Roster
+from super_node.cli.fleet.sheet import SheetError, read_fleet_table, validate
+from super_node.tables.reader import Row, Table
 from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, LocalCluster
 
 _PIECES = [

@@ -15,17 +15,17 @@ import pytest
 import yaml
 
 import super_node
-from cli.fleet.plan import make_plan
-from cli.fleet.roster import Roster
-from cli.fleet.sheet import read_fleet_table, validate
-from cli.init.answers import members
-from cli.replace import ReplaceError, replace
-from commands import Error
-from remote.reports import NodeReport
-from security.authority import is_for_host
-from security.users import Users, permitted
-from settings import Settings, load_settings, shipped_file
-from web.site import needed
+from super_node.cli.fleet.plan import make_plan
+from super_node.cli.fleet.roster import Roster
+from super_node.cli.fleet.sheet import read_fleet_table, validate
+from super_node.cli.init.answers import members
+from super_node.cli.replace import ReplaceError, replace
+from super_node.commands import Error
+from super_node.remote.reports import NodeReport
+from super_node.security.authority import is_for_host
+from super_node.security.users import Users, permitted
+from super_node.settings import Settings, load_settings, shipped_file
+from super_node.web.site import needed
 
 Init = Callable[..., tuple[int, str]]
 
@@ -101,10 +101,10 @@ def test_it_refuses_while_commands_would_read_another_config(
 def test_replace_refuses_the_operators_computer(init: Init, monkeypatch: pytest.MonkeyPatch) -> None:
     assert init("--hosts", "192.0.2.1,192.0.2.2,192.0.2.3")[0] == 0
     monkeypatch.setattr(
-        "cli.replace.ask_node", lambda member, _: NodeReport(member, {}, "connection refused")
+        "super_node.cli.replace.ask_node", lambda member, _: NodeReport(member, {}, "connection refused")
     )
-    monkeypatch.setattr("cli.replace.check_address", lambda *_: None)
-    monkeypatch.setattr("cli.replace._find_others", lambda *_: pytest.fail("it went on"))
+    monkeypatch.setattr("super_node.cli.replace.check_address", lambda *_: None)
+    monkeypatch.setattr("super_node.cli.replace._find_others", lambda *_: pytest.fail("it went on"))
     for says in ("where `init` ran", "ca.key is here"):
         with pytest.raises(ReplaceError, match=says):
             replace(written(), 3, Path("config.yaml"), print)
@@ -126,7 +126,7 @@ def test_values_that_somebody_has_changed_in_a_checkout_stay_there(
 ) -> None:
     changed = tmp_path / "changed.yaml"
     changed.write_text(shipped_file().read_text().replace("fsync: true", "fsync: false"))
-    monkeypatch.setattr("cli.init.files.shipped_file", lambda: changed)
+    monkeypatch.setattr("super_node.cli.init.files.shipped_file", lambda: changed)
     assert init()[0] == 0
     assert written().storage.fsync
     changed.write_text("storage: {fsync: false}")

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cli.payouts import payment_files
-from cli.payouts.payment_files import Export, PaymentFileError
-from ledger.payments import Payment
-from pay.plan import plan_of
-from settings import PayoutSettings
+from super_node.cli.payouts import payment_files
+from super_node.cli.payouts.payment_files import Export, PaymentFileError
+from super_node.ledger.payments import Payment
+from super_node.pay.plan import plan_of
+from super_node.settings import PayoutSettings
 from tests.pay.payments import ADDRESS, BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN, TOKEN, payment
 
 USDC, EURC = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48", "0x1aBaEA1f7C830bD89Acc67eC4af516284b1bC33c"

@@ -15,9 +15,9 @@ import openpyxl
 import pytest
 
 import super_node
-from ledger import payouts
-from raft import RaftNode
-from raft.worker.requests import UNKNOWN_COMMAND
+from super_node.ledger import payouts
+from super_node.raft import RaftNode
+from super_node.raft.worker.requests import UNKNOWN_COMMAND
 from tests.support.cluster import ROOT, Cluster
 from tests.support.fake_nodes import FakeError, fake_cluster
 from tests.support.nodes import Nodes, through
@@ -241,7 +241,7 @@ def test_a_payout_that_goes_on_after_a_restore_tells_which_claims_are_new(
 def test_without_a_cluster_it_says_what_to_do(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("cli.payouts.payout.RETRY_S", 0.1)
+    monkeypatch.setattr("super_node.cli.payouts.payout.RETRY_S", 0.1)
     assert super_node.main(["payout", "x", "--config", str(Cluster(tmp_path, 1).config)]) == 1
     assert "Run it again" in capsys.readouterr().err
 
@@ -266,7 +266,7 @@ def test_nothing_is_claimed_if_the_spreadsheet_cannot_be_written(
 def test_payouts_lists_an_own_claim_until_it_is_marked_as_paid(
     fleet: Fleet, typed: Type, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ledger.own_claims.CLAIMS_A_PAGE", 2)
+    monkeypatch.setattr("super_node.ledger.own_claims.CLAIMS_A_PAGE", 2)
     through(fleet.node, ("OWNER", "SET", "ann"), ("FOLLOWER", "SET", "f-7", "OWNER", "ann"))
     through(fleet.node, *[("REWARD", "CLAIM", f"f-{n}", str(n), "[/bill]") for n in (7, 8, 9)])
     shown = typed("payouts").out

@@ -16,14 +16,14 @@ from unittest import mock
 import pytest
 
 import super_node
-from cli.payouts.periods import period_name
-from fleet.calendar import due_plan
-from ledger.outbox import DAY_MS
-from ledger.period_commands import due_closing
-from remote.cluster import ClusterError
-from remote.link import LinkLost
-from runtime.rules import Rules
-from settings import PayoutSettings
+from super_node.cli.payouts.periods import period_name
+from super_node.fleet.calendar import due_plan
+from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.period_commands import due_closing
+from super_node.remote.cluster import ClusterError
+from super_node.remote.link import LinkLost
+from super_node.runtime.rules import Rules
+from super_node.settings import PayoutSettings
 from tests.cli.fleet.fleet_support import IBAN, OTHER_IBAN, LocalCluster, Result
 from tests.pay.payments import ADDRESS, TOKEN
 from tests.support.cluster import ROOT
@@ -70,7 +70,7 @@ class Office:
 
     def run(self, *words: str | Path) -> Result:
         module = "period_report" if words[0] == "rewards" else words[0]
-        with mock.patch(f"cli.payouts.{module}.connect", return_value=self.cluster):
+        with mock.patch(f"super_node.cli.payouts.{module}.connect", return_value=self.cluster):
             code = super_node.main([*map(str, words), "--config", str(self.folder / "config.yaml")])
         return Result(code, *self._capsys.readouterr())
 
@@ -387,9 +387,9 @@ def test_with_an_empty_configuration_a_command_warns_and_still_waits_for_the_clu
     (config := tmp_path / "config.yaml").touch()
     pauses: list[float] = []
     with (
-        mock.patch("remote.cluster.nearest", return_value=(None, {})),
-        mock.patch("remote.cluster.Link", side_effect=LinkLost("connection refused")),
-        mock.patch("remote.cluster.time", sleep=pauses.append, monotonic=lambda: sum(pauses)),
+        mock.patch("super_node.remote.cluster.nearest", return_value=(None, {})),
+        mock.patch("super_node.remote.cluster.Link", side_effect=LinkLost("connection refused")),
+        mock.patch("super_node.remote.cluster.time", sleep=pauses.append, monotonic=lambda: sum(pauses)),
     ):
         assert super_node.main([*words.split(), "--config", str(config)]) == 1
     assert sum(pauses) > 25 and f"{config} is empty" in capsys.readouterr().err

@@ -13,8 +13,8 @@ import openpyxl
 import pytest
 
 import super_node
-from cli.payouts.rewards import since
-from database.report import DAY
+from super_node.cli.payouts.rewards import since
+from super_node.database.report import DAY
 from tests.database.conftest import client, name, server  # noqa: F401 - fixtures
 from tests.database.test_report import TODAY, Story
 from tests.support.fake_nodes import fake_cluster

@@ -8,7 +8,7 @@ from pathlib import Path
 import openpyxl
 import pytest
 
-from cli.payouts.spreadsheet import SpreadsheetError, write_xlsx
+from super_node.cli.payouts.spreadsheet import SpreadsheetError, write_xlsx
 
 
 def test_it_overwrites_only_what_nobody_has_saved_since(tmp_path: Path) -> None:

@@ -11,15 +11,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from cli.payouts import statements
-from cli.payouts.statements import StatementError, Written
-from commands import Error
-from database.report import Records, ReportError
-from ledger.payments import Share
-from pay.compute import Payee, compute
-from pay.plan import Plan
-from pay.record import PeriodInfo, encode, sha256_of, verify
-from settings import DatabaseSettings, settings_from
+from super_node.cli.payouts import statements
+from super_node.cli.payouts.statements import StatementError, Written
+from super_node.commands import Error
+from super_node.database.report import Records, ReportError
+from super_node.ledger.payments import Share
+from super_node.pay.compute import Payee, compute
+from super_node.pay.plan import Plan
+from super_node.pay.record import PeriodInfo, encode, sha256_of, verify
+from super_node.settings import DatabaseSettings, settings_from
 from tests.database.conftest import client, name, server  # noqa: F401 - fixtures
 from tests.database.test_report import Story
 from tests.pay.payments import IBAN

@@ -16,7 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import super_node
-from cli.shell.text import in_one_line, split_line, to_json, to_text
+from super_node.cli.shell.text import in_one_line, split_line, to_json, to_text
 from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, FakeNode, encode, fake_cluster
 
 
@@ -48,7 +48,7 @@ def bench(
         code = super_node.main(["cli", "--config", str(config), *words])
         return code, *capsys.readouterr()
 
-    monkeypatch.setattr("remote.nearest.EQUALLY_NEAR_S", 60.0)
+    monkeypatch.setattr("super_node.remote.nearest.EQUALLY_NEAR_S", 60.0)
     with fake_cluster(nodes=3) as cluster:
         config = cluster.config(tmp_path)
         yield Bench(cluster, type_in)
@@ -94,7 +94,7 @@ def test_it_finds_a_node_that_answers_and_has_a_leader(bench: Bench) -> None:
 def test_a_command_about_one_node_goes_to_the_first_that_runs_however_far_it_is(
     bench: Bench, monkeypatch: pytest.MonkeyPatch, said: str, how: str, first: int
 ) -> None:
-    monkeypatch.setattr("remote.nearest.EQUALLY_NEAR_S", 0.0)
+    monkeypatch.setattr("super_node.remote.nearest.EQUALLY_NEAR_S", 0.0)
     bench.greet = lambda node: threading.Event().wait(0.05 * (node.node_id == first))
     for node in bench.nodes[: first - 1]:
         node.kill()
@@ -107,9 +107,9 @@ def test_a_command_about_one_node_goes_to_the_first_that_runs_however_far_it_is(
 def test_a_single_read_does_not_wait_for_a_distant_node(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("remote.nearest.EQUALLY_NEAR_S", 0.0)
+    monkeypatch.setattr("super_node.remote.nearest.EQUALLY_NEAR_S", 0.0)
     bench.nodes[0].silent = bench.nodes[1].silent = True
-    monkeypatch.setattr("cli.shell.session.REPLY_TIMEOUT_S", 3600.0)
+    monkeypatch.setattr("super_node.cli.shell.session.REPLY_TIMEOUT_S", 3600.0)
     assert bench.cli("GET", "a")[0] == 0
     assert bench.heard == [(3, "GET", "a")]
 
@@ -193,7 +193,7 @@ def test_a_subscription_ends_when_its_node_answers_no_more(
         return ["psubscribe", "*", 1]
 
     bench.reply = falls_silent
-    monkeypatch.setattr("cli.shell.session.QUIET_S", 0.05)
+    monkeypatch.setattr("super_node.cli.shell.session.QUIET_S", 0.05)
     code, _, errors = bench.cli("PSUBSCRIBE", "*")
     assert (code, "no answer in time" in errors) == (1, True)
 

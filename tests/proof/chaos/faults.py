@@ -16,7 +16,7 @@ from typing import Any
 
 import redis
 
-from demo.mongodb import EmbeddedServer
+from super_node.demo.mongodb import EmbeddedServer
 from tests.proof.chaos import login
 from tests.proof.chaos.network import Network
 from tests.proof.chaos.node_program import DRIFT

@@ -12,7 +12,7 @@ from typing import Any
 import hiredis
 from pymongo.errors import PyMongoError
 
-from database.client import new_client
+from super_node.database.client import new_client
 from tests.proof.chaos.clients import Findings, Targets
 from tests.proof.chaos.login import connect
 from tests.support.asking import pack

@@ -6,8 +6,8 @@ import socket
 import ssl
 from typing import Any
 
-from remote.link import OPEN, login_options
-from settings import SecuritySettings
+from super_node.remote.link import OPEN, login_options
+from super_node.settings import SecuritySettings
 
 options: dict[str, Any] = {}  # for redis-py
 _context: ssl.SSLContext | None = None

@@ -9,8 +9,8 @@ from typing import Any
 
 import redis
 
-from database.client import new_client
-from demo.mongodb import EmbeddedServer
+from super_node.database.client import new_client
+from super_node.demo.mongodb import EmbeddedServer
 from tests.proof.chaos.audit import Record, audit
 from tests.proof.chaos.books import Book
 from tests.proof.chaos.listeners import DATABASE

@@ -25,10 +25,10 @@ DRIFT = 0.045  # two clocks that far off differ by 9.4 %; leases allow for 10
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT))
 
-from fleet import calendar  # noqa: E402
-from raft.core.core import RaftCore  # noqa: E402
-from raft.peers.dialer import Dialer  # noqa: E402
-from raft.worker.clock import SystemClock  # noqa: E402
+from super_node.fleet import calendar  # noqa: E402
+from super_node.raft.core.core import RaftCore  # noqa: E402
+from super_node.raft.peers.dialer import Dialer  # noqa: E402
+from super_node.raft.worker.clock import SystemClock  # noqa: E402
 from tests.support.zones import short_days  # noqa: E402
 
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import yaml
 
-from remote.link import fields
+from super_node.remote.link import fields
 from tests.proof.chaos import payroll
 from tests.proof.chaos.audit import ms_of
 from tests.proof.chaos.clerks import Admin, Cashier

@@ -13,7 +13,7 @@ import random
 from pathlib import Path
 from types import SimpleNamespace
 
-from raft.storage.disk import Disk
+from super_node.raft.storage.disk import Disk
 
 SECTOR = 512
 _Inode = tuple[int, int]

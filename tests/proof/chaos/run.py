@@ -18,8 +18,8 @@ from pathlib import Path
 
 import redis
 
-from database.client import new_client
-from demo.mongodb import EmbeddedServer
+from super_node.database.client import new_client
+from super_node.demo.mongodb import EmbeddedServer
 from tests.proof.chaos import members
 from tests.proof.chaos.clients import Link, LostError, NotSentError, code_of
 from tests.proof.chaos.faults import Scene

@@ -78,8 +78,8 @@ from pathlib import Path
 from tests.proof.chaos.power import lose_unsynced_bytes
 from tests.proof.chaos.test_power import Lazy
 lose_unsynced_bytes(Lazy())
-from raft.storage.log_store import LogStore
-from raft.storage.disk import Disk
+from super_node.raft.storage.log_store import LogStore
+from super_node.raft.storage.disk import Disk
 disk = Disk()
 fd = disk.open(Path({str(tmp_path / "file")!r}), create=True)
 assert disk.pwrite(fd, b"acknowledged", 0) == 12 and disk.pread(fd, 12, 0) == b"acknowledged"

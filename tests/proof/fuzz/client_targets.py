@@ -8,8 +8,8 @@ from unittest import mock
 
 import hiredis
 
-from clients import resp as resp_module
-from clients.resp import (
+from super_node.clients import resp as resp_module
+from super_node.clients.resp import (
     ProtocolError,
     RequestParser,
     encoded_length,

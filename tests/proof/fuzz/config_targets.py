@@ -8,8 +8,8 @@ from pathlib import Path
 import msgspec
 import yaml
 
-from security.users import permitted, read_users
-from settings import ConfigError, Settings, load_settings, parse_yaml, settings_from
+from super_node.security.users import permitted, read_users
+from super_node.settings import ConfigError, Settings, load_settings, parse_yaml, settings_from
 from tests.proof.fuzz.target import Target, check
 
 ROOT = Path(__file__).resolve().parents[3]

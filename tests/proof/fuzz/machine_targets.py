@@ -9,13 +9,13 @@ import bson
 import hiredis
 import msgspec
 
-from clients.resp import encode_reply
-from commands import INTERNAL, Reply
-from database.documents import interval_document, row_document
-from ledger.policy import Policy
-from machine import prerelease
-from machine.machine import Machine
-from machine.sessions import (
+from super_node.clients.resp import encode_reply
+from super_node.commands import INTERNAL, Reply
+from super_node.database.documents import interval_document, row_document
+from super_node.ledger.policy import Policy
+from super_node.machine import prerelease
+from super_node.machine.machine import Machine
+from super_node.machine.sessions import (
     BatchFormatError,
     decode_batch,
     decode_commands,
@@ -26,8 +26,8 @@ from machine.sessions import (
     pack,
     unpack,
 )
-from machine.snapshot import SnapshotFormatError
-from raft.worker.forwarding import may_be_logged
+from super_node.machine.snapshot import SnapshotFormatError
+from super_node.raft.worker.forwarding import may_be_logged
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.mutation import WORDS
 from tests.proof.fuzz.target import Feed, FuzzFailure, Target, check

@@ -11,7 +11,7 @@ from typing import Any
 
 import hiredis
 
-from commands import COMMANDS
+from super_node.commands import COMMANDS
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.client_targets import LIMIT, request
 from tests.proof.fuzz.target import FuzzFailure, Target, check

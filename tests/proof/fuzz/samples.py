@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import msgspec
 
-from commands import COMMANDS, Kind
-from ledger.findings import Findings, Saw, pack
-from machine.machine import Machine
-from machine.sessions import encode_batch, encode_commands, encode_transaction
-from raft.core.configuration import Configuration, Server, encode_configuration
-from raft.core.messages import (
+from super_node.commands import COMMANDS, Kind
+from super_node.ledger.findings import Findings, Saw, pack
+from super_node.machine.machine import Machine
+from super_node.machine.sessions import encode_batch, encode_commands, encode_transaction
+from super_node.raft.core.configuration import Configuration, Server, encode_configuration
+from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     Entry,
@@ -22,7 +22,7 @@ from raft.core.messages import (
     RequestVoteResponse,
     TimeoutNow,
 )
-from raft.peers.messages import (
+from super_node.raft.peers.messages import (
     Delivered,
     DigestReport,
     Forward,
@@ -33,7 +33,7 @@ from raft.peers.messages import (
     Pong,
     Published,
 )
-from runtime.rules import NEWEST
+from super_node.runtime.rules import NEWEST
 from tests.support.policy import START_MS
 
 POLICY = (

@@ -9,34 +9,38 @@ from pathlib import Path
 
 import google_crc32c
 
-from raft.core.configuration import ConfigurationFormatError, decode_configuration, encode_configuration
-from raft.core.effects import HardState
-from raft.core.messages import Entry
-from raft.storage.errors import (
+from super_node.raft.core.configuration import (
+    ConfigurationFormatError,
+    decode_configuration,
+    encode_configuration,
+)
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.errors import (
     CorruptLogError,
     CorruptSnapshotError,
     DamageError,
     FormatVersionError,
     StorageError,
 )
-from raft.storage.hard_state import decode_hard_state, encode_hard_state
-from raft.storage.identity import check_identity, decode_identity
-from raft.storage.log_store import LogStore
-from raft.storage.record import HEADER_SIZE, RECORD_OVERHEAD
-from raft.storage.snapshot_format import (
+from super_node.raft.storage.hard_state import decode_hard_state, encode_hard_state
+from super_node.raft.storage.identity import check_identity, decode_identity
+from super_node.raft.storage.log_store import LogStore
+from super_node.raft.storage.record import HEADER_SIZE, RECORD_OVERHEAD
+from super_node.raft.storage.snapshot_format import (
     CHUNK_OVERHEAD,
     FOOTER_SIZE,
     SnapshotEncoder,
     SnapshotHeader,
 )
-from raft.storage.snapshots import SnapshotFile
+from super_node.raft.storage.snapshots import SnapshotFile
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.target import Feed, Target, check
 from tests.raft.storage.faulty_disk import FaultyDisk
 
 DIRECTORY = Path("/data")
 _crc = google_crc32c.value
-_recovery_log = logging.getLogger("raft.storage.recovery")
+_recovery_log = logging.getLogger("super_node.raft.storage.recovery")
 
 
 # --- the log --------------------------------------------------------------------------------------------

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
-from runtime.numbers import UNITS, parse_whole
-from tables.numbers import number_reader
-from tables.reader import TableError, parse_table
+from super_node.runtime.numbers import UNITS, parse_whole
+from super_node.tables.numbers import number_reader
+from super_node.tables.reader import TableError, parse_table
 from tests.proof.fuzz.target import Feed, Target, check
 from tests.support.workbooks import text_cell, text_row, workbook_parts, zipped
 

@@ -16,19 +16,19 @@ import msgspec
 import redis
 from rich.console import Console
 
-from cli.backup.restore import RestoreError, _load
-from cli.backup.verify import DirectoryReport, verify, verify_backup
-from cli.backup.verify import to_table as to_verify_table
-from cli.status import to_table, to_tree
-from machine.machine import Machine
-from raft.core.configuration import encode_configuration
-from raft.core.effects import HardState
-from raft.storage import snapshot_format
-from raft.storage.errors import StorageError
-from raft.storage.hard_state import encode_hard_state
-from remote.link import Link, LinkLost
-from remote.reports import NodeReport, judge, parse_info
-from settings import Member, redact_uri
+from super_node.cli.backup.restore import RestoreError, _load
+from super_node.cli.backup.verify import DirectoryReport, verify, verify_backup
+from super_node.cli.backup.verify import to_table as to_verify_table
+from super_node.cli.status import to_table, to_tree
+from super_node.machine.machine import Machine
+from super_node.raft.core.configuration import encode_configuration
+from super_node.raft.core.effects import HardState
+from super_node.raft.storage import snapshot_format
+from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.hard_state import encode_hard_state
+from super_node.remote.link import Link, LinkLost
+from super_node.remote.reports import NodeReport, judge, parse_info
+from super_node.settings import Member, redact_uri
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.machine_targets import STREAM
 from tests.proof.fuzz.storage_targets import FILES, _identity_seeds, seal_log, seal_snapshot, snapshot_bytes
@@ -240,7 +240,7 @@ def data_directory(data: bytes) -> None:
         if not (place / each).exists():
             (place / each).write_bytes(sound)
     (place / name).write_bytes(content)
-    storage_log = logging.getLogger("raft.storage")
+    storage_log = logging.getLogger("super_node.raft.storage")
     level = storage_log.level
     storage_log.setLevel(logging.CRITICAL)  # as `super_node.py verify` does
     try:

@@ -10,27 +10,27 @@ from typing import TypeVar
 import h11
 import msgspec
 
-from clients.request import Request
-from clients.resp import encode_reply
-from commands import OK, Error, RefusedError, Reply, Words
-from fleet.board import BoardScan
-from fleet.summary import summary
-from machine.machine import Machine
-from raft.core.configuration import decode_configuration, encode_configuration
-from raft.peers.frames import MessageError
-from raft.peers.messages import ForwardReply
-from raft.worker import admin
-from security.users import Users
-from settings import Member
-from status import NodeStatus
-from status.meter import Meter
+from super_node.clients.request import Request
+from super_node.clients.resp import encode_reply
+from super_node.commands import OK, Error, RefusedError, Reply, Words
+from super_node.fleet.board import BoardScan
+from super_node.fleet.summary import summary
+from super_node.machine.machine import Machine
+from super_node.raft.core.configuration import decode_configuration, encode_configuration
+from super_node.raft.peers.frames import MessageError
+from super_node.raft.peers.messages import ForwardReply
+from super_node.raft.worker import admin
+from super_node.security.users import Users
+from super_node.settings import Member
+from super_node.status import NodeStatus
+from super_node.status.meter import Meter
+from super_node.web.pages import JSON, Later, Page, answer
+from super_node.web.server import MAX_BODY_BYTES, MAX_HEAD_BYTES, MAX_UNSENT_BYTES, Exchange, decoded
+from super_node.web.site import Header, Site
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.machine_targets import _answerable
 from tests.proof.fuzz.target import Feed, Target, check, piece
 from tests.proof.fuzz.wire_targets import _codec, _payload
-from web.pages import JSON, Later, Page, answer
-from web.server import MAX_BODY_BYTES, MAX_HEAD_BYTES, MAX_UNSENT_BYTES, Exchange, decoded
-from web.site import Header, Site
 
 
 def _status() -> NodeStatus:

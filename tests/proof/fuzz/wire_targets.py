@@ -10,16 +10,20 @@ from typing import Any, cast
 import google_crc32c
 import msgspec
 
-from commands import Error
-from machine.machine import Machine
-from raft.core.configuration import ConfigurationFormatError, decode_configuration, encode_configuration
-from raft.core.core import RaftCore
-from raft.core.effects import AppendLog, Effects, HardState, TruncateLog
-from raft.core.invariants import ProtocolViolation
-from raft.core.messages import AppendEntries, Entry, Message, RequestVote, RequestVoteResponse
-from raft.core.state import CoreOptions, Role
-from raft.peers.dialer import Handover
-from raft.peers.frames import (
+from super_node.commands import Error
+from super_node.machine.machine import Machine
+from super_node.raft.core.configuration import (
+    ConfigurationFormatError,
+    decode_configuration,
+    encode_configuration,
+)
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.effects import AppendLog, Effects, HardState, TruncateLog
+from super_node.raft.core.invariants import ProtocolViolation
+from super_node.raft.core.messages import AppendEntries, Entry, Message, RequestVote, RequestVoteResponse
+from super_node.raft.core.state import CoreOptions, Role
+from super_node.raft.peers.dialer import Handover
+from super_node.raft.peers.frames import (
     HEADER_BYTES,
     MAX_HELLO_BYTES,
     FrameDecoder,
@@ -29,7 +33,7 @@ from raft.peers.frames import (
     MessageError,
     encode_frame,
 )
-from raft.peers.handshake import (
+from super_node.raft.peers.handshake import (
     PROTOCOL_VERSION,
     HandshakeError,
     Hello,
@@ -39,12 +43,12 @@ from raft.peers.handshake import (
     introduce,
     receive,
 )
-from raft.peers.members import Peers
-from raft.peers.messages import Forward, PeerMessage
-from raft.storage.hard_state import encode_hard_state
-from raft.storage.record import encode_header, encode_records, scan_segment
-from raft.worker.forwarding import ForwardedRequest, acceptable
-from security.quiet_log import QuietLog
+from super_node.raft.peers.members import Peers
+from super_node.raft.peers.messages import Forward, PeerMessage
+from super_node.raft.storage.hard_state import encode_hard_state
+from super_node.raft.storage.record import encode_header, encode_records, scan_segment
+from super_node.raft.worker.forwarding import ForwardedRequest, acceptable
+from super_node.security.quiet_log import QuietLog
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.target import Feed, Target, check, piece
 

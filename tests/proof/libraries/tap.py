@@ -10,7 +10,7 @@ from typing import Any
 
 import hiredis
 
-from machine.script_table import sha_of
+from super_node.machine.script_table import sha_of
 
 
 class Tap:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from machine.script_table import sha_of
+from super_node.machine.script_table import sha_of
 from tests.support.cluster import Cluster
 
 

@@ -8,9 +8,9 @@ import random
 
 import pytest
 
-from commands import Error, Reply
-from machine.script_table import KNOWN, sha_of
-from runtime.rules import NEWEST
+from super_node.commands import Error, Reply
+from super_node.machine.script_table import KNOWN, sha_of
+from super_node.runtime.rules import NEWEST
 from tests.machine.machine_support import SCRIPT_ARGUMENTS, Driver, RealRedis
 
 KEYS = ("lock:*", "lock:b")  # one script takes the first for a pattern

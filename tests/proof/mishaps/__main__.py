@@ -15,7 +15,7 @@ from pathlib import Path
 from rich import box
 from rich.table import Column, Table
 
-from cli.output import console, progress_bar
+from super_node.cli.output import console, progress_bar
 from tests.proof.mishaps.run import NEEDS, MishapRun, Survived, draw, possible
 
 

@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from security.authority import make_certificate
-from security.tls import node_name
+from super_node.security.authority import make_certificate
+from super_node.security.tls import node_name
 from tests.proof.chaos.clients import REFUSED, Link, LostError, code_of
 from tests.proof.chaos.disks import FullDisk
 from tests.proof.chaos.faults import Scene, between

@@ -25,12 +25,12 @@ from collections import deque
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from raft.core.configuration import Configuration
-from raft.core.core import RaftCore
-from raft.core.effects import Effects, HardState
-from raft.core.log import RaftLog
-from raft.core.messages import Entry
-from raft.core.state import CoreOptions, CoreState, PendingRead, Progress, Role
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.effects import Effects, HardState
+from super_node.raft.core.log import RaftLog
+from super_node.raft.core.messages import Entry
+from super_node.raft.core.state import CoreOptions, CoreState, PendingRead, Progress, Role
 from tests.proof.simulation.disk import Disk
 from tests.proof.simulation.node import Node
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from raft.core.configuration import Configuration
-from raft.core.messages import Entry
-from raft.core.state import Role
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.messages import Entry
+from super_node.raft.core.state import Role
 from tests.proof.model.frozen import Frozen
 from tests.proof.model.turns import Outcome
 from tests.proof.simulation.checker import SafetyViolation, violated

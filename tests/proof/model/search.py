@@ -28,8 +28,8 @@ from dataclasses import dataclass, field
 from itertools import pairwise, permutations
 from typing import NamedTuple
 
-from raft.core.configuration import Configuration
-from raft.core.state import Role
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.state import Role
 from tests.proof.model.frozen import Frozen
 from tests.proof.model.properties import NO_READ, READ_DONE, Record, Spent, check, recorded, spent_by
 from tests.proof.model.scopes import Scope

@@ -9,7 +9,7 @@ from typing import Generic, NamedTuple, TypeAlias, TypeVar
 
 from msgspec import structs
 
-from raft.core.messages import (
+from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     Message,
@@ -17,7 +17,7 @@ from raft.core.messages import (
     RequestVoteResponse,
     TimeoutNow,
 )
-from raft.core.state import Role
+from super_node.raft.core.state import Role
 from tests.proof.model.frozen import Frozen, renamed
 from tests.proof.model.properties import Record, View, view_of
 from tests.proof.model.turns import Sent

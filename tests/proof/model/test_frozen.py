@@ -7,9 +7,9 @@ import dataclasses
 import msgspec
 import pytest
 
-from raft.core.effects import Effects
-from raft.core.messages import AppendEntries, InstallSnapshot, Message, RequestVote
-from raft.core.state import PendingRead, Progress
+from super_node.raft.core.effects import Effects
+from super_node.raft.core.messages import AppendEntries, InstallSnapshot, Message, RequestVote
+from super_node.raft.core.state import PendingRead, Progress
 from tests.proof.model.frozen import (
     KNOWN_CORE,
     KNOWN_LOG,

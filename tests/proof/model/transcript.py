@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from raft.core.messages import Message
-from raft.core.state import Role
+from super_node.raft.core.messages import Message
+from super_node.raft.core.state import Role
 from tests.proof.model.frozen import Frozen, renamed
 from tests.proof.model.search import Result, Search, Step
 from tests.proof.model.tables import renamed_message

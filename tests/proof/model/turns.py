@@ -16,11 +16,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple, TypeAlias
 
-from raft.core.configuration import Configuration
-from raft.core.effects import HardState, LogOperation, TruncateLog
-from raft.core.invariants import InvariantViolation, ProtocolViolation
-from raft.core.messages import Entry, Message, RequestVote, RequestVoteResponse
-from raft.core.state import Role
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.effects import HardState, LogOperation, TruncateLog
+from super_node.raft.core.invariants import InvariantViolation, ProtocolViolation
+from super_node.raft.core.messages import Entry, Message, RequestVote, RequestVoteResponse
+from super_node.raft.core.state import Role
 from tests.proof.model.frozen import NOW, NUMBERS, OPTIONS, Frozen, NotAtRest, freeze, thaw
 from tests.proof.simulation.checker import Checker, Committed, SafetyViolation, Seen, violated
 from tests.proof.simulation.disk import Disk, Image

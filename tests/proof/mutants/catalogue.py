@@ -14,7 +14,7 @@ class Mutant(NamedTuple):
     """
 
     bug: int
-    file: str
+    file: str  # relative to super_node/
     old: str
     new: str
     why: str

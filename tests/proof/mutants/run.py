@@ -73,13 +73,13 @@ class Verdict:
 def copy_tree(directory: Path) -> Path:
     """What the tests need of this checkout."""
     ignored = shutil.ignore_patterns(".*", "__pycache__", "plots", "data", "demo-data", "build")
-    return Path(shutil.copytree(ROOT, directory, ignore=ignored))
+    return Path(shutil.copytree(ROOT, directory, symlinks=True, ignore=ignored))
 
 
 @contextlib.contextmanager
 def planted(mutant: Mutant, tree: Path) -> Iterator[None]:
     """The tree has this bug meanwhile."""
-    path = tree / mutant.file
+    path = tree / "super_node" / mutant.file
 
     def write(text: str) -> None:
         path.write_text(text, encoding="utf-8")
@@ -97,7 +97,7 @@ def planted(mutant: Mutant, tree: Path) -> Iterator[None]:
 
 def fits(mutant: Mutant) -> bool:
     """Whether what it replaces stands once in its file."""
-    path = ROOT / mutant.file
+    path = ROOT / "super_node" / mutant.file
     return path.exists() and path.read_text(encoding="utf-8").count(mutant.old) == 1
 
 

@@ -15,10 +15,10 @@ from typing import Any
 import pytest
 import redis
 
-from machine.machine import Machine
-from raft.storage.confirmed import ConfirmedFile
-from raft.storage.disk import Disk
-from raft.storage.snapshots import SnapshotFile
+from super_node.machine.machine import Machine
+from super_node.raft.storage.confirmed import ConfirmedFile
+from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.snapshots import SnapshotFile
 from tests.support.cluster import ROOT, Cluster, running
 from tests.support.ledger import check_balances
 from tests.support.waiting import eventually

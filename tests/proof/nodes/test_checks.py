@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from remote.link import fields
-from security.tls import node_name
+from super_node.remote.link import fields
+from super_node.security.tls import node_name
 from tests.support.certificates import Authority
 from tests.support.cluster import PROGRAM, Cluster, running
 from tests.support.followers import history

@@ -15,8 +15,8 @@ from tests.support.waiting import eventually
 FLAWED = """
 import sys
 sys.path.insert(0, {root!r})
-import machine.machine
-from commands import COMMANDS
+import super_node.machine.machine
+from super_node.commands import COMMANDS
 
 honest = COMMANDS[b"SET"]
 

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from runtime.program import START
+from super_node.runtime.program import START
 from tests.support.ports import absent_mongodb, free_client_port
 from tests.support.waiting import eventually
 

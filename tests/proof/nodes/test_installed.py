@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Callable
@@ -10,7 +11,6 @@ from pathlib import Path
 
 import pytest
 
-from setup import qualified
 from tests.support.cluster import ROOT, running
 from tests.support.load import Load
 
@@ -30,10 +30,7 @@ def modules(require_tool: Callable[[str], str]) -> Path:
 def python(modules: Path, tmp_path_factory: pytest.TempPathFactory) -> Callable[..., str]:
     """Runs Python on a copy of tests/ that imports the installed modules, and returns what it prints."""
     tmp_path = tmp_path_factory.mktemp("tests")
-    for path in (ROOT / "tests").rglob("*.py"):
-        copy = tmp_path / path.relative_to(ROOT)
-        copy.parent.mkdir(parents=True, exist_ok=True)
-        copy.write_bytes(qualified(path.read_bytes()))
+    shutil.copytree(ROOT / "tests", tmp_path / "tests", ignore=shutil.ignore_patterns("__pycache__"))
 
     def run(*arguments: str) -> str:
         done = subprocess.run(
@@ -91,11 +88,11 @@ sys.exit(pytest.main(["-q", "tests/runtime/test_speedups.py"]))
 
 BROKEN_CLIENT = """
 import socket
-from clients.connection import Connection, ServerState
-from status.meter import Meter
-from security.users import Users
-from settings import Settings
-from runtime.sockets import Poller
+from super_node.clients.connection import Connection, ServerState
+from super_node.status.meter import Meter
+from super_node.security.users import Users
+from super_node.settings import Settings
+from super_node.runtime.sockets import Poller
 
 server, (ours, theirs) = ServerState(None, Settings(), Poller(), Users(), Meter()), socket.socketpair()
 connection = Connection(ours, "there", server)
@@ -108,4 +105,4 @@ print(connection.failure, len(server.ready))
 def test_a_client_that_is_gone_ends_no_compiled_node(python: Callable[..., str]) -> None:
     """Found by chaos: the second look at an attribute that had been None before a call was a TypeError, which
     ended the handler."""
-    assert python("-c", qualified(BROKEN_CLIENT.encode()).decode()) == "sending failed: Broken pipe 1\n"
+    assert python("-c", BROKEN_CLIENT) == "sending failed: Broken pipe 1\n"

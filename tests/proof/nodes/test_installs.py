@@ -29,17 +29,19 @@ pytestmark = pytest.mark.process
 CALM = {"interval_ms": 60_000}
 STEADY: dict[str, Any] = {"storage": ON_REQUEST, "raft": PATIENT, "rewards": CALM}
 SLOWLY = wrapped(
-    "raft.storage.snapshots", "NewSnapshotFile.write", before="time.sleep(len(args[1]) / 6e6)"
+    "super_node.raft.storage.snapshots", "NewSnapshotFile.write", before="time.sleep(len(args[1]) / 6e6)"
 )  # 6 MB/s
 
 
-FILE, LOG = "raft.storage.snapshots", "raft.storage.log_store"
+FILE, LOG = "super_node.raft.storage.snapshots", "super_node.raft.storage.log_store"
 KILLS = {
     "with the first chunk": wrapped(FILE, "NewSnapshotFile.write", after="die()"),
-    "while it loads": wrapped("raft.worker.snapshot_receiver", "SnapshotReceiver._load", before="die()"),
+    "while it loads": wrapped(
+        "super_node.raft.worker.snapshot_receiver", "SnapshotReceiver._load", before="die()"
+    ),
     "before its file has a name": wrapped(FILE, "NewSnapshotFile.put_in_place", before="die()"),
     "before the log is emptied": wrapped(LOG, "LogStore.reset", before="die()"),
-    "with the log half emptied": wrapped("raft.storage.segments", "remove", after="die()"),
+    "with the log half emptied": wrapped("super_node.raft.storage.segments", "remove", after="die()"),
     "after the log was emptied": wrapped(LOG, "LogStore.reset", after="die()"),
     "with the first entries behind": wrapped(
         LOG, "LogStore.append", after="args[0].first_index - 1 and die()"

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 import redis
 
-from database.client import new_client
-from database.documents import interval_document, reward_document, row_document
-from demo.mongodb import EmbeddedServer
+from super_node.database.client import new_client
+from super_node.database.documents import interval_document, reward_document, row_document
+from super_node.demo.mongodb import EmbeddedServer
 from tests.support.cluster import Cluster, running
 from tests.support.ledger import check_balances, interval, replay
 from tests.support.load import Load

@@ -38,9 +38,9 @@ import pytest
 import redis
 from pymongo.errors import BulkWriteError
 
-from database.client import new_client
-from demo.mongodb import MONGOD
-from remote.link import fields
+from super_node.database.client import new_client
+from super_node.demo.mongodb import MONGOD
+from super_node.remote.link import fields
 from tests.support.cluster import PROGRAM, ROOT, Cluster, running
 from tests.support.ledger import interval
 from tests.support.mongodb import new_server
@@ -73,8 +73,8 @@ PLAN = {
 NODE = """
 import runpy, signal, sys, time
 sys.path.insert(0, ".")
-import ledger.payouts
-ledger.payouts.PIECE = 20
+import super_node.ledger.payouts
+super_node.ledger.payouts.PIECE = 20
 real, ahead_s = time.time_ns, [0]
 time.time_ns = lambda: real() + ahead_s[0] * 10**9 - {shift_s} * 10**9
 signal.signal(signal.SIGUSR1, lambda *_: ahead_s.__setitem__(0, 8 * 3600))

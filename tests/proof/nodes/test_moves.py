@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from remote.link import fields
+from super_node.remote.link import fields
 from tests.support.cluster import ADDRESS, Cluster, running
 from tests.support.waiting import eventually
 

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 import redis
 
-from notify.marks import key_of
-from remote.link import Link, error_text
-from settings import LoginSettings, SecuritySettings
+from super_node.notify.marks import key_of
+from super_node.remote.link import Link, error_text
+from super_node.settings import LoginSettings, SecuritySettings
 from tests.support.cluster import PROGRAM, ROOT, Cluster, running
 from tests.support.inboxes import MailServer, Webhook, inbox
 from tests.support.waiting import eventually

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from database.client import new_client
-from demo.mongodb import EmbeddedServer
+from super_node.database.client import new_client
+from super_node.demo.mongodb import EmbeddedServer
 from tests.database.conftest import own_server, projectors  # noqa: F401 - fixtures
 from tests.database.database_support import Model, NodeSource, Projectors, stored
 from tests.database.test_projector import At, caught_up

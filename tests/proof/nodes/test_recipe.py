@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from settings import load_settings
+from super_node.settings import load_settings
 from tests.support.cluster import ROOT, Cluster
 from tests.support.waiting import eventually
 

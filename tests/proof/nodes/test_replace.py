@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cli.replace import ReplaceError, replace
-from raft.storage.record import decode_header, scan_segment
-from settings import ConfigError, load_settings
+from super_node.cli.replace import ReplaceError, replace
+from super_node.raft.storage.record import decode_header, scan_segment
+from super_node.settings import ConfigError, load_settings
 from tests.support.cluster import ROOT, Cluster, running
 from tests.support.load import Load
 from tests.support.waiting import eventually

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 import redis
 
-import cli.replace
-from cli.replace import ReplaceError
-from settings import load_settings
+import super_node.cli.replace
+from super_node.cli.replace import ReplaceError
+from super_node.settings import load_settings
 from tests.support.cluster import PROGRAM, ROOT, Cluster, running
 from tests.support.members import wait_for_voter
 from tests.support.waiting import eventually
@@ -105,7 +105,9 @@ def test_a_leader_is_refused_too_until_somebody_accepts_the_loss(tmp_path: Path)
         cluster.start(victim)
         wait_for_refusal(cluster, victim)  # although nobody is there to tell it
         with pytest.raises(ReplaceError, match=r"delete confirmed\.json"):
-            cli.replace.replace(load_settings(cluster.config), victim % 3 + 1, cluster.config, print)
+            super_node.cli.replace.replace(
+                load_settings(cluster.config), victim % 3 + 1, cluster.config, print
+            )
         cluster.kill(victim)
         for node in cluster.ids:
             (cluster.data(node) / "confirmed.json").unlink()

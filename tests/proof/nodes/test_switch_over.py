@@ -13,9 +13,9 @@ import yaml
 from msgspec.structs import replace
 
 import super_node
-from demo.protection import protect
-from remote.link import login_options
-from settings import SecuritySettings
+from super_node.demo.protection import protect
+from super_node.remote.link import login_options
+from super_node.settings import SecuritySettings
 from tests.support.cluster import NAME, Cluster, running
 from tests.support.waiting import eventually
 

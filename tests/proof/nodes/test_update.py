@@ -19,8 +19,8 @@ import redis
 import yaml
 
 import super_node
-from demo.mongodb import EmbeddedServer
-from runtime.rules import NEWEST
+from super_node.demo.mongodb import EmbeddedServer
+from super_node.runtime.rules import NEWEST
 from tests.proof.chaos import login
 from tests.proof.chaos.books import REWARDS
 from tests.proof.chaos.clients import Client, code_of

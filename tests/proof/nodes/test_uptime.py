@@ -25,9 +25,9 @@ from typing import Any
 
 import pytest
 
-from database.client import new_client
-from demo.mongodb import MONGOD
-from remote.link import fields
+from super_node.database.client import new_client
+from super_node.demo.mongodb import MONGOD
+from super_node.remote.link import fields
 from tests.support.cluster import PROGRAM, ROOT, Cluster, running
 from tests.support.ledger import interval
 from tests.support.mongodb import new_server

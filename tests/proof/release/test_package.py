@@ -9,11 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from runtime.program import VERSION
+from super_node.runtime.program import VERSION
 from tests.proof.release.environment import Environment, built
 from tests.support.cluster import ROOT
 from tests.support.ports import DEMOS, absent_mongodb, free_ports
 from tests.support.waiting import eventually
+from tests.test_setup import LOADED_ONCE, RELEASED_IMPORTS
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 
@@ -150,6 +151,7 @@ assert RaftNode is super_node.RaftNode and raft.core.core is super_node.raft.cor
     installed.python("from database.client import new_client")
     installed.python("import database.client; database.client.new_client")
     installed.python("import settings; settings.load_settings('one.yaml')")
+    installed.python("\n".join(("import os, sys, super_node", *RELEASED_IMPORTS, LOADED_ONCE)))
 
 
 def test_elsewhere_an_old_name_is_missing_and_says_what_to_import(installed: Environment) -> None:
@@ -197,9 +199,11 @@ def test_without_a_c_compiler_it_is_installed_as_python(
     assert list((empty.site_packages / "super_node").rglob("*.so")) == []
     assert "no C compiler" in empty.says("super-node", "--version")
     empty.python(OURS + A_NODE_LEADS)
+    empty.python("\n".join(("import os, sys, super_node", *RELEASED_IMPORTS, LOADED_ONCE)))
 
 
 def test_an_editable_install_is_the_checkout(empty: Environment) -> None:
     empty.install("--editable", str(ROOT))
     assert "a checkout runs from its sources" in empty.says("super-node", "--version")
     empty.python(OURS + A_NODE_LEADS)
+    empty.python("\n".join(("import os, sys, super_node", *RELEASED_IMPORTS, LOADED_ONCE)))

@@ -7,7 +7,7 @@ from functools import lru_cache
 from itertools import pairwise
 from math import inf
 
-from raft.core.state import CoreOptions, Role
+from super_node.raft.core.state import CoreOptions, Role
 from tests.proof.simulation import sites
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.cold_starts import ColdStarts

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 
-from ledger.claims import Adjustment, Claim, PayoutClaim
-from ledger.followers import Follower
-from ledger.intervals import ClosedInterval
-from ledger.policy import Policy
-from machine.machine import Machine
+from super_node.ledger.claims import Adjustment, Claim, PayoutClaim
+from super_node.ledger.followers import Follower
+from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.policy import Policy
+from super_node.machine.machine import Machine
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.office import Office
 from tests.proof.simulation.periods import Periods

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NoReturn
 
-from raft.core.configuration import Configuration, decode_configuration
-from raft.core.effects import LogOperation, ResetLog, TruncateLog
-from raft.core.messages import (
+from super_node.raft.core.configuration import Configuration, decode_configuration
+from super_node.raft.core.effects import LogOperation, ResetLog, TruncateLog
+from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     Entry,
@@ -21,7 +21,7 @@ from raft.core.messages import (
     RequestVote,
     RequestVoteResponse,
 )
-from raft.core.state import CoreOptions, CoreState, Progress, Role
+from super_node.raft.core.state import CoreOptions, CoreState, Progress, Role
 from tests.proof.simulation.disk import Snapshot
 from tests.proof.simulation.node import Node
 

@@ -11,9 +11,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from raft.core.effects import AppendLog, HardState, LogOperation, ResetLog, TruncateLog
-from raft.core.log import LogReader
-from raft.core.messages import Entry, EntryKind
+from super_node.raft.core.effects import AppendLog, HardState, LogOperation, ResetLog, TruncateLog
+from super_node.raft.core.log import LogReader
+from super_node.raft.core.messages import Entry, EntryKind
 
 Record: TypeAlias = TruncateLog | ResetLog | Entry
 

@@ -6,9 +6,9 @@ import random
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from raft.storage import segments, snapshot_format
-from raft.storage.hard_state import NAME as HARD_STATE
-from raft.worker.disk_trouble import limit_ms
+from super_node.raft.storage import segments, snapshot_format
+from super_node.raft.storage.hard_state import NAME as HARD_STATE
+from super_node.raft.worker.disk_trouble import limit_ms
 from tests.proof.simulation.members import Members
 from tests.proof.simulation.platter import Place
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import random
 
-from raft.core.state import Role
-from runtime.rules import NEWEST
+from super_node.raft.core.state import Role
+from super_node.runtime.rules import NEWEST
 from tests.proof.simulation import disk_faults
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.hosts import Host

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raft.peers.messages import PeerMessage
+from super_node.raft.peers.messages import PeerMessage
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.process import SimulatedNode, Turn
 from tests.support.policy import START_MS

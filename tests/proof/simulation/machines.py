@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from machine.machine import Machine
-from machine.sessions import decode_batch
-from raft.core.configuration import decode_configuration
-from raft.core.messages import EntryKind
-from runtime.rules import FIRST
+from super_node.machine.machine import Machine
+from super_node.machine.sessions import decode_batch
+from super_node.raft.core.configuration import decode_configuration
+from super_node.raft.core.messages import EntryKind
+from super_node.runtime.rules import FIRST
 from tests.proof.simulation.books import Books, touched_at
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.faults import ServicePlan

@@ -8,9 +8,14 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Mapping
 
-from raft.core import reconfiguration
-from raft.core.configuration import Configuration, Server, decode_configuration, encode_configuration
-from raft.core.state import Role
+from super_node.raft.core import reconfiguration
+from super_node.raft.core.configuration import (
+    Configuration,
+    Server,
+    decode_configuration,
+    encode_configuration,
+)
+from super_node.raft.core.state import Role
 from tests.proof.simulation.checker import Checker
 from tests.proof.simulation.faults import Changes
 from tests.proof.simulation.node import Node

@@ -6,7 +6,7 @@ bounds; a command under ONCE, and one that a node passed on, is carried out when
 
 from __future__ import annotations
 
-from machine.sessions import decode_commands, decode_transaction
+from super_node.machine.sessions import decode_commands, decode_transaction
 from tests.proof.simulation.checker import violated
 
 Words = tuple[bytes, ...]

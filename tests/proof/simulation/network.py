@@ -9,8 +9,8 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 
-from raft.core.messages import InstallSnapshot, InstallSnapshotResponse
-from raft.peers.messages import NodeMessage, PeerMessage
+from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
+from super_node.raft.peers.messages import NodeMessage, PeerMessage
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.faults import Faults
 from tests.proof.simulation.sites import RETRANSMIT_MS, Sites

@@ -11,12 +11,12 @@ import random
 from collections.abc import Callable, Iterator
 from typing import Protocol
 
-from raft.core.configuration import Configuration, decode_configuration
-from raft.core.core import RaftCore
-from raft.core.effects import Effects, LogOperation, ResetLog, TruncateLog
-from raft.core.messages import Entry, EntryKind, InstallSnapshot, InstallSnapshotResponse, Message
-from raft.core.snapshots import needs_snapshot, takes_chunk
-from raft.core.state import CoreOptions, Role
+from super_node.raft.core.configuration import Configuration, decode_configuration
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.effects import Effects, LogOperation, ResetLog, TruncateLog
+from super_node.raft.core.messages import Entry, EntryKind, InstallSnapshot, InstallSnapshotResponse, Message
+from super_node.raft.core.snapshots import needs_snapshot, takes_chunk
+from super_node.raft.core.state import CoreOptions, Role
 from tests.proof.simulation.disk import Disk, Snapshot
 from tests.proof.simulation.streaming import Library, Receiver, Sender
 

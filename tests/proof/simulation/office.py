@@ -6,9 +6,9 @@ import json
 import random
 from dataclasses import dataclass, field
 
-from commands import Words
-from ledger.records import CorrectionRow
-from ledger.state import Ledger
+from super_node.commands import Words
+from super_node.ledger.records import CorrectionRow
+from super_node.ledger.state import Ledger
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.roster import UNKNOWN, Roster
 from tests.proof.simulation.terms import Agreed, Agreements

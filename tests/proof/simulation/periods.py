@@ -15,12 +15,12 @@ from typing import Any
 
 import msgspec
 
-from commands import Words
-from ledger.claims import PayoutClaim
-from ledger.payments import Sums
-from ledger.shares import PeriodReader
-from ledger.state import Ledger
-from ledger.uptime import MAX_OUTAGES
+from super_node.commands import Words
+from super_node.ledger.claims import PayoutClaim
+from super_node.ledger.payments import Sums
+from super_node.ledger.shares import PeriodReader
+from super_node.ledger.state import Ledger
+from super_node.ledger.uptime import MAX_OUTAGES
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import Happenings
 from tests.proof.simulation.roster import FOREVER

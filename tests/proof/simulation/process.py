@@ -19,23 +19,23 @@ from typing import TYPE_CHECKING, Any, ClassVar, Protocol, cast
 from greenlet import GreenletExit, getcurrent, greenlet
 from msgspec.structs import asdict
 
-from checks.rounds import Tester
-from fleet.projector_feed import ProjectorFeed
-from ledger.events import Events
-from machine.machine import Machine
-from raft.core.configuration import Configuration, encode_configuration
-from raft.core.core import RaftCore
-from raft.core.effects import AppendLog, HardState, LogOperation, ResetLog, TruncateLog
-from raft.core.messages import Entry, EntryKind, InstallSnapshot, InstallSnapshotResponse
-from raft.core.state import Role
-from raft.node import RaftNode
-from raft.peers.messages import Forward, NodeMessage, PeerMessage
-from raft.storage.errors import DiskFullError
-from raft.storage.snapshots import SnapshotStore
-from raft.worker.snapshot_receiver import Incoming, SnapshotReceiver
-from raft.worker.writes import Applier
-from runtime.rules import NEWEST, OtherReleaseError
-from settings import (
+from super_node.checks.rounds import Tester
+from super_node.fleet.projector_feed import ProjectorFeed
+from super_node.ledger.events import Events
+from super_node.machine.machine import Machine
+from super_node.raft.core.configuration import Configuration, encode_configuration
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.effects import AppendLog, HardState, LogOperation, ResetLog, TruncateLog
+from super_node.raft.core.messages import Entry, EntryKind, InstallSnapshot, InstallSnapshotResponse
+from super_node.raft.core.state import Role
+from super_node.raft.node import RaftNode
+from super_node.raft.peers.messages import Forward, NodeMessage, PeerMessage
+from super_node.raft.storage.errors import DiskFullError
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.worker.snapshot_receiver import Incoming, SnapshotReceiver
+from super_node.raft.worker.writes import Applier
+from super_node.runtime.rules import NEWEST, OtherReleaseError
+from super_node.settings import (
     ClusterSettings,
     LimitSettings,
     Member,

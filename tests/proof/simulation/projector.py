@@ -18,11 +18,11 @@ from typing import Any, cast
 from pymongo import UpdateOne
 from pymongo.errors import AutoReconnect, BulkWriteError, DuplicateKeyError, PyMongoError
 
-from database.documents import COLLECTIONS, Document
-from database.faults import DUPLICATE_KEY
-from database.writer import Checkpoint, ForeignDataError, LedgerWriter
-from ledger.outbox import ProjectionBatch
-from ledger.state import Ledger
+from super_node.database.documents import COLLECTIONS, Document
+from super_node.database.faults import DUPLICATE_KEY
+from super_node.database.writer import Checkpoint, ForeignDataError, LedgerWriter
+from super_node.ledger.outbox import ProjectionBatch
+from super_node.ledger.state import Ledger
 from tests.proof.simulation.books import Books
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import SimulatedNode

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import hiredis
 
-from raft.core.state import Role
+from super_node.raft.core.state import Role
 from tests.proof.simulation.workload import is_unexecuted, is_unknown
 
 if TYPE_CHECKING:

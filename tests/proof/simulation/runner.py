@@ -12,7 +12,7 @@ from concurrent.futures import ProcessPoolExecutor, as_completed
 from dataclasses import dataclass, field
 from types import FrameType
 
-from cli.output import progress_bar
+from super_node.cli.output import progress_bar
 from tests.proof.simulation.schedule import Failure, Outcome, Schedule, execute
 
 # A schedule that takes longer hangs. The wall clock allows for a run at low priority on a busy machine.

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pprint import pformat
 
-from runtime.rules import NEWEST
+from super_node.runtime.rules import NEWEST
 from tests.proof.simulation.checker import SafetyViolation
 from tests.proof.simulation.events import Event, Plan
 from tests.proof.simulation.simulation import Simulation, scenario_of

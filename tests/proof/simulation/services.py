@@ -9,8 +9,8 @@ from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING
 
-from checks.rounds import Round
-from ledger.findings import REFERENCE_ANSWERED, Saw, pack
+from super_node.checks.rounds import Round
+from super_node.ledger.findings import REFERENCE_ANSWERED, Saw, pack
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.office import typed
 from tests.proof.simulation.process import SimulatedNode

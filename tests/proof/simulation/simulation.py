@@ -15,12 +15,12 @@ from collections.abc import Callable
 from functools import partial
 from unittest.mock import patch
 
-from fleet import calendar
-from ledger import period_commands, rewards
-from ledger.period_commands import Planned
-from raft.core.configuration import encode_configuration
-from raft.core.state import Role
-from raft.worker import pings, placement
+from super_node.fleet import calendar
+from super_node.ledger import period_commands, rewards
+from super_node.ledger.period_commands import Planned
+from super_node.raft.core.configuration import encode_configuration
+from super_node.raft.core.state import Role
+from super_node.raft.worker import pings, placement
 from tests.proof.simulation import sites
 from tests.proof.simulation.aftermath import Aftermath
 from tests.proof.simulation.checker import Checker, violated

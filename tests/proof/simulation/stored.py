@@ -12,13 +12,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import cast
 
-from raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
-from raft.core.log import LogReader
-from raft.core.messages import Entry
-from raft.storage.errors import DiskFullError
-from raft.storage.node_storage import NodeStorage
-from raft.storage.preparer import SegmentPreparer
-from raft.storage.snapshots import SnapshotInfo
+from super_node.raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
+from super_node.raft.core.log import LogReader
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.errors import DiskFullError
+from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.storage.preparer import SegmentPreparer
+from super_node.raft.storage.snapshots import SnapshotInfo
 from tests.proof.simulation.disk import NO_SNAPSHOT, Snapshot
 from tests.proof.simulation.platter import DIRECTORY, Place, Platter
 from tests.proof.simulation.streaming import Library

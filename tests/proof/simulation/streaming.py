@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
-from raft.core.messages import InstallSnapshot, InstallSnapshotResponse, Message
+from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse, Message
 from tests.proof.simulation.disk import Snapshot
 
 STALL_MS = 100.0

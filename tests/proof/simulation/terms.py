@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from machine.machine import Machine
+from super_node.machine.machine import Machine
 from tests.proof.simulation.checker import violated
 
 Span = tuple[int, int]  # from, until; ms since the epoch

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from ledger import period_payouts
-from ledger.state import Ledger
-from raft.worker import placement
-from raft.worker.member_clocks import MemberClocks
+from super_node.ledger import period_payouts
+from super_node.ledger.state import Ledger
+from super_node.raft.worker import placement
+from super_node.raft.worker.member_clocks import MemberClocks
 from tests.proof.simulation.cold_starts import has_cold_starts
 from tests.proof.simulation.schedule import Schedule, execute
 from tests.proof.simulation.simulation import is_distant, is_for_checks

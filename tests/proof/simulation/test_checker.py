@@ -7,12 +7,12 @@ from dataclasses import replace
 
 import pytest
 
-from commands import RefusedError
-from ledger.policy import Policy
-from machine.sessions import SessionTable, encode_commands
-from raft.core.effects import AppendLog, HardState, TruncateLog
-from raft.core.messages import AppendEntriesResponse, RequestVoteResponse
-from raft.peers.messages import Forward
+from super_node.commands import RefusedError
+from super_node.ledger.policy import Policy
+from super_node.machine.sessions import SessionTable, encode_commands
+from super_node.raft.core.effects import AppendLog, HardState, TruncateLog
+from super_node.raft.core.messages import AppendEntriesResponse, RequestVoteResponse
+from super_node.raft.peers.messages import Forward
 from tests.proof.simulation.checker import Checker, SafetyViolation
 from tests.proof.simulation.disk import Disk
 from tests.proof.simulation.events import Plan

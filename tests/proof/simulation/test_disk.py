@@ -7,10 +7,10 @@ import random
 
 import pytest
 
-from raft.core.effects import AppendLog, HardState, ResetLog, TruncateLog
-from raft.core.messages import Entry
-from raft.storage.errors import CorruptLogError, DiskFullError, StorageError
-from raft.storage.record import record_size
+from super_node.raft.core.effects import AppendLog, HardState, ResetLog, TruncateLog
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.errors import CorruptLogError, DiskFullError, StorageError
+from super_node.raft.storage.record import record_size
 from tests.proof.simulation.checker import SafetyViolation
 from tests.proof.simulation.disk import NO_SNAPSHOT, Image, Snapshot
 from tests.proof.simulation.platter import DIRECTORY, Place, RetriedAfterFailureError

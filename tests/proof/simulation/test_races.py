@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from raft.core import reads
-from raft.core.core import RaftCore
-from raft.core.state import CoreState, PendingRead
+from super_node.raft.core import reads
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.state import CoreState, PendingRead
 from tests.proof.simulation.races import Races
 from tests.proof.simulation.schedule import Schedule, execute
 from tests.proof.simulation.simulation import is_read_race

@@ -10,8 +10,8 @@ from collections import Counter
 
 import pytest
 
-from raft.core import replication
-from raft.core.state import CoreState, Role
+from super_node.raft.core import replication
+from super_node.raft.core.state import CoreState, Role
 from tests.proof.simulation import runner
 from tests.proof.simulation.__main__ import main
 from tests.proof.simulation.runner import LEAST, Report, run_seeds

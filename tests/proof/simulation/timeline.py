@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from raft.core.messages import AppendEntries, AppendEntriesResponse, InstallSnapshot, RequestVote
-from raft.core.state import Role
-from raft.peers.messages import PeerMessage
+from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse, InstallSnapshot, RequestVote
+from super_node.raft.core.state import Role
+from super_node.raft.peers.messages import PeerMessage
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.network import Link
 from tests.proof.simulation.process import SimulatedNode

@@ -6,10 +6,10 @@ import random
 from collections.abc import Callable
 from functools import partial
 
-from raft.peers.messages import Found, PeerMessage, Pong
-from raft.storage.errors import DiskFullError, StorageError
-from raft.worker.disk_writer import RETRY_S
-from runtime.rules import NEWEST, OtherReleaseError
+from super_node.raft.peers.messages import Found, PeerMessage, Pong
+from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.raft.worker.disk_writer import RETRY_S
+from super_node.runtime.rules import NEWEST, OtherReleaseError
 from tests.proof.simulation import disk_faults
 from tests.proof.simulation.checker import Checker, violated
 from tests.proof.simulation.faults import Faults, Scenario

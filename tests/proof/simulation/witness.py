@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
-from raft.core.messages import Entry
+from super_node.raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
+from super_node.raft.core.messages import Entry
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.disk import NO_SNAPSHOT, Disk, Image, Record, Snapshot
 

@@ -10,9 +10,9 @@ import random
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TypeVar
 
-from raft.core.configuration import Configuration, Server
-from raft.core.effects import HardState
-from raft.core.messages import (
+from super_node.raft.core.configuration import Configuration, Server
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     Entry,
@@ -21,7 +21,7 @@ from raft.core.messages import (
     RequestVote,
     RequestVoteResponse,
 )
-from raft.core.state import CoreOptions, CoreState, Role
+from super_node.raft.core.state import CoreOptions, CoreState, Role
 from tests.proof.simulation.disk import Disk
 from tests.proof.simulation.node import Node
 from tests.proof.simulation.streaming import Library

@@ -9,16 +9,23 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raft.core.configuration import (
+from super_node.raft.core.configuration import (
     Configuration,
     ConfigurationFormatError,
     Server,
     decode_configuration,
     encode_configuration,
 )
-from raft.core.invariants import ProtocolViolation
-from raft.core.messages import AppendEntries, AppendEntriesResponse, Entry, EntryKind, RequestVote, TimeoutNow
-from raft.core.state import Role
+from super_node.raft.core.invariants import ProtocolViolation
+from super_node.raft.core.messages import (
+    AppendEntries,
+    AppendEntriesResponse,
+    Entry,
+    EntryKind,
+    RequestVote,
+    TimeoutNow,
+)
+from super_node.raft.core.state import Role
 from tests.raft.core.lab import Lab, ask_vote, leader_alone, server
 
 

@@ -4,9 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from raft.core.messages import AppendEntries, AppendEntriesResponse, RequestVote, RequestVoteResponse
-from raft.core.reads import lease_until_ms
-from raft.core.state import ROUND_GAP_MS, CoreOptions, Role
+from super_node.raft.core.messages import (
+    AppendEntries,
+    AppendEntriesResponse,
+    RequestVote,
+    RequestVoteResponse,
+)
+from super_node.raft.core.reads import lease_until_ms
+from super_node.raft.core.state import ROUND_GAP_MS, CoreOptions, Role
 from tests.raft.core.lab import HEARTBEAT, TIMEOUT_MAX, TIMEOUT_MIN, Lab, acknowledge_all, leader_alone
 
 LEASES = CoreOptions(TIMEOUT_MIN, TIMEOUT_MAX, HEARTBEAT, lease_reads=True)

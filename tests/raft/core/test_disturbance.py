@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from raft.core.effects import HardState
-from raft.core.messages import RequestVote, RequestVoteResponse
-from raft.core.state import CoreOptions, Role
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import RequestVote, RequestVoteResponse
+from super_node.raft.core.state import CoreOptions, Role
 from tests.raft.core.lab import HEARTBEAT, TIMEOUT_MAX, TIMEOUT_MIN, Lab, append, ask_vote, leader_alone
 
 

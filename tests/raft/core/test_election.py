@@ -6,9 +6,9 @@ import random
 
 import pytest
 
-from raft.core.effects import HardState
-from raft.core.messages import AppendEntriesResponse, RequestVote, RequestVoteResponse
-from raft.core.state import Role
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import AppendEntriesResponse, RequestVote, RequestVoteResponse
+from super_node.raft.core.state import Role
 from tests.raft.core.lab import (
     TIMEOUT_MAX,
     TIMEOUT_MIN,

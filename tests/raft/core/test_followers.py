@@ -6,10 +6,10 @@ import itertools
 
 import pytest
 
-from raft.core.effects import HardState
-from raft.core.invariants import InvariantViolation, ProtocolViolation
-from raft.core.messages import AppendEntries, AppendEntriesResponse, Entry
-from raft.core.state import Role
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.invariants import InvariantViolation, ProtocolViolation
+from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse, Entry
+from super_node.raft.core.state import Role
 from tests.raft.core.lab import Lab, append, leader_alone, terms_of
 
 

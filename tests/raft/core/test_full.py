@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from raft.core.log import ENTRY_OVERHEAD
-from raft.core.messages import AppendEntries, AppendEntriesResponse, RequestVote
+from super_node.raft.core.log import ENTRY_OVERHEAD
+from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse, RequestVote
 from tests.raft.core.lab import HEARTBEAT, Lab, append, ask_vote, leader_alone
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from raft.core.invariants import InvariantViolation
-from raft.core.log import RaftLog
-from raft.core.messages import Entry, EntryKind
+from super_node.raft.core.invariants import InvariantViolation
+from super_node.raft.core.log import RaftLog
+from super_node.raft.core.messages import Entry, EntryKind
 from tests.proof.simulation.disk import Disk
 from tests.raft.core.lab import log_of
 

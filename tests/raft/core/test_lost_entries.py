@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raft.core.messages import AppendEntries, AppendEntriesResponse
+from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse
 from tests.raft.core.lab import Lab, acknowledge_all, leader_alone
 
 

@@ -9,12 +9,12 @@ import random
 
 import pytest
 
-from raft.core.configuration import Configuration, Server, encode_configuration
-from raft.core.core import RaftCore
-from raft.core.effects import HardState
-from raft.core.messages import Entry, EntryKind, Message, RequestVote, RequestVoteResponse
-from raft.core.reconfiguration import refuse_disks
-from raft.core.state import CoreOptions, Role
+from super_node.raft.core.configuration import Configuration, Server, encode_configuration
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import Entry, EntryKind, Message, RequestVote, RequestVoteResponse
+from super_node.raft.core.reconfiguration import refuse_disks
+from super_node.raft.core.state import CoreOptions, Role
 from tests.proof.simulation.disk import Disk
 from tests.raft.core.lab import TIMEOUT_MAX
 

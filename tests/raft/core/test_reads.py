@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from raft.core.effects import HardState
-from raft.core.messages import (
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     ReadIndexRequest,
@@ -13,8 +13,8 @@ from raft.core.messages import (
     RequestVote,
     RequestVoteResponse,
 )
-from raft.core.reads import lease_until_ms
-from raft.core.state import CoreOptions, Role
+from super_node.raft.core.reads import lease_until_ms
+from super_node.raft.core.state import CoreOptions, Role
 from tests.raft.core.lab import (
     HEARTBEAT,
     TIMEOUT_MAX,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from raft.core.effects import HardState
-from raft.core.messages import AppendEntries, AppendEntriesResponse, RequestVoteResponse
-from raft.core.snapshots import needs_snapshot
-from raft.core.state import CoreOptions, Role
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse, RequestVoteResponse
+from super_node.raft.core.snapshots import needs_snapshot
+from super_node.raft.core.state import CoreOptions, Role
 from tests.raft.core.lab import HEARTBEAT, TIMEOUT_MAX, TIMEOUT_MIN, Lab, acknowledge_all, leader_alone
 
 # --- commitment ---

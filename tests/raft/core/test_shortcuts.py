@@ -7,9 +7,9 @@ import random
 
 import pytest
 
-from raft.core.effects import Effects
-from raft.core.log import RaftLog
-from raft.core.state import Role
+from super_node.raft.core.effects import Effects
+from super_node.raft.core.log import RaftLog
+from super_node.raft.core.state import Role
 from tests.raft.core.lab import HEARTBEAT, TIMEOUT_MIN, Lab, acknowledge_all, leader_alone, server
 
 

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import pytest
 
-from raft.core.configuration import Configuration, encode_configuration
-from raft.core.effects import HardState, ResetLog
-from raft.core.invariants import InvariantViolation, ProtocolViolation
-from raft.core.messages import (
+from super_node.raft.core.configuration import Configuration, encode_configuration
+from super_node.raft.core.effects import HardState, ResetLog
+from super_node.raft.core.invariants import InvariantViolation, ProtocolViolation
+from super_node.raft.core.messages import (
     AppendEntriesResponse,
     Entry,
     EntryKind,
     InstallSnapshot,
     InstallSnapshotResponse,
 )
-from raft.core.snapshots import takes_chunk
-from raft.core.state import Role
+from super_node.raft.core.snapshots import takes_chunk
+from super_node.raft.core.state import Role
 from tests.raft.core.lab import Lab, append, leader_alone
 
 OTHER = Configuration((1, 2, 3, 4))

@@ -9,11 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from setup import FOLDERS
-
 ROOT = Path(__file__).resolve().parents[3]
-SOURCES = sorted([*(path for name in FOLDERS for path in (ROOT / name).rglob("*.py")), ROOT / "commands.py"])
-CORE = sorted((ROOT / "raft" / "core").glob("*.py"))
+PACKAGE = ROOT / "super_node"
+FOLDERS = sorted(path.parent.name for path in PACKAGE.glob("*/__init__.py"))
+SOURCES = sorted(
+    [*(path for name in FOLDERS for path in (PACKAGE / name).rglob("*.py")), PACKAGE / "commands.py"]
+)
+CORE = sorted((PACKAGE / "raft" / "core").glob("*.py"))
 
 CORE_MAY_IMPORT = frozenset(
     {
@@ -33,8 +35,8 @@ CORE_MAY_IMPORT = frozenset(
 
 
 def name_of(path: Path) -> str:
-    """The module's dotted name."""
-    parts = path.relative_to(ROOT).with_suffix("").parts
+    """The module's dotted name below super_node."""
+    parts = path.relative_to(PACKAGE).with_suffix("").parts
     return ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
 
 
@@ -44,14 +46,15 @@ def parse(path: Path) -> ast.Module:
 
 
 def imports(tree: ast.AST, *, at_runtime: bool = False) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """(module, names) of each import; at_runtime: not those under `if TYPE_CHECKING:` or in functions."""
+    """(module, names) of each import, without "super_node."; at_runtime: not those under
+    `if TYPE_CHECKING:` or in functions."""
     for node in ast.iter_child_nodes(tree):
         if isinstance(node, ast.Import):
             for alias in node.names:
-                yield alias.name, ()
+                yield alias.name.removeprefix("super_node."), ()
         elif isinstance(node, ast.ImportFrom):
             assert node.level == 0, "imports are absolute"
-            yield node.module or "", tuple(alias.name for alias in node.names)
+            yield (node.module or "").removeprefix("super_node."), tuple(alias.name for alias in node.names)
         elif at_runtime and (
             isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
             or (isinstance(node, ast.If) and "TYPE_CHECKING" in ast.unparse(node.test))
@@ -168,7 +171,7 @@ def test_consensus_storage_and_transport_load_no_application_code(part: str) -> 
 
 
 def test_the_worker_knows_only_the_state_machine_and_the_clients() -> None:
-    paths = (ROOT / "raft" / "worker").glob("*.py")
+    paths = (PACKAGE / "raft" / "worker").glob("*.py")
     used = {part_of(module) for path in paths for module, _ in imports(parse(path))}
     assert used & APPLICATION == {"machine", "clients"}
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from raft.core.messages import AppendEntriesResponse, TimeoutNow
-from raft.core.reads import lease_until_ms
-from raft.core.state import CoreOptions, Role
+from super_node.raft.core.messages import AppendEntriesResponse, TimeoutNow
+from super_node.raft.core.reads import lease_until_ms
+from super_node.raft.core.state import CoreOptions, Role
 from tests.raft.core.lab import HEARTBEAT, TIMEOUT_MAX, TIMEOUT_MIN, Lab, leader_alone
 
 

@@ -33,10 +33,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from raft.core import reconfiguration
-from raft.core.configuration import Configuration, decode_configuration
-from raft.core.effects import AppendLog, HardState, LogOperation, ResetLog
-from raft.core.messages import (
+from super_node.raft.core import reconfiguration
+from super_node.raft.core.configuration import Configuration, decode_configuration
+from super_node.raft.core.effects import AppendLog, HardState, LogOperation, ResetLog
+from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     Entry,
@@ -50,7 +50,7 @@ from raft.core.messages import (
     RequestVoteResponse,
     TimeoutNow,
 )
-from raft.core.state import CoreOptions
+from super_node.raft.core.state import CoreOptions
 from tests.proof.simulation.disk import Snapshot
 from tests.proof.simulation.node import Node
 from tests.raft.core.lab import HEARTBEAT, TIMEOUT_MAX, TIMEOUT_MIN, Lab, server

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from raft.peers.handshake import PeerAddress
-from raft.peers.network import PeerNetwork
+from super_node.raft.peers.handshake import PeerAddress
+from super_node.raft.peers.network import PeerNetwork
 from tests.raft.peers.transport_helpers import CLUSTER, HOST, drive
 from tests.support.ports import free_port
 

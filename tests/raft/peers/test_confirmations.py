@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from raft.peers.confirmations import KEPT, Confirmations
-from raft.peers.handshake import Mark, RefusedByPeerError
+from super_node.raft.peers.confirmations import KEPT, Confirmations
+from super_node.raft.peers.handshake import Mark, RefusedByPeerError
 from tests.raft.peers.transport_helpers import accept_raw, closed_by_peer, dial_raw, drive, poll
 from tests.support.ports import free_port
 

@@ -12,12 +12,12 @@ from typing import Any
 
 import pytest
 
-from raft.peers import dialer as dialer_module
-from raft.peers.dialer import Backoff, Handover, Incoming, News, Outgoing
-from raft.peers.frames import FrameType, encode_frame
-from raft.peers.handshake import PeerAddress
-from raft.peers.messages import Ping
-from raft.peers.network import PeerNetwork
+from super_node.raft.peers import dialer as dialer_module
+from super_node.raft.peers.dialer import Backoff, Handover, Incoming, News, Outgoing
+from super_node.raft.peers.frames import FrameType, encode_frame
+from super_node.raft.peers.handshake import PeerAddress
+from super_node.raft.peers.messages import Ping
+from super_node.raft.peers.network import PeerNetwork
 from tests.raft.peers.transport_helpers import (
     CLUSTER,
     HOST,

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.peers.frames import (
+from super_node.raft.peers.frames import (
     HEADER_BYTES,
     MAX_HELLO_BYTES,
     MAX_PAYLOAD_BYTES,

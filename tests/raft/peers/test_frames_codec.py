@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.core.messages import (
+from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     Entry,
@@ -18,8 +18,14 @@ from raft.core.messages import (
     RequestVote,
     RequestVoteResponse,
 )
-from raft.peers.frames import FrameDecoder, FrameTooLongError, FrameType, MessageCodec, MessageError
-from raft.peers.messages import Forward, ForwardReply, PeerMessage, Ping, Pong
+from super_node.raft.peers.frames import (
+    FrameDecoder,
+    FrameTooLongError,
+    FrameType,
+    MessageCodec,
+    MessageError,
+)
+from super_node.raft.peers.messages import Forward, ForwardReply, PeerMessage, Ping, Pong
 
 ENTRIES = (Entry(8, 3, 1, b"\x00\xffdata"), Entry(9, 4, 0, b""))
 MESSAGES: list[PeerMessage] = [

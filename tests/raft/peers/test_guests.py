@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from raft.peers.handshake import PROTOCOL_VERSION, HandshakeError, Hello, RefusedByPeerError
-from raft.peers.members import GUEST_LINGER_S, MAX_GUESTS, answer_address
-from raft.peers.messages import Ping, Pong
+from super_node.raft.peers.handshake import PROTOCOL_VERSION, HandshakeError, Hello, RefusedByPeerError
+from super_node.raft.peers.members import GUEST_LINGER_S, MAX_GUESTS, answer_address
+from super_node.raft.peers.messages import Ping, Pong
 from tests.raft.peers.transport_helpers import (
     CLUSTER,
     HOST,

@@ -14,11 +14,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from raft.peers import frames, handshake
-from raft.peers.acceptor import Acceptor
-from raft.peers.dialer import Handover
-from raft.peers.frames import FrameType, encode_frame
-from raft.peers.handshake import (
+from super_node.raft.peers import frames, handshake
+from super_node.raft.peers.acceptor import Acceptor
+from super_node.raft.peers.dialer import Handover
+from super_node.raft.peers.frames import FrameType, encode_frame
+from super_node.raft.peers.handshake import (
     PROTOCOL_VERSION,
     HandshakeError,
     Hello,
@@ -28,9 +28,9 @@ from raft.peers.handshake import (
     introduce,
     receive,
 )
-from raft.peers.messages import Ping
-from raft.peers.network import PeerNetwork
-from security.quiet_log import QuietLog
+from super_node.raft.peers.messages import Ping
+from super_node.raft.peers.network import PeerNetwork
+from super_node.security.quiet_log import QuietLog
 from tests.raft.peers.transport_helpers import (
     CLUSTER,
     HOST,

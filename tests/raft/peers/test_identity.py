@@ -11,11 +11,17 @@ from typing import Any
 import msgspec
 import pytest
 
-from raft.peers.frames import FrameDecoder, FrameType, encode_frame
-from raft.peers.handshake import PROTOCOL_VERSION, HandshakeError, Hello, RefusedByPeerError, introduce
-from raft.peers.members import check_hello
-from raft.peers.messages import Ping
-from runtime.rules import NEWEST
+from super_node.raft.peers.frames import FrameDecoder, FrameType, encode_frame
+from super_node.raft.peers.handshake import (
+    PROTOCOL_VERSION,
+    HandshakeError,
+    Hello,
+    RefusedByPeerError,
+    introduce,
+)
+from super_node.raft.peers.members import check_hello
+from super_node.raft.peers.messages import Ping
+from super_node.runtime.rules import NEWEST
 from tests.raft.peers.transport_helpers import (
     CLUSTER,
     HOST,

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from raft.core.messages import AppendEntries, Entry
-from raft.peers.dialer import Incoming
-from raft.peers.frames import MessageCodec
-from raft.peers.links import MESSAGES_A_READ, IncomingLink, PeerStatistics
-from raft.peers.messages import PeerMessage, Ping
-from raft.peers.network import READ_BYTES
-from runtime.sockets import Buffer
+from super_node.raft.core.messages import AppendEntries, Entry
+from super_node.raft.peers.dialer import Incoming
+from super_node.raft.peers.frames import MessageCodec
+from super_node.raft.peers.links import MESSAGES_A_READ, IncomingLink, PeerStatistics
+from super_node.raft.peers.messages import PeerMessage, Ping
+from super_node.raft.peers.network import READ_BYTES
+from super_node.runtime.sockets import Buffer
 
 
 class Peer:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from raft.peers.handshake import PeerAddress, RefusedByPeerError
+from super_node.raft.peers.handshake import PeerAddress, RefusedByPeerError
 from tests.raft.peers.transport_helpers import HOST, accept_raw, dial_raw, drive, members
 from tests.support.ports import free_ports
 

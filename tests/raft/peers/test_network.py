@@ -7,11 +7,11 @@ import socket
 import time
 from typing import Any
 
-from raft.core.messages import AppendEntries, Entry
-from raft.peers import dialer as dialer_module
-from raft.peers.dialer import Backoff
-from raft.peers.frames import FrameDecoder, MessageCodec
-from raft.peers.messages import ForwardReply, Ping, Pong
+from super_node.raft.core.messages import AppendEntries, Entry
+from super_node.raft.peers import dialer as dialer_module
+from super_node.raft.peers.dialer import Backoff
+from super_node.raft.peers.frames import FrameDecoder, MessageCodec
+from super_node.raft.peers.messages import ForwardReply, Ping, Pong
 from tests.raft.peers.transport_helpers import (
     accept_raw,
     closed_by_peer,

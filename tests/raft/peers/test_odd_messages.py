@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from raft.core.core import FURTHEST_TERM
-from raft.core.invariants import ProtocolViolation
-from raft.core.messages import (
+from super_node.raft.core.core import FURTHEST_TERM
+from super_node.raft.core.invariants import ProtocolViolation
+from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     Entry,
@@ -16,9 +16,9 @@ from raft.core.messages import (
     RequestVote,
     TimeoutNow,
 )
-from raft.core.state import Role
-from raft.peers.messages import Forward
-from raft.worker.forwarding import MAX_FORWARD_BYTES, acceptable
+from super_node.raft.core.state import Role
+from super_node.raft.peers.messages import Forward
+from super_node.raft.worker.forwarding import MAX_FORWARD_BYTES, acceptable
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.wire_targets import Node
 

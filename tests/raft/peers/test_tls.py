@@ -15,8 +15,8 @@ from typing import Any
 
 import pytest
 
-from raft.core.messages import AppendEntries, Entry
-from raft.peers.handshake import (
+from super_node.raft.core.messages import AppendEntries, Entry
+from super_node.raft.peers.handshake import (
     PROTOCOL_VERSION,
     HandshakeError,
     Hello,
@@ -24,8 +24,8 @@ from raft.peers.handshake import (
     introduce,
     receive,
 )
-from raft.peers.messages import Ping
-from security.tls import Certificates, Files, TlsSocket, load, node_name
+from super_node.raft.peers.messages import Ping
+from super_node.security.tls import Certificates, Files, TlsSocket, load, node_name
 from tests.raft.peers.transport_helpers import CLUSTER, dial_raw, drive, poll, taken
 from tests.support.certificates import Authority
 from tests.support.ports import free_port

@@ -9,10 +9,18 @@ from typing import Any
 
 import msgspec
 
-from raft.peers.frames import FrameDecoder, FrameType
-from raft.peers.handshake import PROTOCOL_VERSION, Hello, PeerAddress, Refused, Welcome, introduce, receive
-from raft.peers.messages import PeerMessage
-from raft.peers.network import PeerNetwork
+from super_node.raft.peers.frames import FrameDecoder, FrameType
+from super_node.raft.peers.handshake import (
+    PROTOCOL_VERSION,
+    Hello,
+    PeerAddress,
+    Refused,
+    Welcome,
+    introduce,
+    receive,
+)
+from super_node.raft.peers.messages import PeerMessage
+from super_node.raft.peers.network import PeerNetwork
 
 HOST = "127.0.0.1"
 CLUSTER = "test"

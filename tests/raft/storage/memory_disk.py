@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from raft.storage.disk import Disk
+from super_node.raft.storage.disk import Disk
 
 FD_BASE = 1000
 

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from raft.core.messages import Entry
-from raft.storage.errors import CompactedError
-from raft.storage.log_store import LogStore
-from raft.storage.node_storage import NodeStorage
-from raft.storage.snapshots import SnapshotInfo, SnapshotStore
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.errors import CompactedError
+from super_node.raft.storage.log_store import LogStore
+from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
 from tests.raft.storage.faulty_disk import FaultyDisk
 
 DIRECTORY = Path("/data")

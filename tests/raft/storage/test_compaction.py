@@ -9,12 +9,12 @@ from collections.abc import Callable
 
 import pytest
 
-from raft.core.effects import HardState
-from raft.core.invariants import InvariantViolation
-from raft.core.messages import Entry
-from raft.storage.errors import CompactedError, CorruptLogError, CorruptSnapshotError, StorageError
-from raft.storage.log_store import LogStore
-from raft.storage.node_storage import NodeStorage
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.invariants import InvariantViolation
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.errors import CompactedError, CorruptLogError, CorruptSnapshotError, StorageError
+from super_node.raft.storage.log_store import LogStore
+from super_node.raft.storage.node_storage import NodeStorage
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import (

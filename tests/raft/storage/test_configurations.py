@@ -9,12 +9,17 @@ import errno
 import pytest
 from msgspec.structs import replace
 
-from raft.core.configuration import Configuration, Server, decode_configuration, encode_configuration
-from raft.core.effects import HardState
-from raft.core.messages import Entry, EntryKind
-from raft.storage.errors import DiskFullError
-from raft.storage.log_store import LogStore
-from raft.storage.record import encode_header, encode_records, scan_segment
+from super_node.raft.core.configuration import (
+    Configuration,
+    Server,
+    decode_configuration,
+    encode_configuration,
+)
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import Entry, EntryKind
+from super_node.raft.storage.errors import DiskFullError
+from super_node.raft.storage.log_store import LogStore
+from super_node.raft.storage.record import encode_header, encode_records, scan_segment
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.storage.storage_helpers import (
     DIRECTORY,

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from raft.storage.confirmed import NAME, ConfirmedFile
+from super_node.raft.storage.confirmed import NAME, ConfirmedFile
 
 
 def test_a_file_with_any_flipped_bit_is_named_and_not_believed(

@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from raft.core.messages import Entry
-from raft.storage.errors import DiskFullError
-from raft.storage.log_store import LogStore
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.errors import DiskFullError
+from super_node.raft.storage.log_store import LogStore
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import make_disk, make_entries, open_store, read_log, reopen

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from raft.storage.disk import Disk, ensure_directory
-from raft.storage.errors import StorageError
+from super_node.raft.storage.disk import Disk, ensure_directory
+from super_node.raft.storage.errors import StorageError
 
 
 class Racing(Disk):

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from raft.storage.disk import LARGE_FILE_BYTES, Disk, ensure_directory, read_file
-from raft.storage.errors import StorageError
+from super_node.raft.storage.disk import LARGE_FILE_BYTES, Disk, ensure_directory, read_file
+from super_node.raft.storage.errors import StorageError
 from tests.support.waiting import eventually
 
 

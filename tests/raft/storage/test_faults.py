@@ -6,7 +6,7 @@ import errno
 
 import pytest
 
-from raft.storage.errors import CorruptLogError, DiskFullError, StorageError
+from super_node.raft.storage.errors import CorruptLogError, DiskFullError, StorageError
 from tests.raft.storage.storage_helpers import (
     make_disk,
     make_entries,

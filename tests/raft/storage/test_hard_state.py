@@ -10,10 +10,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.core.effects import HardState
-from raft.core.invariants import InvariantViolation
-from raft.storage.errors import DiskFullError, FormatVersionError, StorageError
-from raft.storage.hard_state import HardStateFile, decode_hard_state, encode_hard_state
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.invariants import InvariantViolation
+from super_node.raft.storage.errors import DiskFullError, FormatVersionError, StorageError
+from super_node.raft.storage.hard_state import HardStateFile, decode_hard_state, encode_hard_state
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import DIRECTORY, make_disk

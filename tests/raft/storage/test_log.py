@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from raft.core.invariants import InvariantViolation
-from raft.core.log import RaftLog
-from raft.core.messages import Entry
-from raft.storage.errors import StorageError
-from raft.storage.log_store import LogStore
-from raft.storage.record import record_size
+from super_node.raft.core.invariants import InvariantViolation
+from super_node.raft.core.log import RaftLog
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.log_store import LogStore
+from super_node.raft.storage.record import record_size
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.storage.storage_helpers import (
     DIRECTORY,

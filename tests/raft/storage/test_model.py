@@ -9,8 +9,8 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from raft.core.messages import Entry
-from raft.storage.errors import DiskFullError
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.errors import DiskFullError
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import make_disk, make_entries, open_store, read_log
 

@@ -13,9 +13,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.core.configuration import Server
-from raft.core.effects import HardState
-from raft.storage.errors import (
+from super_node.raft.core.configuration import Server
+from super_node.raft.core.effects import HardState
+from super_node.raft.storage.errors import (
     CorruptLogError,
     DamageError,
     DirectoryLockedError,
@@ -23,8 +23,8 @@ from raft.storage.errors import (
     IdentityError,
     StorageError,
 )
-from raft.storage.identity import DirectoryLock, check_identity, decode_identity, new_identity
-from raft.storage.node_storage import NodeStorage
+from super_node.raft.storage.identity import DirectoryLock, check_identity, decode_identity, new_identity
+from super_node.raft.storage.node_storage import NodeStorage
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import DIRECTORY, make_disk, make_entries, open_node
@@ -232,7 +232,8 @@ def test_a_second_opening_of_the_directory_is_refused() -> None:
 
 def test_another_process_is_kept_out_until_this_one_lets_go(tmp_path: Path) -> None:
     code = (
-        "import sys; from pathlib import Path; from raft.storage.identity import DirectoryLock\n"
+        "import sys; from pathlib import Path\n"
+        "from super_node.raft.storage.identity import DirectoryLock\n"
         "DirectoryLock(Path(sys.argv[1]))"
     )
 

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raft.core.messages import Entry
-from raft.storage.record import (
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.record import (
     HEADER_SIZE,
     FormatError,
     VersionMismatchError,

@@ -8,9 +8,9 @@ import struct
 import google_crc32c
 import pytest
 
-from raft.core.messages import Entry
-from raft.storage.errors import CorruptLogError, FormatVersionError
-from raft.storage.record import HEADER_SIZE, encode_header, encode_records, record_size
+from super_node.raft.core.messages import Entry
+from super_node.raft.storage.errors import CorruptLogError, FormatVersionError
+from super_node.raft.storage.record import HEADER_SIZE, encode_header, encode_records, record_size
 from tests.raft.storage.faulty_disk import FaultyDisk, PowerLoss
 from tests.raft.storage.storage_helpers import (
     DIRECTORY,

@@ -11,8 +11,8 @@ from collections.abc import Callable
 import google_crc32c
 import pytest
 
-from raft.core.invariants import InvariantViolation
-from raft.storage.errors import (
+from super_node.raft.core.invariants import InvariantViolation
+from super_node.raft.storage.errors import (
     CorruptSnapshotError,
     DiskFullError,
     FormatVersionError,
@@ -20,8 +20,8 @@ from raft.storage.errors import (
     SnapshotRefusedError,
     StorageError,
 )
-from raft.storage.snapshot_format import MAX_CHUNK
-from raft.storage.snapshots import SYNC_BYTES, SnapshotInfo, SnapshotStore
+from super_node.raft.storage.snapshot_format import MAX_CHUNK
+from super_node.raft.storage.snapshots import SYNC_BYTES, SnapshotInfo, SnapshotStore
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import (

@@ -12,14 +12,14 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from machine.machine import Machine
-from raft.core.configuration import Configuration, encode_configuration
-from raft.core.effects import HardState
-from raft.core.messages import InstallSnapshot, InstallSnapshotResponse
-from raft.core.state import Role
-from raft.storage.disk import Disk
-from raft.storage.snapshots import SnapshotInfo, SnapshotStore
-from raft.worker.snapshot_receiver import SnapshotReceiver
+from super_node.machine.machine import Machine
+from super_node.raft.core.configuration import Configuration, encode_configuration
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
+from super_node.raft.core.state import Role
+from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
+from super_node.raft.worker.snapshot_receiver import SnapshotReceiver
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.worker.runtime_support import FakeNetwork
 from tests.support.policy import START_MS

@@ -13,24 +13,30 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, TypeVar
 
-from clients.request import Request
-from fleet.intervals import policy
-from machine.sessions import decode_batch, decode_commands, encode_batch
-from raft.core.configuration import Configuration
-from raft.core.effects import HardState
-from raft.core.messages import AppendEntries, AppendEntriesResponse, Entry, EntryKind, RequestVoteResponse
-from raft.core.state import Role
-from raft.node import RaftNode
-from raft.peers.frames import MessageCodec
-from raft.peers.handshake import PeerAddress
-from raft.peers.messages import Forward, PeerMessage, Ping, Pong
-from raft.storage.node_storage import NodeStorage
-from raft.worker.admin import Backups
-from raft.worker.child import take_snapshot
-from raft.worker.snapshots import Fork
-from raft.worker.startup import servers_of
-from runtime.rules import FIRST
-from settings import (
+from super_node.clients.request import Request
+from super_node.fleet.intervals import policy
+from super_node.machine.sessions import decode_batch, decode_commands, encode_batch
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import (
+    AppendEntries,
+    AppendEntriesResponse,
+    Entry,
+    EntryKind,
+    RequestVoteResponse,
+)
+from super_node.raft.core.state import Role
+from super_node.raft.node import RaftNode
+from super_node.raft.peers.frames import MessageCodec
+from super_node.raft.peers.handshake import PeerAddress
+from super_node.raft.peers.messages import Forward, PeerMessage, Ping, Pong
+from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.worker.admin import Backups
+from super_node.raft.worker.child import take_snapshot
+from super_node.raft.worker.snapshots import Fork
+from super_node.raft.worker.startup import servers_of
+from super_node.runtime.rules import FIRST
+from super_node.settings import (
     ClusterSettings,
     LimitSettings,
     Member,

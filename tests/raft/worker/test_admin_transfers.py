@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 import pytest
 
-from raft.core.messages import RequestVote
-from raft.core.state import Role
+from super_node.raft.core.messages import RequestVote
+from super_node.raft.core.state import Role
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, leading
 
 TRANSFER = [b"RAFT", b"TRANSFER"]

@@ -15,10 +15,10 @@ from pathlib import Path
 
 import pytest
 
-from machine.machine import Machine
-from raft.storage.disk import Disk
-from raft.storage.snapshots import SnapshotStore
-from raft.worker.child import ChildSnapshot, Outcome, Result, fork_result, take_snapshot
+from super_node.machine.machine import Machine
+from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.worker.child import ChildSnapshot, Outcome, Result, fork_result, take_snapshot
 from tests.support.waiting import eventually
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -237,7 +237,7 @@ def test_it_works_beside_threads_that_hold_locks(tmp_path: Path) -> None:
 def test_the_child_dies_with_its_parent() -> None:
     script = (
         "import sys, time, os\n"
-        "from raft.worker.child import fork_result\n"
+        "from super_node.raft.worker.child import fork_result\n"
         "child = fork_result(lambda: time.sleep(60))\n"
         "print(child.pid, flush=True)\n"
         "time.sleep(0.3)\n"

@@ -8,8 +8,8 @@ from itertools import product
 
 import pytest
 
-from raft.worker.clock import LogClock, SystemClock
-from raft.worker.pings import PingBoard
+from super_node.raft.worker.clock import LogClock, SystemClock
+from super_node.raft.worker.pings import PingBoard
 from tests.raft.worker.runtime_support import FakeClock
 
 SECOND, MINUTE, HOUR = 1000, 60_000, 3_600_000

@@ -10,15 +10,15 @@ from typing import Any
 
 import pytest
 
-from ledger.state import InvariantError
-from machine.machine import Machine
-from raft.core.configuration import Configuration
-from raft.core.state import Role
-from raft.peers.frames import MessageCodec
-from raft.peers.messages import DigestReport, Ping
-from raft.worker import digests as digesting_module
-from raft.worker.child import ChildSnapshot, Outcome, Result
-from raft.worker.digests import (
+from super_node.ledger.state import InvariantError
+from super_node.machine.machine import Machine
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.state import Role
+from super_node.raft.peers.frames import MessageCodec
+from super_node.raft.peers.messages import DigestReport, Ping
+from super_node.raft.worker import digests as digesting_module
+from super_node.raft.worker.child import ChildSnapshot, Outcome, Result
+from super_node.raft.worker.digests import (
     INLINE_BYTES,
     INLINE_WEIGHT,
     SHARE,
@@ -28,7 +28,7 @@ from raft.worker.digests import (
     Taken,
     fork,
 )
-from raft.worker.writes import apply_stored
+from super_node.raft.worker.writes import apply_stored
 from tests.raft.worker.runtime_support import Bench, following, leading
 from tests.support.policy import policy_json
 

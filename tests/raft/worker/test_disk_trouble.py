@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from raft.storage.disk import Disk, DiskCall, reserve_file
-from raft.storage.errors import HungDiskError
-from raft.worker.disk_trouble import LOOKS, DiskWatch, limit_ms
+from super_node.raft.storage.disk import Disk, DiskCall, reserve_file
+from super_node.raft.storage.errors import HungDiskError
+from super_node.raft.worker.disk_trouble import LOOKS, DiskWatch, limit_ms
 from tests.raft.storage.storage_helpers import make_disk, make_entries, open_store
 from tests.support.waiting import eventually
 

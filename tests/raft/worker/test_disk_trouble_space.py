@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from raft.core.messages import AppendEntriesResponse
-from raft.peers.messages import Forward, ForwardReply
-from raft.worker.requests import NO_SPACE
-from raft.worker.writes import GATHER_MS
+from super_node.raft.core.messages import AppendEntriesResponse
+from super_node.raft.peers.messages import Forward, ForwardReply
+from super_node.raft.worker.requests import NO_SPACE
+from super_node.raft.worker.writes import GATHER_MS
 from tests.raft.worker.runtime_support import INTERVAL_MS, TIMEOUT_MAX, Bench, Waiter
 
 SET, GET = [b"SET", b"a", b"1"], [b"GET", b"a"]

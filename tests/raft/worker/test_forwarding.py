@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from commands import Error
-from raft.peers.frames import MAX_PAYLOAD_BYTES
-from raft.peers.messages import Forward, ForwardReply
-from raft.worker.forwarding import MAX_COMMANDS, MAX_REPLY_BYTES, TOO_LARGE, within_a_frame
+from super_node.commands import Error
+from super_node.raft.peers.frames import MAX_PAYLOAD_BYTES
+from super_node.raft.peers.messages import Forward, ForwardReply
+from super_node.raft.worker.forwarding import MAX_COMMANDS, MAX_REPLY_BYTES, TOO_LARGE, within_a_frame
 from tests.raft.worker.runtime_support import (
     TIMEOUT_MAX,
     Bench,

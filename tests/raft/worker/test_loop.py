@@ -7,7 +7,7 @@ from typing import Any, cast
 
 import pytest
 
-from raft.core.messages import (
+from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     Entry,
@@ -17,9 +17,9 @@ from raft.core.messages import (
     RequestVote,
     RequestVoteResponse,
 )
-from raft.core.state import Role
-from raft.node import HOUSEKEEPING_MS, MAX_POSTED, raft_node_worker
-from raft.peers.messages import (
+from super_node.raft.core.state import Role
+from super_node.raft.node import HOUSEKEEPING_MS, MAX_POSTED, raft_node_worker
+from super_node.raft.peers.messages import (
     Delivered,
     DigestReport,
     Forward,
@@ -29,11 +29,11 @@ from raft.peers.messages import (
     Pong,
     Published,
 )
-from raft.storage.errors import DiskFullError, StorageError
-from raft.worker.clock_check import CONFIRM_MS
-from raft.worker.disk_writer import RETRY_S as DISK_FULL_RETRY_S
-from raft.worker.forwarding import RETRY_MS
-from raft.worker.writes import GATHER_MS
+from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.raft.worker.clock_check import CONFIRM_MS
+from super_node.raft.worker.disk_writer import RETRY_S as DISK_FULL_RETRY_S
+from super_node.raft.worker.forwarding import RETRY_MS
+from super_node.raft.worker.writes import GATHER_MS
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, following, is_error, leading, passed_on
 
 SET = [b"SET", b"a", b"1"]

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from machine.sessions import encode_batch
-from raft.core.configuration import Configuration
-from raft.core.messages import Entry, EntryKind, RequestVoteResponse
-from raft.core.state import Role
-from raft.peers.messages import Ping, Pong
+from super_node.machine.sessions import encode_batch
+from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.messages import Entry, EntryKind, RequestVoteResponse
+from super_node.raft.core.state import Role
+from super_node.raft.peers.messages import Ping, Pong
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench
 from tests.support.policy import START_MS
 

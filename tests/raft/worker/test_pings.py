@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raft.worker.pings import REMEMBERED_PINGS, PingBoard
+from super_node.raft.worker.pings import REMEMBERED_PINGS, PingBoard
 
 
 def test_a_peer_is_silent_after_three_unanswered_pings_and_no_more_after_an_answer() -> None:

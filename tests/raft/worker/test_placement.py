@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from raft.core.messages import AppendEntriesResponse, RequestVote, RequestVoteResponse, TimeoutNow
-from raft.core.state import Role
-from raft.peers.messages import Ping, Pong, Standing
-from raft.worker.pings import DISTANCE_SAMPLES
-from raft.worker.placement import BACKOFF_MS, FORGET_MS, HOLD_MS, SETTLE_MS
-from status import Figures
-from status.meter import SLOW_S
+from super_node.raft.core.messages import AppendEntriesResponse, RequestVote, RequestVoteResponse, TimeoutNow
+from super_node.raft.core.state import Role
+from super_node.raft.peers.messages import Ping, Pong, Standing
+from super_node.raft.worker.pings import DISTANCE_SAMPLES
+from super_node.raft.worker.placement import BACKOFF_MS, FORGET_MS, HOLD_MS, SETTLE_MS
+from super_node.status import Figures
+from super_node.status.meter import SLOW_S
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading
 
 FAR = {2: 160, 3: 220}

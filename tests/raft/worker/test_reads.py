@@ -6,13 +6,13 @@ from collections.abc import Callable
 
 import pytest
 
-from clients.request import BriefRead, Request
-from commands import COMMANDS, LEADER, NODE
-from raft.core.messages import ReadIndexRequest, ReadIndexResponse
-from raft.core.state import Role
-from raft.peers.messages import Forward, ForwardReply
-from raft.worker.admin import worker_command
-from raft.worker.reads import READS_PER_TURN, is_slow
+from super_node.clients.request import BriefRead, Request
+from super_node.commands import COMMANDS, LEADER, NODE
+from super_node.raft.core.messages import ReadIndexRequest, ReadIndexResponse
+from super_node.raft.core.state import Role
+from super_node.raft.peers.messages import Forward, ForwardReply
+from super_node.raft.worker.admin import worker_command
+from super_node.raft.worker.reads import READS_PER_TURN, is_slow
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, TIMEOUT_MIN, Bench, Waiter, following, is_error
 
 GET = [b"GET", b"a"]

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from clients.mailbox import Message
-from raft.peers.messages import Delivered, Pong, Published
-from raft.worker import relay
-from raft.worker.relay import PARCEL, PATIENCE_MS, WINDOW
-from runtime.rules import Rules
+from super_node.clients.mailbox import Message
+from super_node.raft.peers.messages import Delivered, Pong, Published
+from super_node.raft.worker import relay
+from super_node.raft.worker.relay import PARCEL, PATIENCE_MS, WINDOW
+from super_node.runtime.rules import Rules
 from tests.raft.worker.runtime_support import Bench, following
 
 FIT = WINDOW // PARCEL  # so many of post()'s messages fill a window

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from clients.request import Request
-from commands import OK
-from raft.worker.requests import Requests
+from super_node.clients.request import Request
+from super_node.commands import OK
+from super_node.raft.worker.requests import Requests
 from tests.raft.worker.runtime_support import Bench, is_error
 
 Answers = list[list[bytes]]

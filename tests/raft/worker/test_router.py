@@ -7,15 +7,15 @@ import random
 
 import pytest
 
-from commands import COMMANDS
-from machine.sessions import encode_transaction
-from raft.core.configuration import Configuration, encode_configuration
-from raft.core.messages import AppendEntries, Entry, EntryKind, RequestVoteResponse
-from raft.core.state import Role
-from raft.peers.messages import Forward, ForwardReply
-from raft.worker.forwarding import RETRY_MS
-from raft.worker.requests import NOT_LEADER, STARTING_MS, UNKNOWN_COMMAND
-from raft.worker.writes import MAX_ENTRY_BYTES
+from super_node.commands import COMMANDS
+from super_node.machine.sessions import encode_transaction
+from super_node.raft.core.configuration import Configuration, encode_configuration
+from super_node.raft.core.messages import AppendEntries, Entry, EntryKind, RequestVoteResponse
+from super_node.raft.core.state import Role
+from super_node.raft.peers.messages import Forward, ForwardReply
+from super_node.raft.worker.forwarding import RETRY_MS
+from super_node.raft.worker.requests import NOT_LEADER, STARTING_MS, UNKNOWN_COMMAND
+from super_node.raft.worker.writes import MAX_ENTRY_BYTES
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on
 
 

@@ -11,17 +11,17 @@ from typing import Any
 
 import pytest
 
-from machine.machine import Machine
-from machine.snapshot import SnapshotFormatError
-from raft.core.configuration import ConfigurationFormatError, encode_configuration
-from raft.core.messages import InstallSnapshot, InstallSnapshotResponse
-from raft.core.state import Role
-from raft.storage.disk import Disk
-from raft.storage.errors import StorageError
-from raft.storage.snapshots import SnapshotStore
-from raft.worker import snapshot_receiver as install_receive
-from raft.worker.snapshot_receiver import DISK_FULL_PAUSE_MS, LONGEST_PAUSE_MS, REFUSED_PAUSE_MS
-from runtime.rules import OtherReleaseError
+from super_node.machine.machine import Machine
+from super_node.machine.snapshot import SnapshotFormatError
+from super_node.raft.core.configuration import ConfigurationFormatError, encode_configuration
+from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
+from super_node.raft.core.state import Role
+from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.worker import snapshot_receiver as install_receive
+from super_node.raft.worker.snapshot_receiver import DISK_FULL_PAUSE_MS, LONGEST_PAUSE_MS, REFUSED_PAUSE_MS
+from super_node.runtime.rules import OtherReleaseError
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.worker.install_support import (
     CHUNK,

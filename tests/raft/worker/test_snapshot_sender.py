@@ -6,11 +6,16 @@ from collections import deque
 
 import pytest
 
-from raft.core.messages import AppendEntriesResponse, InstallSnapshot, InstallSnapshotResponse, RequestVote
-from raft.core.state import Role
-from raft.storage.errors import CorruptSnapshotError
-from raft.storage.snapshots import SnapshotInfo, SnapshotStore
-from raft.worker.snapshot_sender import FORGET_MS, REPEAT_MS, SnapshotSender
+from super_node.raft.core.messages import (
+    AppendEntriesResponse,
+    InstallSnapshot,
+    InstallSnapshotResponse,
+    RequestVote,
+)
+from super_node.raft.core.state import Role
+from super_node.raft.storage.errors import CorruptSnapshotError
+from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
+from super_node.raft.worker.snapshot_sender import FORGET_MS, REPEAT_MS, SnapshotSender
 from tests.raft.worker.install_support import (
     CHUNK,
     CLUSTER,

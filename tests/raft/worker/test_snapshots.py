@@ -16,16 +16,21 @@ from typing import Any
 
 import pytest
 
-from machine.machine import Machine
-from raft.core.configuration import Configuration, Server, decode_configuration, encode_configuration
-from raft.core.messages import AppendEntries, Entry, EntryKind
-from raft.node import raft_node_worker
-from raft.peers.messages import Forward
-from raft.storage.errors import StorageError
-from raft.storage.snapshots import SnapshotStore
-from raft.worker import snapshots as snapshots_module
-from raft.worker.child import ChildSnapshot, Outcome, Result, fork_result
-from raft.worker.snapshots import REPLAY_MS, RETRY_MS
+from super_node.machine.machine import Machine
+from super_node.raft.core.configuration import (
+    Configuration,
+    Server,
+    decode_configuration,
+    encode_configuration,
+)
+from super_node.raft.core.messages import AppendEntries, Entry, EntryKind
+from super_node.raft.node import raft_node_worker
+from super_node.raft.peers.messages import Forward
+from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.worker import snapshots as snapshots_module
+from super_node.raft.worker.child import ChildSnapshot, Outcome, Result, fork_result
+from super_node.raft.worker.snapshots import REPLAY_MS, RETRY_MS
 from tests.raft.worker.runtime_support import Bench, Waiter, is_error
 
 CONFIG = Path(__file__).resolve().parents[3] / "config.yaml"

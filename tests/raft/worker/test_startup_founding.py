@@ -10,18 +10,18 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from raft.core.configuration import Configuration, Server, encode_configuration
-from raft.core.effects import HardState
-from raft.core.messages import Entry, EntryKind
-from raft.node import RaftNode
-from raft.peers.members import peer_addresses
-from raft.storage.errors import IdentityError
-from raft.storage.identity import new_identity
-from raft.storage.node_storage import NodeStorage
-from raft.worker.startup import difference, founding_configuration, servers_of
-from settings import Settings, settings_from
+from super_node.raft.core.configuration import Configuration, Server, encode_configuration
+from super_node.raft.core.effects import HardState
+from super_node.raft.core.messages import Entry, EntryKind
+from super_node.raft.node import RaftNode
+from super_node.raft.peers.members import peer_addresses
+from super_node.raft.storage.errors import IdentityError
+from super_node.raft.storage.identity import new_identity
+from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.worker.startup import difference, founding_configuration, servers_of
+from super_node.settings import Settings, settings_from
 
-LOG = "raft.worker.startup"
+LOG = "super_node.raft.worker.startup"
 
 
 def settings_for(directory: Path, *ids: int, host: str = "127.0.0.1", **storage: Any) -> Settings:

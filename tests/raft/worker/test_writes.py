@@ -6,13 +6,19 @@ import random
 
 import pytest
 
-from ledger.intervals import PIECE
-from machine.machine import Machine
-from machine.sessions import BatchFormatError, encode_batch
-from raft.core.messages import AppendEntries, AppendEntriesResponse, Entry, EntryKind, RequestVoteResponse
-from raft.peers.messages import Forward, ForwardReply
-from raft.worker import writes as proposals_module
-from raft.worker.writes import (
+from super_node.ledger.intervals import PIECE
+from super_node.machine.machine import Machine
+from super_node.machine.sessions import BatchFormatError, encode_batch
+from super_node.raft.core.messages import (
+    AppendEntries,
+    AppendEntriesResponse,
+    Entry,
+    EntryKind,
+    RequestVoteResponse,
+)
+from super_node.raft.peers.messages import Forward, ForwardReply
+from super_node.raft.worker import writes as proposals_module
+from super_node.raft.worker.writes import (
     COMMANDS_PER_TURN,
     GATHER_MS,
     MAX_ENTRY_BYTES,
@@ -20,7 +26,7 @@ from raft.worker.writes import (
     UnknownEntryError,
     apply_stored,
 )
-from runtime.rules import OtherReleaseError
+from super_node.runtime.rules import OtherReleaseError
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading, passed_on
 from tests.support.policy import members_json, policy_json
 

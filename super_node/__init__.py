@@ -1,0 +1,32 @@
+"""super node: a Raft cluster that checks a fleet's uptime and keeps a ledger of rewards and penalties.
+
+Programs import the names in __all__ from here. docs/internals/architecture.md describes the packages.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from super_node.cli.main import main
+    from super_node.raft.node import RaftNode, raft_node_worker
+    from super_node.settings import ConfigError, load_settings
+
+__all__ = ["ConfigError", "RaftNode", "load_settings", "main", "raft_node_worker"]
+
+_MODULES = {
+    "ConfigError": "settings",
+    "RaftNode": "raft.node",
+    "VERSION": "runtime.program",
+    "load_settings": "settings",
+    "main": "cli.main",
+    "raft_node_worker": "raft.node",
+}
+
+
+def __getattr__(name: str) -> object:
+    """Import a name on its first use, because most commands need no node."""
+    if name not in _MODULES:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(import_module(f"super_node.{_MODULES[name]}"), name)

@@ -15,7 +15,7 @@ from bench.checks import served
 from bench.figures import rounded
 from bench.run import Run
 from bench.servers import HOST, Nodes, cluster, until
-from super_node.ledger.intervals import MOST_TURNS
+from super_node.ledger.measurement.intervals import MOST_TURNS
 from super_node.remote.link import Link, fields
 from tests.support.zones import ZONE, zone_with_midnight
 

@@ -19,8 +19,20 @@ from pymongo.database import Database
 from pymongo.errors import OperationFailure
 
 from super_node.ledger import versioned
-from super_node.ledger.check_types import Check
-from super_node.ledger.claims import (
+from super_node.ledger.enrollment.audit import AuditEntry
+from super_node.ledger.enrollment.followers import Follower, FollowerRow
+from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.terms import FormerOwner, Terms, Window
+from super_node.ledger.field_types import Long, Spans, Time
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.corrections import CorrectionRow
+from super_node.ledger.measurement.intervals import ClosedInterval
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, Account, Outage, Totals, Untimed
+from super_node.ledger.money.payments import Moment, Page, PageRow, Signed, Unsigned
+from super_node.ledger.money.periods import Period
+from super_node.ledger.money.tally import Cut, FiguresRow, Part
+from super_node.ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, OutageRow, Row
+from super_node.ledger.points.claims import (
     Adjustment,
     AdjustmentRow,
     Claim,
@@ -31,16 +43,6 @@ from super_node.ledger.claims import (
     PayoutRecord,
     PayoutRow,
 )
-from super_node.ledger.followers import Follower, FollowerRow
-from super_node.ledger.intervals import ClosedInterval
-from super_node.ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, OutageRow, Row
-from super_node.ledger.payments import Moment, Page, PageRow, Signed, Unsigned
-from super_node.ledger.periods import Period
-from super_node.ledger.policy import Long, Spans, Time
-from super_node.ledger.records import AuditEntry, CorrectionRow, Owner
-from super_node.ledger.tally import Cut, FiguresRow, Part
-from super_node.ledger.terms import FormerOwner, Terms, Window
-from super_node.ledger.uptime import HEALTH_NAMES, Account, Outage, Totals, Untimed
 from super_node.runtime.rules import Rules
 
 Document = dict[str, Any]

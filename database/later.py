@@ -18,8 +18,19 @@ from super_node.database.documents import FORMAT, plain, spans_of, summary_docum
 from super_node.database.faults import fault_of
 from super_node.database.queries import Query, run_together
 from super_node.ledger import versioned
-from super_node.ledger.check_types import Check
-from super_node.ledger.claims import (
+from super_node.ledger.enrollment.audit import MAX_AUDIT_ENTRIES, AuditEntry
+from super_node.ledger.enrollment.followers import KEPT_OUTCOMES, Follower, FollowerRow, PastOutcome
+from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.terms import Away, FormerOwner, Terms, Window
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.corrections import CorrectionRow
+from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, Account, Totals
+from super_node.ledger.money.payments import Page, PageRow, Sums
+from super_node.ledger.money.periods import Period
+from super_node.ledger.money.tally import Cut, Figures, FiguresRow, Part
+from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
+from super_node.ledger.points.claims import (
     Adjustment,
     Claim,
     OfPeriod,
@@ -28,18 +39,9 @@ from super_node.ledger.claims import (
     PayoutClaim,
     PayoutRecord,
 )
-from super_node.ledger.followers import KEPT_OUTCOMES, Follower, FollowerRow, PastOutcome
-from super_node.ledger.intervals import KEPT_CLOSED, ClosedInterval
-from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
-from super_node.ledger.payments import Page, PageRow, Sums
-from super_node.ledger.periods import Period
-from super_node.ledger.policy import Policy
-from super_node.ledger.records import MAX_AUDIT_ENTRIES, AuditEntry, CorrectionRow, Owner
+from super_node.ledger.points.policy import Policy
+from super_node.ledger.restore.roll_forward import Later
 from super_node.ledger.state import Ledger
-from super_node.ledger.takeover import Later
-from super_node.ledger.tally import Cut, Figures, FiguresRow, Part
-from super_node.ledger.terms import Away, FormerOwner, Terms, Window
-from super_node.ledger.uptime import HEALTH_NAMES, Account, Totals
 from super_node.runtime.rules import FIRST
 from super_node.settings import DatabaseSettings, redact_uri
 

@@ -22,8 +22,8 @@ from super_node.database.client import Connection, DatabaseConfigError, Document
 from super_node.database.documents import plain, spans_of, to_date, totals_of
 from super_node.database.faults import brief, fault_of
 from super_node.database.queries import Query, run_together
-from super_node.ledger.claims import payment_state
-from super_node.ledger.uptime import Totals, overlap_ms, percent
+from super_node.ledger.measurement.uptime import Totals, overlap_ms, percent
+from super_node.ledger.points.claims import payment_state
 from super_node.runtime.program import PROGRAM
 from super_node.settings import DatabaseSettings, redact_uri
 

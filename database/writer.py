@@ -42,11 +42,11 @@ from super_node.database.documents import (
     summary_document,
 )
 from super_node.database.faults import DUPLICATE_KEY
-from super_node.ledger.followers import Follower
-from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.enrollment.followers import Follower
+from super_node.ledger.enrollment.terms import Terms
+from super_node.ledger.measurement.intervals import ClosedInterval
+from super_node.ledger.money.tally import FiguresRow
 from super_node.ledger.outbox import DayRow, IntervalRow, OutageRow, Row
-from super_node.ledger.tally import FiguresRow
-from super_node.ledger.terms import Terms
 
 _Row = TypeVar("_Row")
 # After the other collections, so a restore finds all shares of a closed period and all pages of a payout.

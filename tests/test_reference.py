@@ -34,9 +34,9 @@ from super_node.database import documents
 from super_node.database.client import new_client
 from super_node.database.report import Line
 from super_node.fleet.calendar import period_at
+from super_node.ledger.money.payments import BackPay, Page, Share
+from super_node.ledger.money.period_commands import Planned
 from super_node.ledger.outbox import DayRow
-from super_node.ledger.payments import BackPay, Page, Share
-from super_node.ledger.period_commands import Planned
 from super_node.machine import sessions
 from super_node.pay import record
 from super_node.pay.compute import Payee, compute

@@ -16,8 +16,8 @@ from typing import Any
 
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.result import Number, Result
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import Fault, Saw
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import Fault, Saw
 
 MOST_BYTES = 1024 * 1024  # of a body, after decompression
 LEAST_PIECE = 16  # bytes that a piece counts for, so that a body in single bytes costs little

@@ -20,7 +20,7 @@ from itertools import chain, zip_longest
 from super_node.checks.guard import Address, Guard, address_of
 from super_node.checks.names import NO_SUCH_NAME, Names
 from super_node.checks.result import ProbeError, Result
-from super_node.ledger.findings import Saw
+from super_node.ledger.measurement.findings import Saw
 
 PRIVATE, PUBLIC = 1, 2  # scopes: a node that reaches one also reaches those below it
 MOST_ADDRESSES = 4  # of one name

@@ -14,8 +14,8 @@ from statistics import median_low
 from super_node.checks.http import method_of
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.result import Number, Result
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import Saw
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import Saw
 
 Peers = tuple[str, str, str]  # what the services that are compared have in common: method, body and JSONPath
 Values = dict[str, tuple[int, Number]]  # by service: an interval, and the service's number in it

@@ -29,8 +29,8 @@ from super_node.checks.names import ascii_host
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
 from super_node.checks.trust import bundle
-from super_node.ledger.check_types import TYPES, Check, Target
-from super_node.ledger.findings import Fault, Saw
+from super_node.ledger.measurement.check_types import TYPES, Check, Target
+from super_node.ledger.measurement.findings import Fault, Saw
 from super_node.runtime.program import VERSION
 
 # Ends a stream that decodes to nothing. The count includes what waits in the socket's buffer.

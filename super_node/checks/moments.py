@@ -18,7 +18,7 @@ from collections.abc import Container, Iterator, Mapping
 
 from super_node.checks.fresh import Peers, peers_of
 from super_node.checks.rounds import Round, back_by_s
-from super_node.ledger.check_types import Check
+from super_node.ledger.measurement.check_types import Check
 
 WAIT_S = 5.0
 BESIDES_WITHIN_S = 1.0  # for the handshakes and round trips, which WITHIN does not count

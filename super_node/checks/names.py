@@ -13,7 +13,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
-from super_node.ledger.terms import MAX_CHECKS
+from super_node.ledger.enrollment.terms import MAX_CHECKS
 
 LOOKUPS = 64  # threads, and as many for slow names
 CONTROL_LOOKUPS = 8  # threads for Names.resolver_works

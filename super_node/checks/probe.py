@@ -1,7 +1,7 @@
 """Runs one probe within its timeout, and decides whether a silence is the node's own fault.
 
-Each check type is a module that TYPES in ledger/check_types.py names. It defines a class `Probe`, as
-`TypeProbe` describes.
+Each check type is a module that TYPES in ledger/measurement/check_types.py names. It defines a class
+`Probe`, as `TypeProbe` describes.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from super_node.checks.jsonpath import compile_path
 from super_node.checks.names import Names, ascii_host, resolve
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
-from super_node.ledger.check_types import TYPES, Check, Target, parse_check
-from super_node.ledger.findings import REFERENCE_ANSWERED, RESPONDED, SILENT, Saw
+from super_node.ledger.measurement.check_types import TYPES, Check, Target, parse_check
+from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, RESPONDED, SILENT, Saw
 
 # A control's timeout, as a share of the probe's. It starts by half time, so it ends before the probe does.
 CONTROL_SHARE = 0.4

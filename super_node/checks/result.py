@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from fractions import Fraction
 
-from super_node.ledger.findings import Saw, join_status
+from super_node.ledger.measurement.findings import Saw, join_status
 
 Number = int | Fraction
 

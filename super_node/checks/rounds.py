@@ -9,7 +9,7 @@ from typing import Protocol
 
 import msgspec
 
-from super_node.ledger.check_types import Check
+from super_node.ledger.measurement.check_types import Check
 from super_node.settings import CheckSettings
 
 MOST_TRIALS = 8  # that a node runs at once
@@ -48,7 +48,7 @@ class Trial(msgspec.Struct, frozen=True, tag=True):
 
 
 class Tried(msgspec.Struct, frozen=True, tag=True):
-    """The result of the trial with this number. finding: see ledger/findings.py. note: see Result."""
+    """The result of the trial with this number. finding: packed by findings.pack(). note: see Result."""
 
     number: int
     finding: bytes
@@ -56,8 +56,8 @@ class Tried(msgspec.Struct, frozen=True, tag=True):
 
 
 class Tester(Protocol):
-    """found: intervals with some of their findings (ledger/findings.py) by follower, for the worker to take.
-    The tester wakes the worker when it appends there."""
+    """found: intervals with some of their findings (ledger/measurement/findings.py) by follower, for the
+    worker to take. The tester wakes the worker when it appends there."""
 
     found: deque[tuple[int, dict[str, bytes]]]
 

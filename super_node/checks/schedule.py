@@ -16,8 +16,8 @@ from super_node.checks.moments import WAIT_S, in_body, in_tail, slack_s, wait_s
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.checks.rounds import Order, Report, Round, Trial, Tried, back_by_s
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import PASSED, Saw, pack
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import PASSED, Saw, pack
 
 TICK_S = (0.005, 0.05)  # shortest, longest. Probes start at ticks: several together cost less than each alone
 JITTER_S = 0.003  # a tick that is no later than this is on time

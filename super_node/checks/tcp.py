@@ -9,8 +9,8 @@ from super_node.checks.content import Body
 from super_node.checks.dial import Attempt, Line
 from super_node.checks.result import Result
 from super_node.checks.rounds import Setup
-from super_node.ledger.check_types import Check, Target
-from super_node.ledger.findings import Fault, Saw
+from super_node.ledger.measurement.check_types import Check, Target
+from super_node.ledger.measurement.findings import Fault, Saw
 
 
 class Probe:

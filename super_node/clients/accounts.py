@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.ledger.owners import ETHEREUM, IBAN
+from super_node.ledger.enrollment.owner_commands import ETHEREUM, IBAN
 
 _CHECK = "compare it with the owner's own record"
 

@@ -25,11 +25,11 @@ from super_node.commands import (
     is_prefix_pattern,
     lookup,
 )
-from super_node.ledger.notice_commands import FOLLOWERS_A_PAGE, MARKS_A_PAGE, NOTICES_A_PAGE
-from super_node.ledger.own_claims import CLAIMS_A_PAGE
-from super_node.ledger.payments import ROWS_A_PAGE
-from super_node.ledger.payouts import MOST_LISTED, PIECE
-from super_node.ledger.queries import MAX_EXAMINED, MAX_TOP_COUNT
+from super_node.ledger.money.payments import ROWS_A_PAGE
+from super_node.ledger.notification.notice_commands import FOLLOWERS_A_PAGE, MARKS_A_PAGE, NOTICES_A_PAGE
+from super_node.ledger.points.own_claims import CLAIMS_A_PAGE
+from super_node.ledger.points.payouts import MOST_LISTED, PIECE
+from super_node.ledger.views.queries import MAX_EXAMINED, MAX_TOP_COUNT
 from super_node.machine.arguments import scan_options
 from super_node.machine.strings import KeyValue
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from super_node.clients.connection import Connection
 from super_node.clients.resp import array_items, encode_reply
 from super_node.commands import Words
-from super_node.ledger.check_types import PRIVATE_FIELDS
+from super_node.ledger.measurement.check_types import PRIVATE_FIELDS
 from super_node.security.users import Denied, permitted
 
 

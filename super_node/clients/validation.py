@@ -12,8 +12,9 @@ from super_node.checks.jsonpath import compile_path
 from super_node.clients import accounts
 from super_node.clients.connection import Connection
 from super_node.commands import Command, Error, Reach, RefusedError, Words, lookup
-from super_node.ledger import owners, roster, windows
-from super_node.ledger.check_types import MOST_WORDS_8, Check, parse_check, parse_check_8
+from super_node.ledger.enrollment import owner_commands, roster
+from super_node.ledger.measurement import windows
+from super_node.ledger.measurement.check_types import MOST_WORDS_8, Check, parse_check, parse_check_8
 from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
 
@@ -72,7 +73,7 @@ def _paths(check: Check) -> Error | None:
 
 def _owner_set(_connection: Connection, words: Words) -> Error | None:
     try:
-        accounts.verify(owners.parse_fields(words).get("account", ""))
+        accounts.verify(owner_commands.parse_fields(words).get("account", ""))
     except ValueError as error:
         return Error(f"ERR {error}")
     return None

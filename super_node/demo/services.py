@@ -24,8 +24,8 @@ from super_node.cli.fleet.sheet import read_fleet_table, validate
 from super_node.database.report import to_csv
 from super_node.demo.owners import pay_so_far
 from super_node.demo.plan import services_address
-from super_node.ledger.findings import FAILED, PASSED, Saw
-from super_node.ledger.services import NO_MAJORITY
+from super_node.ledger.enrollment.services import NO_MAJORITY
+from super_node.ledger.measurement.findings import FAILED, PASSED, Saw
 from super_node.pay.compute import PlanError
 from super_node.remote.cluster import ClusterClient, ClusterError
 from super_node.remote.link import TRY_AGAIN, Address, Link, LinkLost, client_address, error_text, fields

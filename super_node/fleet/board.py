@@ -1,4 +1,4 @@
-"""~BOARD makes a board (ledger/board.py) from this node's copy of the ledger. It works without a leader."""
+"""~BOARD makes a Board from this node's copy of the ledger. It works without a leader."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import time
 
 from super_node.clients.request import Request
 from super_node.commands import NODE, OK, command
-from super_node.ledger.board import Board, Row, Summary, rows_of
+from super_node.ledger.views.board import Board, Row, Summary, rows_of
 from super_node.machine.machine import Machine
 
 SCANNED = 1000  # followers per iteration

@@ -10,8 +10,8 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from super_node.commands import Words
-from super_node.ledger.period_commands import Planned
-from super_node.ledger.periods import Periods
+from super_node.ledger.money.period_commands import Planned
+from super_node.ledger.money.periods import Periods
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 

@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 from super_node.checks.rounds import Round, Tester
 from super_node.clients.request import NEVER
 from super_node.ledger.arguments import member_name
-from super_node.ledger.findings import FINDING, Findings, Saw, pack
-from super_node.ledger.followers import EXCUSED
-from super_node.ledger.intervals import OpenInterval
-from super_node.ledger.services import to_test, upcoming
-from super_node.ledger.terms import MAX_CHECKS
+from super_node.ledger.enrollment.followers import EXCUSED
+from super_node.ledger.enrollment.services import to_test, upcoming
+from super_node.ledger.enrollment.terms import MAX_CHECKS
+from super_node.ledger.measurement.findings import FINDING, Findings, Saw, pack
+from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.peers.messages import Found
 from super_node.raft.worker.clock import TOLERANCE_MS

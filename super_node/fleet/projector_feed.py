@@ -6,7 +6,7 @@ import math
 import threading
 from collections.abc import Callable
 
-from super_node.ledger.notices import Lease
+from super_node.ledger.notification.notices import Lease
 from super_node.ledger.outbox import ProjectionBatch
 from super_node.ledger.state import Ledger
 

@@ -15,9 +15,9 @@ from super_node.checks.rounds import MOST_TRIALS, Tester, Trial, Tried
 from super_node.clients.request import NEVER, Request
 from super_node.commands import ANY, NODE, Error, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.check_types import SYNTAX, Check, parse_check
-from super_node.ledger.findings import Saw, pack
-from super_node.ledger.why import Why
+from super_node.ledger.measurement.check_types import SYNTAX, Check, parse_check
+from super_node.ledger.measurement.findings import Saw, pack
+from super_node.ledger.measurement.why import Why
 from super_node.machine.machine import Machine
 
 LIMIT_S = 15.0  # besides WITHIN: for the probe's timeout, and for the probing process to start

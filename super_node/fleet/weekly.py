@@ -9,8 +9,8 @@ from itertools import count
 from zoneinfo import ZoneInfo
 
 from super_node.commands import Words
+from super_node.ledger.enrollment.terms import Window
 from super_node.ledger.outbox import DAY_MS
-from super_node.ledger.terms import Window
 from super_node.runtime.zones import zone_named
 
 log = logging.getLogger(__name__)

@@ -20,17 +20,19 @@ from typing import Annotated
 
 import msgspec
 
-from super_node.ledger.claims import Adjustment, Claim, OwnClaim, PaidClaim, PayoutClaim, PayoutRecord
-from super_node.ledger.followers import OUTCOME_NAMES, Follower
-from super_node.ledger.intervals import ClosedInterval
-from super_node.ledger.payments import PageRow
-from super_node.ledger.periods import Period
-from super_node.ledger.policy import Long, Time
-from super_node.ledger.records import AuditEntry, CorrectionRow, Owner
-from super_node.ledger.tally import FiguresRow
-from super_node.ledger.terms import Terms, Window
-from super_node.ledger.uptime import Account, Outage, Totals
-from super_node.ledger.why import Why
+from super_node.ledger.enrollment.audit import AuditEntry
+from super_node.ledger.enrollment.followers import OUTCOME_NAMES, Follower
+from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.terms import Terms, Window
+from super_node.ledger.field_types import Long, Time
+from super_node.ledger.measurement.corrections import CorrectionRow
+from super_node.ledger.measurement.intervals import ClosedInterval
+from super_node.ledger.measurement.uptime import Account, Outage, Totals
+from super_node.ledger.measurement.why import Why
+from super_node.ledger.money.payments import PageRow
+from super_node.ledger.money.periods import Period
+from super_node.ledger.money.tally import FiguresRow
+from super_node.ledger.points.claims import Adjustment, Claim, OwnClaim, PaidClaim, PayoutClaim, PayoutRecord
 from super_node.runtime.rules import Rules
 
 DEFAULT_BYTES = 256 * 2**20
@@ -85,7 +87,7 @@ class BanRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="ban"):
 
 
 class OutageRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="outage"):
-    """An outage that has ended: a document of `outages`. reason: see ledger/uptime.py."""
+    """An outage that has ended: a document of `outages`. reason: see ledger/measurement/uptime.py."""
 
     node: str
     begins_at: Time = msgspec.field(name="from")

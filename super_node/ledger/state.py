@@ -11,20 +11,22 @@ import msgspec
 
 from super_node.commands import LEAST, MOST, OK, WRITE, Error, RefusedError, Reply, Simple, Words, command
 from super_node.ledger.arguments import integer, whole
-from super_node.ledger.claims import (
-    Adjustment,
-    Claim,
-    Claims,
-    OwnClaim,
-    OwnClaims,
-    PaidClaim,
-    Payout,
-    PayoutClaim,
-    PayoutRecord,
+from super_node.ledger.enrollment.audit import AuditEntry, AuditTrail
+from super_node.ledger.enrollment.followers import (
+    ACTIVE,
+    BANNED,
+    LEFT,
+    MAX_FOLLOWERS,
+    MEMBER,
+    Follower,
+    Followers,
 )
+from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.terms import AllTerms, AwayRules, Terms, Window, audited
 from super_node.ledger.events import Events
-from super_node.ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, Follower, Followers
-from super_node.ledger.intervals import (
+from super_node.ledger.field_types import Spans
+from super_node.ledger.measurement.corrections import Correction
+from super_node.ledger.measurement.intervals import (
     PIECE,
     PIECE_MS,
     ClosedInterval,
@@ -33,26 +35,8 @@ from super_node.ledger.intervals import (
     OpenInterval,
     Verdict,
 )
-from super_node.ledger.notices import Lease, Notice, Notices
-from super_node.ledger.outbox import (
-    DAY_MS,
-    DEFAULT_BYTES,
-    DayRow,
-    IntervalRecord,
-    OutageRow,
-    Outbox,
-    ProjectionBatch,
-    Row,
-    day_of,
-)
-from super_node.ledger.payments import PageRow
-from super_node.ledger.periods import Period, Periods
-from super_node.ledger.policy import Policy, Spans
-from super_node.ledger.records import AuditEntry, AuditTrail, Correction, Owner
-from super_node.ledger.tally import FiguresRow, Tally, counted_until
-from super_node.ledger.terms import AllTerms, AwayRules, Terms, Window, audited
-from super_node.ledger.unmeasured import Unmeasured
-from super_node.ledger.uptime import (
+from super_node.ledger.measurement.unmeasured import Unmeasured
+from super_node.ledger.measurement.uptime import (
     DOWN,
     HAS_LEFT,
     IS_BANNED,
@@ -64,8 +48,35 @@ from super_node.ledger.uptime import (
     Timeline,
     Untimed,
 )
-from super_node.ledger.watch import Watch
-from super_node.ledger.why import Trail
+from super_node.ledger.measurement.why import Trail
+from super_node.ledger.money.payments import PageRow
+from super_node.ledger.money.periods import Period, Periods
+from super_node.ledger.money.tally import FiguresRow, Tally, counted_until
+from super_node.ledger.notification.notices import Lease, Notice, Notices
+from super_node.ledger.notification.watch import Watch
+from super_node.ledger.outbox import (
+    DAY_MS,
+    DEFAULT_BYTES,
+    DayRow,
+    IntervalRecord,
+    OutageRow,
+    Outbox,
+    ProjectionBatch,
+    Row,
+    day_of,
+)
+from super_node.ledger.points.claims import (
+    Adjustment,
+    Claim,
+    Claims,
+    OwnClaim,
+    OwnClaims,
+    PaidClaim,
+    Payout,
+    PayoutClaim,
+    PayoutRecord,
+)
+from super_node.ledger.points.policy import Policy
 from super_node.runtime.rules import Rules
 
 # Everything that is replicated, by its path from a Ledger, with its type: a snapshot keeps it and the digest
@@ -314,7 +325,7 @@ class Ledger:
         elif self.outbox.lacks(follower):
             self.for_mongodb(DayRow.of(follower, context.index))
 
-    # --- Time: see ledger/uptime.py. The caller notes the change of the follower's row. ---
+    # --- Time: see ledger/measurement/uptime.py. The caller notes the change of the follower's row. ---
 
     def account_of(self, follower: Follower) -> Account:
         """Return a copy of the follower's account. Its first one begins at the upgrade, or when it joined."""
@@ -417,7 +428,7 @@ class Ledger:
         """Have MongoDB get an outage that has ended."""
         self.for_mongodb(OutageRow.of(follower.id, ended, context.index))
 
-    # --- Periods: see ledger/tally.py ---
+    # --- Periods: see ledger/money/tally.py ---
 
     def put_period(self, period: Period, context: Context, **changes: Any) -> None:
         """Keep a period with these changes, here and in MongoDB."""

@@ -34,22 +34,14 @@ from super_node.commands import (
     lookup,
     size_of,
 )
-from super_node.ledger import (  # noqa: F401  # they describe commands
-    audit,
-    away,
-    corrections,
-    notice_commands,
-    own_claims,
-    owners,
-    pages,
-    payouts,
-    period_payouts,
-    rewards,
-    roster,
-    services,
-)
+from super_node.ledger.enrollment import audit_commands, owner_commands, roster, services  # noqa: F401
+from super_node.ledger.measurement import away, correction_commands  # noqa: F401
+from super_node.ledger.money import period_payouts  # noqa: F401
+from super_node.ledger.notification import notice_commands  # noqa: F401
+from super_node.ledger.points import own_claims, payouts, rewards  # noqa: F401
 from super_node.ledger.state import UNNAMED, Actor, Context, Ledger
 from super_node.ledger.state import InvariantError as InvariantError  # Machine.digest raises it
+from super_node.ledger.views import pages  # noqa: F401
 from super_node.machine import keyspace, script_table, snapshot  # noqa: F401  # keyspace describes commands
 from super_node.machine.sessions import (
     SessionTable,
@@ -154,7 +146,7 @@ class Machine:
     def _with_ledger(self, found: Command, words: Words) -> Reply:
         self.ledger.events.worked_on += 1
         if self._actor is not UNNAMED and self._actor.owner and found.reach is Reach.FOLLOWER:
-            owners.require_own(self.ledger, self._actor.owner, words[2])
+            owner_commands.require_own(self.ledger, self._actor.owner, words[2])
         reply: Reply = found.function(self.ledger, self._context(), words)
         return reply
 

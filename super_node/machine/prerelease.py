@@ -23,8 +23,7 @@ from typing import Literal, TypeVar
 
 import msgspec
 
-from super_node.ledger.claims import Claim, key
-from super_node.ledger.followers import (
+from super_node.ledger.enrollment.followers import (
     ACTIVE,
     BANNED,
     EXCUSED,
@@ -35,8 +34,9 @@ from super_node.ledger.followers import (
     OUTSIDE,
     Follower,
 )
-from super_node.ledger.intervals import MOST_TURNS, OpenInterval
-from super_node.ledger.policy import Policy
+from super_node.ledger.measurement.intervals import MOST_TURNS, OpenInterval
+from super_node.ledger.points.claims import Claim, key
+from super_node.ledger.points.policy import Policy
 from super_node.ledger.state import InvariantError, Ledger
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import (

@@ -17,7 +17,7 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NamedTuple
 
-from super_node.ledger.owners import MAIL
+from super_node.ledger.enrollment.owner_commands import MAIL
 from super_node.notify.delivery import AddressError, service_for
 from super_node.tables.reader import WHOLE_LEDGER, Table, TableError, read_table
 

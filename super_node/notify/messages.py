@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 from urllib.parse import quote
 
-from super_node.ledger import notices, watch
 from super_node.ledger.arguments import MEMBER_PREFIX
-from super_node.ledger.findings import Saw
-from super_node.ledger.followers import ACTIVE, BANNED, LEFT
-from super_node.ledger.payments import UNOWNED
-from super_node.ledger.uptime import code_of
+from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT
+from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.uptime import code_of
+from super_node.ledger.money.payments import UNOWNED
+from super_node.ledger.notification import notices, watch
 from super_node.notify.alerts import Alert
 from super_node.notify.delivery import Message
 from super_node.remote.reports import UnmeasuredServices, explain_unmeasured

@@ -19,9 +19,15 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.ledger.notices import DOWN_AFTER_MARK, MOST_NOTICES, OF_FOLLOWER, OF_PAYOUT, PLACE_MARK
+from super_node.ledger.notification.notices import (
+    DOWN_AFTER_MARK,
+    MOST_NOTICES,
+    OF_FOLLOWER,
+    OF_PAYOUT,
+    PLACE_MARK,
+)
+from super_node.ledger.notification.watch import DOWN_AFTER
 from super_node.ledger.outbox import DAY_MS
-from super_node.ledger.watch import DOWN_AFTER
 from super_node.notify import messages, payments, shared_outages
 from super_node.notify.addresses import Addresses, Row
 from super_node.notify.alerts import Alert, AlertTracker

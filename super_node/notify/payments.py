@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from super_node.ledger.notices import PAYOUT
+from super_node.ledger.notification.notices import PAYOUT
 from super_node.notify.addresses import Addresses
 from super_node.notify.marks import Marks
 from super_node.notify.messages import Event, FollowerState, Payment, is_zero

@@ -10,8 +10,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from super_node.ledger.notices import BAN, BAN_OVER
-from super_node.ledger.watch import DOWN, UP
+from super_node.ledger.notification.notices import BAN, BAN_OVER
+from super_node.ledger.notification.watch import DOWN, UP
 from super_node.notify.addresses import Addresses
 from super_node.notify.messages import Event
 

@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from fractions import Fraction
 from typing import NamedTuple
 
-from super_node.ledger.payments import Line, Payment
-from super_node.ledger.uptime import percent
+from super_node.ledger.measurement.uptime import percent
+from super_node.ledger.money.payments import Line, Payment
 from super_node.pay.compute import FACTOR_DECIMALS, Result, base_of
 from super_node.pay.money import display, to_money, to_units, trimmed
 from super_node.pay.plan import Plan, thresholds

@@ -17,7 +17,7 @@ from typing import Literal
 
 import msgspec
 
-from super_node.ledger.payments import UNOWNED, BackPay, Line, Money, Payment, Share, Sums
+from super_node.ledger.money.payments import UNOWNED, BackPay, Line, Money, Payment, Share, Sums
 from super_node.pay.money import display, to_money, to_units, trimmed
 from super_node.pay.plan import Plan
 

@@ -11,7 +11,7 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
-from super_node.ledger.payments import BackPay, Line, Share
+from super_node.ledger.money.payments import BackPay, Line, Share
 from super_node.pay import history
 from super_node.pay.compute import Result
 from super_node.pay.history import Entry, History, Span

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from super_node.ledger.owners import abbreviated
+from super_node.ledger.enrollment.owner_commands import abbreviated
 from super_node.pay.compute import Result
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Change, Downtime, total_ms

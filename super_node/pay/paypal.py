@@ -6,8 +6,8 @@ import csv
 import io
 from collections.abc import Sequence
 
-from super_node.ledger.owners import MAIL
-from super_node.ledger.payments import Payment
+from super_node.ledger.enrollment.owner_commands import MAIL
+from super_node.ledger.money.payments import Payment
 from super_node.pay.transfers import Order, identifier
 from super_node.settings import PayoutSettings
 

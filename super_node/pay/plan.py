@@ -10,7 +10,7 @@ import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
-from super_node.ledger.payments import Money, Text
+from super_node.ledger.money.payments import Money, Text
 from super_node.pay.money import display, to_money, to_units
 from super_node.settings import ConfigError, PayoutSettings, ambiguities, exact_amount, iso_currency, steps_of
 

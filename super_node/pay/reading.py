@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from super_node.ledger.payments import Page, Share, Sums
+from super_node.ledger.money.payments import Page, Share, Sums
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
 from super_node.runtime.asking import Asker, ClusterError, Paged, ask_json, ask_pages, fields

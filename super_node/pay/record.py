@@ -20,7 +20,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta
 
-from super_node.ledger.payments import BackPay, Money, Share, Sums, Text, Unsigned
+from super_node.ledger.money.payments import BackPay, Money, Share, Sums, Text, Unsigned
 from super_node.pay.compute import Payee, PlanError, Result, compute
 from super_node.pay.plan import Plan
 

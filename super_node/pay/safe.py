@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from super_node.ledger.owners import ETHEREUM
-from super_node.ledger.payments import Payment
+from super_node.ledger.enrollment.owner_commands import ETHEREUM
+from super_node.ledger.money.payments import Payment
 from super_node.pay.transfers import Order
 from super_node.settings import PayoutSettings, iso_currency
 

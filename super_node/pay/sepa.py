@@ -16,8 +16,8 @@ from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
 from anyascii import anyascii
 
-from super_node.ledger.owners import IBAN
-from super_node.ledger.payments import Payment
+from super_node.ledger.enrollment.owner_commands import IBAN
+from super_node.ledger.money.payments import Payment
 from super_node.pay.transfers import Order, identifier
 from super_node.settings import PayoutSettings
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
-from super_node.ledger.payments import UNOWNED, BackPay, Share, Sums
+from super_node.ledger.money.payments import UNOWNED, BackPay, Share, Sums
 from super_node.pay.compute import Payee, PlanError, Result, back_pay_of, compute
 from super_node.pay.money import to_money, to_units
 from super_node.pay.plan import Plan

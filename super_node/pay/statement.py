@@ -11,8 +11,8 @@ from datetime import datetime
 from html import escape
 from typing import NamedTuple
 
-from super_node.ledger.owners import abbreviated
-from super_node.ledger.payments import LAST_MS, BackPay, Line, Payment
+from super_node.ledger.enrollment.owner_commands import abbreviated
+from super_node.ledger.money.payments import LAST_MS, BackPay, Line, Payment
 from super_node.pay.calculation import Calculation, number, seconds
 from super_node.pay.compute import Result
 from super_node.pay.money import display

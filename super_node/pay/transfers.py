@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from datetime import date
 from typing import NamedTuple, Protocol
 
-from super_node.ledger.payments import Payment
+from super_node.ledger.money.payments import Payment
 from super_node.settings import PayoutSettings
 
 _HASH_DIGITS = 16

@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from super_node.ledger import unmeasured
-from super_node.ledger.notices import EXCUSED_IN_ROW
-from super_node.ledger.payments import LAST_MS
+from super_node.ledger.measurement import unmeasured
+from super_node.ledger.money.payments import LAST_MS
+from super_node.ledger.notification.notices import EXCUSED_IN_ROW
 from super_node.remote.link import (
     NO_REPLY,
     OPEN,

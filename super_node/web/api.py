@@ -27,7 +27,7 @@ from super_node.database.report import (
 )
 from super_node.database.xlsx import to_xlsx
 from super_node.ledger.arguments import follower_id
-from super_node.ledger.check_types import PRIVATE_FIELDS
+from super_node.ledger.measurement.check_types import PRIVATE_FIELDS
 from super_node.runtime.program import PROGRAM
 from super_node.web.fleet_view import FleetView
 from super_node.web.overview import Overview

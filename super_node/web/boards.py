@@ -1,4 +1,4 @@
-"""Gives pages a recent board (ledger/board.py), and bounds what that costs the worker."""
+"""Gives pages a recent board (ledger/views/board.py), and bounds what that costs the worker."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from super_node.commands import Error
-from super_node.ledger.board import Board
+from super_node.ledger.views.board import Board
 from super_node.web.pages import Later, Page, refusal
 
 MIN_FRESH_S = 1.0

@@ -18,9 +18,9 @@ from urllib.parse import quote
 
 import msgspec
 
-from super_node.ledger.board import Board
-from super_node.ledger.payments import Line, Payment, Share
-from super_node.ledger.uptime import Totals
+from super_node.ledger.measurement.uptime import Totals
+from super_node.ledger.money.payments import Line, Payment, Share
+from super_node.ledger.views.board import Board
 from super_node.pay.calculation import Calculation
 from super_node.pay.compute import PlanError
 from super_node.pay.facts import by_owner

@@ -10,8 +10,8 @@ from heapq import nlargest, nsmallest
 from typing import Any, NamedTuple
 
 from super_node.commands import RefusedError
-from super_node.ledger.board import RETIRED, Board, Row, Summary
-from super_node.ledger.uptime import HEALTH_NAMES
+from super_node.ledger.measurement.uptime import HEALTH_NAMES
+from super_node.ledger.views.board import RETIRED, Board, Row, Summary
 from super_node.status import NodeStatus
 from super_node.web.boards import Boards
 from super_node.web.overview import cluster_troubles, is_measuring

@@ -15,9 +15,9 @@ from prometheus_client.metrics_core import (
 )
 from prometheus_client.registry import Collector
 
-from super_node.ledger.board import Board, Summary
+from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.state import Ledger
-from super_node.ledger.uptime import HEALTH_NAMES
+from super_node.ledger.views.board import Board, Summary
 from super_node.security.users import Users
 from super_node.status import NodeStatus, is_recovering
 from super_node.status.meter import Histogram, Meter, by_shown_name

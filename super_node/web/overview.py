@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from super_node.commands import Error
-from super_node.ledger.board import Board
+from super_node.ledger.views.board import Board
 from super_node.runtime.formatting import counted
 from super_node.runtime.program import PROGRAM
 from super_node.settings import Member

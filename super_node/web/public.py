@@ -18,9 +18,9 @@ import msgspec
 from super_node.commands import RefusedError
 from super_node.database.documents import to_date
 from super_node.database.report import Records, ReportError
-from super_node.ledger.board import RETIRED, Board, Row
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, percent
 from super_node.ledger.outbox import DAY_MS, day_of
-from super_node.ledger.uptime import HEALTH_NAMES, percent
+from super_node.ledger.views.board import RETIRED, Board, Row
 from super_node.status import NodeStatus
 from super_node.web.boards import Boards
 from super_node.web.computations import Computations

@@ -29,7 +29,7 @@ from super_node.clients.connection import MOST_WRONG_SECRETS
 from super_node.clients.request import BUSY, Request
 from super_node.commands import Error
 from super_node.database.report import Records
-from super_node.ledger.board import Board
+from super_node.ledger.views.board import Board
 from super_node.runtime.sockets import Buffer, Poller, Stream, listen, receive_bytes
 from super_node.security import ports
 from super_node.security.quiet_log import QuietLog

@@ -23,9 +23,11 @@ from super_node.clients.attribution import wrapped
 from super_node.clients.request import Request
 from super_node.commands import Error, RefusedError, Words
 from super_node.database.report import Records
-from super_node.ledger import audit, period_commands, queries, roster  # noqa: F401  # likewise
 from super_node.ledger.arguments import follower_id
-from super_node.ledger.board import Board
+from super_node.ledger.enrollment import audit_commands, roster  # noqa: F401
+from super_node.ledger.money import period_commands  # noqa: F401
+from super_node.ledger.views import queries  # noqa: F401
+from super_node.ledger.views.board import Board
 from super_node.pay.plan import thresholds
 from super_node.security.users import NO_AUTH, WRONG_PASS, User, Users, permitted
 from super_node.settings import PayoutSettings, WebSettings, is_loopback

@@ -12,8 +12,8 @@ from super_node.checks.dial import Line
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.checks.rounds import Setup
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import Saw
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import Saw
 from super_node.settings import CheckSettings
 from tests.support.services import Answer
 

@@ -11,8 +11,8 @@ import pytest
 
 from super_node.checks.content import Body, compare, judge
 from super_node.checks.result import Result
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import Fault, Saw
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import Fault, Saw
 
 
 def judged(data: bytes, content_type: bytes = b"", **options: Any) -> Result:

@@ -18,8 +18,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import PASSED, Fault, Saw
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import PASSED, Fault, Saw
 from tests.checks.support import CHUNKED, seen
 from tests.support.ports import free_port
 from tests.support.services import WELL, Answer, Service, page, service

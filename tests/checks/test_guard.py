@@ -12,8 +12,8 @@ import pytest
 from super_node.checks.dial import MOST_ADDRESSES, Line
 from super_node.checks.guard import Address, Guard, address_of
 from super_node.checks.result import Result
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import Saw
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import Saw
 from tests.checks.support import results
 
 EVERYTHING = ("public", "0.0.0.0/0", "::/0", "fc00::/7", "100.64.0.0/10", "64:ff9b::/96", "::ffff:0:0/96")

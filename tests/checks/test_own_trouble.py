@@ -15,8 +15,8 @@ import pytest
 from super_node.checks.dial import Line
 from super_node.checks.guard import Address
 from super_node.checks.process import ChildTester
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import REFERENCE_ANSWERED, Saw
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, Saw
 from super_node.settings import CheckSettings, ConfigError, load_settings
 from tests.checks.support import results, seen
 from tests.support.ports import free_port

@@ -18,8 +18,8 @@ from super_node.checks.content import MOST_BYTES, Body, judge
 from super_node.checks.dial import Line
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import Fault, Saw, split_status
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import Fault, Saw, split_status
 from super_node.security.authority import DAYS
 from super_node.security.tls import Files, node_name
 from tests.checks.support import CHUNKED, endless, results, seen, setup

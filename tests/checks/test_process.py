@@ -19,9 +19,9 @@ import pytest
 from super_node.checks import process
 from super_node.checks.process import ChildTester
 from super_node.checks.rounds import Round, Trial
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import Saw
-from super_node.ledger.terms import MAX_CHECKS
+from super_node.ledger.enrollment.terms import MAX_CHECKS
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import Saw
 from super_node.runtime.program import ROOT
 from super_node.security.pem import UnfitFileError
 from super_node.settings import CheckSettings

@@ -21,8 +21,8 @@ from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.checks.rounds import Order, Report, Round, Trial, back_by_s
 from super_node.checks.schedule import Schedule
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import FINDING, Fault, Saw
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import FINDING, Fault, Saw
 from tests.checks.support import setup
 from tests.support.services import service
 

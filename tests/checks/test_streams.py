@@ -14,8 +14,8 @@ from super_node.checks import http
 from super_node.checks.content import MOST_BYTES
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import Fault, Saw
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import Fault, Saw
 from tests.checks.support import CHUNKED, endless, results, seen, setup
 from tests.support.services import Answer, service
 

@@ -21,13 +21,13 @@ from super_node.database.documents import (
     to_data,
     to_date,
 )
-from super_node.ledger.check_types import Check
-from super_node.ledger.claims import Adjustment, Claim
-from super_node.ledger.followers import FollowerRow
-from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.enrollment.followers import FollowerRow
+from super_node.ledger.enrollment.terms import Away, Terms
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.intervals import ClosedInterval
+from super_node.ledger.measurement.why import Why
 from super_node.ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow
-from super_node.ledger.terms import Away, Terms
-from super_node.ledger.why import Why
+from super_node.ledger.points.claims import Adjustment, Claim
 from tests.ledger.findings_support import findings
 
 AWARE: CodecOptions = CodecOptions(tz_aware=True)

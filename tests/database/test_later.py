@@ -25,10 +25,10 @@ from super_node.database.later import (
 )
 from super_node.database.writer import InterruptedWriteError, LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
-from super_node.ledger.claims import PayoutRow
-from super_node.ledger.followers import KEPT_OUTCOMES, FollowerRow
+from super_node.ledger.enrollment.followers import KEPT_OUTCOMES, FollowerRow
+from super_node.ledger.points.claims import PayoutRow
+from super_node.ledger.restore.roll_forward import take_over
 from super_node.ledger.state import Context, Ledger
-from super_node.ledger.takeover import take_over
 from super_node.machine.machine import Machine
 from super_node.runtime.rules import NEWEST
 from super_node.settings import DatabaseSettings
@@ -225,7 +225,7 @@ def test_no_turn_is_paid_twice_wherever_the_pieces_of_a_close_are_cut(
     book.open(outcomes="exceptions" if exceptions else "all")
     book.report(*fleet)
     lost.project()
-    with patch("super_node.ledger.rewards.PIECE", 2):
+    with patch("super_node.ledger.points.rewards.PIECE", 2):
         lost.do(close[:before])
         backup = lost.backup()
         lost.do(close[before : before + after])
@@ -251,7 +251,7 @@ def test_terms_that_came_during_an_interval_count_from_the_next_one_on(
     check(book, "a", "b", "c")
     book.ok("FOLLOWER WEIGHT", "a", 2)
     book.open()
-    with patch("super_node.ledger.rewards.PIECE", 2):
+    with patch("super_node.ledger.points.rewards.PIECE", 2):
         if pieces_before:
             book.close("node-1", "node-2", b"FOUND", msgspec.msgpack.encode(findings(seen)))
         lost.project()

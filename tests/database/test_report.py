@@ -17,7 +17,7 @@ from super_node.database.client import new_client
 from super_node.database.documents import ensure_indexes
 from super_node.database.report import DAY, UNTIMED_NOTE, Line, Records, ReportError, notes, to_csv, total
 from super_node.database.writer import LedgerWriter
-from super_node.ledger.uptime import percent
+from super_node.ledger.measurement.uptime import percent
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import DatabaseSettings
 from tests.ledger.findings_support import allow_maintenance

@@ -6,7 +6,7 @@ import random
 
 from super_node.clients.request import Request
 from super_node.fleet.board import SCANNED, BoardScan
-from super_node.ledger.uptime import Totals
+from super_node.ledger.measurement.uptime import Totals
 from super_node.runtime.rules import Rules
 from tests.ledger.findings_support import allow_maintenance, check, judge
 from tests.ledger.ledger_driver import Driver

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from super_node.fleet.calendar import PLANNED, due_plan, period_at
-from super_node.ledger.period_commands import due_closing
+from super_node.ledger.money.period_commands import due_closing
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings
 from tests.fleet.test_intervals import run_interval, system

@@ -9,7 +9,7 @@ import pytest
 
 from super_node.checks.rounds import Round
 from super_node.fleet.health_checks import MAX_FINDINGS, PING_TIMEOUT
-from super_node.ledger.findings import Saw, pack
+from super_node.ledger.measurement.findings import Saw, pack
 from super_node.machine.sessions import encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.messages import Entry, EntryKind

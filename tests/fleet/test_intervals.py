@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from super_node.ledger.intervals import PIECE
+from super_node.ledger.measurement.intervals import PIECE
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
 from super_node.raft.core.messages import Entry, EntryKind
 from super_node.raft.node import HOUSEKEEPING_MS

@@ -9,7 +9,7 @@ import pytest
 from super_node.checks.rounds import MOST_TRIALS, Trial, Tried
 from super_node.commands import COMMANDS
 from super_node.fleet.trials import LIMIT_S
-from super_node.ledger.findings import Saw, pack
+from super_node.ledger.measurement.findings import Saw, pack
 from super_node.runtime.rules import NEWEST
 from tests.fleet.test_health_checks import Rounds, leader
 from tests.raft.worker.runtime_support import INTERVAL_MS, Bench, is_error

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from super_node.ledger.findings import Findings, Saw, join_status, pack
-from super_node.ledger.terms import AwayRules
+from super_node.ledger.enrollment.terms import AwayRules
+from super_node.ledger.measurement.findings import Findings, Saw, join_status, pack
 from tests.ledger.ledger_driver import Driver
 
 # One letter for what each node saw, node 1 first.

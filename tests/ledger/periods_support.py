@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from super_node.ledger.payments import Line, Page, Payment, Sums
+from super_node.ledger.money.payments import Line, Page, Payment, Sums
 from tests.ledger.ledger_driver import Driver
 
 SHA256 = "a" * 64

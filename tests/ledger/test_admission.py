@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.ledger.policy import Policy
-from super_node.ledger.rewards import next_system_command
+from super_node.ledger.points.policy import Policy
+from super_node.ledger.points.rewards import next_system_command
 from tests.ledger.ledger_driver import Driver
 from tests.support.policy import POLICY, members_json, policy_json
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.ledger import audit, records
+from super_node.ledger.enrollment import audit, audit_commands
 from tests.ledger.findings_support import allow_maintenance
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_roster import IBAN, SECRET_CHECK
@@ -73,8 +73,8 @@ def test_pages_reach_every_kept_entry_and_say_how_many_were_dropped(
     book: Driver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for module, name, value in (
-        *[(records, "MAX_AUDIT_ENTRIES", 20), (records, "_DROPPED_AT_ONCE", 5)],
-        *[(audit, "ENTRIES_A_PAGE", 2), (audit, "_MAX_EXAMINED", 5)],
+        *[(audit, "MAX_AUDIT_ENTRIES", 20), (audit, "_DROPPED_AT_ONCE", 5)],
+        *[(audit_commands, "ENTRIES_A_PAGE", 2), (audit_commands, "_MAX_EXAMINED", 5)],
     ):
         monkeypatch.setattr(module, name, value)
     book.join("a", "b")
@@ -88,8 +88,8 @@ def test_pages_reach_every_kept_entry_and_say_how_many_were_dropped(
 
 
 def test_an_owner_cannot_push_an_admin_s_change_out(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(records, "MAX_AUDIT_ENTRIES", 20)
-    monkeypatch.setattr(records, "_DROPPED_AT_ONCE", 5)
+    monkeypatch.setattr(audit, "MAX_AUDIT_ENTRIES", 20)
+    monkeypatch.setattr(audit, "_DROPPED_AT_ONCE", 5)
     allow_maintenance(book)
     book.join("a")
     book.ok("FOLLOWER WEIGHT", "a", 900)

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from super_node.ledger.away import MOST_ANNOUNCED
-from super_node.ledger.services import to_test
+from super_node.ledger.enrollment.services import to_test
+from super_node.ledger.measurement.away import MOST_ANNOUNCED
 from tests.ledger.findings_support import check, close, judge, last
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_properties import few

@@ -13,8 +13,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from super_node.commands import RefusedError
-from super_node.ledger import services, versioned
-from super_node.ledger.check_types import OPTIONS, TYPES, Check, parse_check, parse_check_8
+from super_node.ledger import versioned
+from super_node.ledger.enrollment import services
+from super_node.ledger.measurement.check_types import OPTIONS, TYPES, Check, parse_check, parse_check_8
 from super_node.ledger.state import InvariantError
 from super_node.runtime.rules import Rules
 from tests.ledger.ledger_driver import Driver

@@ -6,8 +6,8 @@ from itertools import product
 
 import pytest
 
-from super_node.ledger.findings import FINDING, Findings, Saw, pack
-from super_node.ledger.followers import OUTCOME_NAMES
+from super_node.ledger.enrollment.followers import OUTCOME_NAMES
+from super_node.ledger.measurement.findings import FINDING, Findings, Saw, pack
 from tests.ledger.findings_support import findings
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from super_node.ledger.claims import Claims, key
 from super_node.ledger.large_dict import LargeDict
-from tests.ledger.test_takeover import claim
+from super_node.ledger.points.claims import Claims, key
+from tests.ledger.test_roll_forward import claim
 
 
 @given(st.lists(st.tuples(st.text("abc", max_size=3), st.none() | st.integers())))

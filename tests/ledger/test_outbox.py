@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from super_node.database.documents import plain, reward_document, row_document
-from super_node.ledger.claims import Claim, OwnClaim
+from super_node.ledger.measurement.uptime import Totals
 from super_node.ledger.outbox import BanRow, DayRow, IntervalRow, ProjectionBatch
-from super_node.ledger.uptime import Totals
+from super_node.ledger.points.claims import Claim, OwnClaim
 from tests.ledger.ledger_driver import Driver
 
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.ledger import outbox, own_claims
-from super_node.ledger.claims import PaidClaim
+from super_node.ledger import outbox
+from super_node.ledger.points import own_claims
+from super_node.ledger.points.claims import PaidClaim
 from tests.ledger.ledger_driver import Driver, under_rules
 
 

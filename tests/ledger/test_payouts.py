@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from super_node.database.documents import row_document
-from super_node.ledger import payouts
-from super_node.ledger.claims import Claim
+from super_node.ledger.points import payouts
+from super_node.ledger.points.claims import Claim
 from tests.ledger.ledger_driver import Driver, under_rules
 
 

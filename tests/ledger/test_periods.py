@@ -11,7 +11,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from super_node.commands import Error
-from super_node.ledger import notices, period_commands
+from super_node.ledger.money import period_commands
+from super_node.ledger.notification import notices
 from super_node.ledger.outbox import DAY_MS
 from tests.ledger.findings_support import check, close, judge
 from tests.ledger.ledger_driver import Driver, under_rules
@@ -355,7 +356,7 @@ def test_a_period_does_not_expire_while_its_payout_is_half_undone(
     fleet: Driver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(period_commands, "MAX_KEPT", 2)
-    monkeypatch.setattr("super_node.ledger.payouts.PIECE", 1)
+    monkeypatch.setattr("super_node.ledger.points.payouts.PIECE", 1)
     check(fleet, "b")
     earn(fleet, 1)
     pay(fleet, "x", 0)

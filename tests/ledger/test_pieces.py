@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from super_node.ledger.intervals import PIECE_MS
+from super_node.ledger.measurement.intervals import PIECE_MS
 from super_node.ledger.state import Ledger
 from super_node.machine.machine import Machine
 from super_node.runtime.rules import NEWEST, Rules
@@ -39,7 +39,7 @@ rounds = st.lists(st.tuples(st.integers(1, 2), answering, st.lists(for_one, max_
 @pytest.fixture(autouse=True, scope="module")
 def _small_pieces() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("super_node.ledger.rewards.PIECE", 3)
+        patch.setattr("super_node.ledger.points.rewards.PIECE", 3)
         yield
 
 
@@ -95,7 +95,7 @@ def outcomes(ledger: Ledger) -> list[Any]:
 def test_pieces_give_what_one_entry_gives(played: list[tuple[int, set[str], list[Step]]]) -> None:
     whole, cut = fleet(), fleet()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("super_node.ledger.rewards.PIECE", 100)
+        patch.setattr("super_node.ledger.points.rewards.PIECE", 100)
         play(whole, played)
     play(cut, played)
     assert followers(cut.book.ledger) == followers(whole.book.ledger)
@@ -228,7 +228,7 @@ def test_many_decided_turns_are_judged_in_smaller_pieces_with_the_same_result(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def close(many: int) -> tuple[list[int], list[int]]:
-        monkeypatch.setattr("super_node.ledger.rewards.MANY_DECIDED", many)
+        monkeypatch.setattr("super_node.ledger.points.rewards.MANY_DECIDED", many)
         book = Driver()
         book.take_office()
         book.join(*FLEET)
@@ -242,6 +242,6 @@ def test_many_decided_turns_are_judged_in_smaller_pieces_with_the_same_result(
         assert book.ledger.outbox.records[0].interval.earned == 11 * 20
         return left, [book.info(name)["balance"] for name in FLEET]
 
-    monkeypatch.setattr("super_node.ledger.rewards.PIECE", 8)
+    monkeypatch.setattr("super_node.ledger.points.rewards.PIECE", 8)
     assert close(12) == ([4], [-10, *[20] * 11])
     assert close(11) == ([11, 7, 3], [-10, *[20] * 11])

@@ -8,8 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from super_node.commands import Error
-from super_node.ledger.claims import Adjustment, Claim
 from super_node.ledger.outbox import IntervalRow
+from super_node.ledger.points.claims import Adjustment, Claim
 from super_node.runtime.rules import NEWEST
 from tests.ledger.ledger_driver import Driver
 from tests.support.policy import POLICY, START_MS, members_json, policy_json

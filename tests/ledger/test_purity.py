@@ -34,7 +34,7 @@ ALLOWED = {
     "typing",
 }
 SCRIPT = """
-from super_node.ledger.rewards import next_system_command
+from super_node.ledger.points.rewards import next_system_command
 from ledger_driver import Driver
 book = Driver()
 book.take_office(*[f"node-{n}" for n in range(1, 6)])

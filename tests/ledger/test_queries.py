@@ -119,7 +119,7 @@ def test_list_without_words_and_beyond_the_end(book: Driver) -> None:
 
 
 def test_list_examines_a_bounded_number_at_once(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.ledger.queries.MAX_EXAMINED", 3)
+    monkeypatch.setattr("super_node.ledger.views.queries.MAX_EXAMINED", 3)
     book.join("a", "b", "c", "d")
     book.ok("FOLLOWER LEAVE", "d")
     assert book.read("FOLLOWER LIST", 0, "STATE", "left") == [b"3", []]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.ledger.followers import OUTSIDE, Followers
+from super_node.ledger.enrollment.followers import OUTSIDE, Followers
 from super_node.ledger.state import Ledger
 from tests.ledger.ledger_driver import Driver
 from tests.support.policy import members_json, policy_json
@@ -115,7 +115,7 @@ def test_the_next_turn_is_kept_when_turn_every_changes(book: Driver) -> None:
 
 def test_a_crowd_that_comes_at_once_is_spread(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
     """As after turn_every was raised: all had their next turn in the same interval."""
-    monkeypatch.setattr("super_node.ledger.intervals.MOST_TURNS", 2)
+    monkeypatch.setattr("super_node.ledger.measurement.intervals.MOST_TURNS", 2)
     names = everyone(10)
     book.join(*names)
     sizes = []

@@ -9,10 +9,10 @@ import msgspec
 import pytest
 
 from super_node.ledger import state as state_module
-from super_node.ledger.claims import Claim, PayoutClaim
-from super_node.ledger.followers import Follower, FollowerRow
+from super_node.ledger.enrollment.followers import Follower, FollowerRow
 from super_node.ledger.outbox import DAY_MS, DayRow
-from super_node.ledger.takeover import Later, take_over
+from super_node.ledger.points.claims import Claim, PayoutClaim
+from super_node.ledger.restore.roll_forward import Later, take_over
 from tests.ledger.ledger_driver import Driver
 
 

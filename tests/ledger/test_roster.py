@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from super_node.ledger.enrollment.terms import FormerOwner
 from super_node.ledger.outbox import DAY_MS
-from super_node.ledger.terms import FormerOwner
 from tests.ledger.findings_support import check, judge
 from tests.ledger.ledger_driver import Driver
 

@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from super_node.ledger import admission, services
-from super_node.ledger.check_types import Check
-from super_node.ledger.findings import Findings
-from super_node.ledger.intervals import PIECE
-from super_node.ledger.terms import MOST_POINTS
+from super_node.ledger.enrollment import admission, services
+from super_node.ledger.enrollment.terms import MOST_POINTS
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.findings import Findings
+from super_node.ledger.measurement.intervals import PIECE
 from tests.ledger.findings_support import check, close, judge, last
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_away import budget

@@ -10,11 +10,11 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from super_node.ledger import measurement, uptime
-from super_node.ledger.findings import REFERENCE_ANSWERED, Findings, Saw, pack
+from super_node.ledger.enrollment.services import to_test, upcoming
+from super_node.ledger.measurement import health, uptime
+from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, Findings, Saw, pack
+from super_node.ledger.measurement.uptime import Totals, Untimed, percent
 from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow, day_of
-from super_node.ledger.services import to_test, upcoming
-from super_node.ledger.uptime import Totals, Untimed, percent
 from super_node.runtime.rules import NEWEST, Rules
 from tests.ledger.findings_support import allow_maintenance, check, close, judge, last
 from tests.ledger.ledger_driver import Driver, under_rules
@@ -378,7 +378,7 @@ def test_an_upgrade_between_two_pieces_counts_no_earlier_time(
     book.round("a", "b")
     book.open()
     book.report("a")
-    monkeypatch.setattr("super_node.ledger.rewards.PIECE", 1)
+    monkeypatch.setattr("super_node.ledger.points.rewards.PIECE", 1)
     book.close()
     book.rules += 1
     book.ok("~PIECE", book.interval)
@@ -400,7 +400,7 @@ def test_outages_are_bounded_and_a_large_fleet_keeps_fewer(
 def test_absent_followers_are_counted_a_piece_at_a_time(
     book: Driver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(measurement, "PIECE", 2)
+    monkeypatch.setattr(health, "PIECE", 2)
     book.join(*"abc")
     for name in "abc":
         book.ok("FOLLOWER LEAVE", name)

@@ -13,14 +13,14 @@ from typing import Annotated, Any
 import msgspec
 import pytest
 
-from super_node.ledger.check_types import Check
-from super_node.ledger.claims import PayoutRow
-from super_node.ledger.followers import FollowerRow
-from super_node.ledger.notices import Notice
+from super_node.ledger.enrollment.followers import FollowerRow
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.why import Why
+from super_node.ledger.notification.notices import Notice
 from super_node.ledger.outbox import DayRow
+from super_node.ledger.points.claims import PayoutRow
 from super_node.ledger.state import InvariantError
 from super_node.ledger.versioned import downgrade, fields, rules_needed, type_at, upgrade
-from super_node.ledger.why import Why
 from super_node.runtime.rules import FIRST, NEWEST, Rules
 from tests.support.cluster import ROOT
 
@@ -83,7 +83,7 @@ SCRIPT = """
 import sys
 from super_node.database.documents import reward_document
 from super_node.database.later import _row
-from super_node.ledger.followers import FollowerRow
+from super_node.ledger.enrollment.followers import FollowerRow
 from super_node.machine.machine import Machine
 from super_node.runtime.rules import Rules
 from tests.machine.machine_support import Driver
@@ -130,7 +130,7 @@ def add_fields(directory: Path, *structs: type) -> None:
     rules = directory / "super_node/runtime/rules.py"
     rules.write_text(rules.read_text().replace("    FIRST = 1", f"    NEW = {NEWEST + 1}\n    FIRST = 1"))
     imports = (
-        "from typing import Annotated\nfrom super_node.ledger.policy import Long\n"
+        "from typing import Annotated\nfrom super_node.ledger.field_types import Long\n"
         "from super_node.runtime.rules import Rules\n"
     )
     for struct in structs:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from super_node.ledger.watch import STEADY_TURNS
+from super_node.ledger.notification.watch import STEADY_TURNS
 from tests.ledger.findings_support import check, close, judge
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_snapshot import restored

@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from super_node.ledger.findings import FAILED, Fault, Saw, pack
-from super_node.ledger.why import KEPT_TURNS, Trail, Why, describe
+from super_node.ledger.measurement.findings import FAILED, Fault, Saw, pack
+from super_node.ledger.measurement.why import KEPT_TURNS, Trail, Why, describe
 from tests.ledger.findings_support import check, judge
 from tests.ledger.ledger_driver import Driver
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from super_node.commands import Error
-from super_node.ledger import notice_commands, notices
+from super_node.ledger.notification import notice_commands, notices
 from super_node.notify import notifier
 from super_node.notify.addresses import OPERATOR, Addresses, Row
 from super_node.notify.alerts import Alert, AlertTracker

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from super_node.ledger.payments import Page, Sums
+from super_node.ledger.money.payments import Page, Sums
 from super_node.remote.cluster import NoPermissionError
 from super_node.settings import NotifySettings
 from tests.ledger import periods_support

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.ledger.payments import Share
+from super_node.ledger.money.payments import Share
 from super_node.pay.compute import Payee
 from super_node.pay.plan import Plan, plan_of
 from super_node.settings import parse_yaml, settings_from

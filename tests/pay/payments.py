@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.ledger.payments import Payment
+from super_node.ledger.money.payments import Payment
 from super_node.settings import PayoutSettings
 
 IBAN, SWISS_IBAN = "DE89370400440532013000", "CH9300762011623852957"

@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from super_node.ledger.payments import BackPay, Share
+from super_node.ledger.money.payments import BackPay, Share
 from super_node.pay.compute import Payee, PlanError, Result, back_pay_of, compute
 from super_node.pay.money import to_money, trimmed
 from super_node.pay.plan import Plan, Step

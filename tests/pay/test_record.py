@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from super_node import main
 from super_node.cli.payouts import verify as verify_command
-from super_node.ledger.payments import BackPay
+from super_node.ledger.money.payments import BackPay
 from super_node.pay.compute import compute
 from super_node.pay.record import NotARecordError, PeriodInfo, encode, sha256_of, verify
 from super_node.raft.storage.snapshot_format import MAGIC

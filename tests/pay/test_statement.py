@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from super_node.ledger.payments import BackPay, Share
+from super_node.ledger.money.payments import BackPay, Share
 from super_node.pay.compute import Payee, compute
 from super_node.pay.history import completed
 from super_node.pay.plan import Plan, Step

@@ -22,21 +22,24 @@ import msgspec
 import yaml
 
 from super_node.database import documents
-from super_node.ledger.admission import Member
-from super_node.ledger.check_types import Check
-from super_node.ledger.claims import AdjustmentRow, ClaimRow, PayoutRow
-from super_node.ledger.followers import FollowerRow
-from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.enrollment.admission import Member
+from super_node.ledger.enrollment.audit import AuditEntry
+from super_node.ledger.enrollment.followers import FollowerRow
+from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.terms import Away, AwayRules, Terms, Window
+from super_node.ledger.field_types import Long, Time
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.corrections import CorrectionRow
+from super_node.ledger.measurement.intervals import ClosedInterval
+from super_node.ledger.measurement.uptime import Account
+from super_node.ledger.measurement.why import Why
+from super_node.ledger.money.payments import Page
+from super_node.ledger.money.periods import Period
+from super_node.ledger.money.tally import Cut, Part, Tally
 from super_node.ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, OutageRow, PackedOutcome
-from super_node.ledger.payments import Page
-from super_node.ledger.periods import Period
-from super_node.ledger.policy import Long, Policy, Time
-from super_node.ledger.records import AuditEntry, CorrectionRow, Owner
-from super_node.ledger.tally import Cut, Part, Tally
-from super_node.ledger.terms import Away, AwayRules, Terms, Window
-from super_node.ledger.uptime import Account
+from super_node.ledger.points.claims import AdjustmentRow, ClaimRow, PayoutRow
+from super_node.ledger.points.policy import Policy
 from super_node.ledger.versioned import split, type_at
-from super_node.ledger.why import Why
 from super_node.machine import snapshot
 from super_node.machine.sessions import CommandBatch, Transaction
 from super_node.raft.core.configuration import Configuration

@@ -8,7 +8,7 @@ from datetime import date, timedelta
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
-from super_node.ledger.period_commands import Planned
+from super_node.ledger.money.period_commands import Planned
 
 ZONE = "Test/Soon"
 _DAY_S = 86_400

@@ -13,7 +13,7 @@ from super_node.clients.request import Request
 from super_node.clients.resp import encode_reply
 from super_node.commands import OK, Reply, Words
 from super_node.fleet.board import BoardScan
-from super_node.ledger.board import Board
+from super_node.ledger.views.board import Board
 from super_node.security.users import Users
 from super_node.status.meter import Meter
 from super_node.web.pages import Later, Page

@@ -20,7 +20,7 @@ from hypothesis import settings as how
 from msgspec.structs import replace
 from schemathesis.generation import GenerationMode
 
-from super_node.ledger.findings import Saw
+from super_node.ledger.measurement.findings import Saw
 from super_node.raft import RaftNode
 from super_node.security.tls import node_name
 from super_node.settings import SecuritySettings, TlsSettings, load_settings

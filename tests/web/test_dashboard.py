@@ -12,8 +12,8 @@ from urllib.parse import unquote, urlsplit
 import pytest
 from playwright.sync_api import Page, Request, Route, expect
 
-from super_node.ledger.rewards import FEWEST_TURNS
-from super_node.ledger.why import KEPT_TURNS
+from super_node.ledger.measurement.why import KEPT_TURNS
+from super_node.ledger.points.rewards import FEWEST_TURNS
 from super_node.runtime.rules import Rules
 from tests.ledger.findings_support import allow_maintenance, judge
 from tests.ledger.ledger_driver import Driver

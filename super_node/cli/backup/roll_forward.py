@@ -21,11 +21,11 @@ from super_node.database.later import (
     OtherLedgerError,
     read_later,
 )
-from super_node.ledger.claims import Claim, OwnClaim, Payout, PayoutClaim
-from super_node.ledger.listed_payouts import PeriodList, add_period_from_list
-from super_node.ledger.payouts import add_from_list
+from super_node.ledger.points.claims import Claim, OwnClaim, Payout, PayoutClaim
+from super_node.ledger.points.payouts import add_from_list
+from super_node.ledger.restore.listed_payouts import PeriodList, add_period_from_list
+from super_node.ledger.restore.roll_forward import Later, audited_payouts, take_over
 from super_node.ledger.state import Actor, Context, InvariantError, Ledger
-from super_node.ledger.takeover import Later, audited_payouts, take_over
 from super_node.ledger.versioned import rules_needed
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
 from super_node.runtime.formatting import counted

@@ -23,8 +23,8 @@ from super_node.cli.fleet.undialable import address_warnings
 from super_node.cli.options import Between, add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, progress_bar
 from super_node.ledger.arguments import member_name
-from super_node.ledger.services import MAX_WEIGHT
-from super_node.ledger.terms import MOST_POINTS
+from super_node.ledger.enrollment.services import MAX_WEIGHT
+from super_node.ledger.enrollment.terms import MOST_POINTS
 from super_node.remote.cluster import ClusterClient, ClusterError, connect
 from super_node.remote.link import client_settings, fields
 from super_node.runtime.formatting import counted

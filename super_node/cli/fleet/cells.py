@@ -16,7 +16,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from super_node.ledger.check_types import OPTIONS
+from super_node.ledger.measurement.check_types import OPTIONS
 
 _OPTION_SYNONYMS = {
     "status": ("status code", "http status", "expected status"),

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
-from super_node.ledger.roster import RENEWED_MS
+from super_node.ledger.enrollment.roster import RENEWED_MS
 from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode
 from super_node.remote.link import TRY_AGAIN, Link, LinkLost, error_text
 

@@ -15,11 +15,11 @@ from super_node.cli.fleet.matching import Kind, Known, Matching, Spelling, Wante
 from super_node.cli.fleet.roster import Follower, Owner, Roster
 from super_node.cli.fleet.sheet import STEP, Entry, Problem, Sheet
 from super_node.ledger import arguments
-from super_node.ledger.check_types import Check
-from super_node.ledger.followers import LEFT
-from super_node.ledger.owners import MAX_OWNERS
-from super_node.ledger.services import MAX_WEIGHT
-from super_node.ledger.terms import MAX_CHECKS
+from super_node.ledger.enrollment.followers import LEFT
+from super_node.ledger.enrollment.owner_commands import MAX_OWNERS
+from super_node.ledger.enrollment.services import MAX_WEIGHT
+from super_node.ledger.enrollment.terms import MAX_CHECKS
+from super_node.ledger.measurement.check_types import Check
 from super_node.runtime.formatting import counted
 from super_node.tables.encodings import SAVE_AS_UTF_8, depends_on_guess
 

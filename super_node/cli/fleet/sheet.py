@@ -33,10 +33,10 @@ from super_node.cli.fleet.roster import did_you_mean
 from super_node.clients.accounts import verify
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
-from super_node.ledger.check_types import Check, parse_check
-from super_node.ledger.owners import parse_account, parse_email
-from super_node.ledger.services import MAX_WEIGHT
-from super_node.ledger.terms import MAX_CHECKS
+from super_node.ledger.enrollment.owner_commands import parse_account, parse_email
+from super_node.ledger.enrollment.services import MAX_WEIGHT
+from super_node.ledger.enrollment.terms import MAX_CHECKS
+from super_node.ledger.measurement.check_types import Check, parse_check
 from super_node.tables.numbers import number_reader
 from super_node.tables.reader import Row, Table, TableError, column_of, parse_table, read_file
 

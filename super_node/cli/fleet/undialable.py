@@ -14,7 +14,7 @@ from contextlib import suppress
 
 from super_node.checks.guard import Address, Guard, address_of
 from super_node.checks.names import NO_SUCH_NAME, ascii_host, resolve
-from super_node.ledger.check_types import Check
+from super_node.ledger.measurement.check_types import Check
 
 LIMIT_S = 1.5  # for all lookups together
 THREADS = 16

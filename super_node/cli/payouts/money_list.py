@@ -12,8 +12,8 @@ import msgspec
 from super_node.cli.output import print_columns
 from super_node.database.documents import to_date
 from super_node.database.xlsx import Cell
-from super_node.ledger.payments import UNOWNED, Line, Payment
-from super_node.ledger.uptime import percent
+from super_node.ledger.measurement.uptime import percent
+from super_node.ledger.money.payments import UNOWNED, Line, Payment
 from super_node.pay.compute import Result
 from super_node.pay.money import display
 from super_node.pay.plan import Plan, thresholds

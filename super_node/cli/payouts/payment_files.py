@@ -21,7 +21,7 @@ import msgspec
 from super_node.cli.output import printable
 from super_node.cli.private_files import check_writable, write_private
 from super_node.clients import accounts
-from super_node.ledger.payments import Payment
+from super_node.ledger.money.payments import Payment
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.money import display
 from super_node.pay.plan import Plan

@@ -15,8 +15,8 @@ from super_node.cli.payouts.spreadsheet import SpreadsheetError, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.documents import to_date
 from super_node.database.report import to_csv
-from super_node.ledger.payments import Share
-from super_node.ledger.uptime import Totals
+from super_node.ledger.measurement.uptime import Totals
+from super_node.ledger.money.payments import Share
 from super_node.pay.plan import thresholds
 from super_node.pay.reading import frozen_plan, list_payouts, read_shares
 from super_node.remote.cluster import ClusterError, connect

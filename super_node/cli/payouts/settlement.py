@@ -1,6 +1,7 @@
 """Records in the ledger the payout of a period that pay/settlement.py has computed.
 
-ledger/period_payouts.py describes the commands. All of them are idempotent, so any run can finish a payout.
+ledger/money/period_payouts.py describes the commands. All of them are idempotent, so any run can finish a
+payout.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import msgspec
 
 from super_node.cli.output import Advance, DoneSoFar, Stage
 from super_node.cli.payouts.protocol import all_claims
-from super_node.ledger.payments import ROWS_A_PAGE, Page
+from super_node.ledger.money.payments import ROWS_A_PAGE, Page
 from super_node.pay import record
 from super_node.pay.compute import Result
 from super_node.pay.plan import Plan

@@ -18,7 +18,7 @@ from super_node.cli.output import Advance, Stage, printable
 from super_node.cli.payouts.rewards import open_records
 from super_node.cli.private_files import check_writable, write_private
 from super_node.database.report import ReportError
-from super_node.ledger.payments import UNOWNED
+from super_node.ledger.money.payments import UNOWNED
 from super_node.pay.compute import Result
 from super_node.pay.facts import Facts
 from super_node.pay.plan import Plan

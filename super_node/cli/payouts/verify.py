@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 
 from super_node.cli.output import failed, print_columns, print_json, printable, progress_bar
-from super_node.ledger.payments import Sums
+from super_node.ledger.money.payments import Sums
 from super_node.pay.money import display
 from super_node.pay.record import NOT_A_RECORD, NotARecordError, PeriodInfo, verify
 from super_node.raft.storage.snapshot_format import MAGIC

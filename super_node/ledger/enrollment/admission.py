@@ -10,13 +10,21 @@ import msgspec
 
 from super_node.commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
+from super_node.ledger.enrollment.followers import (
+    ACTIVE,
+    BANNED,
+    LEFT,
+    MAX_FOLLOWERS,
+    MEMBER,
+    OUTSIDE,
+    Follower,
+)
 from super_node.ledger.events import BanEvent
-from super_node.ledger.followers import ACTIVE, BANNED, LEFT, MAX_FOLLOWERS, MEMBER, OUTSIDE, Follower
-from super_node.ledger.intervals import PIECE
-from super_node.ledger.notices import BY_PROBE, BY_RETIREMENT
+from super_node.ledger.measurement.intervals import PIECE
+from super_node.ledger.measurement.uptime import DOWN, HAS_LEFT, UNKNOWN, Measured
+from super_node.ledger.notification.notices import BY_PROBE, BY_RETIREMENT
 from super_node.ledger.outbox import BanRow
 from super_node.ledger.state import ADMIN, Context, Ledger
-from super_node.ledger.uptime import DOWN, HAS_LEFT, UNKNOWN, Measured
 from super_node.runtime.rules import Rules
 
 _follower = partial(command, kind=WRITE, on=Ledger, group="followers")

@@ -1,4 +1,4 @@
-"""What the ledger keeps about the fleet's administration: owners, the audit trail and corrections."""
+"""The audit trail: who changed what, and when."""
 
 from __future__ import annotations
 
@@ -7,24 +7,11 @@ from operator import attrgetter
 
 import msgspec
 
-from super_node.ledger.policy import Long, Spans, Time
+from super_node.ledger.field_types import Long, Time
 
 MAX_AUDIT_ENTRIES = 250_000  # in the ledger; MongoDB keeps all
 _DROPPED_AT_ONCE = 5000
 BY_OWNERS = "maintenance"  # the action of FOLLOWER AWAY and BACK
-
-
-class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="owner"):
-    """Who is paid for a set of followers: a document of `owners`. A field that is not set is empty."""
-
-    id: str = msgspec.field(name="owner")
-    name: str = ""
-    email: str = ""
-    account: str = ""
-    earlier_email: str = ""  # it is notified of changes for a while
-    email_changed_at: Time | None = None
-    account_changed_at: Time | None = None
-    applied_index: Long = 0
 
 
 class AuditEntry(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="audit"):
@@ -72,32 +59,3 @@ class AuditTrail:
         """Return up to `most` entries that precede this serial number, newest first."""
         end = bisect_left(self.entries, serial, key=attrgetter("serial"))
         return self.entries[max(end - most, 0) : end][::-1]
-
-
-class Correction(msgspec.Struct, array_like=True, gc=False):
-    """A past window that an admin has excused, and how far that has got. follower, group: both empty for all.
-
-    done, total: ordinals. incomplete: followers whose kept outages do not reach back to begins_at."""
-
-    begins_at: int
-    until: int
-    typed: bytes  # both times as a retry has them: relative as they were typed, or else in milliseconds
-    reason: str
-    follower: str
-    group: str
-    done: int
-    total: int
-    followers: int = 0
-    excused_ms: int = 0
-    incomplete: int = 0
-
-
-class CorrectionRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="correction"):
-    """One follower's downtime that a correction has turned into maintenance: a document of `corrections`."""
-
-    node: str
-    id: str = msgspec.field(name="correction")
-    at: Time
-    reason: str
-    spans: Spans
-    applied_index: Long

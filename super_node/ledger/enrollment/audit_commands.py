@@ -10,7 +10,7 @@ import msgspec
 
 from super_node.commands import MOST, READ, Reach, Reply, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.records import AuditEntry
+from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

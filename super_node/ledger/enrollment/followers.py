@@ -11,8 +11,8 @@ from typing import Annotated, NamedTuple
 import msgspec
 
 from super_node.ledger.arguments import MEMBER_PREFIX
+from super_node.ledger.field_types import Long, Time
 from super_node.ledger.large_dict import LargeDict
-from super_node.ledger.policy import Long, Time
 from super_node.runtime.rules import Rules
 
 MEMBER, OUTSIDE = "member", "outside"

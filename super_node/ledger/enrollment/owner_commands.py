@@ -14,9 +14,10 @@ from itertools import islice
 import msgspec
 
 from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
-from super_node.ledger import arguments, notices
+from super_node.ledger import arguments
+from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.notification import notices
 from super_node.ledger.outbox import DAY_MS
-from super_node.ledger.records import Owner
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import NEWEST, Rules
 

@@ -20,14 +20,15 @@ from super_node.commands import (
     command,
     lookup,
 )
-from super_node.ledger import admission, arguments, owners, services
-from super_node.ledger.check_types import Check, parse_check
-from super_node.ledger.followers import OUTSIDE, Follower
-from super_node.ledger.notices import Lease, request_lease
+from super_node.ledger import arguments
+from super_node.ledger.enrollment import admission, owner_commands, services
+from super_node.ledger.enrollment.followers import OUTSIDE, Follower
+from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
+from super_node.ledger.measurement.check_types import Check, parse_check
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Account
+from super_node.ledger.measurement.why import Why
+from super_node.ledger.notification.notices import Lease, request_lease
 from super_node.ledger.state import Context, Ledger
-from super_node.ledger.terms import FormerOwner, Terms, audited
-from super_node.ledger.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Account
-from super_node.ledger.why import Why
 from super_node.runtime.rules import Rules
 
 MAX_TRANSFERS = 1000  # of one follower
@@ -103,7 +104,7 @@ def _changes(ledger: Ledger, context: Context, follower_id: str, settings: Setti
     if "weight" in given:
         changes["weight"] = services.parse_weight(ledger, context, given["weight"])
     if "owner" in given:
-        changes["owner"] = owners.known_owner(ledger, given["owner"]) if given["owner"] else ""
+        changes["owner"] = owner_commands.known_owner(ledger, given["owner"]) if given["owner"] else ""
     if len(settings.check) == 1 and settings.check[0].upper() in (b"OFF", b""):
         changes["check"] = None
     elif settings.check:

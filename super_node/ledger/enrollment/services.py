@@ -7,14 +7,23 @@ from contextlib import suppress
 from functools import partial
 
 from super_node.commands import ANY, OK, WRITE, Reach, RefusedError, Reply, Words, command
-from super_node.ledger import admission, arguments, unmeasured
-from super_node.ledger.check_types import MOST_WORDS_8, SYNTAX, USE_8, Check, parse_check, parse_check_8
-from super_node.ledger.findings import Findings
-from super_node.ledger.followers import EXCUSED, HIT, MISSED
-from super_node.ledger.intervals import ClosedInterval, Decided, OpenInterval
+from super_node.ledger import arguments
+from super_node.ledger.enrollment import admission
+from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
+from super_node.ledger.enrollment.terms import MAX_CHECKS, MOST_POINTS, Terms
+from super_node.ledger.measurement import unmeasured
+from super_node.ledger.measurement.check_types import (
+    MOST_WORDS_8,
+    SYNTAX,
+    USE_8,
+    Check,
+    parse_check,
+    parse_check_8,
+)
+from super_node.ledger.measurement.findings import Findings
+from super_node.ledger.measurement.intervals import ClosedInterval, Decided, OpenInterval
+from super_node.ledger.measurement.why import Trail, Why
 from super_node.ledger.state import Context, Ledger
-from super_node.ledger.terms import MAX_CHECKS, MOST_POINTS, Terms
-from super_node.ledger.why import Trail, Why
 from super_node.runtime.rules import Rules
 
 MAX_WEIGHT = 1_000_000

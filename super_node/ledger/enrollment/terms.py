@@ -15,9 +15,10 @@ import msgspec
 from msgspec import Meta
 
 from super_node.ledger.arguments import MEMBER_PREFIX
-from super_node.ledger.check_types import PRIVATE_FIELDS, Check
-from super_node.ledger.intervals import OpenInterval
-from super_node.ledger.policy import Amount, Long, Spans, Time
+from super_node.ledger.field_types import Long, Spans, Time
+from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, Check
+from super_node.ledger.measurement.intervals import OpenInterval
+from super_node.ledger.points.policy import Amount
 from super_node.runtime.rules import Rules
 
 MAX_CHECKS = 20_000  # what all nodes find in one interval has to fit into one log entry

@@ -9,9 +9,9 @@ import msgspec
 
 from super_node.commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.records import BY_OWNERS
+from super_node.ledger.enrollment.audit import BY_OWNERS
+from super_node.ledger.enrollment.terms import Away, AwayRules
 from super_node.ledger.state import Context, Ledger
-from super_node.ledger.terms import Away, AwayRules
 from super_node.ledger.times import JUST_NOW_MS, YEAR_S, moment, month_begins
 from super_node.runtime.rules import Rules
 

@@ -11,13 +11,14 @@ from operator import attrgetter
 import msgspec
 
 from super_node.commands import WRITE, RefusedError, Reply, Words, command
-from super_node.ledger import arguments, times, windows
-from super_node.ledger.followers import OUTSIDE, Follower
-from super_node.ledger.policy import Spans
-from super_node.ledger.records import Correction, CorrectionRow
+from super_node.ledger import arguments, times
+from super_node.ledger.enrollment.followers import OUTSIDE, Follower
+from super_node.ledger.enrollment.terms import FormerOwner
+from super_node.ledger.field_types import Spans
+from super_node.ledger.measurement import windows
+from super_node.ledger.measurement.corrections import Correction, CorrectionRow
+from super_node.ledger.measurement.uptime import DOWN, overlap_ms
 from super_node.ledger.state import Context, Ledger
-from super_node.ledger.terms import FormerOwner
-from super_node.ledger.uptime import DOWN, overlap_ms
 from super_node.runtime.rules import Rules
 
 MAX_CORRECTIONS = 100_000

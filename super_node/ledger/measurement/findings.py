@@ -14,7 +14,7 @@ from itertools import repeat
 import msgspec
 
 from super_node.ledger.arguments import MEMBER_PREFIX
-from super_node.ledger.followers import EXCUSED, HIT, MISSED
+from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 
 # Saw; its number; ms from the interval's opening to the probe, negative if the probe ran in the tail of the
 # interval before; the service's response time in ms, or without a response how long the probe took.

@@ -1,15 +1,24 @@
-"""Derives a follower's health from what the nodes observed. ledger/uptime.py counts it as time."""
+"""Derives a follower's health from what the nodes observed. uptime.py counts it as time."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
 
-from super_node.ledger.findings import FAILED, FINDING, NOT_DIALED, PASSED, Saw
-from super_node.ledger.followers import ACTIVE, BANNED, HIT, LEFT, MAX_FOLLOWERS, MEMBER, MISSED, Follower
-from super_node.ledger.intervals import PIECE, OpenInterval, Verdict
+from super_node.ledger.enrollment.followers import (
+    ACTIVE,
+    BANNED,
+    HIT,
+    LEFT,
+    MAX_FOLLOWERS,
+    MEMBER,
+    MISSED,
+    Follower,
+)
+from super_node.ledger.measurement.findings import FAILED, FINDING, NOT_DIALED, PASSED, Saw
+from super_node.ledger.measurement.intervals import PIECE, OpenInterval, Verdict
+from super_node.ledger.measurement.uptime import DOWN, NO_REPORT, UNKNOWN, UP, Measured, reason_of
 from super_node.ledger.state import Ledger
-from super_node.ledger.uptime import DOWN, NO_REPORT, UNKNOWN, UP, Measured, reason_of
 
 MAX_SWEPT = 10_000  # followers that one log entry looks at
 _REPORTED, _PASSED = Measured(UP), Measured(UP, probed=True)

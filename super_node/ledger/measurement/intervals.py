@@ -14,9 +14,10 @@ from typing import Annotated
 
 import msgspec
 
-from super_node.ledger.findings import Findings
-from super_node.ledger.followers import ACTIVE, Follower, Followers
-from super_node.ledger.policy import Long, Policy, Time
+from super_node.ledger.enrollment.followers import ACTIVE, Follower, Followers
+from super_node.ledger.field_types import Long, Time
+from super_node.ledger.measurement.findings import Findings
+from super_node.ledger.points.policy import Policy
 from super_node.runtime.rules import Rules
 
 KEPT_CLOSED = 1000

@@ -9,8 +9,8 @@ from functools import cache
 import msgspec
 
 from super_node.ledger.arguments import MEMBER_PREFIX
-from super_node.ledger.findings import SILENT, Findings, Saw
-from super_node.ledger.followers import EXCUSED
+from super_node.ledger.enrollment.followers import EXCUSED
+from super_node.ledger.measurement.findings import SILENT, Findings, Saw
 
 FORBIDDEN, UNDIALABLE, UNUSABLE, SECRETS = "forbidden", "undialable", "unusable", "secrets"
 DARK, OVERLOADED, SPLIT = "dark", "overloaded", "split"

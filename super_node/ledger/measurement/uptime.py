@@ -2,7 +2,7 @@
 
 A turn's measurement covers the time since the follower's previous turn. Two kinds of time are cut out of that
 span exactly: announced maintenance, and gaps in which the cluster ran no interval. Points, excuses and bans
-never change an account. Only an admin's correction does (ledger/corrections.py).
+never change an account. Only an admin's correction does (ledger/measurement/correction_commands.py).
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.ledger.policy import Spans
-from super_node.ledger.terms import Away
-from super_node.ledger.why import describe
+from super_node.ledger.enrollment.terms import Away
+from super_node.ledger.field_types import Spans
+from super_node.ledger.measurement.why import describe
 from super_node.runtime.rules import NEWEST, Rules
 
 UNKNOWN, UP, DOWN, MAINTENANCE = range(4)

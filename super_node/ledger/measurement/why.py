@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from super_node.ledger.findings import FINDING, PASSED, Fault, Saw, split_status
+from super_node.ledger.measurement.findings import FINDING, PASSED, Fault, Saw, split_status
 from super_node.runtime.rules import NEWEST, Rules
 
 KEPT_TURNS = 10  # of each follower; MongoDB has the earlier ones

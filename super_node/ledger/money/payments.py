@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal, TypeVar
 import msgspec
 from msgspec import Meta
 
-from super_node.ledger.policy import Long
+from super_node.ledger.field_types import Long
 
 LAST_MS = 253_370_764_800_000  # 9999-01-01: Python has no dates after that year
 

@@ -10,12 +10,13 @@ import msgspec
 from msgspec import Meta
 
 from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
-from super_node.ledger import arguments, notices
+from super_node.ledger import arguments
 from super_node.ledger.arguments import integer
-from super_node.ledger.followers import MAX_FOLLOWERS, OUTSIDE, Follower
-from super_node.ledger.payments import LAST_MS, Share, Unsigned
-from super_node.ledger.periods import ALL_KEPT, MAX_KEPT, MIN_KEPT, Period
-from super_node.ledger.shares import PeriodReader, payouts_by_period
+from super_node.ledger.enrollment.followers import MAX_FOLLOWERS, OUTSIDE, Follower
+from super_node.ledger.money.payments import LAST_MS, Share, Unsigned
+from super_node.ledger.money.periods import ALL_KEPT, MAX_KEPT, MIN_KEPT, Period
+from super_node.ledger.money.shares import PeriodReader, payouts_by_period
+from super_node.ledger.notification import notices
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

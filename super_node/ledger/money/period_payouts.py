@@ -12,13 +12,14 @@ from functools import partial
 import msgspec
 
 from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
-from super_node.ledger import arguments, payouts
+from super_node.ledger import arguments
 from super_node.ledger.arguments import integer
-from super_node.ledger.claims import OfPeriod, PayoutRecord, key
-from super_node.ledger.payments import Page, PageRow, Sums
-from super_node.ledger.period_commands import readable_period
-from super_node.ledger.periods import Period
-from super_node.ledger.shares import payouts_by_period
+from super_node.ledger.money.payments import Page, PageRow, Sums
+from super_node.ledger.money.period_commands import readable_period
+from super_node.ledger.money.periods import Period
+from super_node.ledger.money.shares import payouts_by_period
+from super_node.ledger.points import payouts
+from super_node.ledger.points.claims import OfPeriod, PayoutRecord, key
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

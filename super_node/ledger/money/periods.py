@@ -10,7 +10,7 @@ from bisect import bisect_right
 
 import msgspec
 
-from super_node.ledger.policy import Long, Spans, Time
+from super_node.ledger.field_types import Long, Spans, Time
 
 MAX_KEPT, MIN_KEPT = 100, 2  # closed periods whose figures the ledger keeps
 ALL_KEPT = 2_000_000  # periods × followers, within those two bounds

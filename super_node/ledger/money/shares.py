@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from super_node.ledger.balances import claim_of
-from super_node.ledger.claims import PayoutRecord
-from super_node.ledger.followers import OUTSIDE, Follower
-from super_node.ledger.payments import Share
-from super_node.ledger.periods import Period
+from super_node.ledger.enrollment.followers import OUTSIDE, Follower
+from super_node.ledger.measurement.uptime import Outage
+from super_node.ledger.money.payments import Share
+from super_node.ledger.money.periods import Period
+from super_node.ledger.money.tally import Figures, Part, Tally, counted_until
+from super_node.ledger.points.balances import claim_of
+from super_node.ledger.points.claims import PayoutRecord
 from super_node.ledger.state import Ledger
-from super_node.ledger.tally import Figures, Part, Tally, counted_until
-from super_node.ledger.uptime import Outage
 
 
 def payouts_by_period(ledger: Ledger) -> dict[str, PayoutRecord]:

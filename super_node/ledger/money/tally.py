@@ -11,11 +11,11 @@ from collections.abc import Iterable
 
 import msgspec
 
-from super_node.ledger.followers import Follower
-from super_node.ledger.periods import Period, Periods
-from super_node.ledger.policy import Long, Spans, Time
-from super_node.ledger.terms import Terms
-from super_node.ledger.uptime import Account, Totals, overlap_ms
+from super_node.ledger.enrollment.followers import Follower
+from super_node.ledger.enrollment.terms import Terms
+from super_node.ledger.field_types import Long, Spans, Time
+from super_node.ledger.measurement.uptime import Account, Totals, overlap_ms
+from super_node.ledger.money.periods import Period, Periods
 
 
 class Cut(msgspec.Struct, array_like=True, gc=False):

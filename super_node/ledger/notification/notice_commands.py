@@ -26,15 +26,21 @@ from super_node.commands import (
 )
 from super_node.ledger import arguments
 from super_node.ledger.arguments import integer
-from super_node.ledger.balances import claim_of
-from super_node.ledger.claims import key
-from super_node.ledger.followers import MEMBER
-from super_node.ledger.notices import MOST_WATCHED, OF_FOLLOWER, PLACE_MARK, Notice, request_lease
-from super_node.ledger.owners import MAIL, abbreviated, email_of
-from super_node.ledger.payments import Page
+from super_node.ledger.enrollment.followers import MEMBER
+from super_node.ledger.enrollment.owner_commands import MAIL, abbreviated, email_of
+from super_node.ledger.measurement.uptime import describe_reason
+from super_node.ledger.money.payments import Page
+from super_node.ledger.notification.notices import (
+    MOST_WATCHED,
+    OF_FOLLOWER,
+    PLACE_MARK,
+    Notice,
+    request_lease,
+)
+from super_node.ledger.notification.watch import DOWN, FLAPPING
+from super_node.ledger.points.balances import claim_of
+from super_node.ledger.points.claims import key
 from super_node.ledger.state import Context, Ledger
-from super_node.ledger.uptime import describe_reason
-from super_node.ledger.watch import DOWN, FLAPPING
 from super_node.runtime.rules import Rules
 
 _URL = re.compile(r"[A-Za-z0-9]{1,32}://[!-~]*")

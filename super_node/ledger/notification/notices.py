@@ -36,12 +36,12 @@ from typing import Annotated, Protocol
 import msgspec
 
 from super_node.commands import Words
-from super_node.ledger import arguments, unmeasured, uptime
-from super_node.ledger.followers import Follower
-from super_node.ledger.intervals import OpenInterval
-from super_node.ledger.outbox import DAY_MS
-from super_node.ledger.terms import AllTerms
-from super_node.ledger.watch import (
+from super_node.ledger import arguments
+from super_node.ledger.enrollment.followers import Follower
+from super_node.ledger.enrollment.terms import AllTerms
+from super_node.ledger.measurement import unmeasured, uptime
+from super_node.ledger.measurement.intervals import OpenInterval
+from super_node.ledger.notification.watch import (
     CERTIFICATE,
     DOWN,
     DOWN_AFTER,
@@ -51,6 +51,7 @@ from super_node.ledger.watch import (
     Watch,
     certificate_days,
 )
+from super_node.ledger.outbox import DAY_MS
 from super_node.runtime.rules import Rules
 
 LONGEST_LEASE_MS = 600_000

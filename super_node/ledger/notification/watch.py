@@ -10,7 +10,7 @@ from typing import Annotated
 
 import msgspec
 
-from super_node.ledger.findings import FINDING, Saw, split_status
+from super_node.ledger.measurement.findings import FINDING, Saw, split_status
 from super_node.runtime.rules import Rules
 
 # Kinds of notices.

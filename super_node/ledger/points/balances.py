@@ -8,8 +8,8 @@ from typing import Any
 
 from super_node.commands import WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.claims import Adjustment, Claim, OwnClaim, PayoutClaim, key
-from super_node.ledger.followers import Follower
+from super_node.ledger.enrollment.followers import Follower
+from super_node.ledger.points.claims import Adjustment, Claim, OwnClaim, PayoutClaim, key
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -9,7 +9,7 @@ from functools import partial
 
 from super_node.commands import READ, WRITE, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.claims import PAID, WAITING, OwnClaim, PaidClaim, PayoutClaim, key
+from super_node.ledger.points.claims import PAID, WAITING, OwnClaim, PaidClaim, PayoutClaim, key
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -1,5 +1,5 @@
 """Payouts: each claims what every follower has, under one name, and happens once. The payout of a period
-claims only that period's points (ledger/period_payouts.py).
+claims only that period's points (ledger/money/period_payouts.py).
 
 A payout is made piece by piece, so that a million followers hold nothing up. The ledger keeps how far it
 got: it does not matter who asks for the next piece, how often, or where somebody gave up.
@@ -18,12 +18,13 @@ from typing import Any
 import msgspec
 
 from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
-from super_node.ledger import arguments, notices, versioned
+from super_node.ledger import arguments, versioned
 from super_node.ledger.arguments import integer
-from super_node.ledger.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, claim_of, free_id, make_claim
-from super_node.ledger.claims import Claim, OfPeriod, Payout, PayoutRecord, PayoutRow, key
-from super_node.ledger.followers import MEMBER, Follower
-from super_node.ledger.shares import PeriodReader, payouts_by_period
+from super_node.ledger.enrollment.followers import MEMBER, Follower
+from super_node.ledger.money.shares import PeriodReader, payouts_by_period
+from super_node.ledger.notification import notices
+from super_node.ledger.points.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, claim_of, free_id, make_claim
+from super_node.ledger.points.claims import Claim, OfPeriod, Payout, PayoutRecord, PayoutRow, key
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -138,7 +139,7 @@ def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
         claim = claim_of(ledger, follower, name)
         if claim is not None:
             claim_id = free_id(ledger, follower, claim.id + UNDONE, UNDONE)
-            if key(follower.id, claim_id) not in ledger.claims:  # takeover.py may begin an undo again
+            if key(follower.id, claim_id) not in ledger.claims:  # a restore may begin an undo again
                 make_claim(ledger, context, follower, claim_id, -claim.amount, payout=name)
     undone = max(undone, end)
     if record.undone is None or undone > record.undone:
@@ -253,7 +254,7 @@ def keep(ledger: Ledger, context: Context, record: PayoutRecord, **changes: Any)
     record = msgspec.structs.replace(record, applied_index=context.index, **changes)
     old, new = _audited(ledger.payout_records.get(record.name)), _audited(record)
     if old is None and new is not None and record.of_period:
-        new["plan"] = record.of_period.plan  # MongoDB gets this entry before the claims: see takeover.py
+        new["plan"] = record.of_period.plan  # MongoDB gets this entry before the claims: a restore needs it
         if record.of_period.rules:
             new["rules"] = record.of_period.rules
     if old is None or new is None or old["state"] != new["state"]:

@@ -14,11 +14,6 @@ Amount = Annotated[int, Meta(ge=0, le=10**9)]
 Count = Annotated[int, Meta(ge=1, le=10**9)]
 Version = Annotated[str, Meta(min_length=1, max_length=64, pattern=r"^[!-~]+\Z")]
 
-# Fields of what is also a document in MongoDB have these types, which say how they are stored there.
-Time = Annotated[int, "ms since the epoch; a date in MongoDB"]
-Spans = tuple[tuple[Time, Time], ...]  # from and until of each, in order
-Long = Annotated[int, "a sum, a log index or a term; always 64 bits in MongoDB"]
-
 
 class Policy(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """The `rewards` section of config.yaml, and database.outcomes.

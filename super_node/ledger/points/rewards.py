@@ -10,10 +10,10 @@ from functools import partial
 from itertools import islice
 
 from super_node.commands import ANY, OK, WRITE, Error, Reach, RefusedError, Reply, Words, command
-from super_node.ledger import admission, arguments, measurement, services
+from super_node.ledger import arguments
 from super_node.ledger.arguments import integer
-from super_node.ledger.findings import Findings
-from super_node.ledger.followers import (
+from super_node.ledger.enrollment import admission, services
+from super_node.ledger.enrollment.followers import (
     ACTIVE,
     BANNED,
     EXCUSED,
@@ -25,9 +25,11 @@ from super_node.ledger.followers import (
     OUTSIDE,
     Follower,
 )
-from super_node.ledger.intervals import PIECE, ClosedInterval, OpenInterval, Verdict
+from super_node.ledger.measurement import health
+from super_node.ledger.measurement.findings import Findings
+from super_node.ledger.measurement.intervals import PIECE, ClosedInterval, OpenInterval, Verdict
 from super_node.ledger.outbox import ExplainedOutcome, PackedOutcome, day_of
-from super_node.ledger.policy import Policy
+from super_node.ledger.points.policy import Policy
 from super_node.ledger.state import OUTBOX_FULL, Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -366,9 +368,9 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
             why = None if findings is None else explainer.explain(name, found, outcome, findings)
         measured = None
         if counts_time and findings is None:
-            measured = measurement.of_report(interval, verdict, found, outcome)
+            measured = health.of_report(interval, verdict, found, outcome)
         elif counts_time and findings is not None:
-            measured = measurement.of_probes(ledger, follower, found, findings)
+            measured = health.of_probes(ledger, follower, found, findings)
         if follower.updated_at < boundary:
             ledger.begin_day(follower, context, measured)
         if measured is not None:
@@ -412,7 +414,7 @@ def _count_turn(
 
 def _end_piece(ledger: Ledger, context: Context, interval: OpenInterval, closed: ClosedInterval) -> None:
     if context.rules >= Rules.UPTIME:
-        for follower in measurement.next_absent(ledger):
+        for follower in health.next_absent(ledger):
             admission.count_absent(ledger, context, follower)
             ledger.events.worked_on += 1
     if ledger.outbox.overflowing:

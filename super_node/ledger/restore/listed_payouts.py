@@ -8,12 +8,12 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.commands import RefusedError
-from super_node.ledger import payouts
-from super_node.ledger.balances import claim_of
-from super_node.ledger.claims import Claim, OfPeriod
-from super_node.ledger.payments import ROWS_A_PAGE, Page, PageRow, Payment, Sums
-from super_node.ledger.period_payouts import put_page
-from super_node.ledger.shares import payouts_by_period
+from super_node.ledger.money.payments import ROWS_A_PAGE, Page, PageRow, Payment, Sums
+from super_node.ledger.money.period_payouts import put_page
+from super_node.ledger.money.shares import payouts_by_period
+from super_node.ledger.points import payouts
+from super_node.ledger.points.balances import claim_of
+from super_node.ledger.points.claims import Claim, OfPeriod
 from super_node.ledger.state import Context, Ledger
 
 

@@ -15,7 +15,28 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.ledger.claims import (
+from super_node.ledger.enrollment.audit import AuditEntry
+from super_node.ledger.enrollment.followers import (
+    ACTIVE,
+    BANNED,
+    LEFT,
+    MEMBER,
+    Follower,
+    FollowerRow,
+    PastOutcome,
+)
+from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.terms import Terms, Window
+from super_node.ledger.measurement.correction_commands import new_correction
+from super_node.ledger.measurement.corrections import CorrectionRow
+from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
+from super_node.ledger.measurement.uptime import UNKNOWN, Account, Measured, Outage, overlap_ms
+from super_node.ledger.money.payments import PageRow
+from super_node.ledger.money.period_payouts import has_pages
+from super_node.ledger.money.periods import Period
+from super_node.ledger.money.tally import Cut, FiguresRow, Tally
+from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
+from super_node.ledger.points.claims import (
     Adjustment,
     Claim,
     OfPeriod,
@@ -25,18 +46,7 @@ from super_node.ledger.claims import (
     PayoutRecord,
     key,
 )
-from super_node.ledger.corrections import new_correction
-from super_node.ledger.followers import ACTIVE, BANNED, LEFT, MEMBER, Follower, FollowerRow, PastOutcome
-from super_node.ledger.intervals import KEPT_CLOSED, ClosedInterval
-from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
-from super_node.ledger.payments import PageRow
-from super_node.ledger.period_payouts import has_pages
-from super_node.ledger.periods import Period
-from super_node.ledger.records import AuditEntry, CorrectionRow, Owner
 from super_node.ledger.state import Context, InvariantError, Ledger
-from super_node.ledger.tally import Cut, FiguresRow, Tally
-from super_node.ledger.terms import Terms, Window
-from super_node.ledger.uptime import UNKNOWN, Account, Measured, Outage, overlap_ms
 from super_node.runtime.rules import Rules
 
 

@@ -11,13 +11,13 @@ from functools import cache
 
 import msgspec
 
-from super_node.ledger.followers import ACTIVE, KEPT_OUTCOMES, OUTSIDE, Follower
-from super_node.ledger.periods import Period
-from super_node.ledger.roster import why_not_up
+from super_node.ledger.enrollment.followers import ACTIVE, KEPT_OUTCOMES, OUTSIDE, Follower
+from super_node.ledger.enrollment.roster import why_not_up
+from super_node.ledger.enrollment.terms import Away, Terms
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, UP, Account, Totals
+from super_node.ledger.money.periods import Period
+from super_node.ledger.money.tally import period_times
 from super_node.ledger.state import Ledger
-from super_node.ledger.tally import period_times
-from super_node.ledger.terms import Away, Terms
-from super_node.ledger.uptime import HEALTH_NAMES, UP, Account, Totals
 
 RETIRED = "retired"
 _BY_OUTCOME = {"hit": "up", "missed": "down"}

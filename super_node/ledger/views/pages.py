@@ -12,15 +12,15 @@ import msgspec
 
 from super_node.commands import READ, Reply, Words, command
 from super_node.ledger.arguments import integer
-from super_node.ledger.claims import Claim, OwnClaim, PayoutClaim, payment_state
-from super_node.ledger.followers import OUTSIDE, Follower
-from super_node.ledger.intervals import ClosedInterval
+from super_node.ledger.enrollment.followers import OUTSIDE, Follower
+from super_node.ledger.measurement.intervals import ClosedInterval
+from super_node.ledger.measurement.uptime import HEALTH_NAMES
+from super_node.ledger.measurement.why import Trail
+from super_node.ledger.money.tally import period_times
 from super_node.ledger.outbox import DAY_MS
-from super_node.ledger.queries import follower_info, list_followers
+from super_node.ledger.points.claims import Claim, OwnClaim, PayoutClaim, payment_state
 from super_node.ledger.state import Context, Ledger
-from super_node.ledger.tally import period_times
-from super_node.ledger.uptime import HEALTH_NAMES
-from super_node.ledger.why import Trail
+from super_node.ledger.views.queries import follower_info, list_followers
 from super_node.runtime.rules import Rules
 
 _MOST = 1000  # of anything on a page

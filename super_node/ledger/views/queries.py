@@ -9,14 +9,15 @@ from typing import Any, Final
 import msgspec
 
 from super_node.commands import COMMANDS, MOST, READ, Reach, RefusedError, Reply, Words, command, wrong_use
-from super_node.ledger import away, versioned
+from super_node.ledger import versioned
 from super_node.ledger.arguments import follower_id, integer
-from super_node.ledger.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
-from super_node.ledger.intervals import ClosedInterval, OpenInterval
+from super_node.ledger.enrollment.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
+from super_node.ledger.enrollment.terms import FormerOwner
+from super_node.ledger.measurement import away
+from super_node.ledger.measurement.intervals import ClosedInterval, OpenInterval
+from super_node.ledger.measurement.uptime import HEALTH_NAMES
+from super_node.ledger.measurement.why import Trail
 from super_node.ledger.state import Context, Ledger
-from super_node.ledger.terms import FormerOwner
-from super_node.ledger.uptime import HEALTH_NAMES
-from super_node.ledger.why import Trail
 from super_node.runtime.rules import Rules
 
 _follower = partial(command, kind=READ, on=Ledger, group="followers")

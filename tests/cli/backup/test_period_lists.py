@@ -16,7 +16,7 @@ from super_node.cli.backup.paid_lists import Known, PaidListError, read_paid_lis
 from super_node.cli.backup.roll_forward import _add_lists
 from super_node.cli.payouts import payout
 from super_node.commands import Error, RefusedError
-from super_node.ledger.listed_payouts import PeriodList
+from super_node.ledger.restore.listed_payouts import PeriodList
 from super_node.remote.cluster import ClusterError
 from super_node.runtime.rules import Rules
 from super_node.settings import PayoutSettings, load_settings

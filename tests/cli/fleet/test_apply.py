@@ -157,7 +157,11 @@ def test_only_prune_retires_and_only_a_retirement_is_reversed(admin: Admin) -> N
 def test_retired_followers_give_up_their_checks_for_room(
     admin: Admin, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for module in ("super_node.cli.fleet.sheet", "super_node.cli.fleet.plan", "super_node.ledger.services"):
+    for module in (
+        "super_node.cli.fleet.sheet",
+        "super_node.cli.fleet.plan",
+        "super_node.ledger.enrollment.services",
+    ):
         monkeypatch.setattr(f"{module}.MAX_CHECKS", 2)
     assert admin.errors("name,url\na,HOST/a\nb,HOST/b\nc,HOST/c\n")
     admin.apply("name,url\na,HOST/a\nb,HOST/b\n")

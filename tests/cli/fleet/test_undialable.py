@@ -6,7 +6,7 @@ import socket
 import threading
 
 from super_node.cli.fleet.undialable import THREADS, address_warnings
-from super_node.ledger.check_types import Check
+from super_node.ledger.measurement.check_types import Check
 
 ADDRESSES = {
     "allowed.example": ["10.1.0.1"],

@@ -15,7 +15,7 @@ import openpyxl
 import pytest
 
 import super_node
-from super_node.ledger import payouts
+from super_node.ledger.points import payouts
 from super_node.raft import RaftNode
 from super_node.raft.worker.requests import UNKNOWN_COMMAND
 from tests.support.cluster import ROOT, Cluster
@@ -266,7 +266,7 @@ def test_nothing_is_claimed_if_the_spreadsheet_cannot_be_written(
 def test_payouts_lists_an_own_claim_until_it_is_marked_as_paid(
     fleet: Fleet, typed: Type, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("super_node.ledger.own_claims.CLAIMS_A_PAGE", 2)
+    monkeypatch.setattr("super_node.ledger.points.own_claims.CLAIMS_A_PAGE", 2)
     through(fleet.node, ("OWNER", "SET", "ann"), ("FOLLOWER", "SET", "f-7", "OWNER", "ann"))
     through(fleet.node, *[("REWARD", "CLAIM", f"f-{n}", str(n), "[/bill]") for n in (7, 8, 9)])
     shown = typed("payouts").out

@@ -15,7 +15,7 @@ from super_node.cli.payouts import statements
 from super_node.cli.payouts.statements import StatementError, Written
 from super_node.commands import Error
 from super_node.database.report import Records, ReportError
-from super_node.ledger.payments import Share
+from super_node.ledger.money.payments import Share
 from super_node.pay.compute import Payee, compute
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo, encode, sha256_of, verify

@@ -12,7 +12,7 @@ import msgspec
 from super_node.clients.resp import encode_reply
 from super_node.commands import INTERNAL, Reply
 from super_node.database.documents import interval_document, row_document
-from super_node.ledger.policy import Policy
+from super_node.ledger.points.policy import Policy
 from super_node.machine import prerelease
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from super_node.commands import COMMANDS, Kind
-from super_node.ledger.findings import Findings, Saw, pack
+from super_node.ledger.measurement.findings import Findings, Saw, pack
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import encode_batch, encode_commands, encode_transaction
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration

@@ -73,8 +73,8 @@ PLAN = {
 NODE = """
 import runpy, signal, sys, time
 sys.path.insert(0, ".")
-import super_node.ledger.payouts
-super_node.ledger.payouts.PIECE = 20
+import super_node.ledger.points.payouts
+super_node.ledger.points.payouts.PIECE = 20
 real, ahead_s = time.time_ns, [0]
 time.time_ns = lambda: real() + ahead_s[0] * 10**9 - {shift_s} * 10**9
 signal.signal(signal.SIGUSR1, lambda *_: ahead_s.__setitem__(0, 8 * 3600))

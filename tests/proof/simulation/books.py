@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 
-from super_node.ledger.claims import Adjustment, Claim, PayoutClaim
-from super_node.ledger.followers import Follower
-from super_node.ledger.intervals import ClosedInterval
-from super_node.ledger.policy import Policy
+from super_node.ledger.enrollment.followers import Follower
+from super_node.ledger.measurement.intervals import ClosedInterval
+from super_node.ledger.points.claims import Adjustment, Claim, PayoutClaim
+from super_node.ledger.points.policy import Policy
 from super_node.machine.machine import Machine
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.office import Office

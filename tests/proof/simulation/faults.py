@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from msgspec.structs import replace as replace_struct
 
-from super_node.ledger.policy import Policy
+from super_node.ledger.points.policy import Policy
 from super_node.machine.sessions import Limits
 from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.core.state import CoreOptions

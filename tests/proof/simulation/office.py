@@ -7,7 +7,7 @@ import random
 from dataclasses import dataclass, field
 
 from super_node.commands import Words
-from super_node.ledger.records import CorrectionRow
+from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.state import Ledger
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.roster import UNKNOWN, Roster

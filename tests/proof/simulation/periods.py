@@ -16,11 +16,11 @@ from typing import Any
 import msgspec
 
 from super_node.commands import Words
-from super_node.ledger.claims import PayoutClaim
-from super_node.ledger.payments import Sums
-from super_node.ledger.shares import PeriodReader
+from super_node.ledger.measurement.uptime import MAX_OUTAGES
+from super_node.ledger.money.payments import Sums
+from super_node.ledger.money.shares import PeriodReader
+from super_node.ledger.points.claims import PayoutClaim
 from super_node.ledger.state import Ledger
-from super_node.ledger.uptime import MAX_OUTAGES
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import Happenings
 from tests.proof.simulation.roster import FOREVER

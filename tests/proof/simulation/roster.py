@@ -6,7 +6,7 @@ import json
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 
-from super_node.ledger.followers import Follower
+from super_node.ledger.enrollment.followers import Follower
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.terms import Span
 

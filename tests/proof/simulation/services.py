@@ -10,7 +10,7 @@ from itertools import count
 from typing import TYPE_CHECKING
 
 from super_node.checks.rounds import Round
-from super_node.ledger.findings import REFERENCE_ANSWERED, Saw, pack
+from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, Saw, pack
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.office import typed
 from tests.proof.simulation.process import SimulatedNode

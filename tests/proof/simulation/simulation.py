@@ -16,8 +16,9 @@ from functools import partial
 from unittest.mock import patch
 
 from super_node.fleet import calendar
-from super_node.ledger import period_commands, rewards
-from super_node.ledger.period_commands import Planned
+from super_node.ledger.money import period_commands
+from super_node.ledger.money.period_commands import Planned
+from super_node.ledger.points import rewards
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.core.state import Role
 from super_node.raft.worker import pings, placement

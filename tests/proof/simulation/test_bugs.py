@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from super_node.ledger import period_payouts
+from super_node.ledger.money import period_payouts
 from super_node.ledger.state import Ledger
 from super_node.raft.worker import placement
 from super_node.raft.worker.member_clocks import MemberClocks

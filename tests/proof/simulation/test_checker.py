@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from super_node.commands import RefusedError
-from super_node.ledger.policy import Policy
+from super_node.ledger.points.policy import Policy
 from super_node.machine.sessions import SessionTable, encode_commands
 from super_node.raft.core.effects import AppendLog, HardState, TruncateLog
 from super_node.raft.core.messages import AppendEntriesResponse, RequestVoteResponse

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from super_node.ledger.findings import Findings, Saw, pack
+from super_node.ledger.measurement.findings import Findings, Saw, pack
 from tests.proof.simulation.checker import SafetyViolation
 from tests.proof.simulation.terms import Agreed, Opened
 from tests.proof.simulation.verdicts import FORBIDDEN, Verdicts

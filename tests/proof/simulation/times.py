@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from super_node.ledger.followers import Follower
-from super_node.ledger.uptime import DOWN, MAX_OUTAGES, UP, Account
+from super_node.ledger.enrollment.followers import Follower
+from super_node.ledger.measurement.uptime import DOWN, MAX_OUTAGES, UP, Account
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.roster import FOREVER, Roster
 from tests.proof.simulation.terms import Agreements, Span

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from super_node.ledger.findings import FINDING, REFERENCE_ANSWERED, Saw
+from super_node.ledger.measurement.findings import FINDING, REFERENCE_ANSWERED, Saw
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.terms import Opened
 

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from super_node.ledger.intervals import PIECE
+from super_node.ledger.measurement.intervals import PIECE
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import BatchFormatError, encode_batch
 from super_node.raft.core.messages import (

@@ -1,0 +1,1 @@
+"""Who is enrolled: followers and their terms, owners, and the audit trail of changes to them."""

@@ -1,0 +1,1 @@
+"""Whether a follower was up, down, in maintenance or unmeasured, as time."""

@@ -1,0 +1,1 @@
+"""Pay periods, each owner's share of a period, and the recorded payouts. pay/ computes the amounts."""

@@ -1,0 +1,1 @@
+"""The notices that `super-node notify` sends to owners and the operator."""

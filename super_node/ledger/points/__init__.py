@@ -1,0 +1,1 @@
+"""Rewards, penalties, balances and claims."""

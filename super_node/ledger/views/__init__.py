@@ -1,0 +1,1 @@
+"""Reads the ledger for clients, pages and metrics. Nothing here changes it."""

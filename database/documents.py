@@ -27,7 +27,7 @@ from super_node.ledger.field_types import Long, Spans, Time
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import ClosedInterval
-from super_node.ledger.measurement.uptime import HEALTH_NAMES, Account, Outage, Totals, Untimed
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, Outage, Timesheet, Totals, Untimed
 from super_node.ledger.money.payments import Moment, Page, PageRow, Signed, Unsigned
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import Cut, FiguresRow, Part
@@ -122,18 +122,18 @@ def _named(kind: type[msgspec.Struct], row: msgspec.Struct) -> Document:
 def reward_document(row: FollowerRow) -> Document:
     """A document of `rewards`: one follower as it stands."""
     document = _document(row.id, FollowerRow, row)
-    if not isinstance(row, Follower) or not row.account:
+    if not isinstance(row, Follower) or not row.timesheet:
         return document
-    account = Account.decode(row.account)
+    timesheet = Timesheet.decode(row.timesheet)
     return document | {
-        **_time_fields(account.totals),
-        "counted_until": to_date(account.until),
-        "health": HEALTH_NAMES[account.health],
-        "health_since": to_date(account.since),
-        "outage": account.outage and _reason_fields(account.outage),
-        "passed": account.passed,
-        "retired": account.retired,
-        "removed": account.removed,
+        **_time_fields(timesheet.totals),
+        "counted_until": to_date(timesheet.until),
+        "health": HEALTH_NAMES[timesheet.health],
+        "health_since": to_date(timesheet.since),
+        "outage": timesheet.outage and _reason_fields(timesheet.outage),
+        "passed": timesheet.passed,
+        "retired": timesheet.retired,
+        "removed": timesheet.removed,
         "departed": row.departed,
     }
 

@@ -25,7 +25,7 @@ from super_node.ledger.enrollment.terms import Away, FormerOwner, Terms, Window
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
-from super_node.ledger.measurement.uptime import HEALTH_NAMES, Account, Totals
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet, Totals
 from super_node.ledger.money.payments import Page, PageRow, Sums
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import Cut, Figures, FiguresRow, Part
@@ -214,8 +214,8 @@ def _read(
         closed=closed,
         cluster_id=checkpoint.get("cluster_id") or backup.cluster_id,
         terms=terms,
-        accounts={
-            each["_id"]: _account(each, time) for each in found["rewards"] if (time := totals_of(each))
+        timesheets={
+            each["_id"]: _timesheet(each, time) for each in found["rewards"] if (time := totals_of(each))
         },
         departed=frozenset(each["_id"] for each in found["rewards"] if each.get("departed")),
         outages=outages,
@@ -293,10 +293,10 @@ def _add_outcomes(outcomes: dict[str, list[tuple[int, PastOutcome]]], documents:
         outcomes.setdefault(each["node"], []).append((index, PastOutcome._make(fields)))
 
 
-def _account(document: Document, time: Totals) -> Account:
-    """Return the account in a document of `rewards`, without past outages."""
+def _timesheet(document: Document, time: Totals) -> Timesheet:
+    """Return the timesheet in a document of `rewards`, without past outages."""
     until = plain(document["counted_until"])
-    return Account(
+    return Timesheet(
         until,
         HEALTH_NAMES.index(document["health"]),
         until - plain(document["health_since"]),
@@ -342,7 +342,7 @@ def _terms(document: Document) -> Terms:
 
 
 def _check(document: Document) -> Check:
-    """Return a check with empty secrets. The takeover fills them in from the backup if it can."""
+    """Return a check with empty secrets. The restore fills them in from the backup if it can."""
     json, fresh = document.get("json"), plain(document.get("fresh"))
     return _row(
         Check,

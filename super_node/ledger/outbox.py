@@ -27,7 +27,7 @@ from super_node.ledger.enrollment.terms import Terms, Window
 from super_node.ledger.field_types import Long, Time
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import ClosedInterval
-from super_node.ledger.measurement.uptime import Account, Outage, Totals
+from super_node.ledger.measurement.uptime import Outage, Timesheet, Totals
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money.payments import PageRow
 from super_node.ledger.money.periods import Period
@@ -104,7 +104,7 @@ class OutageRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="out
     @classmethod
     def kept(cls, follower: Follower) -> list[OutageRow]:
         """Return the rows of the ended outages that the ledger keeps for a follower."""
-        outages = Account.decode(follower.account).past_outages() if follower.account else []
+        outages = Timesheet.decode(follower.timesheet).past_outages() if follower.timesheet else []
         return [cls.of(follower.id, each, follower.applied_index) for each in outages]
 
 
@@ -132,7 +132,7 @@ class DayRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="day"):
             day_of(each.updated_at) if day is None else day,
             *(each.balance, each.earned, each.penalties, each.claimed, each.adjusted),
             *(each.answered, each.missed, each.excused, index),
-            Account.decode(each.account).totals if each.account else None,
+            Timesheet.decode(each.timesheet).totals if each.timesheet else None,
         )
 
 

@@ -42,10 +42,10 @@ from super_node.ledger.measurement.uptime import (
     IS_BANNED,
     MAINTENANCE,
     UNKNOWN,
-    Account,
     Measured,
     Outage,
     Timeline,
+    Timesheet,
     Untimed,
 )
 from super_node.ledger.measurement.why import Trail
@@ -237,7 +237,7 @@ class Ledger:
         self._move(follower, ACTIVE)
         if context.rules >= Rules.UPTIME:
             self.note_gap(context)
-            follower.account = Account(context.at_ms).encode()
+            follower.timesheet = Timesheet(context.at_ms).encode()
 
     def _move(self, follower: Follower, state: str) -> None:
         was, follower.state = follower.state, state
@@ -317,9 +317,9 @@ class Ledger:
     def _end_days(self, follower: Follower, context: Context, today: int, measured: Measured | None) -> None:
         if context.rules >= Rules.UPTIME:
             self.note_gap(context)
-            account, last = self.account_of(follower), day_of(follower.updated_at)
-            first = max(last + DAY_MS, day_of(account.until), today - MAX_DAYS_AT_ONCE * DAY_MS)
-            for day in (last, *(() if account.retired else range(first, today, DAY_MS))):
+            timesheet, last = self.timesheet_of(follower), day_of(follower.updated_at)
+            first = max(last + DAY_MS, day_of(timesheet.until), today - MAX_DAYS_AT_ONCE * DAY_MS)
+            for day in (last, *(() if timesheet.retired else range(first, today, DAY_MS))):
                 self.count_until(follower, context, day + DAY_MS, measured)
                 self.for_mongodb(DayRow.of(follower, context.index, day))
         elif self.outbox.lacks(follower):
@@ -327,12 +327,12 @@ class Ledger:
 
     # --- Time: see ledger/measurement/uptime.py. The caller notes the change of the follower's row. ---
 
-    def account_of(self, follower: Follower) -> Account:
-        """Return a copy of the follower's account. Its first one begins at the upgrade, or when it joined."""
-        if follower.account:
-            return Account.decode(follower.account)
+    def timesheet_of(self, follower: Follower) -> Timesheet:
+        """Return a copy of the follower's timesheet. The first begins at the upgrade, or when it joined."""
+        if follower.timesheet:
+            return Timesheet.decode(follower.timesheet)
         timeline, has_turns = self.timeline, follower.answered or follower.missed
-        return Account(
+        return Timesheet(
             max(timeline.began, follower.joined_at),
             passed=follower.answered > 0 and follower.id in self.terms.checked,
             retired=follower.kind == MEMBER and follower.state == LEFT,
@@ -379,49 +379,56 @@ class Ledger:
     ) -> None:
         """Count the follower's time up to `until`. measured: its turn's result; without one, its health
         continues. Cut at the end of each period in that time."""
-        account = self.account_of(follower)
-        if account.until < self.periods.last_boundary(until):
-            for period in self.periods.ending(counted_until(follower, account), until):
-                self._count(follower, context, account, period.until, measured)
-                self._cut(follower, context, account, period, period.until)
-        self._count(follower, context, account, until, measured)
-        follower.account = account.encode()
+        timesheet = self.timesheet_of(follower)
+        if timesheet.until < self.periods.last_boundary(until):
+            for period in self.periods.ending(counted_until(follower, timesheet), until):
+                self._count(follower, context, timesheet, period.until, measured)
+                self._cut(follower, context, timesheet, period, period.until)
+        self._count(follower, context, timesheet, until, measured)
+        follower.timesheet = timesheet.encode()
 
     def _count(
-        self, follower: Follower, context: Context, account: Account, until: int, measured: Measured | None
+        self,
+        follower: Follower,
+        context: Context,
+        timesheet: Timesheet,
+        until: int,
+        measured: Measured | None,
     ) -> None:
         terms = self.terms
         its_terms = terms.in_force(follower.id) if measured else terms.of(follower.id)
-        away = terms.away_of(follower.id, its_terms, account.until, until)
+        away = terms.away_of(follower.id, its_terms, timesheet.until, until)
         absence = None if follower.state == ACTIVE else self.absence(follower)
-        health, reason, probed = absence or measured or Measured(account.health, account.reason)
-        account.passed |= probed
-        if not account.retired:
+        health, reason, probed = absence or measured or Measured(timesheet.health, timesheet.reason)
+        timesheet.passed |= probed
+        if not timesheet.retired:
             health = UNKNOWN if health == MAINTENANCE else health  # only a window is maintenance
-            for end, its_health in self.timeline.spans(account.until, until, health, away):
-                self._extend(follower, context, account, end, its_health, reason if its_health == DOWN else 0)
+            for end, its_health in self.timeline.spans(timesheet.until, until, health, away):
+                self._extend(
+                    follower, context, timesheet, end, its_health, reason if its_health == DOWN else 0
+                )
 
     def note_presence(self, follower: Follower, context: Context, *, retire: bool = False) -> None:
         """After count_time and a change of state: begin the follower's absence, or begin or end its
         enrollment. A member is enrolled while it is in the cluster."""
         if context.rules < Rules.UPTIME:
             return
-        account, absence = self.account_of(follower), self.absence(follower)
-        retired = follower.state == LEFT and (retire or account.retired or follower.kind == MEMBER)
-        account.removed &= absence is not None and absence.reason == HAS_LEFT
-        if retired != account.retired:
-            self._extend(follower, context, account, account.until, UNKNOWN, 0)
-            account.retired, account.until, account.lasted_ms = retired, context.at_ms, 0
+        timesheet, absence = self.timesheet_of(follower), self.absence(follower)
+        retired = follower.state == LEFT and (retire or timesheet.retired or follower.kind == MEMBER)
+        timesheet.removed &= absence is not None and absence.reason == HAS_LEFT
+        if retired != timesheet.retired:
+            self._extend(follower, context, timesheet, timesheet.until, UNKNOWN, 0)
+            timesheet.retired, timesheet.until, timesheet.lasted_ms = retired, context.at_ms, 0
             self.notices.watched.pop(follower.id, None)
-        elif absence and not retired and account.health != MAINTENANCE:
-            self._extend(follower, context, account, account.until, DOWN, absence.reason)
-        follower.account = account.encode()
+        elif absence and not retired and timesheet.health != MAINTENANCE:
+            self._extend(follower, context, timesheet, timesheet.until, DOWN, absence.reason)
+        follower.timesheet = timesheet.encode()
 
     def _extend(
-        self, follower: Follower, context: Context, account: Account, until: int, health: int, reason: int
+        self, follower: Follower, context: Context, timesheet: Timesheet, until: int, health: int, reason: int
     ) -> None:
-        if ended := account.extend(until, health, reason):
-            account.keep(ended, len(self.followers.in_order))
+        if ended := timesheet.extend(until, health, reason):
+            timesheet.keep(ended, len(self.followers.in_order))
             self.note_outage(follower, context, ended)
 
     def note_outage(self, follower: Follower, context: Context, ended: Outage) -> None:
@@ -446,13 +453,13 @@ class Ledger:
             self._keep_tally(follower, context, tally, [first])
 
     def _cut(
-        self, follower: Follower, context: Context, account: Account, period: Period, at_ms: int
+        self, follower: Follower, context: Context, timesheet: Timesheet, period: Period, at_ms: int
     ) -> None:
         """Members are left out: nobody owns them, so no period pays them."""
         if follower.kind == MEMBER:
             return
         tally = Tally.of(follower, self.periods)
-        figures = tally.cut_at(at_ms, period, follower, account, self.terms.of(follower.id))
+        figures = tally.cut_at(at_ms, period, follower, timesheet, self.terms.of(follower.id))
         if at_ms == period.until:
             tally.cut.gained = figures.gained()
         if figures.parts:
@@ -461,11 +468,13 @@ class Ledger:
     def _cut_running(self, follower: Follower, context: Context) -> None:
         """Cut at the follower's latest counted moment, so that its terms so far apply up to there."""
         periods = self.periods
-        if periods.ending(counted_until(follower, self.account_of(follower)), context.at_ms):
+        if periods.ending(counted_until(follower, self.timesheet_of(follower)), context.at_ms):
             self.changed(follower, context)
-        account, number = self.account_of(follower), periods.number_at(context.at_ms)
+        timesheet, number = self.timesheet_of(follower), periods.number_at(context.at_ms)
         if number < len(periods.in_order):
-            self._cut(follower, context, account, periods.in_order[number], counted_until(follower, account))
+            self._cut(
+                follower, context, timesheet, periods.in_order[number], counted_until(follower, timesheet)
+            )
 
     def correct_periods(self, follower: Follower, context: Context, spans: Spans) -> None:
         """Count these spans of downtime as maintenance in the parts of periods that are already cut."""

@@ -161,9 +161,9 @@ def _read_history(records: Records, names: Sequence[str], first_day: int) -> _Hi
 
 def _shown(row: Row, since: int, history: _History | None) -> dict[str, Any]:
     """Return a service. Its outages come from the ledger, which has applied the admins' corrections."""
-    account = row.account
-    ended = [(begin, end) for begin, end in reversed(account.past_spans()) if end > since]
-    outages = [*([(account.since, None)] if account.outage else []), *ended]
+    timesheet = row.timesheet
+    ended = [(begin, end) for begin, end in reversed(timesheet.past_spans()) if end > since]
+    outages = [*([(timesheet.since, None)] if timesheet.outage else []), *ended]
     uptime, days = history.services.get(row.id, (None, None)) if history else (None, None)
     return {
         "name": row.name,

@@ -74,7 +74,7 @@ def test_a_correction_is_made_once_and_is_in_the_audit_trail(nodes: Nodes, run: 
     )
     assert run("cli FOLLOWER LEAVE roof")[0] == 0
     ledger = nodes.by_id[1].machine.ledger
-    eventually(lambda: ledger.account_of(ledger.known("roof")).down_ms, "downtime")
+    eventually(lambda: ledger.timesheet_of(ledger.known("roof")).down_ms, "downtime")
     line = "fleet excuse t-7 --group hill --from '1h ago' --until now --reason 'our switch'"
     first = as_json(run, line)
     assert first["followers"] == 1 and first["excused_s"] > 0 and as_json(run, line) == first

@@ -27,7 +27,7 @@ from super_node.database.writer import InterruptedWriteError, LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.enrollment.followers import KEPT_OUTCOMES, FollowerRow
 from super_node.ledger.points.claims import PayoutRow
-from super_node.ledger.restore.roll_forward import take_over
+from super_node.ledger.restore.roll_forward import apply_history
 from super_node.ledger.state import Context, Ledger
 from super_node.machine.machine import Machine
 from super_node.runtime.rules import NEWEST
@@ -85,7 +85,7 @@ class Projected:
 
     def restore(self, backup: Backup) -> Ledger:
         later = read_later(self.settings, backup)
-        take_over(backup.ledger, later, Context(later.last_index + 1, 1, self.run.book.at_ms, NEWEST))
+        apply_history(backup.ledger, later, Context(later.last_index + 1, 1, self.run.book.at_ms, NEWEST))
         return copy_of(backup.ledger)
 
 
@@ -158,7 +158,7 @@ def test_a_restored_ledger_is_as_the_lost_one_was(
             "answered",
             "missed",
             "excused",
-            "account",
+            "timesheet",
             "departed",
         ):
             assert getattr(found, field) == getattr(each, field), field
@@ -329,7 +329,7 @@ def test_each_follower_gets_its_own_last_turns_back(server: EmbeddedServer, clie
     lost.project()
     before, after = lost.ledger.known("a"), lost.restore(backup).known("a")
     assert after.latest_outcomes() == before.latest_outcomes() and len(after.latest_outcomes()) == 32
-    assert after.account == before.account
+    assert after.timesheet == before.timesheet
 
 
 def test_many_followers_that_left_fit_into_the_shortest_pipeline_that_a_server_allows(
@@ -366,8 +366,8 @@ def test_a_follower_that_the_backup_lacks_keeps_outages_from_before_its_last_joi
         book.round("node-1", "node-2", "a")
     lost.project()
     restored = lost.restore(backup)
-    assert len(restored.account_of(restored.known("a")).past_outages()) == 2
-    assert restored.known("a").account == lost.ledger.known("a").account
+    assert len(restored.timesheet_of(restored.known("a")).past_outages()) == 2
+    assert restored.known("a").timesheet == lost.ledger.known("a").timesheet
 
 
 def test_a_wiped_database_gets_all_terms_again(server: EmbeddedServer, client: Any) -> None:
@@ -474,7 +474,7 @@ def test_what_a_correction_left_of_an_outage_is_restored_once(server: EmbeddedSe
     lost.project()
     everything = lost.ledger.pull(10**6, 0)
     lost.writer.write_anew(everything.rewards, everything.rows)
-    assert lost.restore(backup).known("a").account == lost.ledger.known("a").account
+    assert lost.restore(backup).known("a").timesheet == lost.ledger.known("a").timesheet
 
 
 def test_waiting_own_claims_and_their_marks_are_restored(server: EmbeddedServer, client: Any) -> None:

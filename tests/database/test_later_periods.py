@@ -100,7 +100,7 @@ def test_a_correction_counts_once_wherever_the_projection_is_cut_short(
     book.do("FLEET EXCUSE", "dns", "-6s", "-5s", "our DNS", "FOLLOWER", "a")
     cut_short(lost, chunks)
     restored = restore(lost, backup)
-    times = restored.ledger.account_of(restored.ledger.followers.by_id["a"]).times
+    times = restored.ledger.timesheet_of(restored.ledger.followers.by_id["a"]).times
     assert tuple(sum(shares(restored, n)[0][name] for n in (0, 1)) for name in TIMES) == times
     corrected = restored.json("PERIOD LIST")["periods"][-1]["corrected_at"]
     assert bool(corrected) == bool(shares(restored, 0)[0]["maintenance_ms"])  # else it gets no back pay
@@ -176,4 +176,4 @@ def test_the_shares_add_up_after_a_projection_that_was_cut_short(
     )
     assert all(sum(each[name] for each in some for name in TIMES) <= 5000 for some in found)
     totals = [sum(each[name] for some in found for each in some) for name in (*TIMES, "points")]
-    assert totals == [*restored.ledger.account_of(follower).times, follower.balance + follower.claimed]
+    assert totals == [*restored.ledger.timesheet_of(follower).times, follower.balance + follower.claimed]

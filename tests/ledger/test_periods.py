@@ -436,6 +436,6 @@ def test_the_shares_add_up_and_no_point_is_claimed_twice(sequence: list[tuple[An
         for each in found:
             assert 0 <= each["payable_points"] <= max(0, each["points"])
             total.update({name: each[name] for name in (*TIMES, "points")})
-    assert tuple(total[name] for name in TIMES) == book.ledger.account_of(follower).times
+    assert tuple(total[name] for name in TIMES) == book.ledger.timesheet_of(follower).times
     assert total["points"] == follower.balance + follower.claimed
     assert restored(book).digest() == book.digest()

@@ -12,7 +12,7 @@ from super_node.ledger import state as state_module
 from super_node.ledger.enrollment.followers import Follower, FollowerRow
 from super_node.ledger.outbox import DAY_MS, DayRow
 from super_node.ledger.points.claims import Claim, PayoutClaim
-from super_node.ledger.restore.roll_forward import Later, take_over
+from super_node.ledger.restore.roll_forward import Later, apply_history
 from tests.ledger.ledger_driver import Driver
 
 
@@ -55,7 +55,7 @@ def test_what_a_claim_took_beyond_the_known_sums_was_earned_before_it() -> None:
     book = backup()
     since = book.index
     book.index += 10
-    take_over(book.ledger, later(since, claims=[claim("a", 50, 3, since + 2)]), book.context)
+    apply_history(book.ledger, later(since, claims=[claim("a", 50, 3, since + 2)]), book.context)
     info = book.info("a")
     assert [info[name] for name in ("earned", "claimed", "balance")] == [53, 50, 3]
     assert book.do("REWARD CLAIM", "a", 50, "own") == 3  # the first answer again
@@ -66,7 +66,7 @@ def test_two_changes_of_one_entry_count_in_any_order() -> None:
     since = book.index
     book.index += 10
     first, second = claim("a", 5, 35, since + 2), claim("a", 30, 5, since + 2, "2026-11")
-    take_over(book.ledger, later(since, claims=[second, first]), book.context)
+    apply_history(book.ledger, later(since, claims=[second, first]), book.context)
     info = book.info("a")
     assert [info[name] for name in ("earned", "claimed", "balance")] == [40, 35, 5]
 
@@ -77,7 +77,7 @@ def test_a_payout_that_broke_off_goes_on_and_its_undo_gives_back_once() -> None:
         since = book.index
         book.index += 10
         paid = claim("a", 20, 0, since + 2, "2026-11")
-        take_over(book.ledger, later(since, claims=[paid]), book.context)
+        apply_history(book.ledger, later(since, claims=[paid]), book.context)
         assert book.read("REWARD PAYOUTS", "2026-11")[0]["points"] == 20
         for _ in range(2):
             done, total, claims = book.do(f"REWARD {last}", "2026-11", 0)  # type: ignore[misc]
@@ -98,7 +98,7 @@ def test_who_joined_again_does_not_end_the_payout_for_those_behind_it() -> None:
     rows[0].claimed, rows[0].balance = 20, 0
     paid = [claim(name, points, 0, since + 2, "x") for name, points in (("a", 20), ("b", 10), ("c", 20))]
     book.index += 10
-    take_over(book.ledger, later(since, followers=rows, claims=paid), book.context)
+    apply_history(book.ledger, later(since, followers=rows, claims=paid), book.context)
     assert book.ledger.payouts["x"].done == 4  # with node-1
     assert book.do("REWARD PAYOUT", "x", 0) == [5, 5, [["a", 20], ["b", 10], ["c", 20], ["d", 20]]]
 
@@ -110,7 +110,7 @@ def test_an_undo_that_broke_off_gives_nobody_anything_twice() -> None:
     made = [claim("a", 20, 0, since + 2, "x"), claim("b", 10, 0, since + 2, "x")]
     back: Any = claim("a", -20, 20, since + 3, "x")
     fields = {name: getattr(back, name) for name in back.__struct_fields__} | {"id": "x (undone)"}
-    take_over(book.ledger, later(since, claims=[*made, PayoutClaim(**fields)]), book.context)
+    apply_history(book.ledger, later(since, claims=[*made, PayoutClaim(**fields)]), book.context)
     assert str(book.do("REWARD PAYOUT", "x", 0)).startswith("ERR payout 'x' was undone")
     book.do("REWARD UNDO", "x", 0)
     assert [book.info(name)["balance"] for name in "ab"] == [20, 10]
@@ -126,7 +126,7 @@ def test_turns_of_which_no_outcome_is_known_leave_the_history_whole() -> None:
     day = DayRow("a", book.at_ms - book.at_ms % DAY_MS, 320, 320, 0, 0, 0, 32, 0, 0, since + 90)
     before = follower.latest_outcomes()
     known = later(since, followers=[row], days={"a": day}, last_interval=32, projected_index=since + 90)
-    take_over(book.ledger, known, book.context)
+    apply_history(book.ledger, known, book.context)
     assert follower.latest_outcomes() == before
     book.interval = 32
     for _ in range(40):
@@ -139,7 +139,7 @@ def test_an_interval_that_closed_later_is_not_opened_again() -> None:
     number = book.open()
     since = book.index
     book.index += 10
-    take_over(book.ledger, later(since, last_interval=number + 5), book.context)
+    apply_history(book.ledger, later(since, last_interval=number + 5), book.context)
     assert book.ledger.intervals.open is None
     book.interval = number + 5
     book.round("a", "b", "node-1")
@@ -152,7 +152,7 @@ def test_an_interval_that_is_still_open_stays_so() -> None:
     book.report("a")
     since = book.index
     book.index += 10
-    take_over(book.ledger, later(since, last_interval=number - 1), book.context)
+    apply_history(book.ledger, later(since, last_interval=number - 1), book.context)
     book.close()
     assert book.info("a")["earned"] == 30
 
@@ -168,7 +168,7 @@ def test_who_was_paid_in_the_place_of_somebody_forgotten_stays_on_the_list() -> 
         record = book.ledger.payout_records["x"]
         if complete:
             record = msgspec.structs.replace(record, complete_at=book.at_ms, applied_index=since + 2)
-        take_over(book.ledger, later(since, claims=paid, payouts=[record]), book.context)
+        apply_history(book.ledger, later(since, claims=paid, payouts=[record]), book.context)
         book.ledger.check()
         assert dict(book.do("REWARD PAYOUT", "x", 0)[2])["new"] == 10  # type: ignore[index, call-overload, arg-type]
         book.do("REWARD UNDO", "x", 0)
@@ -188,7 +188,7 @@ def test_who_has_earned_something_is_not_forgotten_though_its_turns_are_unknown(
         row.id, row.state, row.earned, row.balance, row.applied_index = state, state, 30, 30, since + 1
         rows[state] = row
     book.index += 10
-    take_over(book.ledger, later(since, followers=list(rows.values())), book.context)
+    apply_history(book.ledger, later(since, followers=list(rows.values())), book.context)
     book.do("FOLLOWER LEAVE", "active")
     book.do("~PROJECTED", book.index)
     monkeypatch.setattr(state_module, "MAX_FOLLOWERS", len(book.ledger.followers.in_order))
@@ -204,7 +204,7 @@ def test_owners_hear_nothing_twice_and_of_the_end_of_each_ban_that_goes_on() -> 
     notices, since, by_id = book.ledger.notices, book.index, book.ledger.followers.by_id
     notices.marks = {"place": "1", "waits x": "0", "daily x": "[0,{}]"}
     until, marks = by_id["stays"].banned_until or 0, dict(notices.marks)
-    take_over(book.ledger, later(since), book.context)
+    apply_history(book.ledger, later(since), book.context)
     assert notices.marks == marks and len(notices.ban_ends) == 3
 
     changes: dict[str, dict[str, Any]] = {
@@ -213,6 +213,6 @@ def test_owners_hear_nothing_twice_and_of_the_end_of_each_ban_that_goes_on() -> 
         "late": {"state": "banned", "banned_until": until + 9, "ban_reason": "spam", "updated_at": until - 5},
     }
     rows = [msgspec.structs.replace(row_of(by_id[name]), **some) for name, some in changes.items()]
-    take_over(book.ledger, later(since, last_index=since + 9, followers=rows), book.context)
+    apply_history(book.ledger, later(since, last_index=since + 9, followers=rows), book.context)
     assert notices.ban_ends == [(until, "stays"), (until + 9, "late")]
     assert notices.marks == {"place": "3", "daily x": "[0,{}]"}

@@ -365,8 +365,8 @@ def test_the_upgrade_keeps_balances_and_turns_and_counts_time_from_then_on(book:
     book.ok("FOLLOWER LEAVE", "gone")
     book.rules += 1
     book.round("a")
-    account = book.ledger.account_of(book.ledger.known("a"))
-    assert (book.info("a")["balance"], account.totals) == (25, Totals(2000, untimed=Untimed(2, 1, 2000)))
+    timesheet = book.ledger.timesheet_of(book.ledger.known("a"))
+    assert (book.info("a")["balance"], timesheet.totals) == (25, Totals(2000, untimed=Untimed(2, 1, 2000)))
     assert (book.info("gone")["balance"], times(book, "gone")) == (30, (0, 2, 0, 0))
 
 
@@ -382,7 +382,7 @@ def test_an_upgrade_between_two_pieces_counts_no_earlier_time(
     book.close()
     book.rules += 1
     book.ok("~PIECE", book.interval)
-    assert book.ledger.account_of(book.ledger.known("b")).totals == Totals(untimed=Untimed(1, 0, 2000))
+    assert book.ledger.timesheet_of(book.ledger.known("b")).totals == Totals(untimed=Untimed(1, 0, 2000))
 
 
 def test_outages_are_bounded_and_a_large_fleet_keeps_fewer(
@@ -393,7 +393,7 @@ def test_outages_are_bounded_and_a_large_fleet_keeps_fewer(
     for _ in range(7):
         book.round("b")
         book.round("a", "b")
-    kept = book.ledger.account_of(book.ledger.known("a")).past_outages()
+    kept = book.ledger.timesheet_of(book.ledger.known("a")).past_outages()
     assert [book.at_ms - each.until for each in kept] == [14_000, 10_000, 6000, 2000]
 
 
@@ -471,19 +471,19 @@ def test_the_four_times_add_up_to_the_enrolled_time(sequence: list[tuple[Any, ..
     book, ledger = run.book, run.book.ledger
     allow_maintenance(book)
     for step in sequence:
-        enrolled = [each.id for each in ledger.followers.in_order if not ledger.account_of(each).retired]
+        enrolled = [each.id for each in ledger.followers.in_order if not ledger.timesheet_of(each).retired]
         before_ms = book.at_ms
         run.step(step)
         for name in enrolled:
             enrolled_ms[name] += book.at_ms - before_ms
     for follower in ledger.followers.in_order:
-        account = ledger.account_of(follower)
-        pending_ms = 0 if account.retired else book.at_ms - account.until
-        counted_ms = account.up_ms + account.down_ms + account.maintenance_ms + account.unmeasured_ms
+        timesheet = ledger.timesheet_of(follower)
+        pending_ms = 0 if timesheet.retired else book.at_ms - timesheet.until
+        counted_ms = timesheet.up_ms + timesheet.down_ms + timesheet.maintenance_ms + timesheet.unmeasured_ms
         assert counted_ms + pending_ms == enrolled_ms[follower.id]
         spans = [
-            (each.until or account.until) - each.begins_at
-            for each in (*account.past_outages(), account.outage)
+            (each.until or timesheet.until) - each.begins_at
+            for each in (*timesheet.past_outages(), timesheet.outage)
             if each
         ]
-        assert sum(spans) == account.down_ms
+        assert sum(spans) == timesheet.down_ms

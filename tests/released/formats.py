@@ -31,7 +31,7 @@ from super_node.ledger.field_types import Long, Time
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import ClosedInterval
-from super_node.ledger.measurement.uptime import Account
+from super_node.ledger.measurement.uptime import Timesheet
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money.payments import Page
 from super_node.ledger.money.periods import Period
@@ -51,6 +51,7 @@ from super_node.runtime.rules import FIRST, NEWEST
 FILE = Path(__file__).with_name("formats.yaml")
 IN_MONGODB = {Time: "date", Long: "int64"}
 Fields = dict[str, Any]
+RECORDED_AS = {"Timesheet": "Account"}  # the name of an untagged struct is not stored, so it may change
 # Structs and paths that came with a version of the rules.
 SINCE = {
     "PayoutClaim": 3,
@@ -96,7 +97,7 @@ def stored() -> dict[str, Fields]:
             f"state in a snapshot {rules + snapshot._BEFORE_FIRST}": state(
                 tuple(
                     type_at(kind, rules)
-                    for kind in (*snapshot.REPLICATED.values(), Why, Account, Tally, Page)
+                    for kind in (*snapshot.REPLICATED.values(), Why, Timesheet, Tally, Page)
                 ),
                 *[path for path, kind in snapshot.REPLICATED.items() if split(kind)[1] > rules],
                 *[name for name, since in SINCE.items() if since > rules],
@@ -172,8 +173,8 @@ def structs(kinds: Iterable[Any], *, defaults: bool = False) -> Fields:
         kind = waiting.pop()
         if not isinstance(kind, type) or not issubclass(kind, msgspec.Struct):
             waiting += get_args(kind)
-        elif kind.__name__ not in found:
-            found[kind.__name__] = fields(kind, defaults)
+        elif (name := RECORDED_AS.get(kind.__name__, kind.__name__)) not in found:
+            found[name] = fields(kind, defaults)
             waiting += [each.type for each in msgspec.structs.fields(kind)]
     return dict(sorted(found.items()))
 

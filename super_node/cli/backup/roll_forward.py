@@ -24,7 +24,7 @@ from super_node.database.later import (
 from super_node.ledger.points.claims import Claim, OwnClaim, Payout, PayoutClaim
 from super_node.ledger.points.payouts import add_from_list
 from super_node.ledger.restore.listed_payouts import PeriodList, add_period_from_list
-from super_node.ledger.restore.roll_forward import Later, audited_payouts, take_over
+from super_node.ledger.restore.roll_forward import Later, apply_history, audited_payouts
 from super_node.ledger.state import Actor, Context, InvariantError, Ledger
 from super_node.ledger.versioned import rules_needed
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
@@ -82,7 +82,7 @@ def roll_forward(
     terms = later.terms if later else ()
     # The oldest version whose state can hold everything that is taken over.
     rules = max(machine.rules, Rules.HEALTH_CHECKS if terms else Rules.PAYOUT_RECORDS, rules_needed(later))
-    if later is not None and (later.accounts or later.outages):
+    if later is not None and (later.timesheets or later.outages):
         rules = max(rules, Rules.UPTIME)
     if later is not None and (later.owners or later.windows or later.audit):
         rules = max(rules, Rules.OWNERS)
@@ -94,7 +94,7 @@ def roll_forward(
     claims = list(later.claims) if later else []
     try:
         if later is not None:
-            take_over(ledger, later, context)
+            apply_history(ledger, later, context)
         context, listed = _add_lists(ledger, context, settings, paid)
         claims += listed
         ledger.check()

@@ -76,7 +76,7 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
         address = arguments.line(words[4], "address", arguments.MAX_ADDRESS_BYTES)
     policy = ledger.policy_in_force()
     follower = ledger.followers.by_id.get(follower_id)
-    is_removed = follower is not None and follower.state != ACTIVE and ledger.account_of(follower).removed
+    is_removed = follower is not None and follower.state != ACTIVE and ledger.timesheet_of(follower).removed
     if is_removed and context.actor.role != ADMIN:
         raise RefusedError(
             f"RETIRED {follower_id} was removed by an admin; an admin can reverse that with FOLLOWER PARDON"
@@ -86,7 +86,7 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
         if context.rules >= Rules.UPTIME and ledger.is_probed(follower) and not follower.departed:
             seconds = -(-policy.interval_ms // 1000)
             raise RefusedError(f"BANNED {seconds} seconds or more: {follower_id} returns when a probe passes")
-    if follower is not None and follower.state == LEFT and ledger.account_of(follower).retired:
+    if follower is not None and follower.state == LEFT and ledger.timesheet_of(follower).retired:
         raise RefusedError(
             f"RETIRED {follower_id} was retired; an admin can reverse that with FOLLOWER PARDON"
         )
@@ -138,17 +138,17 @@ def leave(ledger: Ledger, context: Context, words: Words) -> Reply:
         _depart(ledger, context, follower)
     if context.actor.role == ADMIN and before not in ("removed", "retired"):
         ledger.changed(follower, context)
-        account = ledger.account_of(follower)
-        account.removed = True
-        follower.account = account.encode()
+        timesheet = ledger.timesheet_of(follower)
+        timesheet.removed = True
+        follower.timesheet = timesheet.encode()
         ledger.audit(context, "remove", before, "removed", follower=follower.id)
     return OK
 
 
 def _standing(ledger: Ledger, follower: Follower) -> str:
     """Return the follower's state as the audit trail names it."""
-    account = ledger.account_of(follower)
-    return "retired" if account.retired else "removed" if account.removed else follower.state
+    timesheet = ledger.timesheet_of(follower)
+    return "retired" if timesheet.retired else "removed" if timesheet.removed else follower.state
 
 
 @_follower(
@@ -162,7 +162,7 @@ def _standing(ledger: Ledger, follower: Follower) -> str:
 def retire(ledger: Ledger, context: Context, words: Words) -> Reply:
     """A retry is OK again. FOLLOWER PARDON and FOLLOWER CHECK enroll the follower again."""
     follower = ledger.known(arguments.outside_id(words[2]))
-    if not ledger.account_of(follower).retired:
+    if not ledger.timesheet_of(follower).retired:
         ledger.audit(context, "retire", _standing(ledger, follower), "retired", follower=follower.id)
         if follower.state == BANNED:
             end_ban(ledger, context, follower, BY_RETIREMENT)

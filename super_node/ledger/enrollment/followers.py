@@ -64,7 +64,8 @@ class Follower(FollowerRow, array_like=True, gc=False, kw_only=True):
     judged_at: int = 0
     judged_balance: int = 0
     history: bytes = b""  # the latest outcomes, newest first: see _step()
-    account: Annotated[bytes, Rules.UPTIME] = b""  # a packed uptime.Account; see Ledger.account_of()
+    # A packed uptime.Timesheet; see Ledger.timesheet_of().
+    timesheet: Annotated[bytes, Rules.UPTIME] = msgspec.field(name="account", default=b"")
     tally: Annotated[bytes, Rules.PERIODS] = b""  # a packed tally.Tally
 
     @property

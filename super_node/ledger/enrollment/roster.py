@@ -25,7 +25,7 @@ from super_node.ledger.enrollment import admission, owner_commands, services
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
 from super_node.ledger.measurement.check_types import Check, parse_check
-from super_node.ledger.measurement.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Account
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Timesheet
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.notification.notices import Lease, request_lease
 from super_node.ledger.state import Context, Ledger
@@ -125,7 +125,7 @@ def _with_former(
     """Count the follower's time up to this moment, and return its former owners with the current one."""
     ledger.count_time(follower, context)
     ledger.changed(follower, context)
-    times = ledger.account_of(follower).times
+    times = ledger.timesheet_of(follower).times
     former = FormerOwner(terms.owner, context.at_ms, *times, follower.balance + follower.claimed)
     return (*terms.former_owners, former)
 
@@ -155,34 +155,34 @@ def list_fleet(ledger: Ledger, context: Context, words: Words) -> Reply:
 
 
 def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) -> dict[str, Any]:
-    account, check = ledger.account_of(follower), terms.check
+    timesheet, check = ledger.timesheet_of(follower), terms.check
     return {
         "id": follower.id,
         **terms.profile(follower.id),
         "weight": terms.weight,
         "state": follower.state,
-        "retired": account.retired,
-        "removed": account.removed,
-        "health": HEALTH_NAMES[account.health],
-        "health_since": account.since,
-        "why": why_not_up(ledger, follower, account),
-        "uptime_percent": account.totals.percentages(context.rules)["uptime_percent"],
+        "retired": timesheet.retired,
+        "removed": timesheet.removed,
+        "health": HEALTH_NAMES[timesheet.health],
+        "health_since": timesheet.since,
+        "why": why_not_up(ledger, follower, timesheet),
+        "uptime_percent": timesheet.totals.percentages(context.rules)["uptime_percent"],
         "check": check and check.shown(context.rules),
         "secrets": check.secrets_digest(follower.id) if check and not context.actor.owner else None,
     }
 
 
-def why_not_up(ledger: Ledger, follower: Follower, account: Account) -> str | None:
+def why_not_up(ledger: Ledger, follower: Follower, timesheet: Timesheet) -> str | None:
     """Return why a follower is not up."""
-    if account.removed and account.outage:
+    if timesheet.removed and timesheet.outage:
         return "an admin removed it"
-    if account.outage:
-        return str(account.outage.shown()["reason"])
-    if account.health == MAINTENANCE:
-        away = ledger.terms.away_between(follower.id, account.until - 1, account.until)
+    if timesheet.outage:
+        return str(timesheet.outage.shown()["reason"])
+    if timesheet.health == MAINTENANCE:
+        away = ledger.terms.away_between(follower.id, timesheet.until - 1, timesheet.until)
         return away.reason if away else None
     trail = ledger.trails.get(follower.id)
-    if account.health == UNKNOWN and not account.retired and trail and trail.latest:
+    if timesheet.health == UNKNOWN and not timesheet.retired and trail and trail.latest:
         return Why.decode(trail.latest[0]).sentence()
     return None
 

@@ -23,7 +23,7 @@ from super_node.runtime.rules import Rules
 
 MAX_CORRECTIONS = 100_000
 # The work of one piece. A follower counts 1, more for its kept outages, and _CHANGE more if it changes.
-_PIECE, _CHANGE, _ACCOUNT_BYTES = 2000, 20, 150
+_PIECE, _CHANGE, _TIMESHEET_BYTES = 2000, 20, 150
 
 
 @command(
@@ -50,7 +50,7 @@ def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:
         correction.done += 1
         in_group = follower.kind == OUTSIDE and correction.group in ("", ledger.terms.of(follower.id).group)
         if follower.id == correction.follower or (in_group and not correction.follower):
-            work += 1 + len(follower.account) // _ACCOUNT_BYTES
+            work += 1 + len(follower.timesheet) // _TIMESHEET_BYTES
             work += _CHANGE * _correct(ledger, context, follower, correction_id, correction)
             if work >= _PIECE:
                 break
@@ -109,22 +109,22 @@ def _correct(
     ledger: Ledger, context: Context, follower: Follower, correction_id: str, correction: Correction
 ) -> bool:
     """Excuse one follower's downtime in the window. Return whether its row has changed."""
-    begin, end, account = correction.begins_at, correction.until, ledger.account_of(follower)
-    past = account.past_spans()
-    correction.incomplete += account.may_lack_outages_after(begin, past)
-    is_down = account.health == DOWN and not account.retired and account.since < end
+    begin, end, timesheet = correction.begins_at, correction.until, ledger.timesheet_of(follower)
+    past = timesheet.past_spans()
+    correction.incomplete += timesheet.may_lack_outages_after(begin, past)
+    is_down = timesheet.health == DOWN and not timesheet.retired and timesheet.since < end
     if not is_down and not any(first < end and begin < last for first, last in past):
         return False
     ledger.begin_day(follower, context)
-    if is_down and account.until < end:
+    if is_down and timesheet.until < end:
         ledger.note_gap(context)
         ledger.count_until(follower, context, end)
-    account = ledger.account_of(follower)
-    old = {"down_s": account.down_ms / 1000}
-    ended, spans = account.excuse(begin, end)
+    timesheet = ledger.timesheet_of(follower)
+    old = {"down_s": timesheet.down_ms / 1000}
+    ended, spans = timesheet.excuse(begin, end)
     if ended:
         ledger.note_outage(follower, context, ended)
-    follower.account = account.encode()
+    follower.timesheet = timesheet.encode()
     ledger.changed(follower, context)
     if spans:
         correction.followers += 1
@@ -136,7 +136,7 @@ def _correct(
         ledger.correct_periods(follower, context, spans)
         formers = ledger.terms.of(follower.id).former_owners
         ledger.put_terms(follower, context, former_owners=tuple(_corrected(each, spans) for each in formers))
-        new = {"down_s": account.down_ms / 1000, "id": correction_id, "reason": correction.reason}
+        new = {"down_s": timesheet.down_ms / 1000, "id": correction_id, "reason": correction.reason}
         ledger.audit(context, "excuse", old, new, follower=follower.id)
     return True
 

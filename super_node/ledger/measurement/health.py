@@ -56,7 +56,7 @@ def of_probes(ledger: Ledger, follower: Follower, found: int, findings: Mapping[
         is_hidden = (
             not_dialed and 2 * len(against) > len(findings) and PASSED.isdisjoint(each[0] for each in seen)
         )
-        if not is_hidden or not ledger.account_of(follower).passed:
+        if not is_hidden or not ledger.timesheet_of(follower).passed:
             return _UNKNOWN
     return Measured(DOWN, reason_of(*Counter(against).most_common(1)[0][0])) if against else _SILENT
 
@@ -74,7 +74,7 @@ def next_absent(ledger: Ledger) -> Iterator[Follower]:
         timeline.swept = (follower.ordinal + 1) % len(followers.in_order)
         if follower.state == ACTIVE or (is_full and follower.ordinal in followers.idle):
             continue
-        if ledger.absence(follower) and not ledger.account_of(follower).retired:
+        if ledger.absence(follower) and not ledger.timesheet_of(follower).retired:
             yield follower
             found += 1
             if found == PIECE:

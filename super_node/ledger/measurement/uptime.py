@@ -1,8 +1,8 @@
-"""Accounts for each follower's enrolled time as up, down, in maintenance or unmeasured.
+"""Counts each follower's enrolled time as up, down, in maintenance or unmeasured.
 
 A turn's measurement covers the time since the follower's previous turn. Two kinds of time are cut out of that
 span exactly: announced maintenance, and gaps in which the cluster ran no interval. Points, excuses and bans
-never change an account. Only an admin's correction does (ledger/measurement/correction_commands.py).
+never change a timesheet. Only an admin's correction does (ledger/measurement/correction_commands.py).
 """
 
 from __future__ import annotations
@@ -150,8 +150,8 @@ class Totals(msgspec.Struct, frozen=True, array_like=True, gc=False):
         }
 
 
-class Account(msgspec.Struct, array_like=True, gc=False):
-    """One follower's time and health. Follower.account keeps it packed, which saves memory."""
+class Timesheet(msgspec.Struct, array_like=True, gc=False):
+    """One follower's time and health. Follower.timesheet keeps it packed, which saves memory."""
 
     until: int  # all enrolled time before this moment is counted
     health: int = UNKNOWN
@@ -168,12 +168,12 @@ class Account(msgspec.Struct, array_like=True, gc=False):
     removed: bool = False  # by an admin's LEAVE, which only an admin can reverse
 
     @staticmethod
-    def decode(data: bytes) -> Account:
-        """Return the account that encode() has packed."""
+    def decode(data: bytes) -> Timesheet:
+        """Return the timesheet that encode() has packed."""
         return _decode(data)
 
     def encode(self) -> bytes:
-        """Return the account packed. The copy has no spare room, unlike the encoder's result."""
+        """Return the timesheet packed. The copy has no spare room, unlike the encoder's result."""
         return bytes(memoryview(_encode(self)))
 
     @property
@@ -264,11 +264,11 @@ class Account(msgspec.Struct, array_like=True, gc=False):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(Account).decode
+_decode = msgspec.msgpack.Decoder(Timesheet).decode
 
 
 class Timeline(msgspec.Struct, array_like=True):
-    """What all accounts share."""
+    """What all timesheets share."""
 
     began: int = 0  # when the ledger began to count time; 0: not yet
     turn_ms: int = 0  # the time between two turns at that moment

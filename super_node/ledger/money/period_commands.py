@@ -116,7 +116,7 @@ def _finish_follower(ledger: Ledger, context: Context, follower: Follower, perio
     is_spare = len(followers.in_order) >= MAX_FOLLOWERS and follower.ordinal in followers.idle
     if follower.updated_at >= period.until or is_spare:
         return False
-    if not ledger.account_of(follower).retired:
+    if not ledger.timesheet_of(follower).retired:
         ledger.changed(follower, context)
     elif follower.updated_at >= period.begins_at:
         ledger.count_until(follower, context, period.until)  # its row stays, so later periods skip it

@@ -35,10 +35,10 @@ class PeriodReader:
         ledger, period = self._ledger, self._period
         tally, terms = Tally.of(follower, ledger.periods), ledger.terms.of(follower.id)
         if period.closed_at is None and follower.kind == OUTSIDE:
-            account = ledger.account_of(follower)
-            until = counted_until(follower, account)
+            timesheet = ledger.timesheet_of(follower)
+            until = counted_until(follower, timesheet)
             if ledger.periods.number_at(until) == period.number:
-                return tally.cut_at(until, period, follower, account, terms)
+                return tally.cut_at(until, period, follower, timesheet, terms)
         return tally.figures(period, terms)
 
     def payable_points(self, follower: Follower, figures: Figures) -> int:
@@ -74,11 +74,11 @@ class PeriodReader:
         """Yield the kept outages, clipped to each part, with the part's owner."""
         if not any(part.down_ms for part in figures.parts):
             return
-        account, begin = self._ledger.account_of(follower), self._period.begins_at
-        outages = [*account.past_outages(), *([account.outage] if account.outage else ())]
+        timesheet, begin = self._ledger.timesheet_of(follower), self._period.begins_at
+        outages = [*timesheet.past_outages(), *([timesheet.outage] if timesheet.outage else ())]
         for part in figures.parts:
             for outage in outages if part.down_ms else ():
-                first, last = max(outage.begins_at, begin), min(outage.until or account.until, part.until)
+                first, last = max(outage.begins_at, begin), min(outage.until or timesheet.until, part.until)
                 if first < last:
                     yield part.owner, Outage(first, last, outage.reason)
             begin = part.until

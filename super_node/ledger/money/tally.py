@@ -1,6 +1,6 @@
 """Divides a follower's time and points among the pay periods.
 
-A follower's account and points are running totals. A *cut* stores what they have gained since the previous
+A follower's timesheet and points are running totals. A *cut* stores what they have gained since the previous
 cut as a part of a period. The ledger cuts at the end of each period, and before a change of owner or weight.
 """
 
@@ -14,7 +14,7 @@ import msgspec
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.field_types import Long, Spans, Time
-from super_node.ledger.measurement.uptime import Account, Totals, overlap_ms
+from super_node.ledger.measurement.uptime import Timesheet, Totals, overlap_ms
 from super_node.ledger.money.periods import Period, Periods
 
 
@@ -33,7 +33,7 @@ class Cut(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def times(self) -> tuple[int, int, int, int]:
-        """The four times, as Account.times has them."""
+        """The four times, as Timesheet.times has them."""
         return self.up_ms, self.down_ms, self.maintenance_ms, self.unmeasured_ms
 
 
@@ -81,20 +81,20 @@ class FiguresRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="fi
         return [cls(follower.id, each, tally.cut, follower.applied_index) for each in periods]
 
 
-def counted_until(follower: Follower, account: Account) -> int:
+def counted_until(follower: Follower, timesheet: Timesheet) -> int:
     """Return up to when a follower's totals are complete. A retired follower gains only points."""
-    return max(account.until, follower.updated_at) if account.retired else account.until
+    return max(timesheet.until, follower.updated_at) if timesheet.retired else timesheet.until
 
 
-def period_times(follower: Follower, account: Account, period: Period) -> Totals:
+def period_times(follower: Follower, timesheet: Timesheet, period: Period) -> Totals:
     """Return a follower's times in the running period. This is faster than to sum its figures."""
     tally = _decode(follower.tally) if follower.tally else _NO_TALLY
     up = down = maintenance = unmeasured = 0
-    if account.until >= period.begins_at:  # otherwise its time since the last cut is in an earlier period
+    if timesheet.until >= period.begins_at:  # otherwise its time since the last cut is in an earlier period
         cut = tally.cut
-        up, down = account.up_ms - cut.up_ms, account.down_ms - cut.down_ms
-        maintenance = account.maintenance_ms - cut.maintenance_ms
-        unmeasured = account.unmeasured_ms - cut.unmeasured_ms
+        up, down = timesheet.up_ms - cut.up_ms, timesheet.down_ms - cut.down_ms
+        maintenance = timesheet.maintenance_ms - cut.maintenance_ms
+        unmeasured = timesheet.unmeasured_ms - cut.unmeasured_ms
     for part in _decode_figures(tally.kept[period.number]).parts if period.number in tally.kept else ():
         up, down = up + part.up_ms, down + part.down_ms
         maintenance, unmeasured = maintenance + part.maintenance_ms, unmeasured + part.unmeasured_ms
@@ -140,13 +140,13 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         self.kept[period.number] = _encode(figures)
 
     def cut_at(
-        self, at_ms: int, period: Period, follower: Follower, account: Account, terms: Terms
+        self, at_ms: int, period: Period, follower: Follower, timesheet: Timesheet, terms: Terms
     ) -> Figures:
         """Add what the follower has gained since the latest cut to a period, and return that period's
-        figures. at_ms: the moment up to which the account is counted."""
+        figures. at_ms: the moment up to which the timesheet is counted."""
         figures, last = self.figures(period, terms), self.cut
         up, down, maintenance, unmeasured = (
-            max(0, now - then) for now, then in zip(account.times, last.times, strict=True)
+            max(0, now - then) for now, then in zip(timesheet.times, last.times, strict=True)
         )
         enrolled, points = up + down + maintenance + unmeasured, follower.balance + follower.claimed
         if not enrolled and points == last.points:
@@ -161,7 +161,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         part.maintenance_ms += maintenance
         part.unmeasured_ms += unmeasured
         part.points += points - last.points
-        self.cut = Cut(part.until, *account.times, points, last.gained)
+        self.cut = Cut(part.until, *timesheet.times, points, last.gained)
         self.keep(period, figures)
         return figures
 

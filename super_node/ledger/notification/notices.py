@@ -169,22 +169,24 @@ class Notices:
         if measured.health == uptime.DOWN:
             watch = watch or Watch()
             if not watch.misses:
-                account = uptime.Account.decode(follower.account)
-                if account.retired:  # during its last turn
+                timesheet = uptime.Timesheet.decode(follower.timesheet)
+                if timesheet.retired:  # during its last turn
                     return
-                watch.since = account.since
+                watch.since = timesheet.since
                 self.watched.pop(follower.id, None)
                 self.watched[follower.id] = watch
             watch.reason = measured.reason
             if kind := watch.missed(self.down_after):
                 self.add(when, kind, follower.id, watch.since, watch.reason, terms.of(follower.id).name)
         elif measured.health == uptime.UP and (watch or days):
-            account = uptime.Account.decode(follower.account)
-            if account.retired or account.health == uptime.DOWN:  # it has left, or was banned, in this turn
+            timesheet = uptime.Timesheet.decode(follower.timesheet)
+            if (
+                timesheet.retired or timesheet.health == uptime.DOWN
+            ):  # it has left, or was banned, in this turn
                 return
             watch = self.watched.setdefault(follower.id, watch or Watch())
             if kind := watch.passed():
-                ended = account.since
+                ended = timesheet.since
                 numbers = (watch.since, max(ended - watch.since, 0)) if kind == UP else (ended, 0)
                 self.add(when, kind, follower.id, *numbers, terms.of(follower.id).name)
             if watch.certificate_is_due(days, len(findings or ())):

@@ -433,7 +433,7 @@ def _warn_or_ban(ledger: Ledger, context: Context, follower: Follower, policy: P
     """
     misses, threshold = follower.misses_in_row, policy.ban_threshold
     if follower.state == ACTIVE or (follower.state == LEFT and follower.kind == OUTSIDE):
-        if ledger.account_of(follower).retired:
+        if ledger.timesheet_of(follower).retired:
             return
         if misses >= threshold:
             admission.ban(ledger, context, follower, "misses", policy.ban_cooldown_s)

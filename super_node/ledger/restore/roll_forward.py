@@ -1,4 +1,4 @@
-"""Takes over into a ledger, as a backup has it, what a database knows of the time after the backup.
+"""Applies to a backup's ledger what MongoDB recorded after the backup.
 
 The database has all sums, claims, adjustments, payouts and terms, but not all that a ledger keeps. What it
 lacks stays as the backup has it, or is found out: a claim tells the balance after it, so what a follower's
@@ -30,7 +30,7 @@ from super_node.ledger.enrollment.terms import Terms, Window
 from super_node.ledger.measurement.correction_commands import new_correction
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
-from super_node.ledger.measurement.uptime import UNKNOWN, Account, Measured, Outage, overlap_ms
+from super_node.ledger.measurement.uptime import UNKNOWN, Measured, Outage, Timesheet, overlap_ms
 from super_node.ledger.money.payments import PageRow
 from super_node.ledger.money.period_payouts import has_pages
 from super_node.ledger.money.periods import Period
@@ -67,7 +67,7 @@ class Later(NamedTuple):
     closed: Sequence[ClosedInterval]  # the last ones, in order
     cluster_id: str = ""  # of the cluster that wrote it; "": not known
     terms: Sequence[Terms] = ()
-    accounts: Mapping[str, Account] = {}  # of the followers above, since Rules.UPTIME; without past outages
+    timesheets: Mapping[str, Timesheet] = {}  # of these followers, since Rules.UPTIME; without past outages
     departed: frozenset[str] = frozenset()  # those of them that sent LEAVE during their ban
     paid_claims: Sequence[PaidClaim] = ()
     outages: Sequence[OutageRow] = ()
@@ -90,7 +90,7 @@ class _Change(NamedTuple):
     balance: int  # after it
 
 
-def take_over(ledger: Ledger, later: Later, context: Context) -> None:
+def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     """context: an entry after all that the database has. Raises InvariantError if the rows contradict
     themselves: the ledger is then of no use."""
     ledger.outbox.trim(later.projected_index)
@@ -98,7 +98,7 @@ def take_over(ledger: Ledger, later: Later, context: Context) -> None:
     _take_followers(ledger, later, context)
     _take_terms(ledger, later, context)
     _take_records(ledger, later)
-    _take_accounts(ledger, later, context)
+    _take_timesheets(ledger, later, context)
     _take_corrections(ledger, later)
     _take_periods(ledger, later, context)
     claims = sorted(later.claims, key=lambda each: each.applied_index)
@@ -151,7 +151,7 @@ def _take_followers(ledger: Ledger, later: Later, context: Context) -> None:
         past = follower.latest_outcomes()  # as many as it had turns, so before these change
         missed = follower.missed
         if row is not None:
-            if name in later.accounts:
+            if name in later.timesheets:
                 follower.departed = name in later.departed
             else:  # the document does not say; the backup's LEAVE counts for its ban alone
                 follower.departed &= row.banned_until == follower.banned_until
@@ -179,7 +179,7 @@ def _take_terms(ledger: Ledger, later: Later, context: Context) -> None:
             follower = ledger.followers.add_later(terms.node, context.at_ms)
             follower.applied_index = context.index
         # Since Rules.OWNERS a check can change without admitting the follower, so its row decides if it can.
-        is_row_current = follower.id in later.accounts or bool(follower.account)
+        is_row_current = follower.id in later.timesheets or bool(follower.timesheet)
         is_row_current &= terms.applied_index <= later.projected_index
         if terms.check is not None and terms.check != before.check and not is_row_current:
             follower.departed = False
@@ -215,34 +215,34 @@ def _take_corrections(ledger: Ledger, later: Later) -> None:
         if correction := ledger.corrections.get(row.id):
             correction.followers += 1
             correction.excused_ms += overlap_ms(row.spans, row.at)
-        if follower is None or not follower.account:
+        if follower is None or not follower.timesheet:
             continue
-        account = ledger.account_of(follower)
+        timesheet = ledger.timesheet_of(follower)
         for begin, end in row.spans:
-            account.excuse(begin, end, totals=row.applied_index > row_indexes.get(row.node, 0))
-        follower.account = account.encode()
+            timesheet.excuse(begin, end, totals=row.applied_index > row_indexes.get(row.node, 0))
+        follower.timesheet = timesheet.encode()
 
 
-def _take_accounts(ledger: Ledger, later: Later, context: Context) -> None:
+def _take_timesheets(ledger: Ledger, later: Later, context: Context) -> None:
     """A follower's row may be older than its last outcomes and outages. The time after the row is then
     unmeasured, and these outages are not kept."""
     outages: dict[str, list[OutageRow]] = {}
     for row in sorted(later.outages, key=lambda each: each.begins_at):
         outages.setdefault(row.node, []).append(row)
     for follower in ledger.followers.in_order:
-        if not follower.account and follower.id not in later.accounts:
+        if not follower.timesheet and follower.id not in later.timesheets:
             continue
-        before = ledger.account_of(follower)
-        account = msgspec.structs.replace(later.accounts.get(follower.id, before), outages=before.outages)
-        kept_until = before.since if follower.account else 0
+        before = ledger.timesheet_of(follower)
+        timesheet = msgspec.structs.replace(later.timesheets.get(follower.id, before), outages=before.outages)
+        kept_until = before.since if follower.timesheet else 0
         for row in outages.get(follower.id, ()):
-            if kept_until <= row.begins_at and row.until <= account.since:
-                account.keep(Outage(row.begins_at, row.until, row.reason), len(ledger.followers.in_order))
+            if kept_until <= row.begins_at and row.until <= timesheet.since:
+                timesheet.keep(Outage(row.begins_at, row.until, row.reason), len(ledger.followers.in_order))
                 kept_until = row.until  # a rewritten database also has what a correction left of an outage
-        account.removed &= follower.state == LEFT or follower.departed
-        if account.retired and follower.state != LEFT:  # FOLLOWER CHECK has enrolled it again
-            account.retired, account.until, account.lasted_ms = False, context.at_ms, 0
-        follower.account = account.encode()
+        timesheet.removed &= follower.state == LEFT or follower.departed
+        if timesheet.retired and follower.state != LEFT:  # FOLLOWER CHECK has enrolled it again
+            timesheet.retired, timesheet.until, timesheet.lasted_ms = False, context.at_ms, 0
+        follower.timesheet = timesheet.encode()
 
 
 def _take_periods(ledger: Ledger, later: Later, context: Context) -> None:
@@ -268,7 +268,7 @@ def _take_periods(ledger: Ledger, later: Later, context: Context) -> None:
         corrections.setdefault(correction.node, []).append(correction)
     closed_until = periods.ends[periods.closed - 1] if periods.closed else 0
     for follower in ledger.followers.in_order:
-        if not follower.account and follower.id not in rows:
+        if not follower.timesheet and follower.id not in rows:
             continue
         if periods.in_order and follower.kind != MEMBER:
             tally, indexes = Tally.of(follower, periods), {}
@@ -280,7 +280,7 @@ def _take_periods(ledger: Ledger, later: Later, context: Context) -> None:
             _align(ledger, follower, tally, context)
         last_end = periods.last_boundary(follower.updated_at) if periods.number_at(follower.updated_at) else 0
         until = max(follower.judged_at, closed_until, last_end)
-        if until > ledger.account_of(follower).until:
+        if until > ledger.timesheet_of(follower).until:
             ledger.count_until(follower, context, until, Measured(UNKNOWN))
 
 
@@ -309,23 +309,26 @@ def _align(ledger: Ledger, follower: Follower, tally: Tally, context: Context) -
 
     If the row is older than the cut, it takes the cut's totals. If a full outbox has dropped a cut, the time
     since the running period began is unmeasured."""
-    account, cut, periods = ledger.account_of(follower), tally.cut, ledger.periods
-    if cut.at > account.until and not account.retired:
-        account.extend(cut.at, UNKNOWN)
-        account.up_ms, account.down_ms, account.maintenance_ms, account.unmeasured_ms = cut.times
-        follower.account, follower.applied_index = account.encode(), context.index
+    timesheet, cut, periods = ledger.timesheet_of(follower), tally.cut, ledger.periods
+    if cut.at > timesheet.until and not timesheet.retired:
+        timesheet.extend(cut.at, UNKNOWN)
+        timesheet.up_ms, timesheet.down_ms, timesheet.maintenance_ms, timesheet.unmeasured_ms = cut.times
+        follower.timesheet, follower.applied_index = timesheet.encode(), context.index
         if follower.updated_at < cut.at:
             gained = cut.points - follower.balance - follower.claimed
             follower.earned += max(0, gained)
             follower.penalties += max(0, -gained)
             follower.balance += gained
             follower.updated_at = cut.at - 1
-    elif periods.number_at(account.until):
-        running_ms = account.until - periods.last_boundary(account.until)
-        if sum(account.times) - sum(cut.times) > running_ms and not account.retired:
+    elif periods.number_at(timesheet.until):
+        running_ms = timesheet.until - periods.last_boundary(timesheet.until)
+        if sum(timesheet.times) - sum(cut.times) > running_ms and not timesheet.retired:
             points = follower.balance + follower.claimed
             tally.cut = Cut(
-                account.until - running_ms, *account.times, points, cut.gained + max(0, points - cut.points)
+                timesheet.until - running_ms,
+                *timesheet.times,
+                points,
+                cut.gained + max(0, points - cut.points),
             )
             tally.cut.unmeasured_ms -= running_ms
     follower.tally = tally.encode(periods) if tally != Tally() else b""

@@ -14,7 +14,7 @@ import msgspec
 from super_node.ledger.enrollment.followers import ACTIVE, KEPT_OUTCOMES, OUTSIDE, Follower
 from super_node.ledger.enrollment.roster import why_not_up
 from super_node.ledger.enrollment.terms import Away, Terms
-from super_node.ledger.measurement.uptime import HEALTH_NAMES, UP, Account, Totals
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, UP, Timesheet, Totals
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import period_times
 from super_node.ledger.state import Ledger
@@ -41,14 +41,14 @@ class Row(msgspec.Struct, frozen=True, gc=False):
     absent_turns: int = 0  # that it would have had since it left or was banned
 
     @property
-    def account(self) -> Account:
-        """The follower's account; an empty one if no time has been counted yet."""
-        return Account.decode(self.follower.account) if self.follower.account else Account(0)
+    def timesheet(self) -> Timesheet:
+        """The follower's timesheet; an empty one if no time has been counted yet."""
+        return Timesheet.decode(self.follower.timesheet) if self.follower.timesheet else Timesheet(0)
 
     def history(self) -> list[str]:
         """Return the health at each of the latest turns, oldest first. An excused turn may be downtime."""
-        account = self.account
-        outages = account.past_spans() + ([(account.since, account.until)] if account.outage else [])
+        timesheet = self.timesheet
+        outages = timesheet.past_spans() + ([(timesheet.since, timesheet.until)] if timesheet.outage else [])
 
         def excused(at_ms: int) -> str:
             if any(begin < at_ms <= end for begin, end in outages):
@@ -105,9 +105,9 @@ def rows_of(
     for follower in followers:
         if follower.kind != OUTSIDE:
             continue
-        name, account = follower.id, ledger.account_of(follower)
+        name, timesheet = follower.id, ledger.timesheet_of(follower)
         terms, trail = all_terms.of(name), trails.get(name)
-        health = RETIRED if account.retired else HEALTH_NAMES[account.health]
+        health = RETIRED if timesheet.retired else HEALTH_NAMES[timesheet.health]
         if not counts_time:
             health = _by_last_turn(follower)
         yield Row(
@@ -116,21 +116,21 @@ def rows_of(
             terms.owner,
             terms.group,
             health,
-            account.since if counts_time else None,
-            why_not_up(ledger, follower, account) if counts_time and account.health != UP else None,
-            period_times(follower, account, period) if period else account.totals,
+            timesheet.since if counts_time else None,
+            why_not_up(ledger, follower, timesheet) if counts_time and timesheet.health != UP else None,
+            period_times(follower, timesheet, period) if period else timesheet.totals,
             trail.recent_ms() if trail and health == "up" and terms.check else None,
             copy(follower),
             (*terms.away, *windows(terms.group)) if terms.away else windows(terms.group),
-            _absent_turns(ledger, follower, account, at_ms) if health == "down" else 0,
+            _absent_turns(ledger, follower, timesheet, at_ms) if health == "down" else 0,
         )
 
 
-def _absent_turns(ledger: Ledger, follower: Follower, account: Account, at_ms: int) -> int:
+def _absent_turns(ledger: Ledger, follower: Follower, timesheet: Timesheet, at_ms: int) -> int:
     if ledger.policy is None or ledger.absence(follower) is None:
         return 0
     turn_ms = ledger.policy.interval_ms * ledger.policy.turn_every
-    return 1 + max(0, at_ms - max(follower.judged_at, account.since)) // turn_ms
+    return 1 + max(0, at_ms - max(follower.judged_at, timesheet.since)) // turn_ms
 
 
 def _by_last_turn(follower: Follower) -> str:

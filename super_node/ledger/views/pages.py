@@ -48,13 +48,13 @@ def followers_page(ledger: Ledger, context: Context, words: Words) -> Reply:
 def _time(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any]:
     if context.rules < Rules.UPTIME:
         return {}
-    account = ledger.account_of(follower)
+    timesheet = ledger.timesheet_of(follower)
     health = {
-        "health": HEALTH_NAMES[account.health],
-        "health_since": account.since,
-        "retired": account.retired,
+        "health": HEALTH_NAMES[timesheet.health],
+        "health_since": timesheet.since,
+        "retired": timesheet.retired,
     }
-    return health | account.totals.shown(context.rules)
+    return health | timesheet.totals.shown(context.rules)
 
 
 @_page("~FOLLOWER name", words=2, help="FOLLOWER INFO and REWARD HISTORY, and when and why")
@@ -78,10 +78,10 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
         info["departed"], info["away_rules"] = follower.departed, ledger.terms.away_rules
         info["was_away"] = [each.shown() for each in terms.away if 0 <= context.at_ms - each.until < DAY_MS]
     if context.rules >= Rules.UPTIME:
-        info |= _time(ledger, context, follower) | {"outages": ledger.account_of(follower).shown_outages()}
+        info |= _time(ledger, context, follower) | {"outages": ledger.timesheet_of(follower).shown_outages()}
         info["removed"] = bool(info["removed"])
     if follower.kind == OUTSIDE and (period := ledger.periods.running(context.at_ms)):
-        times = period_times(follower, ledger.account_of(follower), period)
+        times = period_times(follower, ledger.timesheet_of(follower), period)
         info["period"] = {"name": period.name, **times.percentages(context.rules)}
     return _json(id=follower.id, **info, history=history, response_times=trail.last_day(context.at_ms))
 

@@ -65,7 +65,7 @@ def _profile(ledger: Ledger, context: Context, follower: Follower) -> dict[str, 
     coming = ledger.terms.away_of(follower.id, terms, context.at_ms, MOST)
     return {
         **terms.profile(follower.id),
-        "removed": int(ledger.account_of(follower).removed),
+        "removed": int(ledger.timesheet_of(follower).removed),
         "windows": [each.shown() for each in coming if each not in terms.away],
         "former_owners": [
             _share(*pair) for pair in pairwise((_NOBODY, *terms.former_owners)[-_INFO_OWNERS - 1 :])
@@ -84,16 +84,16 @@ def _share(before: FormerOwner, former: FormerOwner) -> dict[str, int | str]:
 
 def _time(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any]:
     """RESP2 has no floats, so times are whole seconds and percentages are text."""
-    account = ledger.account_of(follower)
-    percentages = account.totals.percentages(context.rules)
+    timesheet = ledger.timesheet_of(follower)
+    percentages = timesheet.totals.percentages(context.rules)
     return {
-        "health": HEALTH_NAMES[account.health],
-        "health_since": account.since,
-        "retired": int(account.retired),
-        **{name: round(seconds) for name, seconds in account.totals.seconds().items()},
+        "health": HEALTH_NAMES[timesheet.health],
+        "health_since": timesheet.since,
+        "retired": int(timesheet.retired),
+        **{name: round(seconds) for name, seconds in timesheet.totals.seconds().items()},
         **{name: None if value is None else f"{value:.2f}" for name, value in percentages.items()},
-        "counted_until": account.until,
-        "outages": account.shown_outages()[:_INFO_OUTCOMES],
+        "counted_until": timesheet.until,
+        "outages": timesheet.shown_outages()[:_INFO_OUTCOMES],
     }
 
 

@@ -315,7 +315,7 @@ def test_no_view_of_a_period_shows_a_step_that_was_missed(office: Office) -> Non
         return [each["uptime_percent"] for each in rows if each["follower"] == "a"]
 
     period = office.day(a=3)
-    begin = office.ledger.account_of(office.ledger.known("a")).past_outages()[0].begins_at
+    begin = office.ledger.timesheet_of(office.ledger.known("a")).past_outages()[0].begins_at
     office.cluster.ok("FLEET", "EXCUSE", "t", begin, begin + TURN_MS, "ours", "FOLLOWER", "a")  # 7 of 9 turns
     office.plan(POOL.replace("90:", "77.78:"))
     assert "77.77%" in office.run("payout", "first", "--period", period, "--dry-run").out

@@ -135,7 +135,7 @@ MUTANTS = (
         0,
         "ledger/state.py",
         "= retired, context.at_ms, 0\n",
-        "= retired, account.until, 0\n",
+        "= retired, timesheet.until, 0\n",
         "time in retirement is counted after a pardon",
     ),
     Mutant(
@@ -183,7 +183,7 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/measurement/health.py",
-        "        if not is_hidden or not ledger.account_of(follower).passed:\n",
+        "        if not is_hidden or not ledger.timesheet_of(follower).passed:\n",
         "        if True:\n",
         "an owner hides an outage behind a forbidden address",
     ),

@@ -42,7 +42,7 @@ class Books:
     """outcomes: by turn, for ever. opened: interval -> (index, term). closed: how many were. claims: by
     follower and id, where last; paid: those that were accepted. acknowledged: turns whose report a client was
     told is in; reported: those with one in the log. judging: outcomes and deltas of the open interval;
-    measured: what the accounts show of its turns. in_ban: the turns of followers that were banned at ~OPEN.
+    measured: what the timesheets show of its turns. in_ban: the turns of followers that were banned at ~OPEN.
     exact: the model knows which commands are carried out."""
 
     policy: Policy
@@ -117,7 +117,7 @@ class Books:
                 self._hear(payload, at_ms)
         state, touched = machine.ledger, touched_at(machine, index)
         if touched or self.roster.named:
-            self._account(machine, touched, at_ms, {turn[1] for turn, _ in self.judged_at[judged:]})
+            self._timesheet(machine, touched, at_ms, {turn[1] for turn, _ in self.judged_at[judged:]})
         if summary := state.intervals.closed.get(self.summed_up + 1):
             self._sum_up(summary)
         for row in reversed(state.outbox.rows):
@@ -140,7 +140,7 @@ class Books:
             self.times.reschedule(payload.split()[1])
         self.roster.hear(payload, at_ms)
 
-    def _account(self, machine: Machine, touched: list[Follower], at_ms: int, judged: set[str]) -> None:
+    def _timesheet(self, machine: Machine, touched: list[Follower], at_ms: int, judged: set[str]) -> None:
         """Check the followers' states and time after an entry. judged: whose turns the entry has judged."""
         roster, index = self.roster, machine.applied_index
         for follower in machine.ledger.followers.in_order:

@@ -224,7 +224,7 @@ def print_of(machine: Machine) -> Print:
         ledger.outbox.projected_index,
         ledger.outbox.bytes,
         tuple(
-            (each.id, each.state, each.balance, each.spam, each.account, each.tally)
+            (each.id, each.state, each.balance, each.spam, each.timesheet, each.tally)
             for each in touched_at(machine, machine.applied_index)
         ),
     )

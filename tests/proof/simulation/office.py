@@ -69,7 +69,7 @@ class Office:
             self.used_ids.add(words[2])
             names = [
                 name
-                for name in self.times.accounts
+                for name in self.times.timesheets
                 if self.terms.latest.get(name, Agreed()).is_in(name, group)
             ]
             self.corrections.append((int(words[3]), int(words[4]), names))
@@ -126,7 +126,7 @@ class Office:
         rows = [
             row for row in ledger.outbox.rows if isinstance(row, CorrectionRow) and row.applied_index == index
         ]
-        for name, old in self.times.accounts.items():
+        for name, old in self.times.timesheets.items():
             windows = [(begin, end) for begin, end, names in self.corrections if name in names]
             spans = [span for row in rows if row.node == name for span in row.spans]
             outages = [

@@ -143,9 +143,11 @@ class Periods:
         return next((total for since, total in reversed(self.points[name]) if since < at_ms), 0)
 
     def _check_downtime(self, told: str, name: str, span: Span, down_ms: int) -> None:
-        account = self.times.accounts.get(name)
-        outages = [each for each in (*account.past_outages(), account.outage) if each] if account else []
-        spans = [(each.begins_at, each.until or account.until) for each in outages] if account else []
+        timesheet = self.times.timesheets.get(name)
+        outages = (
+            [each for each in (*timesheet.past_outages(), timesheet.outage) if each] if timesheet else []
+        )
+        spans = [(each.begins_at, each.until or timesheet.until) for each in outages] if timesheet else []
         if len(spans) < MAX_OUTAGES and covered(spans, *span) != down_ms:
             violated(f"{told}, but its outages are {spans}")
 

@@ -1,7 +1,7 @@
 """Each follower's time, checked against the log without the ledger's arithmetic.
 
 up + down + maintenance + unmeasured = enrolled time, in the ledger and in MongoDB. The time that an entry
-adds to an account must also be of the right kind.
+adds to a timesheet must also be of the right kind.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Any
 
 from super_node.ledger.enrollment.followers import Follower
-from super_node.ledger.measurement.uptime import DOWN, MAX_OUTAGES, UP, Account
+from super_node.ledger.measurement.uptime import DOWN, MAX_OUTAGES, UP, Timesheet
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.roster import FOREVER, Roster
 from tests.proof.simulation.terms import Agreements, Span
@@ -36,7 +36,7 @@ def covered(spans: Iterable[Span], begin: int, end: int) -> int:
 @dataclass(slots=True)
 class Times:
     """began: when the ledger began to count. due: when the next ~OPEN or ~CLOSE is due. closed_at: by
-    interval, from 1 on. finished_at: of the newest ~FINISH. accounts: as last seen; first_seen: at which
+    interval, from 1 on. finished_at: of the newest ~FINISH. timesheets: as last seen; first_seen: at which
     entry. rescheduled: the interval in which each follower was last banned, or its check was set or removed.
     uptime: each count's span, and the uptime in it."""
 
@@ -48,7 +48,7 @@ class Times:
     gaps: list[Span] = field(default_factory=list)
     closed_at: list[int] = field(default_factory=list)
     finished_at: int = 0
-    accounts: dict[str, Account] = field(default_factory=dict)
+    timesheets: dict[str, Timesheet] = field(default_factory=dict)
     first_seen: dict[str, int] = field(default_factory=dict)
     excused_ms: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))  # by the newest entry
     rescheduled: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))
@@ -86,16 +86,16 @@ class Times:
         return covered(self.roster.standings[name].enrolled, self.began, until)
 
     def count(self, follower: Follower, at_ms: int, *, absent: bool, judged: bool) -> str | None:
-        """Check the time that an entry has added to an account.
+        """Check the time that an entry has added to a timesheet.
 
         absent: it could have no turns before the entry. judged: the entry has judged its turn. Returns how
-        the turn was measured: up, down or unmeasured; None if the account does not show that."""
+        the turn was measured: up, down or unmeasured; None if the timesheet does not show that."""
         name, cases = follower.id, self.roster.cases
-        if not follower.account:
+        if not follower.timesheet:
             return None
-        new, enrolled = Account.decode(follower.account), self.roster.standings[name].enrolled
-        old = self.accounts.get(name) or Account(max(self.began, enrolled[0][0]))
-        self.accounts[name] = new
+        new, enrolled = Timesheet.decode(follower.timesheet), self.roster.standings[name].enrolled
+        old = self.timesheets.get(name) or Timesheet(max(self.began, enrolled[0][0]))
+        self.timesheets[name] = new
         self.first_seen.setdefault(name, follower.applied_index)
         self._check_sums(name, new, at_ms)
         begin, end = old.until, new.until
@@ -141,20 +141,20 @@ class Times:
             violated(f"{told}, but one turn decides {wanted} ms")
         return "up" if up else "down" if down else "unmeasured"
 
-    def _check_sums(self, name: str, account: Account, at_ms: int) -> None:
-        counted = account.up_ms + account.down_ms + account.maintenance_ms + account.unmeasured_ms
-        until = account.until if self.roster.standings[name].is_enrolled else at_ms
+    def _check_sums(self, name: str, timesheet: Timesheet, at_ms: int) -> None:
+        counted = timesheet.up_ms + timesheet.down_ms + timesheet.maintenance_ms + timesheet.unmeasured_ms
+        until = timesheet.until if self.roster.standings[name].is_enrolled else at_ms
         if not self.began or until > at_ms or counted != self.enrolled_ms(name, until):
-            violated(f"{name} was enrolled for {self.enrolled_ms(name, until)} ms, but has {account}")
-        outages = [(each.begins_at, each.until or 0) for each in account.past_outages()]
+            violated(f"{name} was enrolled for {self.enrolled_ms(name, until)} ms, but has {timesheet}")
+        outages = [(each.begins_at, each.until or 0) for each in timesheet.past_outages()]
         if len(outages) < MAX_OUTAGES:
-            outages += [(account.since, account.until)] * (account.health == DOWN)
+            outages += [(timesheet.since, timesheet.until)] * (timesheet.health == DOWN)
             lengths = sum(last - first for first, last in outages)
-            if not lengths == covered(outages, self.began, until) == account.down_ms:
-                violated(f"{name} was down for {account.down_ms} ms, but its outages are {outages}")
+            if not lengths == covered(outages, self.began, until) == timesheet.down_ms:
+                violated(f"{name} was down for {timesheet.down_ms} ms, but its outages are {outages}")
 
     def check_lag(self, number: int) -> None:
-        """An interval is judged: no account is more than one turn behind.
+        """An interval is judged: no timesheet is more than one turn behind.
 
         A banned follower may wait for one turn more after its ban has begun or its check has changed."""
         earlier = number - self.terms.turn_every
@@ -162,7 +162,7 @@ class Times:
             return
         for name, standing in self.roster.standings.items():
             if standing.is_enrolled and not (standing.is_banned and self.rescheduled[name] >= earlier):
-                until = self.accounts[name].until if name in self.accounts else self.began
+                until = self.timesheets[name].until if name in self.timesheets else self.began
                 if until < self.closed_at[earlier - 1]:
                     violated(f"after interval {number} the time of {name} is counted only until {until}")
 

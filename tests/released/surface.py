@@ -31,11 +31,10 @@ import msgspec
 import redis
 import yaml
 
-import database.client
-import raft
-import settings
 import super_node
+from super_node import raft, settings
 from super_node.cli.main import COMMANDS as CLI_COMMANDS
+from super_node.database import client as database_client
 from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.status import NodeStatus
@@ -214,9 +213,9 @@ def python() -> Tree:
     node = {name: parameters(getattr(raft.RaftNode, name)) for name in NODE.split()}
     clients = {
         name: parameters(each)
-        for name, each in vars(database.client).items()
+        for name, each in vars(database_client).items()
         if inspect.isfunction(each)
-        and each.__module__ == "super_node.database.client"
+        and each.__module__ == database_client.__name__
         and not name.startswith("_")
     }
     return {

@@ -129,6 +129,7 @@ LAYERS = (
     ("ledger",),
     ("machine", "database", "checks", "pay"),
     ("clients", "raft.core"),
+    ("operations",),
     ("raft.storage", "raft.peers", "web"),
     ("raft.worker",),
     ("fleet",),
@@ -158,7 +159,23 @@ def test_imports_run_one_way(path: Path) -> None:
             assert layer[other] < layer[own], f"{name_of(path)} imports {module}"
 
 
-APPLICATION = {"machine", "ledger", "clients", "checks", "database", "web"}
+PROCESS_STATE = {
+    *("os.environ", "os.environb", "os.getenv", "os.path.expandvars"),
+    *("sys.argv", "sys.exit", "sys.stdin", "sys.stdout", "sys.stderr"),
+}
+
+
+@pytest.mark.parametrize("path", sorted((PACKAGE / "operations").rglob("*.py")), ids=name_of)
+def test_an_operation_uses_neither_the_terminal_nor_the_environment(path: Path) -> None:
+    tree = parse(path)
+    used = {ast.unparse(node) for node in ast.walk(tree) if isinstance(node, ast.Attribute)}
+    used |= {ast.unparse(node.func) for node in ast.walk(tree) if isinstance(node, ast.Call)}
+    for module, names in imports(tree):
+        used |= {module.partition(".")[0], *(f"{module}.{name}" for name in names)}
+    assert used & {"argparse", "rich", "print", "input", *PROCESS_STATE} == set()
+
+
+APPLICATION = {"machine", "ledger", "clients", "checks", "database", "operations", "web"}
 
 
 @pytest.mark.parametrize("part", ["raft.core", "raft.storage", "raft.peers"])

@@ -12,7 +12,7 @@ from typing import Any
 
 from super_node.cli.fleet.roster import RETRY_S, NotFoundError, Roster, read_roster
 from super_node.cli.options import Between, add_config, add_json
-from super_node.cli.output import failed, print_columns, print_json, progress_bar
+from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.ledger.enrollment.audit import MAX_AUDIT_ENTRIES
 from super_node.remote.cluster import ClusterClient, ClusterError, OldRulesError, UnavailableError, connect
 from super_node.remote.link import client_settings
@@ -58,7 +58,7 @@ def run(options: argparse.Namespace) -> int:
     if options.json:
         print_json({"entries": entries})
         return 0
-    print_columns(_HEAD, [_cells(roster or Roster(), each) for each in entries])
+    print_table(_HEAD, [_cells(roster or Roster(), each) for each in entries])
     more = "; --count N shows earlier ones" if has_more else ""
     print(f"{counted(len(entries), 'change')}{more}")
     return 0

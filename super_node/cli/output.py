@@ -7,17 +7,13 @@ import re
 import signal
 import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from itertools import zip_longest
 from types import FrameType
 from typing import Any
 
 import msgspec
-from rich import box
 from rich.cells import cell_len
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeRemainingColumn
-from rich.table import Table
-from rich.text import Text
 
 from super_node.cli.streams import json_for
 from super_node.runtime.program import PROGRAM
@@ -25,7 +21,6 @@ from super_node.runtime.program import PROGRAM
 Stage = Callable[[str, int | None], None]  # what is being done now; how much there is, None: nobody knows
 Advance = Callable[[int], None]  # so much more is done
 
-MANY_ROWS = 1000  # rich takes a millisecond for each
 _WIDEST_COLUMN = 40  # a longer cell shifts the rest of its own line only
 _CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
 
@@ -37,39 +32,8 @@ def print_json(value: Any) -> None:
 
 
 def console() -> Console:
-    """Where text and tables for people go; into a file or a pipe without folding what is long."""
+    """Return the console for styled text. In a file or a pipe, it wraps only very long lines."""
     return Console(width=None if sys.stdout.isatty() else 160, highlight=False, emoji=False)
-
-
-def print_table(
-    title: str,
-    head: Sequence[str],
-    rows: Iterable[Sequence[str | int]],
-    sums: Sequence[str | int] = (),
-    caption: str = "",
-) -> None:
-    """Prints names and their numbers for people, and the sums as the last row. Many rows are printed as
-    plain lines. So are rows that are wider than the terminal, where a table would cut numbers off."""
-    title, caption = printable(title), printable(caption)
-    lines = [
-        [printable(each) if isinstance(each, str) else f"{each:,}" for each in row]
-        for row in (head, *rows, sums)
-    ]
-    widths = [max(map(len, column)) for column in zip_longest(*lines, fillvalue="")]
-    if len(lines) > MANY_ROWS or sum(widths) + len(widths) + 1 > console().width:
-        print(title)
-        for first, *others in filter(None, lines):
-            cells = [each.rjust(width) for each, width in zip(others, widths[1:], strict=True)]
-            print(first.ljust(widths[0]), *cells, sep="  ")
-        print(caption, end="\n" if caption else "")
-        return
-    table = Table(title=Text(title), caption=Text(caption), box=box.HORIZONTALS, padding=0)
-    table.show_footer = bool(sums)
-    for number, (name, total) in enumerate(zip_longest(lines[0], lines[-1], fillvalue="")):
-        table.add_column(Text(name), Text(total), justify="right" if number else "left")
-    for line in lines[1:-1]:
-        table.add_row(*map(Text, line))
-    console().print(table)
 
 
 def printable(text: str) -> str:
@@ -77,18 +41,38 @@ def printable(text: str) -> str:
     return _CONTROLS.sub(lambda found: ascii(found[0])[1:-1], text)
 
 
-def print_columns(head: Sequence[str], rows: Sequence[Sequence[str]], right: Collection[str] = ()) -> None:
-    """Print users' text in aligned columns, one line for each row. Columns that are empty are left out, and
-    those named in `right` are right-aligned."""
-    columns = []
+def table_lines(
+    head: Sequence[str], rows: Iterable[Sequence[str | int]], right: Collection[str] = ()
+) -> list[str]:
+    """Return the head and one line for each row, in aligned columns of plain text.
+
+    Columns without content are left out, and those named in `right` are right-aligned. No cell is cut or
+    folded, so a table can be wider than the terminal."""
+    columns, total_width = [], 0
     for name, *cells in zip(head, *rows, strict=True):
-        if any(cells):
-            texts = [name, *map(printable, cells)]
+        texts = [printable(each) if isinstance(each, str) else f"{each:,}" for each in (name, *cells)]
+        if any(texts[1:]):
             widths = [len(each) if each.isascii() else cell_len(each) for each in texts]
             widest = min(max(widths), _WIDEST_COLUMN)
             pads = zip(texts, (" " * (widest - width) for width in widths), strict=True)
             columns.append([pad + text if name in right else text + pad for text, pad in pads])
-    sys.stdout.writelines("  ".join(line).rstrip() + "\n" for line in zip(*columns, strict=True))
+            total_width += widest
+    is_tight = sys.stdout.isatty() and total_width + 2 * (len(columns) - 1) > console().width
+    gap = " " if is_tight else "  "
+    return [gap.join(line).rstrip() for line in zip(*columns, strict=True)]
+
+
+def print_table(
+    head: Sequence[str],
+    rows: Iterable[Sequence[str | int]],
+    right: Collection[str] = (),
+    *,
+    title: str = "",
+    caption: str = "",
+) -> None:
+    """Print `table_lines` between a title and a caption."""
+    lines = (printable(title), *table_lines(head, rows, right), printable(caption))
+    sys.stdout.writelines(f"{line}\n" for line in lines if line)
 
 
 def failed(command: str, error: object) -> int:

@@ -8,16 +8,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from rich import box
 from rich.console import Group
 from rich.live import Live
-from rich.markup import escape
-from rich.table import Table
 from rich.text import Text
 
 from super_node.cli.deployment import database_is_local, install_line, start_line
 from super_node.cli.options import Between, add_config, add_json, command_line
-from super_node.cli.output import console, print_json
+from super_node.cli.output import console, print_json, table_lines
 from super_node.cli.status_timing import timing_table
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.remote.link import Failure, client_settings, whole_number
@@ -105,58 +102,49 @@ def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> Group:
     verdict = (
         f"leader: node {cluster.leader}, term {cluster.term}"
         if cluster.healthy
-        else f"NO LEADER: {escape(cluster.problem or '')}"
+        else f"NO LEADER: {cluster.problem or ''}"
     )
     lost = [f"node {each.member.id}: {each.problem}" for each in cluster.nodes if each.problem]
     lost += _refusals(cluster)
     if cluster.database_problem:
         lost.append(cluster.database_problem)
     lost += [each.sentence() for each in cluster.unmeasured]
-    table = Table(
-        title="super node",
-        caption=verdict,
-        caption_style="bold green" if cluster.sound and not cluster.unmeasured else "bold red",
-        box=box.HORIZONTALS,  # narrow: all of it fits into a terminal of 80 columns
-        padding=0,
+    newest_commit = max((report.number("commit_index") or 0 for report in cluster.nodes), default=0)
+    rows = [_row(report, newest_commit) for report in cluster.nodes]
+    table = table_lines(_HEAD, rows, right=_RIGHT)
+    if any(len(line) > console().width for line in table):
+        for row in rows:
+            row[_HEAD.index("log")] = ""  # an empty column is left out; --json has it
+        table = table_lines(_HEAD, rows, right=_RIGHT)
+    return Group(
+        *map(Text, table, ["bold", *map(_style, cluster.nodes)]),
+        Text(verdict, "bold green" if cluster.sound and not cluster.unmeasured else "bold red"),
+        *map(Text, timing_table(cluster)),
+        *(Text(line, "bold red") for line in lost),
+        *(Text(line, "bold yellow") for line in (*steps, *cluster.notes(time.time()))),
     )
-    for name, justify in _COLUMNS:
-        table.add_column(
-            name, justify="right" if justify else "left", no_wrap=name in _WHOLE, overflow="fold"
-        )
-    commits = [report.number("commit_index") or 0 for report in cluster.nodes]
-    for report in cluster.nodes:
-        table.add_row(*_row(report, max(commits, default=0)))
-    notes = [Text(line, "bold yellow") for line in (*steps, *cluster.notes(time.time()))]
-    tables = filter(None, (table, timing_table(cluster)))
-    return Group(*tables, *(Text(line, "bold red") for line in lost), *notes)
 
 
-_COLUMNS = (
-    ("id", True),
-    ("clients", False),
-    ("role", False),
-    ("term", True),
-    ("leader", True),
-    ("commit", True),
-    ("behind", True),
-    ("log", True),
-    ("MongoDB", True),
-    ("up", True),
-)
-_WHOLE = ("id", "clients", "role", "term", "up")  # never broken into two lines
+_HEAD = ("id", "clients", "role", "term", "leader", "commit", "behind", "log", "MongoDB", "up")
+_RIGHT = ("id", *_HEAD[3:])
+
+
+def _style(report: NodeReport) -> str:
+    if report.problem is not None:
+        return "red"
+    return "green" if report.info.get("role") == "leader" else ""
 
 
 def _row(report: NodeReport, newest_commit: int) -> list[str]:
-    member, info = report.member, {name: escape(text) for name, text in report.info.items()}
+    member, info = report.member, report.info
     start = [str(member.id), f"{member.host}:{member.client_port}"]
     if report.problem is not None:
-        return [*start, "[red]no answer[/red]"]
-    role = info.get("role", "?")
+        return [*start, "no answer", *[""] * len(_HEAD[3:])]
     applied = report.number("applied_index")
     leader = info.get("leader_id", "")
     return [
         *start,
-        f"[bold green]{role}[/bold green]" if role == "leader" else role,
+        info.get("role", "?"),
         info.get("term", "?"),
         leader if leader.isdigit() and leader != "0" else "–",
         info.get("commit_index", "?"),

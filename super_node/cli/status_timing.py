@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from rich import box
-from rich.markup import escape
-from rich.table import Table
-
+from super_node.cli.output import table_lines
 from super_node.remote.reports import ClusterReport
 
 _SETTINGS = {
@@ -17,18 +14,15 @@ _SETTINGS = {
 _MAX_PEER_COLUMNS = 5  # more do not fit into 80 columns; --json has all
 
 
-def timing_table(cluster: ClusterReport) -> Table | None:
-    """Return the table, or None if no node reports its timeouts, as releases before 0.9.0 do not."""
+def timing_table(cluster: ClusterReport) -> list[str]:
+    """Return the table's lines. There are none if all nodes are older than 0.9.0, and report no timeouts."""
     reports = [report for report in cluster.nodes if "election_timeout_ms" in report.info]
     if not reports:
-        return None
+        return []
     peers = [report.member.id for report in cluster.nodes][:_MAX_PEER_COLUMNS]
     columns = {f"to {peer}": f"round_trip_ms_{peer}" for peer in peers} | _SETTINGS
-    table = Table(title="round trips and timeouts, ms", box=box.HORIZONTALS, padding=0)
-    for heading in ("id", *columns):
-        table.add_column(heading, justify="right", overflow="fold")
-    for report in reports:
-        table.add_row(
-            str(report.member.id), *(escape(report.info.get(name, "–")) for name in columns.values())
-        )
-    return table
+    head = ("id", *columns)
+    rows = [
+        (str(each.member.id), *(each.info.get(name, "–") for name in columns.values())) for each in reports
+    ]
+    return ["", "round trips and timeouts, ms", *table_lines(head, rows, right=head)]

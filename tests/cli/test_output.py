@@ -4,25 +4,32 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.cli.output import MANY_ROWS, print_table, progress_bar
+from super_node.cli.output import print_table, progress_bar, table_lines
 
 
-def test_a_long_table_is_printed_without_rich_which_is_slow(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+def test_a_table_has_one_aligned_line_for_each_row(capsys: pytest.CaptureFixture[str]) -> None:
+    rows = [("f:cat:2", "", 2000), ("東京", "", 0), ("all", "", 49_995_000_000)]
+    print_table(("follower", "empty", "points"), rows, ("points",), title="payout [red]", caption="until now")
+    assert capsys.readouterr().out.splitlines() == [
+        "payout [red]",
+        "follower          points",
+        "f:cat:2            2,000",
+        "東京                   0",
+        "all       49,995,000,000",
+        "until now",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("width", "line"), [(13, "name  100,000"), (12, "name 100,000"), (5, "name 100,000")]
+)
+def test_a_narrow_terminal_gets_narrower_gaps_and_whole_numbers(
+    monkeypatch: pytest.MonkeyPatch, width: int, line: str
 ) -> None:
-    def said(count: int) -> list[list[str]]:
-        rows = [(f"f:cat:{n}", n * 1000) for n in range(count)]
-        sums = ("all", sum(points for _, points in rows))
-        print_table("payout [red]", ("follower", "points"), rows, sums, "until now")
-        return [line.split() for line in capsys.readouterr().out.splitlines()]
-
-    few = said(3)
-    monkeypatch.delattr("super_node.cli.output.Table")
-    many = said(10 * MANY_ROWS)
-    for lines in (few, many):
-        assert lines[0] == ["payout", "[red]"] and lines[-1] == ["until", "now"]
-        assert ["f:cat:2", "2,000"] in lines
-    assert ["all", "3,000"] in few and many[-2] == ["all", "49,995,000,000"]
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setenv("COLUMNS", str(width))
+    assert table_lines(("a", "b"), [("name", 100_000)])[1] == line
 
 
 def test_a_name_is_never_markup(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
@@ -31,6 +38,6 @@ def test_a_name_is_never_markup(capsys: pytest.CaptureFixture[str], monkeypatch:
     name, shown = "[/eu]:cat:\a", r"[/eu]:cat:\x07"
     with progress_bar() as (stage, _):
         stage(name, 1)
-    print_table(name, (name, "points"), [(name, 1)], (name, 1), name)
+    print_table((name, "points"), [(name, 1), (name, 1)], title=name, caption=name)
     out, errors = capsys.readouterr()
     assert shown in errors and out.count(shown) == 5

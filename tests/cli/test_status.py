@@ -163,13 +163,17 @@ def test_clocks_that_differ_from_log_time_are_named(fields: str, expected: list[
     assert len(notes) == bool(expected) and all(part in notes[0] for part in expected)
 
 
-def test_the_table_fits_into_80_columns() -> None:
+def test_the_table_fits_into_80_columns(monkeypatch: pytest.MonkeyPatch) -> None:
     """With long addresses and numbers, and a node that is away: nothing is cut off, numbers least of all."""
     member = Member(id=1, host="192.168.100.200", raft_port=1, client_port=27201, http_port=3)
     text = info(1, "leader").replace("commit_index:41", "commit_index:1234567")
     assert "commit_index:1234567" in text
     cluster = judge((NodeReport(member, parse_info(text)), NodeReport(member, {}, "no answer in time")))
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setenv("COLUMNS", "80")
     table = shown(cluster, width=80)
+    assert table.splitlines()[1].endswith("1 h 2 min")
     assert "192.168.100.200:27201 leader" in table
     assert "…" not in table
 

@@ -16,10 +16,18 @@ from pathlib import Path
 from typing import NamedTuple, NoReturn
 
 import msgspec
-from rich.markup import escape
-from rich.table import Table
+from rich.text import Text
 
-from super_node.cli.output import Advance, DoneSoFar, console, failed, print_json, progress_bar
+from super_node.cli.output import (
+    Advance,
+    DoneSoFar,
+    console,
+    failed,
+    print_json,
+    printable,
+    progress_bar,
+    table_lines,
+)
 from super_node.machine import prerelease
 from super_node.machine.machine import Machine
 from super_node.machine.snapshot import SnapshotFormatError
@@ -298,27 +306,19 @@ def run(directory: Path, *, as_json: bool) -> int:
     if as_json:
         print_json(report)
     else:
-        console().print(to_table(report))
+        console().print(to_table(report), soft_wrap=True)
     return 0 if report.sound else 1
 
 
-def to_table(report: DirectoryReport) -> Table:
-    """The table for people."""
-    lines = [escape(note) for note in report.notes]
+def to_table(report: DirectoryReport) -> Text:
+    """Return the table of files, the notes and the verdict."""
     title = f"{report.directory}: node {report.node_id} of {report.cluster}"
     if report.node_id is None:
         title = report.directory + ("" if report.cluster is None else f": backup of {report.cluster}")
-    verdict = "sound" if report.sound else f"NOT SOUND: {escape(report.problem or '')}"
-    table = Table(
-        title=escape(title),
-        caption="\n".join([*lines, verdict]),
-        caption_style="bold green" if report.sound else "bold red",
-    )
-    for name in ("file", "what", "bytes", "content"):
-        table.add_column(name, justify="right" if name == "bytes" else "left")
-    for file in report.files:
-        content = (
-            escape(file.content) if file.problem is None else f"[bold red]{escape(file.problem)}[/bold red]"
-        )
-        table.add_row(escape(file.file), file.what, f"{file.bytes:,}", content)
-    return table
+    verdict = "sound" if report.sound else f"NOT SOUND: {report.problem or ''}"
+    rows = [(each.file, each.what, each.bytes, each.problem or each.content) for each in report.files]
+    table = table_lines(("file", "what", "bytes", "content"), rows, right=("bytes",))
+    styles = ["bold", *("bold red" if each.problem else "" for each in report.files)]
+    style = "bold green" if report.sound else "bold red"
+    notes = [Text(printable(each), style) for each in (*report.notes, verdict)]
+    return Text("\n").join([Text(printable(title)), *map(Text, table, styles), *notes])

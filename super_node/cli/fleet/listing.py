@@ -8,7 +8,7 @@ from typing import Any
 
 from super_node.cli.fleet.roster import RETRY_S, Follower, Roster, read_roster
 from super_node.cli.options import add_json
-from super_node.cli.output import print_columns, print_json, progress_bar
+from super_node.cli.output import print_json, print_table, progress_bar
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import counted, utc_minute
@@ -53,7 +53,7 @@ def print_list(roster: Roster, options: argparse.Namespace) -> None:
     if options.json:
         print_json({"followers": [_as_json(roster, each) for each in followers]})
         return
-    print_columns(_HEAD, [_as_cells(roster, each) for each in followers], right=("weight", "uptime"))
+    print_table(_HEAD, [_as_cells(roster, each) for each in followers], right=("weight", "uptime"))
     healths = Counter(each.health for each in followers).most_common()
     print(counted(len(followers), "follower"), *(f"{count:,} {name}" for name, count in healths), sep=", ")
 

@@ -9,13 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import msgspec
-from rich import box
-from rich.table import Table
-from rich.text import Text
 
 from super_node.cli.fleet.roster import RETRY_S, NotFoundError, read_roster
 from super_node.cli.options import add_json
-from super_node.cli.output import console, failed, print_json, progress_bar
+from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.measurement.check_types import SYNTAX, parse_check
@@ -163,13 +160,12 @@ def decide(seen: Sequence[Seen]) -> str:
 
 
 def _print(seen: Sequence[Seen], result: str) -> None:
-    table = Table("node", "result", "time", "what it saw", box=box.HORIZONTALS)
+    rows = []
     for each in seen:
         without_probe = each.code if each.code in (UNREACHABLE, ERROR) else "not probed"
         outcome = {True: "passed", False: "failed", None: without_probe}[each.passed]
         node = f"{each.node}{'' if each.voter else ' (no vote)'}"
         # Without a probe, the note is the same reason in more detail.
         saw = "; ".join(filter(None, (None if each.note and each.passed is None else each.saw, each.note)))
-        table.add_row(node, outcome, "" if each.ms is None else f"{each.ms:,} ms", Text(saw))
-    console().print(table)
-    print(_VERDICTS[result])
+        rows.append((node, outcome, "" if each.ms is None else f"{each.ms:,} ms", saw))
+    print_table(("node", "result", "time", "what it saw"), rows, right=("time",), caption=_VERDICTS[result])

@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
 from super_node.cli.fleet.roster import RETRY_S, read_roster
 from super_node.cli.options import add_json
-from super_node.cli.output import print_columns, print_json
+from super_node.cli.output import print_json, print_table
 from super_node.remote.cluster import ClusterClient, connect
 from super_node.remote.link import client_settings, fields
 from super_node.runtime.formatting import counted, duration, utc_minute
@@ -52,7 +52,7 @@ def run(options: argparse.Namespace) -> int:
     else:
         if options.window is not None:
             print(f"The window {options.window} is {'canceled' if options.cancel else 'announced'}.")
-        print_columns(_HEAD, [_cells(each) for each in windows])
+        print_table(_HEAD, [_cells(each) for each in windows])
         print(counted(len(windows), "window"))
     return 0
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from super_node.cli.output import print_columns
+from super_node.cli.output import print_table
 from super_node.database.documents import to_date
 from super_node.database.xlsx import Cell
 from super_node.ledger.measurement.uptime import percent
@@ -99,9 +99,7 @@ def print_list(title: str, period: Period, plan: Plan, result: Result) -> None:
                 *(_unless_zero(each.carried), each.account, _note(each)),
             )
         )
-    print(f"{title}: period {period.name}, {period.span()}")
-    if table:
-        print_columns(head, table, right=head[1:8])
+    print_table(head, table, right=head[1:8], title=f"{title}: period {period.name}, {period.span()}")
     paid = counted(sum(1 for each in result.payments if _unless_zero(each.amount)), "owner")
     print(f"to pay: {display(totals.total, totals.currency)} to {paid}")
     print(

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.cli.options import command_line
-from super_node.cli.output import print_columns
+from super_node.cli.output import print_table
 from super_node.database.documents import to_date
 from super_node.remote.cluster import ClusterClient, ClusterError, OldRulesError
 from super_node.runtime.formatting import counted, utc_minute
@@ -61,7 +61,7 @@ def print_waiting(claims: Sequence[WaitingClaim], config: Path) -> None:
     rows = [
         (each.follower, each.owner or "", each.id, f"{each.points:,}", utc_minute(each.at)) for each in claims
     ]
-    print_columns(("follower", "owner", "claim id", "points", "claimed"), rows, right={"points"})
+    print_table(("follower", "owner", "claim id", "points", "claimed"), rows, right={"points"})
     print(f"once the money is sent: `{command_line(config, 'payouts', '--paid', 'FOLLOWER', 'CLAIM-ID')}`")
 
 

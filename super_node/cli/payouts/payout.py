@@ -273,7 +273,7 @@ def _print_list(name: str, result: PayoutResult, command: str) -> None:
         head = (*head, "claimed")
         rows = [(*row, "before" if n < result.before else "since then") for n, row in enumerate(rows)]
     sums = (counted(len(rows), "follower"), sum(points for _, points in result.claims), "")[: len(head)]
-    print_table(f"payout {name}", head, rows, sums)
+    print_table(head, [*rows, sums], right=("points",), title=f"payout {name}")
     print(result.note)
     if result.to_pay:
         print(f"once the money is sent: {command} --paid")

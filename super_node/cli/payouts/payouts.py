@@ -77,7 +77,8 @@ def run(options: argparse.Namespace) -> int:
         "half undone": f"half undone: `{command} --undo` goes on",
     }
     states = {each.state for each in found}
-    print_table("payouts", ("payout", "begun", "followers", "points", "min", "state"), rows)
+    head = ("payout", "begun", "followers", "points", "min", "state")
+    print_table(head, rows, right=head[2:5], title="payouts" if rows else "no payouts yet")
     for state, cure in cures.items():
         if state in states:
             print(cure)

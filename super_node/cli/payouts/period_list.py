@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from super_node.cli.output import print_columns
+from super_node.cli.output import print_table
 from super_node.database.documents import to_date
 from super_node.pay.money import display
 from super_node.pay.reading import Payout, Period, list_periods, totals_of
@@ -44,11 +44,11 @@ def print_periods(payouts: Sequence[Payout], unpaid: Sequence[Period], command: 
     ]
     if paid:
         print()
-        print_columns(("payout", "period", "amount", "SHA-256 of the record"), paid, right=("amount",))
+        print_table(("payout", "period", "amount", "SHA-256 of the record"), paid, right=("amount",))
     if unpaid:
         print()
         rows = [(each.name, each.state, each.span()) for each in unpaid[:_MOST_SHOWN]]
-        print_columns(("unpaid period", "state", "time"), rows)
+        print_table(("unpaid period", "state", "time"), rows)
     if older := unpaid[_MOST_SHOWN:]:
         expired = sum(each.state == "expired" for each in older)
         print(f"and {len(older):,} earlier, of which {expired:,} have expired: see --json")

@@ -55,7 +55,9 @@ def run(settings: Settings, options: argparse.Namespace) -> int:
         print_csv(to_csv(_HEAD, rows))
     else:
         head = ("follower", "owners", "weight", "uptime", "unmeasured", "points")
-        print_table(f"rewards of {period.name}", head, map(_shown, lines), caption=caption)
+        print_table(
+            head, map(_shown, lines), right=head[2:], title=f"rewards of {period.name}", caption=caption
+        )
     return 0
 
 

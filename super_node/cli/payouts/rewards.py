@@ -135,7 +135,8 @@ def run(options: argparse.Namespace) -> int:
                 file=sys.stderr,
             )
     else:
-        print_table("rewards", _COLUMNS, map(_shown, lines), _shown(together), period)
+        rows = map(_shown, (*lines, together))
+        print_table(_COLUMNS, rows, right=_COLUMNS[1:], title="rewards", caption=period)
         if together.uptime_basis != BY_TIME:
             print(f"* {UNTIMED_NOTE}")
     return 0

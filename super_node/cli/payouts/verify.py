@@ -9,7 +9,7 @@ from pathlib import Path
 
 import msgspec
 
-from super_node.cli.output import failed, print_columns, print_json, printable, progress_bar
+from super_node.cli.output import failed, print_json, print_table, printable, progress_bar
 from super_node.ledger.money.payments import Sums
 from super_node.pay.money import display
 from super_node.pay.record import NOT_A_RECORD, NotARecordError, PeriodInfo, verify
@@ -120,7 +120,7 @@ def _print(report: Report, *, compared: bool) -> None:
         ("remainder", totals.remainder),
     ]
     shown = [(name, display(amount, totals.currency)) for name, amount in rows]
-    print_columns(("total", "amount"), shown, right=("amount",))
+    print_table(("total", "amount"), shown, right=("amount",))
     print(f"sha256 {report.sha256}")
     print("sound: every result follows from the plan and the inputs")
     if compared:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
 
@@ -21,25 +22,19 @@ from super_node.remote.link import (
     LinkLost,
     client_address,
     error_text,
-    is_unknown_command,
 )
 from super_node.remote.link import TryNextNode as TryNextNode
 from super_node.remote.nearest import nearest
 from super_node.remote.reports import NodeReport, open_if
 from super_node.runtime.asking import ClusterError as ClusterError
+from super_node.runtime.asking import NoPermissionError as NoPermissionError
+from super_node.runtime.asking import OldRulesError as OldRulesError
+from super_node.runtime.asking import cluster_error
 from super_node.settings import Member, SecuritySettings, Settings
 
 ROUND_PAUSE_S = 0.2  # after every node has failed once
 
 _Result = TypeVar("_Result")
-
-
-class OldRulesError(ClusterError):
-    """The command needs a newer rules version than the cluster has in force."""
-
-
-class NoPermissionError(ClusterError):
-    """The user may not run the command."""
 
 
 class UnavailableError(ClusterError):
@@ -130,30 +125,41 @@ class ClusterClient:
 
     def reply_to(self, *command: str) -> Any:
         """Return the first definite reply to a command, even if it is an error. Raises UnavailableError."""
-
-        def request(link: Link) -> Any:
-            reply = link.ask(*command)
-            if (error := error_text(reply)) is not None and error.startswith(TRY_AGAIN):
-                raise TryNextNode(error)
-            return reply
-
-        return self.run(request)
+        return self.run(lambda link: _definite(link.ask(*command)))
 
     def ask(self, *command: str) -> Any:
         """Return the reply to a command. Raises ClusterError, also for an error reply."""
         reply = self.reply_to(*command)
-        if (error := error_text(reply)) is None:
-            return reply
-        if is_unknown_command(error):
-            fix = "start and upgrade all nodes, which `status` names"
-            raise OldRulesError(f"the cluster still has the rules of an older release: {fix}")
-        raise (NoPermissionError if error.startswith("NOPERM") else ClusterError)(error)
+        if (error := error_text(reply)) is not None:
+            raise cluster_error(error)
+        return reply
+
+    def ask_all(self, commands: Sequence[Sequence[str]]) -> list[Any]:
+        """See BatchAsker. Raises UnavailableError."""
+        replies = self.run(lambda link: [_definite(each) for each in link.ask_all(commands)])
+        return [each if (error := error_text(each)) is None else cluster_error(error) for each in replies]
+
+    def try_once(self, *command: str) -> None:
+        """See BatchAsker."""
+
+        def request(link: Link) -> None:
+            with suppress(LinkLost):
+                link.ask(*command)
+
+        self.run(request)
 
     def close(self) -> None:
         """Close the connection. The next request opens a new one."""
         if self._link is not None:
             self._link.close()
             self._link = None
+
+
+def _definite(reply: Any) -> Any:
+    """Return the reply. Raises TryNextNode for an error that another attempt may not get."""
+    if (error := error_text(reply)) is not None and error.startswith(TRY_AGAIN):
+        raise TryNextNode(error)
+    return reply
 
 
 def _has_leader(report: NodeReport) -> bool:

@@ -23,7 +23,9 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from super_node.remote.tls_problems import client_files, shown_at, tls_problem, wrong_certificate
+from super_node.runtime.asking import TRY_AGAIN as TRY_AGAIN
 from super_node.runtime.asking import fields as fields
+from super_node.runtime.asking import is_unknown_command as is_unknown_command
 from super_node.runtime.program import PROGRAM
 from super_node.security.pem import for_openssl
 from super_node.settings import ConfigError, Member, SecuritySettings, Settings, load_settings
@@ -33,8 +35,6 @@ OPEN = SecuritySettings()  # no TLS, no login
 # For each wait. With a round trip of 400 ms, TCP needs about 4 s for a packet that is lost twice.
 REPLY_TIMEOUT_S = 5.0
 NO_REPLY = "no answer in time"
-# Errors that settle nothing: certainly not done, or nobody knows. What counts once may be sent again.
-TRY_AGAIN = ("CLUSTERDOWN", "BUSY", "INDETERMINATE")
 
 _SPEAKS_TLS = "this port speaks TLS"  # how a node replies to a client without TLS, before it disconnects
 _NEEDS_TLS = "speaks TLS: security.client_tls has to be true here too"
@@ -292,19 +292,10 @@ def error_text(answer: Any) -> str | None:
     return str(answer) or type(answer).__name__
 
 
-# The next two errors have only the generic code ERR, and released nodes cannot be given another. Their first
-# words are therefore part of the protocol.
-
-
-def is_unknown_command(error: str) -> bool:
-    """Return whether the error says that this node, or another member, is too old for the command."""
-    return error.startswith(
-        ("the cluster does not know a command yet", "unknown subcommand", "unknown command")
-    )
-
-
 def is_not_a_member(error: str, node_id: int) -> bool:
-    """Return whether the error says that the node named in RAFT REMOVE is not a member."""
+    """Return whether the error says that the node named in RAFT REMOVE is not a member.
+
+    As with is_unknown_command, the error's first words are part of the protocol."""
     return error.startswith(f"node {node_id} is not a member")
 
 

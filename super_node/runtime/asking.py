@@ -7,9 +7,38 @@ from typing import Any, Protocol, TypeVar
 
 import msgspec
 
+# Errors that settle nothing: the command was not executed, or nobody knows. An idempotent one may be resent.
+TRY_AGAIN = ("CLUSTERDOWN", "BUSY", "INDETERMINATE")
+
 
 class ClusterError(Exception):
     """The cluster rejected a request, or gave no usable reply."""
+
+
+class OldRulesError(ClusterError):
+    """The command needs a newer rules version than the cluster has in force."""
+
+
+class NoPermissionError(ClusterError):
+    """The user may not run the command."""
+
+
+def is_unknown_command(error: str) -> bool:
+    """Return whether the error says that this node, or another member, is too old for the command.
+
+    These errors have only the generic code ERR, and released nodes cannot be given another. Their first words
+    are therefore part of the protocol."""
+    return error.startswith(
+        ("the cluster does not know a command yet", "unknown subcommand", "unknown command")
+    )
+
+
+def cluster_error(error: str) -> ClusterError:
+    """Return the exception for an error reply, which is `CODE text`, or only the text for ERR."""
+    if is_unknown_command(error):
+        fix = "start and upgrade all nodes, which `status` names"
+        return OldRulesError(f"the cluster still has the rules of an older release: {fix}")
+    return (NoPermissionError if error.startswith("NOPERM") else ClusterError)(error)
 
 
 class Asker(Protocol):
@@ -17,6 +46,18 @@ class Asker(Protocol):
 
     def ask(self, *command: str) -> Any:
         """Return the reply to a command. Raises ClusterError."""
+
+
+class BatchAsker(Asker, Protocol):
+    """An Asker for long work, which sends many commands at once and cleans up after a failure."""
+
+    def ask_all(self, commands: Sequence[Sequence[str]]) -> list[Any]:
+        """Return the replies to pipelined commands, with a ClusterError in place of each error reply.
+
+        The whole batch may be sent again after a failover. Raises ClusterError if no reply is definite."""
+
+    def try_once(self, *command: str) -> None:
+        """Send a command whose outcome does not matter. It is not retried, and a failure is ignored."""
 
 
 class Paged(msgspec.Struct):

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
 import secrets
 import time
 from collections.abc import Callable, Sequence
-from functools import partial
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from super_node.ledger.enrollment.roster import RENEWED_MS
-from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode
-from super_node.remote.link import TRY_AGAIN, Link, LinkLost, error_text
+from super_node.runtime.asking import BatchAsker, ClusterError
 
 LEASE_MS = RENEWED_MS  # how long a run waits for a run that was killed
 _POLL_S = 0.2
@@ -34,7 +31,7 @@ class Lease:
 
     def __init__(
         self,
-        cluster: ClusterClient,
+        cluster: BatchAsker,
         clock: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], None] = time.sleep,
     ) -> None:
@@ -46,17 +43,9 @@ class Lease:
     def __enter__(self) -> Lease:
         return self
 
-    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
-        if self._asked_at is None:
-            return
-
-        def release(link: Link) -> None:
-            with contextlib.suppress(LinkLost):  # the lease expires sooner than a retry would end
-                link.ask("FLEET", "LEASE", self._run, "0")
-
-        if error is not None:
-            self._cluster.close()  # replies may be outstanding
-        self._cluster.run(release)
+    def __exit__(self, *_: object) -> None:
+        if self._asked_at is not None:  # the lease expires sooner than retries would end
+            self._cluster.try_once("FLEET", "LEASE", self._run, "0")
 
     def hold(self, work: Callable[[], _Result], waiting: Callable[[], None]) -> _Result:
         """Take the lease, and return the result of `work`, during which no other run has changed the fleet.
@@ -92,19 +81,11 @@ class Lease:
         """Run the commands in order. They are idempotent, so a batch is sent again after a failover."""
         for start in range(0, len(commands), _BATCH):
             batch = [("FLEET", "APPLY", self._run, *each) for each in commands[start : start + _BATCH]]
-            for position, reply in enumerate(self._cluster.run(partial(_send, batch)), start):
-                if (error := error_text(reply)) is None:
+            for position, reply in enumerate(self._cluster.ask_all(batch), start):
+                if not isinstance(reply, ClusterError):
                     continue
-                if error.startswith("LEASE"):
+                if str(reply).startswith("LEASE"):
                     self._asked_at = None
                     raise ClusterError("this run stalled, and another `fleet apply` took over")
-                raise RejectedError(position, error)
+                raise RejectedError(position, str(reply))
             advance(len(batch))
-
-
-def _send(batch: Sequence[Sequence[str]], link: Link) -> list[Any]:
-    replies = link.ask_all(batch)
-    for error in filter(None, map(error_text, replies)):
-        if error.startswith(TRY_AGAIN):
-            raise TryNextNode(error)
-    return replies

@@ -8,10 +8,10 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from super_node.cli.fleet.roster import read_roster
 from super_node.cli.follower_access import Login, add_output_options, give_access
 from super_node.cli.options import add_config
 from super_node.follower.access_file import Access
+from super_node.operations.fleet.roster import read_roster
 from super_node.remote.cluster import ClusterClient
 from super_node.settings import ConfigError
 

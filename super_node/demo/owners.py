@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.cli.fleet.roster import read_roster
+from super_node.operations.fleet.roster import read_roster
 from super_node.pay.money import display
 from super_node.pay.plan import plan_of
 from super_node.pay.reading import list_periods

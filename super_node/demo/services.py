@@ -17,15 +17,15 @@ from pathlib import Path
 from socketserver import ThreadingTCPServer
 from typing import Any, NamedTuple
 
-from super_node.cli.fleet.lease import Lease
-from super_node.cli.fleet.plan import make_plan
-from super_node.cli.fleet.roster import read_roster
-from super_node.cli.fleet.sheet import read_fleet_table, validate
 from super_node.database.report import to_csv
 from super_node.demo.owners import pay_so_far
 from super_node.demo.plan import services_address
 from super_node.ledger.enrollment.services import NO_MAJORITY
 from super_node.ledger.measurement.findings import FAILED, PASSED, Saw
+from super_node.operations.fleet.lease import Lease
+from super_node.operations.fleet.plan import make_plan
+from super_node.operations.fleet.roster import read_roster
+from super_node.operations.fleet.sheet import read_fleet_table, validate
 from super_node.pay.compute import PlanError
 from super_node.remote.cluster import ClusterClient, ClusterError
 from super_node.remote.link import TRY_AGAIN, Address, Link, LinkLost, client_address, error_text, fields

@@ -14,17 +14,17 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from super_node.cli.fleet.lease import Lease, RejectedError
-from super_node.cli.fleet.plan import Plan, make_plan
 from super_node.cli.fleet.plan_text import as_json, print_plan, print_problems, summary
-from super_node.cli.fleet.roster import RETRY_S, read_roster
-from super_node.cli.fleet.sheet import Problem, Sheet, SheetError, read_fleet_table, validate
-from super_node.cli.fleet.undialable import address_warnings
 from super_node.cli.options import Between, add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, progress_bar
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MOST_POINTS
+from super_node.operations.fleet.lease import Lease, RejectedError
+from super_node.operations.fleet.plan import Plan, make_plan
+from super_node.operations.fleet.roster import RETRY_S, read_roster
+from super_node.operations.fleet.sheet import Problem, Sheet, SheetError, read_fleet_table, validate
+from super_node.operations.fleet.undialable import address_warnings
 from super_node.remote.cluster import ClusterClient, ClusterError, connect
 from super_node.remote.link import client_settings, fields
 from super_node.runtime.formatting import counted

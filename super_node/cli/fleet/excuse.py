@@ -6,10 +6,10 @@ import argparse
 from datetime import UTC, datetime
 
 from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
-from super_node.cli.fleet.roster import RETRY_S, read_roster
 from super_node.cli.options import add_json
 from super_node.cli.output import DoneSoFar, failed, print_json, progress_bar
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
+from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.remote.cluster import ClusterClient, connect
 from super_node.remote.link import client_settings, fields
 from super_node.runtime.formatting import counted, duration, utc_minute

@@ -12,11 +12,18 @@ from typing import Any
 
 import yaml
 
-from super_node.cli.fleet.cells import COLUMNS, OPTION_COLUMNS, UNCHANGED, encode, join_option, options_of
-from super_node.cli.fleet.roster import RETRY_S, Follower, Owner, Roster, folded, read_roster
 from super_node.cli.output import failed, progress_bar
 from super_node.cli.private_files import write_private
 from super_node.database.xlsx import to_xlsx
+from super_node.operations.fleet.cells import (
+    COLUMNS,
+    OPTION_COLUMNS,
+    UNCHANGED,
+    encode,
+    join_option,
+    options_of,
+)
+from super_node.operations.fleet.roster import RETRY_S, Follower, Owner, Roster, folded, read_roster
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import counted

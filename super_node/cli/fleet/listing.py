@@ -6,9 +6,9 @@ import argparse
 from collections import Counter
 from typing import Any
 
-from super_node.cli.fleet.roster import RETRY_S, Follower, Roster, read_roster
 from super_node.cli.options import add_json
 from super_node.cli.output import print_json, print_table, progress_bar
+from super_node.operations.fleet.roster import RETRY_S, Follower, Roster, read_roster
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import counted, utc_minute

@@ -7,9 +7,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TextIO
 
-from super_node.cli.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
-from super_node.cli.fleet.sheet import Problem
 from super_node.cli.output import printable
+from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
+from super_node.operations.fleet.sheet import Problem
 from super_node.runtime.formatting import counted
 
 ON_A_TERMINAL = 20  # lines of a section

@@ -10,13 +10,13 @@ from functools import partial
 
 import msgspec
 
-from super_node.cli.fleet.roster import RETRY_S, NotFoundError, read_roster
 from super_node.cli.options import add_json
 from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.measurement.check_types import SYNTAX, parse_check
 from super_node.ledger.measurement.findings import FAILED, PASSED, Findings, Saw, pack
+from super_node.operations.fleet.roster import RETRY_S, NotFoundError, read_roster
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import (
     Link,

@@ -8,9 +8,9 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
-from super_node.cli.fleet.roster import RETRY_S, read_roster
 from super_node.cli.options import add_json
 from super_node.cli.output import print_json, print_table
+from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.remote.cluster import ClusterClient, connect
 from super_node.remote.link import client_settings, fields
 from super_node.runtime.formatting import counted, duration, utc_minute

@@ -15,10 +15,10 @@ from unittest import mock
 import redis
 
 import super_node
-from super_node.cli.fleet.plan import Plan, make_plan
-from super_node.cli.fleet.roster import Roster, read_roster
-from super_node.cli.fleet.sheet import validate
 from super_node.commands import Error
+from super_node.operations.fleet.plan import Plan, make_plan
+from super_node.operations.fleet.roster import Roster, read_roster
+from super_node.operations.fleet.sheet import validate
 from super_node.remote.cluster import ClusterClient, try_nodes
 from super_node.remote.link import OPEN
 from super_node.runtime.rules import NEWEST

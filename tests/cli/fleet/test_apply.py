@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from super_node.cli.fleet.lease import LEASE_MS, Lease
-from super_node.cli.fleet.roster import read_roster
+from super_node.operations.fleet.lease import LEASE_MS, Lease
+from super_node.operations.fleet.roster import read_roster
 from super_node.remote.cluster import ClusterError
 from super_node.remote.link import LinkLost
 from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, Admin, LocalCluster
@@ -158,8 +158,8 @@ def test_retired_followers_give_up_their_checks_for_room(
     admin: Admin, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for module in (
-        "super_node.cli.fleet.sheet",
-        "super_node.cli.fleet.plan",
+        "super_node.operations.fleet.sheet",
+        "super_node.operations.fleet.plan",
         "super_node.ledger.enrollment.services",
     ):
         monkeypatch.setattr(f"{module}.MAX_CHECKS", 2)

@@ -164,10 +164,10 @@ def test_a_formula_for_an_empty_cell_makes_no_owner(admin: Admin) -> None:
 def test_too_many_rows_of_yaml_are_refused_before_the_end(
     admin: Admin, monkeypatch: pytest.MonkeyPatch, text: str
 ) -> None:
-    monkeypatch.setattr("super_node.cli.fleet.yaml_table.LIMITS", Limits(rows=2))
+    monkeypatch.setattr("super_node.operations.fleet.yaml_table.LIMITS", Limits(rows=2))
     assert "2 rows" in admin.errors(text, suffix=".yaml")[None, None]
 
 
 def test_another_list_in_yaml_does_not_count_as_rows(admin: Admin, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.cli.fleet.yaml_table.LIMITS", Limits(rows=2))
+    monkeypatch.setattr("super_node.operations.fleet.yaml_table.LIMITS", Limits(rows=2))
     admin.apply("followers:\n- name: a\n- name: b\nnotes:\n- new\n", suffix=".yaml")

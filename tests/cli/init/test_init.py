@@ -15,12 +15,12 @@ import pytest
 import yaml
 
 import super_node
-from super_node.cli.fleet.plan import make_plan
-from super_node.cli.fleet.roster import Roster
-from super_node.cli.fleet.sheet import read_fleet_table, validate
 from super_node.cli.init.answers import members
 from super_node.cli.replace import ReplaceError, replace
 from super_node.commands import Error
+from super_node.operations.fleet.plan import make_plan
+from super_node.operations.fleet.roster import Roster
+from super_node.operations.fleet.sheet import read_fleet_table, validate
 from super_node.remote.reports import NodeReport
 from super_node.security.authority import is_for_host
 from super_node.security.users import Users, permitted

@@ -10,8 +10,8 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Iterable, Iterator
 
-from super_node.cli.fleet.roster import Follower, Owner, Roster, folded
-from super_node.cli.fleet.sheet import Problem
+from super_node.operations.fleet.roster import Follower, Owner, Roster, folded
+from super_node.operations.fleet.sheet import Problem
 
 # A row's number, its follower as the cluster has it, and its owner as the file has it.
 Move = tuple[int, Follower | None, Owner | None]

@@ -5,8 +5,8 @@ from __future__ import annotations
 import socket
 import threading
 
-from super_node.cli.fleet.undialable import THREADS, address_warnings
 from super_node.ledger.measurement.check_types import Check
+from super_node.operations.fleet.undialable import THREADS, address_warnings
 
 ADDRESSES = {
     "allowed.example": ["10.1.0.1"],

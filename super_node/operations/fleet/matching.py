@@ -12,9 +12,9 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from decimal import Decimal
 from typing import NamedTuple, TypeVar
 
-from super_node.cli.fleet.ids import new_ids
-from super_node.cli.fleet.roster import folded
-from super_node.cli.fleet.sheet import Problem
+from super_node.operations.fleet.ids import new_ids
+from super_node.operations.fleet.roster import folded
+from super_node.operations.fleet.sheet import Problem
 
 _NUMBER = re.compile(r"[0-9]+([.,][0-9]+)?(e[+-]?[0-9]{1,3})?", re.IGNORECASE)
 _Item = TypeVar("_Item")

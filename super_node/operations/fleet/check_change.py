@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from super_node.cli.fleet.cells import SECRET_COLUMNS, UNCHANGED, Values, join_option, options_of
-from super_node.cli.fleet.roster import Follower
-from super_node.cli.fleet.sheet import Entry, as_bytes, reason
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, TYPES, Check, parse_check
+from super_node.operations.fleet.cells import SECRET_COLUMNS, UNCHANGED, Values, join_option, options_of
+from super_node.operations.fleet.roster import Follower
+from super_node.operations.fleet.sheet import Entry, as_bytes, reason
 from super_node.runtime.rules import NEWEST
 
 HIDDEN = "(not shown)"

@@ -9,17 +9,26 @@ from collections.abc import Callable, Collection, Iterable
 
 import msgspec
 
-from super_node.cli.fleet.check_change import CheckError, Fields, check_change
-from super_node.cli.fleet.handover import inherited, may_share, newly_shared, renamed
-from super_node.cli.fleet.matching import Kind, Known, Matching, Spelling, Wanted, grouped, likeness, similar
-from super_node.cli.fleet.roster import Follower, Owner, Roster
-from super_node.cli.fleet.sheet import STEP, Entry, Problem, Sheet
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.followers import LEFT
 from super_node.ledger.enrollment.owner_commands import MAX_OWNERS
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
+from super_node.operations.fleet.check_change import CheckError, Fields, check_change
+from super_node.operations.fleet.handover import inherited, may_share, newly_shared, renamed
+from super_node.operations.fleet.matching import (
+    Kind,
+    Known,
+    Matching,
+    Spelling,
+    Wanted,
+    grouped,
+    likeness,
+    similar,
+)
+from super_node.operations.fleet.roster import Follower, Owner, Roster
+from super_node.operations.fleet.sheet import STEP, Entry, Problem, Sheet
 from super_node.runtime.formatting import counted
 from super_node.tables.encodings import SAVE_AS_UTF_8, depends_on_guess
 

@@ -18,8 +18,15 @@ from urllib.parse import quote
 import msgspec
 
 from super_node.checks.jsonpath import compile_path
-from super_node.cli.fleet import yaml_table
-from super_node.cli.fleet.cells import (
+from super_node.clients.accounts import verify
+from super_node.commands import RefusedError
+from super_node.ledger import arguments
+from super_node.ledger.enrollment.owner_commands import parse_account, parse_email
+from super_node.ledger.enrollment.services import MAX_WEIGHT
+from super_node.ledger.enrollment.terms import MAX_CHECKS
+from super_node.ledger.measurement.check_types import Check, parse_check
+from super_node.operations.fleet import yaml_table
+from super_node.operations.fleet.cells import (
     COLUMNS,
     OPTION_COLUMNS,
     SECRET_COLUMNS,
@@ -29,14 +36,7 @@ from super_node.cli.fleet.cells import (
     decode,
     split_option,
 )
-from super_node.cli.fleet.roster import did_you_mean
-from super_node.clients.accounts import verify
-from super_node.commands import RefusedError
-from super_node.ledger import arguments
-from super_node.ledger.enrollment.owner_commands import parse_account, parse_email
-from super_node.ledger.enrollment.services import MAX_WEIGHT
-from super_node.ledger.enrollment.terms import MAX_CHECKS
-from super_node.ledger.measurement.check_types import Check, parse_check
+from super_node.operations.fleet.roster import did_you_mean
 from super_node.tables.numbers import number_reader
 from super_node.tables.reader import Row, Table, TableError, column_of, parse_table, read_file
 

@@ -10,11 +10,11 @@ from typing import Any
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from super_node.cli.fleet.cells import COLUMNS
 from super_node.cli.fleet.export import export
-from super_node.cli.fleet.plan import make_plan
-from super_node.cli.fleet.roster import Roster
-from super_node.cli.fleet.sheet import SheetError, read_fleet_table, validate
+from super_node.operations.fleet.cells import COLUMNS
+from super_node.operations.fleet.plan import make_plan
+from super_node.operations.fleet.roster import Roster
+from super_node.operations.fleet.sheet import SheetError, read_fleet_table, validate
 from super_node.tables.reader import Row, Table
 from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, LocalCluster
 

@@ -28,7 +28,6 @@ from docs.generate import http_api
 from docs.generate.commands import is_own
 from docs.generate.fields import DATA, Fields, of_entry
 from docs.generate.pages import FOLDER, PAGES, text_of
-from setup import HERE, program_files
 from super_node.commands import COMMANDS, Error
 from super_node.database import documents
 from super_node.database.client import new_client
@@ -43,6 +42,7 @@ from super_node.pay.compute import Payee, compute
 from super_node.pay.plan import Plan
 from super_node.pay.reading import list_periods
 from super_node.raft import RaftNode
+from super_node.runtime.program import ROOT
 from super_node.runtime.rules import Rules
 from super_node.status import NodeStatus
 from super_node.web import pages
@@ -63,7 +63,7 @@ def test_the_page_is_current(name: str) -> None:
 def test_the_pages_do_not_depend_on_the_environment(tmp_path: Path) -> None:
     program = "import json; from docs.generate.pages import *; print(json.dumps([*map(text_of, PAGES)]))"
     variables = {"SUPER_NODE_CONFIG": "other.yaml", "SUPER_NODE_REWARDS__REWARD": "7", "COLUMNS": "30"}
-    environment = os.environ | variables | {"PYTHONPATH": str(HERE)}
+    environment = os.environ | variables | {"PYTHONPATH": str(ROOT)}
     printed = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, env=environment)
     assert json.loads(printed) == [*map(text_of, PAGES)]
 
@@ -86,8 +86,8 @@ def test_the_columns_of_the_report_are_described_in_their_order() -> None:
 
 def test_the_error_codes_are_those_in_the_source() -> None:
     found = set()
-    for name in program_files():
-        source = (HERE / name).read_text(encoding="utf-8") if name.endswith(".py") else ""
+    for file in (file for top in ("super_node", "raft", "database") for file in (ROOT / top).rglob("*.py")):
+        source = file.read_text(encoding="utf-8")
         for call in ast.walk(ast.parse(source if "Error" in source else "")):
             is_call = isinstance(call, ast.Call)
             if is_call and ast.unparse(call.func) in ("Error", "RefusedError", "super().__new__"):
@@ -233,7 +233,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Nod
             # Each round of the scenario must see new results on the pages.
             mock.patch("super_node.web.boards.REST", 0),
             mock.patch("super_node.web.computations.REST", 0),
-            mock.patch.multiple("web.public", FRESH_S=0, HISTORY_FRESH_S=0),
+            mock.patch.multiple("super_node.web.public", FRESH_S=0, HISTORY_FRESH_S=0),
         ):
             made.start()
             eventually(

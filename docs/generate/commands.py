@@ -32,7 +32,7 @@ _REDIS_GROUPS = {
 }
 _PATTERNS = {
     Reach.FOLLOWER: "`~follower:NAME`",
-    Reach.FLEET: "`~*`; an owner's login gets its own rows",
+    Reach.FLEET: "`~*`; an owner's login gets that owner's rows",
     Reach.EVERYTHING: "`~*`",
     Reach.CHANNELS: "the channels",
     Reach.PATTERNS: "the patterns",

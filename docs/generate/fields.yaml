@@ -223,11 +223,11 @@ outputs:
 
 # The routes outside web/openapi.json.
 routes:
-  /: The dashboard of the fleet. An owner's login is redirected to its own page.
+  /: The dashboard of the fleet. An owner's login is redirected to that owner's page.
   /cluster: The cluster's members, load and recent problems.
   /f/{id}: The page of one service.
   /o/{owner}: >-
-    The [page of one owner](../guides/owners.md#the-owners-page), by its id or name. Users also need
+    The [page of one owner](../guides/owners.md#the-owners-page), by their id or name. Users also need
     `PERIOD SHARES`. That owner's login needs only `FLEET LIST`.
   /o/{owner}/{payout}: The owner's statement of a period's payout, for the same users.
   /public: The [public status page](../guides/status-page.md). Returns 404 unless `web.public` is true.
@@ -248,7 +248,7 @@ groups:
     `node-` are reserved for the cluster's own nodes, and `JOIN`, `REPORT`, `LEAVE`, `RETIRE`, `CHECK` and `SET` reject
     them. Weights, amounts and the numbers of check options may be typed as `+120` or `1,000`, and durations as `90s`,
     `1h30m` or `14d`, once all nodes run release 0.9.0. A reason is one line of up to 256 bytes of
-    UTF-8. [Concepts](../concepts.md) explains turns, outcomes and bans, and [Measure uptime](../guides/uptime.md) how
+    UTF-8. [Concepts](../concepts.md) explains turns, outcomes and bans, and the [measurement reference](measurement.md) how
     time is counted.
   FLEET: >-
     These commands act on many followers. [`super-node fleet`](cli.md#fleet) runs them for you; see
@@ -256,8 +256,8 @@ groups:
     characters. Times and durations are written as for `FOLLOWER AWAY`. The commands that return JSON are not allowed in
     `MULTI` or `ONCE`.
   OWNER: >-
-    An owner is paid for a set of followers. Its id has 1 to 58 characters from `A-Z a-z 0-9 _ . -`. Owners are never
-    deleted, and the ledger holds up to 100,000. See [Owners](../guides/owners.md).
+    An owner is paid for a set of followers. Their id has 1 to 58 characters from `A-Z a-z 0-9 _ . -`. Owners are never
+    deleted, and their number is [limited](limits.md#the-fleet). See [Owners](../guides/owners.md).
   REWARD: >-
     For every follower, balance = earned − penalties − claimed + adjusted. Claim ids, adjustment ids and payout names
     have 1 to 128 printable ASCII characters. [`super-node payout`](cli.md#payout) runs the payout commands for you;
@@ -279,8 +279,8 @@ groups:
     strings, and there is one database.
   string: "`SET … IFEQ`, `DELEX … IFEQ` and `DELEX … IFNE` are the value conditions of Redis 8.4."
   generic: >-
-    The leader's clock decides when a key expires, and the decision goes through the log. One log entry may `COPY` at
-    most 64 MiB.
+    The leader's clock decides when a key expires, and the decision goes through the log. `COPY` has
+    [a limit](limits.md#commands).
   transactions: A transaction is one log entry, so it is applied completely or not at all, even if nodes fail.
   scripting: >-
     Nodes do not run Lua. They recognize the scripts of common lock and rate-limit libraries by their SHA-1, and run
@@ -288,7 +288,7 @@ groups:
   pubsub: >-
     A message published on any node reaches the subscribers on all nodes, at most once. Messages do not go through the
     log. The replies of `PUBLISH` and `PUBSUB` count only the subscribers of the node that you ask. The
-    [publish and subscribe guide](../guides/pubsub.md) has the limits.
+    [publish and subscribe guide](../guides/pubsub.md) describes delivery.
   connection: >-
     Nodes do not track keys for client-side caching. `CLIENT TRACKING` accepts only node-redis 6.4 or later and redis-py
     8.2 or later, and invalidates every key that they read.
@@ -330,7 +330,7 @@ commands:
     reply: OK
     errors:
       NOFOLLOWER: "`OFF` was given for an unknown follower."
-      ERR: The URL or an option is invalid, an option is repeated or contradicts another, or 20,000 followers already have a check.
+      ERR: The URL or an option is invalid, an option is repeated or contradicts another, or the [limit for checks](limits.md#the-fleet) is reached.
   FOLLOWER JOIN:
     notes: >-
       The command is idempotent, so an active follower can repeat it to learn its next turn. It also readmits a follower
@@ -348,7 +348,7 @@ commands:
       BANNED: The follower is banned. The message gives the seconds to wait.
       RETIRED: An admin has retired the follower. Or an admin has removed it with `LEAVE`, and this user is no admin.
       VERSION: The cluster does not accept this version.
-      ERR: An argument is invalid, or the ledger is full (1,048,576 followers).
+      ERR: An argument is invalid, or the ledger is [full](limits.md#the-fleet).
   FOLLOWER REPORT:
     notes: >-
       An acknowledged report counts even if nodes fail afterwards, unless a health check or a maintenance window decides
@@ -397,7 +397,7 @@ commands:
       GROUP text: The group, of up to 256 bytes of UTF-8.
       OWNER owner: >-
         The id of an existing owner. A change is a transfer: the time and the points up to this log entry are recorded
-        for the former owner. The first owner also gets the time before. A follower can be transferred 1,000 times.
+        for the former owner. The first owner also gets the time before. Transfers are [limited](limits.md#the-fleet).
       WEIGHT n: As in `FOLLOWER WEIGHT`.
       KEEPSECRETS: The new check keeps all headers and the credentials of the current check. It must not give any itself, and must have the same scheme, host and port.
       CHECK url …: As in `FOLLOWER CHECK`, including `OFF`. It must be the last option.
@@ -488,7 +488,7 @@ commands:
     reply: OK
     errors:
       NOFOLLOWER: *unknown
-      ERR: An argument is invalid, or a turn would be worth more than 1,000,000,000 points.
+      ERR: An argument is invalid, or a turn would be worth more than [the limit](limits.md#the-fleet).
   FOLLOWER AWAY:
     notes: >-
       Every turn that overlaps the window is excused, except a turn that is already open. The window counts against
@@ -504,7 +504,7 @@ commands:
       NOFOLLOWER: *unknown
       ERR: >-
         An argument is invalid, the window overlaps another window or exceeds the budget, or the follower already has
-        100 windows in the current budget period and later.
+        [too many windows](limits.md#the-fleet).
   FOLLOWER BACK:
     notes: >-
       Without `from`, the current window ends; a turn that is already excused stays excused. With `from`, the window
@@ -529,7 +529,7 @@ commands:
     reply: OK
     errors:
       NOFOLLOWER: *unknown
-      ERR: An argument is invalid, or 100,000 followers already have an address.
+      ERR: An argument is invalid, or [too many followers](limits.md#notifications) already have an address.
 
   OWNER SET:
     notes: >-
@@ -739,7 +739,7 @@ commands:
 
   NOTICE LIST:
     notes: |
-      The ledger keeps the last 50,000 notices. `about`, `number`, `of` and `text` depend on the kind:
+      The ledger keeps [the latest notices](limits.md#history). `about`, `number`, `of` and `text` depend on the kind:
 
       | Kind | Event | `about` | `number` | `of` | `text` |
       | --- | --- | --- | --- | --- | --- |
@@ -853,7 +853,7 @@ commands:
     fields:
       stored: (integer) 1 if the marks were stored; 0 if another notifier has taken the lease
     errors:
-      ERR: An argument is invalid, or there would be more than 500,000 marks.
+      ERR: An argument is invalid, or there would be [too many marks](limits.md#notifications).
   NOTICE MARKS:
     arguments:
       cursor: *cursor
@@ -933,7 +933,7 @@ commands:
     reply: OK
     errors:
       ERR: >-
-        An argument is invalid, the id or the address belongs to another member, or the cluster already has 32 members.
+        An argument is invalid, the id or the address belongs to another member, or the cluster is [full](limits.md#the-cluster).
   RAFT PROMOTE:
     notes: The command waits up to one election timeout for the learner to catch up.
     reply: OK
@@ -955,10 +955,10 @@ commands:
         as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets
     errors: *invalid
   FLEET AUDIT:
-    notes: The ledger keeps 250,000 entries. [The audit trail](../guides/audit.md) lists the actions.
+    notes: The ledger keeps [the latest entries](limits.md#history). [The audit trail](../guides/audit.md) lists the actions.
     arguments:
       before: *audit_before
-      owner: Returns only the entries about this owner and its followers.
+      owner: Returns only the entries about this owner and their followers.
     reply: page
     fields: *audit_page
     errors: *invalid
@@ -986,8 +986,8 @@ commands:
   FLEET ANNOUNCE:
     notes: >-
       The window works like one of `FOLLOWER AWAY`, but uses no budget and needs no notice. Without `GROUP` it is for all
-      followers except the cluster's own nodes. The command is idempotent. The ledger keeps 200 windows, including
-      those that ended in the last 35 days.
+      followers except the cluster's own nodes. The command is idempotent. The number of windows is
+      [limited](limits.md#the-fleet).
     arguments:
       from: When the first window begins, from now to one year ahead.
       seconds: The length; at most 6 days for a weekly window.
@@ -1090,8 +1090,8 @@ commands:
       1
       ```
 
-      A session keeps the replies for its 64 highest sequence numbers. It expires after an hour without use, or earlier
-      if there are more than 100,000 sessions or they take more than 256 MiB. Each user has its own sessions.
+      A session keeps the replies for its highest sequence numbers, and expires when it is not used; see the
+      [limits](limits.md#sessions). Each user has separate sessions.
     arguments:
       session: >-
         A name of 1 to 128 bytes that does not begin with `~`. With a users file, the limit applies to `user:session`.

@@ -24,8 +24,7 @@ _INTRODUCTION = """\
 # HTTP API reference
 
 Every node serves these routes on its `http_port`, with HTTPS if `security.client_tls` is set. All routes are
-read-only: any method other than GET and HEAD returns 405. A request body of more than 64 KiB returns 413.
-A chunk of the body that is shorter than 64 bytes counts as 64 bytes.
+read-only: any method other than GET and HEAD returns 405. Requests have [limits](limits.md#http).
 
 ```sh
 curl http://127.0.0.1:7301/api/v1/followers/node-1

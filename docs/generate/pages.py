@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from docs.generate import cli, commands, configuration, http_api, metrics, mongodb, python
+from docs.generate import cli, commands, configuration, http_api, limits, metrics, mongodb, python
 from super_node.runtime.program import ROOT
 
 FOLDER = ROOT / "docs/reference"
@@ -11,6 +11,7 @@ PAGES = {
     "cli.md": cli.page,
     "configuration.md": configuration.page,
     "http-api.md": http_api.page,
+    "limits.md": limits.page,
     "metrics.md": metrics.page,
     "mongodb.md": mongodb.page,
     "python.md": python.page,

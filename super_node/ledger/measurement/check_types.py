@@ -25,6 +25,7 @@ from super_node.runtime.rules import Rules
 MAX_URL_BYTES, MAX_TEXT_BYTES, MAX_HEADERS, MAX_REDIRECTS = 1024, 256, 8, 10
 MAX_SENT_BYTES = 4096  # BODY, SEND and the headers together: 80 MiB for the most checks that a cluster takes
 MAX_LAG = 10**15
+MAX_WITHIN_MS, MAX_CERT_DAYS = 30_000, 3650
 METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")
 OPERATORS = ("==", "!=", "<", "<=", ">", ">=")
 
@@ -240,8 +241,10 @@ class Option(NamedTuple):
 OPTIONS = {
     "STATUS": Option(("n",), "status", partial(_number, low=200, high=599)),
     "TEXT": Option(("text",), "text", _line),
-    "WITHIN": Option(("ms",), "within_ms", partial(_number, low=1, high=30_000, unit_ms=1)),
-    "CERT": Option(("days",), "certificate_days", partial(_number, low=1, high=3650, unit_ms=86_400_000)),
+    "WITHIN": Option(("ms",), "within_ms", partial(_number, low=1, high=MAX_WITHIN_MS, unit_ms=1)),
+    "CERT": Option(
+        ("days",), "certificate_days", partial(_number, low=1, high=MAX_CERT_DAYS, unit_ms=86_400_000)
+    ),
     "METHOD": Option(("method",), "method", partial(_one_of, choices=METHODS)),
     "BODY": Option(("text",), "body", _lines),
     "HEADER": Option(("name", "value"), "headers", _header, most=MAX_HEADERS),

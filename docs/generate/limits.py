@@ -1,0 +1,421 @@
+"""limits.md: the fixed limits that a user can meet. Every figure is read from the code."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import AnyStr
+
+from docs.generate.markdown import Blocks, link, table
+from super_node import commands
+from super_node.checks import content, dial, http, rounds
+from super_node.cli.payouts import verify
+from super_node.clients import (
+    connection,
+    costs,
+    handler,
+    mailbox,
+    request,
+    resp,
+    subscriptions,
+    tracking,
+    transactions,
+)
+from super_node.database import later
+from super_node.database import xlsx as workbook
+from super_node.fleet import calendar
+from super_node.ledger import arguments, outbox, times
+from super_node.ledger.enrollment import audit, followers, owner_commands, roster, services, terms
+from super_node.ledger.measurement import (
+    away,
+    check_types,
+    correction_commands,
+    intervals,
+    uptime,
+    why,
+    windows,
+)
+from super_node.ledger.money import period_payouts, periods
+from super_node.ledger.notification import notice_commands, notices
+from super_node.machine import scripts, sessions, strings, users
+from super_node.notify import mail_servers, messages, notifier
+from super_node.pay import paypal, safe, sepa
+from super_node.raft.worker import admin, forwarding, relay
+from super_node.security import pem, rights
+from super_node.security import users as users_file
+from super_node.settings import files
+from super_node.tables import cells, reader, xlsx
+from super_node.web import api, earnings, fleet_view, public, server
+
+_INTRODUCTION = """\
+# Limits reference
+
+These limits are fixed. The [configuration reference](configuration.md#limits) has those that you can set, and
+[Plan capacity](../operating/capacity.md) describes memory and disk. The [command reference](commands.md) has
+each command's page size. *Rejected* means that the command returns an error and changes nothing."""
+
+_BYTES = {"GiB": 2**30, "MiB": 2**20, "MB": 10**6, "KiB": 2**10, "byte": 1}
+_SECONDS = {"day": 86_400, "hour": 3600, "minute": 60, "second": 1}
+_REJECTED = "Rejected"
+
+
+def _in_units(amount: float, units: dict[str, int]) -> str:
+    """Return the amount in the largest unit that divides it, or else in the last unit."""
+    name = next((name for name, each in units.items() if amount % each == 0), [*units][-1])
+    count = amount / units[name]
+    return f"{count:,.10g} {name}{'s' * (name.islower() and count != 1)}"
+
+
+def _size(count: int) -> str:
+    return _in_units(count, _BYTES)
+
+
+def _time(seconds: float) -> str:
+    return _in_units(seconds, _SECONDS)
+
+
+def _longest(pattern: re.Pattern[AnyStr], letter: AnyStr) -> str:
+    """Return the length of the longest name that the pattern accepts."""
+    return f"{max(length for length in range(1024) if pattern.fullmatch(letter * length))} characters"
+
+
+def _shared(most: int, shared: int, least: int) -> str:
+    """Describe a limit for each follower that falls in a large fleet."""
+    return f"{most:,}. Above {shared // most:,} followers, {shared:,} ÷ followers, but at least {least}"
+
+
+def _tables(field: str, shown: Callable[[int], str] = "{:,}".format) -> str:
+    fleet, whole = (shown(getattr(each, field)) for each in (reader.LIMITS, reader.WHOLE_LEDGER))
+    return f"{fleet} for `fleet apply`; {whole} for `notify` and `restore --paid`"
+
+
+# For each section: what is limited, the limit, and what happens beyond it. A number is a count.
+_SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
+    "The fleet": [
+        ("Followers, including retired ones", followers.MAX_FOLLOWERS, "A new follower is rejected"),
+        (
+            "Followers with a health check",
+            terms.MAX_CHECKS,
+            "A new check is rejected. `fleet apply` makes room by removing the checks of retired followers",
+        ),
+        ("Owners", owner_commands.MAX_OWNERS, "A new owner is rejected"),
+        (
+            "Turns in an interval",
+            intervals.MOST_TURNS,
+            """Further turns move to later intervals, as far as `rewards.turn_every` allows. Then the interval
+            grows, and the leader logs the [value to set](../operating/capacity.md#large-fleets)""",
+        ),
+        ("Weight", services.MAX_WEIGHT, _REJECTED),
+        (
+            "Points of one turn",
+            terms.MOST_POINTS,
+            "The weight is rejected. If you raise `reward` or `penalty` later, the turn's value is capped",
+        ),
+        ("Points of one adjustment", f"±{arguments.MAX_ADJUSTMENT:,}", _REJECTED),
+        ("Transfers of one follower", roster.MAX_TRANSFERS, "Rejected. Enroll the service under a new id"),
+        ("A follower's own windows, in the current budget period and later", away.MOST_ANNOUNCED, _REJECTED),
+        (
+            f"""Windows for a group or for all, including those that ended in the last
+            {_time(windows.KEPT_MS / 1000)}""",
+            windows.MAX_WINDOWS,
+            _REJECTED,
+        ),
+        ("Length of a window, and time until it begins", _time(times.YEAR_S), _REJECTED),
+        ("Length of a weekly window", _time(windows.MAX_WEEKLY_S), _REJECTED),
+        ("Corrections by `fleet excuse`", correction_commands.MAX_CORRECTIONS, _REJECTED),
+    ],
+    "Names and texts": [
+        ("Follower id", _longest(arguments._FOLLOWER_ID, b"a"), _REJECTED),
+        ("Owner id", _longest(arguments._OWNER_ID, b"a"), _REJECTED),
+        (
+            "Name of a payout; id of a claim, adjustment, window or correction",
+            _longest(arguments._CLAIM_ID, b"a"),
+            _REJECTED,
+        ),
+        ("Name of a follower, owner or group", _size(arguments.MAX_NAME_BYTES), _REJECTED),
+        ("Reason", _size(arguments.MAX_REASON_BYTES), _REJECTED),
+        ("An owner's e-mail address", _size(owner_commands.MAX_EMAIL_BYTES), _REJECTED),
+        ("`address` of `FOLLOWER JOIN`", _size(arguments.MAX_ADDRESS_BYTES), _REJECTED),
+        ("`data` of `FOLLOWER REPORT`", _size(arguments.MAX_DATA_BYTES), _REJECTED),
+    ],
+    "Health checks": [
+        ("URL", _size(check_types.MAX_URL_BYTES), _REJECTED),
+        ("`TEXT`; a path or value of `JSON` or `FRESH`", _size(check_types.MAX_TEXT_BYTES), _REJECTED),
+        ("`BODY` and the headers together; `SEND`", _size(check_types.MAX_SENT_BYTES), _REJECTED),
+        ("Headers", check_types.MAX_HEADERS, _REJECTED),
+        ("Name of a header", _longest(check_types._TOKEN, b"a"), _REJECTED),
+        ("`REDIRECTS`", check_types.MAX_REDIRECTS, _REJECTED),
+        ("`WITHIN`", _time(check_types.MAX_WITHIN_MS / 1000), _REJECTED),
+        ("`CERT`", f"{check_types.MAX_CERT_DAYS:,} days", _REJECTED),
+        ("Lag of `FRESH`", check_types.MAX_LAG, _REJECTED),
+        ("Addresses of one host name", dial.MOST_ADDRESSES, "The probe does not try the others"),
+        (
+            f"""Body of a response, after decompression. Each piece counts as at least
+            {_size(content.LEAST_PIECE)}""",
+            _size(content.MOST_BYTES),
+            "The probe [judges what it has read](measurement.md#what-a-probe-reads)",
+        ),
+        ("Bytes received for a response", _size(http.MOST_WIRE_BYTES), "The probe fails"),
+        ("Header lines of a response", http.MOST_HEADER_LINES, "The probe fails"),
+        ("CPU time for `JSON` and `FRESH`", _time(content.JSON_CPU_S), "The probe fails"),
+        ("Concurrent `fleet test` probes on one node", rounds.MOST_TRIALS, "`BUSY`"),
+    ],
+    "History": [
+        ("Turns of each follower", followers.KEPT_OUTCOMES, "The ledger drops the oldest"),
+        (
+            "Turns of each follower that have the nodes' results",
+            why.KEPT_TURNS,
+            "The ledger drops the oldest",
+        ),
+        (
+            "Turns of each follower that `restore` recovers from MongoDB",
+            _shared(followers.KEPT_OUTCOMES, later.MOST_OUTCOMES, 1),
+            "Earlier turns are not recovered",
+        ),
+        (
+            "Ended outages of each follower",
+            _shared(uptime.MAX_OUTAGES, uptime.ALL_OUTAGES, uptime.MIN_OUTAGES),
+            "The ledger drops the oldest, which `fleet excuse` then cannot correct",
+        ),
+        (
+            "Closed pay periods",
+            _shared(periods.MAX_KEPT, periods.ALL_KEPT, periods.MIN_KEPT),
+            "The oldest period [expires](../guides/payouts.md#periods), and can no longer be paid",
+        ),
+        ("Closed intervals", intervals.KEPT_CLOSED, "The ledger drops the oldest"),
+        (
+            "Entries of the audit trail",
+            audit.MAX_AUDIT_ENTRIES,
+            """The ledger drops the oldest. `maintenance` entries, which any owner can cause, displace only
+            each other once they fill half of the trail""",
+        ),
+        (
+            "Notices",
+            notices.MOST_NOTICES,
+            "The ledger drops the oldest. If `notify` had not read them, it alerts the operator",
+        ),
+    ],
+    "The queue for MongoDB": [
+        (
+            "Outcomes",
+            f"{_size(outbox.DEFAULT_BYTES)}, or {outbox.MOST_RECORDS:,} intervals",
+            "The oldest rows for `intervals` and `summary` are dropped",
+        ),
+        ("Other rows", outbox.MOST_ROWS, "New rows for days, bans, outages and rejected claims are dropped"),
+    ],
+    "Pay": [
+        ("Pay plan, as JSON", _size(period_payouts.MAX_PLAN_BYTES), "The payout is rejected"),
+        (
+            "Periods that are planned ahead",
+            calendar.PLANNED - 1,
+            "If the cluster is down for longer, one period covers the rest of that time",
+        ),
+        ("Payments in a Safe file", safe.MAX_ROWS, "`payout` writes further files"),
+        ("Payments in a PayPal file", paypal.MAX_ROWS, "`payout` writes further files"),
+        ("One SEPA payment", f"{sepa._MAX_AMOUNT:,} EUR", "The payment is left out, and `payout` lists it"),
+        ("Name in a SEPA file", f"{sepa._NAME_LENGTH} characters", "The name is cut"),
+        ("Rows that `--xlsx` writes", workbook.MOST_ROWS, "The command fails. Use `--csv`"),
+    ],
+    "Files": [
+        ("Size of a CSV or xlsx file", _tables("file_bytes", _size), _REJECTED),
+        (
+            "Unpacked size of an xlsx file",
+            f"""{_tables("unpacked_bytes", _size)}. At most {xlsx._MAX_RATIO} times the file's size plus
+            {_size(cells.MB)}""",
+            _REJECTED,
+        ),
+        ("Filled rows of a table", _tables("rows"), _REJECTED),
+        ("Filled cells of a table", _tables("cells"), _REJECTED),
+        ("Filled columns of a table", cells.MAX_COLUMNS, _REJECTED),
+        ("Filled rows in which the header is sought", reader._HEADER_WITHIN, "The header is not found"),
+        ("Sheets of an xlsx file", xlsx._MAX_SHEETS, _REJECTED),
+        ("Lines of a CSV file", reader._MAX_LINES, _REJECTED),
+        ("Characters in one row of a CSV file", cells.MB, _REJECTED),
+        ("config.yaml", _size(files.MAX_CONFIG_BYTES), _REJECTED),
+        ("A certificate or key file", _size(pem.MAX_FILE_BYTES), _REJECTED),
+        ("A payout's record, for `verify`", _size(verify.MOST_BYTES), _REJECTED),
+    ],
+    "Notifications": [
+        ("Followers with a `FOLLOWER NOTIFY` address", notice_commands.MOST_ADDRESSES, _REJECTED),
+        ("Length of that address", f"{notice_commands.LONGEST_ADDRESS:,} characters", _REJECTED),
+        ("Events or followers in one message", messages.LISTED, "The message counts the others"),
+        ("Messages in flight to chats and webhooks", notifier.MOST_IN_FLIGHT, "Further messages wait"),
+        ("Connections to one mail server", mail_servers.CONNECTIONS, "Further messages wait"),
+        ("Marks of `NOTICE MARK`", notice_commands.MOST_MARKS, _REJECTED),
+        ("Size of a mark", _size(notice_commands.LONGEST_MARK), _REJECTED),
+    ],
+    "Commands": [
+        (
+            "Request, and thus a key or a value that it sets",
+            "`limits.max_request_bytes`",
+            "The node replies with an error and closes the connection",
+        ),
+        (
+            "Inline request, as typed into telnet",
+            _size(resp.MAX_INLINE_BYTES),
+            "The node replies with an error and closes the connection",
+        ),
+        ("Value that `APPEND` builds", _size(strings.LONGEST_VALUE), _REJECTED),
+        ("Values that the `COPY` commands of one log entry copy", _size(strings.LONGEST_VALUE), _REJECTED),
+        ("Values in the reply of `MGET`", _size(strings.LONGEST_VALUE), "An error replaces the reply"),
+        (
+            "Replies to the commands of a pipeline that run together",
+            _size(request.MAX_ANSWERS_BYTES),
+            "The commands are executed, and errors replace the further replies",
+        ),
+        (
+            "Replies to writes that a node forwards to the leader together",
+            _size(forwarding.MAX_REPLY_BYTES),
+            "The writes are executed, and errors replace the large replies. Send them to the leader",
+        ),
+        (
+            "Replies that a client has not read",
+            _size(connection.MAX_ANSWER_BYTES),
+            "The client is disconnected",
+        ),
+        ("Pattern of `KEYS`, `SCAN` or an ACL rule", _size(commands.LONGEST_PATTERN), _REJECTED),
+        (
+            "Text matched by a part of a pattern that is between two `*` and contains `?` or `[]`",
+            _size(commands.MOST_EFFORT),
+            f"""Rejected in `ACL SETUSER`, and elsewhere if keys or channels of more than
+            {_size(costs.SHORT_NAME_BYTES)} would make the pattern slow""",
+        ),
+        ("Keys that a [script](../redis.md#scripts) may scan", strings.MOST_KEYS_TO_SEARCH, _REJECTED),
+        ("Token of a script's lock on several keys", _size(scripts._LONGEST_SHARED_TOKEN), _REJECTED),
+        (
+            "Repeated invalidations that are queued on a node",
+            _size(tracking.MAX_WAITING_BYTES),
+            "A client that reads with tracking on is disconnected",
+        ),
+    ],
+    "Transactions": [
+        ("Commands", transactions.MAX_COMMANDS, "Rejected, and `EXEC` discards the transaction"),
+        (
+            "Size, including the watched keys",
+            _size(transactions.MAX_BYTES),
+            "Rejected, and `EXEC` discards the transaction",
+        ),
+        (
+            "[Bulk commands](edge-cases.md#bulk-commands)",
+            f"{costs.FEW_BULK}, or any number that takes about {_time(costs.BUDGET_US / 1e6)}",
+            "`EXEC` returns `EXECABORT`",
+        ),
+    ],
+    "Sessions": [
+        ("Name of a `ONCE` session", _size(sessions.MAX_NAME_BYTES), _REJECTED),
+        ("Highest sequence numbers that can be retried", sessions.KEPT, "A lower number is rejected"),
+        (
+            "Stored reply",
+            _size(sessions.MAX_ANSWER_BYTES),
+            "A retry returns an error that confirms that the command was executed",
+        ),
+        ("Time without use", _time(sessions.IDLE_MS / 1000), "The session expires"),
+        (
+            "All sessions",
+            f"{sessions.MAX_SESSIONS:,}, or {_size(sessions.MAX_TABLE_BYTES)}",
+            "The least recently used session expires",
+        ),
+        (
+            "Time for which an expired session is remembered",
+            f"{_time(sessions.TOMBSTONE_MS / 1000)}, or until {sessions.MAX_TOMBSTONES:,} more have expired",
+            "A retry is executed again",
+        ),
+    ],
+    "Publish and subscribe": [
+        ("Message", f"{_size(mailbox.MAX_PAYLOAD_BYTES)}, and `limits.max_request_bytes`", _REJECTED),
+        ("Channel name or pattern", _size(subscriptions.MAX_NAME_BYTES), _REJECTED),
+        ("Subscriptions of one connection", subscriptions.MAX_SUBSCRIPTIONS, _REJECTED),
+        ("Different patterns on one node", _size(subscriptions.MAX_PATTERN_BYTES), _REJECTED),
+        (
+            """Patterns on one node that have text between two `*`. If that text contains `?` or `[]`, the
+            pattern counts once for each byte that the text matches""",
+            subscriptions.MAX_PATTERN_EFFORT,
+            _REJECTED,
+        ),
+        (
+            "Unread messages of a subscriber",
+            _size(connection.MAX_PUSH_BYTES),
+            "The subscriber is disconnected",
+        ),
+        (
+            "Events of the cluster that a node has not sent yet",
+            handler.MAX_NEWS,
+            "Subscribers are disconnected",
+        ),
+        ("Messages in flight to one node", f"About {_size(relay.WINDOW)}", "Publishers wait"),
+        (
+            f"Wait for a node to deliver the next {_size(relay.PARCEL)}",
+            _time(relay.PATIENCE_MS / 1000),
+            "Publishers stop waiting, and that node misses messages until it catches up",
+        ),
+    ],
+    "Users": [
+        ("Cluster users", users.MAX_USERS, "A new user is rejected"),
+        ("User name, of letters, digits and `_ . @ -`", _longest(rights.NAME, "a"), _REJECTED),
+        ("Password", f"At least {users_file.SHORTEST_SECRET} characters", _REJECTED),
+        ("Rules of a cluster user, as `ACL LIST` prints them", _size(users.MAX_USER_BYTES), _REJECTED),
+        ("Rules in one `ACL SETUSER`; names in one `ACL DELUSER`", users.MAX_WORDS, _REJECTED),
+        ("Reply of `ACL LIST`", _size(connection.MAX_ANSWER_BYTES), "Rejected. Use `ACL USERS`"),
+        ("Users file", _size(users_file.MAX_FILE_BYTES), "The file is rejected"),
+        ("Line of the users file", f"{users_file.MAX_LINE:,} characters", "The file is rejected"),
+        ("Mistakes reported for the users file", users_file._MOST_PROBLEMS, "The node stops reading"),
+        ("Time to log in", _time(connection.STRANGER_S), "The client is disconnected"),
+        (
+            "Request before the login",
+            f"{connection.STRANGER_WORDS} arguments of {_size(connection.STRANGER_WORD_BYTES)}",
+            "The client is disconnected",
+        ),
+        ("Wrong passwords on one connection", connection.MOST_WRONG_SECRETS, "The last one closes it"),
+        (
+            "Login attempts on one connection with names that are not in the users file",
+            connection.STRANGER_LOOKUPS,
+            "The client is disconnected",
+        ),
+    ],
+    "HTTP": [
+        (
+            "Connections to one node",
+            f"{server.MAX_CONNECTIONS}, or fewer with [few open files](../operating/capacity.md#open-files)",
+            "The connection that has been without a response for longest is closed",
+        ),
+        (
+            "Time for a request, or between two requests",
+            _time(server.DEADLINE_S),
+            "The connection is closed",
+        ),
+        ("Request line and headers", _size(server.MAX_HEAD_BYTES), "Status 431 if they are still incomplete"),
+        (
+            f"Request body. Each chunk counts as at least {_size(server.LEAST_CHUNK_BYTES)}",
+            _size(server.MAX_BODY_BYTES),
+            "Status 413",
+        ),
+        ("Rows on a page of the API", api.MOST, "Status 400"),
+        ("Followers in a downloaded report", api.MOST_LINES, "Status 400. Use `super-node rewards`"),
+        (
+            "Services in the dashboard's table",
+            f"{fleet_view.MOST_PAGES} pages of {fleet_view.PAGE}",
+            "The table ends. Search or filter instead",
+        ),
+        ("Owners or groups in the dashboard's menus", fleet_view.MOST_CHOICES, "The menu is left out"),
+        ("Search text", f"{fleet_view.MAX_SEARCH} characters", "Status 400"),
+        ("Statements on an owner's page", earnings.MOST_STATEMENTS, "Older ones keep their addresses"),
+        ("Services on one page of the status page", public.PAGE, "There are further pages"),
+        ("Outages of each service on the status page", public.OUTAGES, "Older ones are not listed"),
+    ],
+    "The cluster": [
+        ("Members", admin.MAX_MEMBERS, "`RAFT ADD` is rejected"),
+        ("Membership changes that wait", admin.MAX_WAITING, "`BUSY`"),
+        ("Backups that are being read from one node", admin.MAX_OPEN, "`BUSY`"),
+    ],
+}
+
+
+def page() -> Blocks:
+    yield _INTRODUCTION
+    yield "\n".join(f"- {link(title)}" for title in _SECTIONS)
+    for title, rows in _SECTIONS.items():
+        yield f"## {title}"
+        yield table(
+            ("What", "Limit", "Beyond the limit"),
+            ((what, f"{most:,}" if isinstance(most, int) else most, beyond) for what, most, beyond in rows),
+        )

@@ -27,7 +27,8 @@ OLD_NAMES = "super_node/runtime/super_node.pth"
 # All of them are compiled, or none. A module that defines a msgspec.Struct cannot be among them: mypyc drops
 # the options of such a class.
 COMPILED = (
-    "clients/connection.py", "clients/port.py", "clients/request.py", "clients/resp.py",
+    "clients/connection.py", "clients/dispatch.py", "clients/port.py", "clients/request.py",
+    "clients/resp.py",
     "machine/keys.py", "machine/keyspace.py", "machine/machine.py", "machine/script_table.py",
     "machine/scripts.py", "machine/strings.py", "status/meter.py",
     "fleet/fleet.py", "fleet/intervals.py", "raft/node.py", "raft/worker/parts.py",

@@ -1,8 +1,8 @@
 """What keeps a node that is behind the log from going by old users of the cluster.
 
 Before such a user logs in, the node catches up (clients/catching_up.py). The user's later reads and writes
-need no such wait (clients/port.py): a read catches up by itself and is refused if that has revoked the user,
-a write is judged in the log (~AS). Users of the file never wait, so they get in without a quorum.
+need no such wait (clients/dispatch.py): a read catches up by itself and is refused if that has revoked the
+user, a write is judged in the log (~AS). Users of the file never wait, so they get in without a quorum.
 
 Owner: the worker.
 """

@@ -12,6 +12,7 @@ import redis
 
 from super_node.clients import connection as connection_module
 from super_node.clients import port
+from super_node.clients.dispatch import MAX_PLANNED
 from super_node.clients.handler import Handler
 from super_node.clients.port import MAX_BATCH_COMMANDS
 from super_node.clients.request import BUSY
@@ -90,7 +91,7 @@ def test_a_pipeline_longer_than_a_batch_and_a_read(harness: Harness, wire: Wire)
 def test_a_batch_of_the_ledger_s_commands_is_smaller(harness: Harness, wire: Wire) -> None:
     wire.send(resp(b"REWARD", b"BALANCE", b"x") * 1500)
     eventually(lambda: sum(harness.backend.batches) == 1500)
-    assert max(harness.backend.batches) == port.MAX_PLANNED
+    assert max(harness.backend.batches) == MAX_PLANNED
 
 
 def test_a_command_of_very_many_words_is_served(wire: Wire) -> None:

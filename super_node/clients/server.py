@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable
 
 from super_node.clients import acl_commands, cluster_commands, command_docs, slow_log  # noqa: F401  # their commands
+from super_node.clients.asker import UserAsker
 from super_node.clients.connection import Backend, Connection, ServerState, close_gently, shown_address
 from super_node.clients.handler import Handler
 from super_node.clients.handshakes import Handshakes
@@ -24,7 +25,7 @@ from super_node.runtime.sockets import Poller, Stream, listen
 from super_node.security import ports
 from super_node.security.quiet_log import QuietLog
 from super_node.security.tls import Certificates
-from super_node.security.users import Users
+from super_node.security.users import User, Users
 from super_node.settings import Settings
 from super_node.status.meter import Meter
 
@@ -128,14 +129,23 @@ class ClientServer:
                 log.error("thread %s does not end", thread.name)
         self._accepting.close()
 
-    def serve(self, sock: Stream, address: object) -> None:
-        """Takes over a connected socket as one more client; refuses one too many. Returns at once."""
+    def asker_for(self, user: User, address: str, retry_s: float = 0.0) -> UserAsker:
+        """Return an asker that runs commands as a user whom the caller has authenticated. Close it after use.
+
+        address: where the user is, for CLIENT LIST and ACL LOG. retry_s: see UserAsker."""
+        return UserAsker(user, lambda sock: self.serve(sock, address, user), retry_s)
+
+    def serve(self, sock: Stream, address: object, user: User | None = None) -> None:
+        """Take over a connected socket as a client, unless there are too many. Returns at once.
+
+        user: as whom the client is already logged in."""
         shown = shown_address(address)
         with self._lock:
             full = self._room() <= 0
             if self._running and not full:
                 self._state.meter.clients_accepted += 1
                 connection = Connection(sock, shown, self._state)
+                connection.user = user or connection.user
                 self._state.connections[connection.number] = connection
                 connection.poke()
                 return

@@ -219,6 +219,7 @@ class Assembly:
             node.member.http_port,
             node.on_fatal,
             submit=node.submit,
+            asker_for=self.clients.asker_for,
             meter=node.meter,
             metrics=metrics.page,
             users=node.users,

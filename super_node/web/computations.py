@@ -33,7 +33,9 @@ log = logging.getLogger(__name__)
 
 
 class WorkerAsker:
-    """An Asker (runtime/asking.py) inside the node, for a thread that may wait. It has every permission."""
+    """An Asker (runtime/asking.py) for results that all users share, on a thread that may wait.
+
+    It reads everything and changes nothing. To act for a user, see HttpServer.asker_for."""
 
     def __init__(self, submit: Callable[[Request], bool]) -> None:
         self._submit = submit

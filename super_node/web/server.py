@@ -25,16 +25,17 @@ from typing import Any
 
 import h11
 
+from super_node.clients.asker import AskerFor, UserAsker
 from super_node.clients.connection import MOST_WRONG_SECRETS
 from super_node.clients.request import BUSY, Request
-from super_node.commands import Error
+from super_node.commands import INTERNAL, READ, Error, Words, lookup, unwrapped
 from super_node.database.report import Records
 from super_node.ledger.views.board import Board
 from super_node.runtime.sockets import Buffer, Poller, Stream, listen, receive_bytes
 from super_node.security import ports
 from super_node.security.quiet_log import QuietLog
 from super_node.security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
-from super_node.security.users import Users
+from super_node.security.users import User, Users
 from super_node.settings import PayoutSettings, WebSettings
 from super_node.status import NodeStatus
 from super_node.status.meter import Meter
@@ -56,6 +57,9 @@ _CONTINUE = h11.InformationalResponse(status_code=100, headers=[], reason="Conti
 
 Respond = Callable[[str, str, Header], Page | Later]
 log = logging.getLogger(__name__)
+
+_SCANS = ([[b"~BOARD"]], [[b"~LEDGER"]])  # marked as writes, but the worker only reads its ledger for them
+_NEEDS_USER = Error("NOPERM a page can run this command only as a user")
 
 
 class Exchange:
@@ -191,9 +195,31 @@ class _Client:
     patience_ends_s: float = 0.0
 
 
+def _submit_read(submit: Callable[[Request], bool], request: Request) -> bool:
+    """Submit a request, unless it could change something. The worker would not validate or attribute it."""
+    is_harmless = request.commands in _SCANS if request.writes else all(map(_is_read, request.commands))
+    if is_harmless:
+        return submit(request)
+    request.fail(_NEEDS_USER)
+    return True
+
+
+def _is_read(words: Words) -> bool:
+    words = unwrapped(words)
+    found = INTERNAL.get(words[0]) or lookup(words)
+    return not isinstance(found, Error) and found.kind is READ
+
+
+def _no_client_port(user: User, _address: str, _retry_s: float) -> UserAsker:
+    return UserAsker(user, socket.socket.close)
+
+
 class HttpServer:
     """Listens on host:port (0: any free one). status(): the newest published snapshot; submit(request): has
     the worker answer a request, False: too many are pending. Both from any thread.
+
+    Pages read through `submit` with the node's own permissions, after Site has checked the user's. It takes
+    no writes: a page changes something only through `asker_for`, as its user.
 
     At MAX_CONNECTIONS the one that has been without an answer for longest gives way to a new one, so that
     clients that never finish keep no monitor out. metrics(): the page /metrics. users: who may see what;
@@ -210,6 +236,7 @@ class HttpServer:
         on_fatal: Callable[[str, BaseException], None],
         *,
         submit: Callable[[Request], bool] = lambda _request: False,
+        asker_for: AskerFor = _no_client_port,
         meter: Meter | None = None,
         metrics: Callable[[], Page] | None = None,
         users: Users | None = None,
@@ -221,6 +248,8 @@ class HttpServer:
         deadline_s: float = DEADLINE_S,
         max_connections: int = MAX_CONNECTIONS,
     ) -> None:
+        self.asker_for = asker_for
+        self._submit = partial(_submit_read, submit)
         self._status = status
         self._users = users or Users()
         self._site = Site(
@@ -228,13 +257,12 @@ class HttpServer:
             secure=certificates is not None,
             web=web,
             payouts=payouts,
-            submit=submit,
+            submit=self._submit,
             board=board,
         )
         self._certificates = certificates
         self._buffer = Buffer(_READ_BYTES + RECORD_BYTES)
         self._quiet_log = QuietLog(log)
-        self._submit = submit
         self._host = host
         self._wanted_port = port
         self._on_fatal = on_fatal

@@ -96,6 +96,23 @@ def progress_bar() -> Iterator[tuple[Stage, Advance]]:
         yield stage, lambda more: progress.advance(task, more)
 
 
+@contextlib.contextmanager
+def step_bar() -> Iterator[Callable[[str, int, int], None]]:
+    """A progress bar for an operation, which reports its step, the units done, and their total or 0."""
+    with progress_bar() as (stage, advance):
+        shown, shown_done = ("", 0), 0
+
+        def progress(step: str, done: int, total: int) -> None:
+            nonlocal shown, shown_done
+            if (step, total) != shown:
+                stage(step, total or None)
+                shown, shown_done = (step, total), 0
+            advance(done - shown_done)
+            shown_done = done
+
+        yield progress
+
+
 def tell_step(what: str) -> None:
     """A line on standard error for a step that is done."""
     print(f"✓ {what}", file=sys.stderr, flush=True)

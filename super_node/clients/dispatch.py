@@ -30,11 +30,7 @@ from super_node.clients import (
 from super_node.clients.acl_commands import make_fit_for_log
 from super_node.clients.bulk_queue import Admission, BulkQueue
 from super_node.clients.catching_up import Need
-from super_node.clients.connection import (
-    Connection,
-    LocalCommands,
-    ServerState,
-)
+from super_node.clients.connection import Connection, LocalCommands, ServerState
 from super_node.clients.handler import Handler, carry_out
 from super_node.clients.request import Request
 from super_node.clients.resp import NULL_ARRAY, array_items, encode_reply

@@ -14,10 +14,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Final
 
-from super_node.clients import (
-    logins,
-    tracking,
-)
+from super_node.clients import logins, tracking
 from super_node.clients.bulk_queue import BulkQueue
 from super_node.clients.connection import (
     LARGE_ANSWERS,
@@ -31,10 +28,7 @@ from super_node.clients.dispatch import Dispatcher
 from super_node.clients.handler import Handler
 from super_node.clients.request import Request
 from super_node.clients.resp import encode_reply
-from super_node.commands import (
-    Error,
-    Words,
-)
+from super_node.commands import Error, Words
 from super_node.runtime.sockets import Buffer, receive_bytes
 
 log = logging.getLogger(__name__)

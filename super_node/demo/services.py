@@ -22,10 +22,8 @@ from super_node.demo.owners import pay_so_far
 from super_node.demo.plan import services_address
 from super_node.ledger.enrollment.services import NO_MAJORITY
 from super_node.ledger.measurement.findings import FAILED, PASSED, Saw
-from super_node.operations.fleet.lease import Lease
-from super_node.operations.fleet.plan import make_plan
-from super_node.operations.fleet.roster import read_roster
-from super_node.operations.fleet.sheet import read_fleet_table, validate
+from super_node.operations.fleet.apply import apply_sheet
+from super_node.operations.fleet.sheet import read_sheet
 from super_node.pay.compute import PlanError
 from super_node.remote.cluster import ClusterClient, ClusterError
 from super_node.remote.link import TRY_AGAIN, Address, Link, LinkLost, client_address, error_text, fields
@@ -149,10 +147,9 @@ class Services:
 
     def _apply_file(self, leader: Address) -> None:
         """Do what `fleet apply` does. Raises ClusterError, also while the leader is taking office."""
-        sheet = validate(read_fleet_table(self._file), {})
-        with ClusterClient([leader], self._settings.security) as cluster, Lease(cluster) as lease:
-            plan = lease.hold(lambda: make_plan(sheet, read_roster(cluster)), lambda: None)
-            lease.apply([each.command for each in plan.changes], lambda _count: None)
+        sheet = read_sheet(self._file.read_bytes(), self._file.name, {})
+        with ClusterClient([leader], self._settings.security) as cluster:
+            apply_sheet(cluster, self._settings, sheet)
 
     def _enrol(self, link: Link) -> None:
         """Kept data may have a ban, which ends now, and a maintenance, which goes on."""

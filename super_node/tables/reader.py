@@ -40,6 +40,7 @@ __all__ = [
     "Row",
     "Table",
     "TableError",
+    "check_size",
     "column_of",
     "parse_table",
     "protect",
@@ -112,9 +113,14 @@ def read_file(path: Path, limits: Limits = LIMITS) -> bytes:
                 content += chunk
     except OSError as problem:
         raise TableError(f"cannot read it: {problem.strerror or problem}") from None
+    check_size(content, limits)
+    return bytes(content)
+
+
+def check_size(content: bytes | bytearray, limits: Limits = LIMITS) -> None:
+    """Raises TableError if a file's content is too large."""
     if len(content) > limits.file_bytes:
         raise too_large(limits.file_bytes // MB, "MB")
-    return bytes(content)
 
 
 def parse_table(

@@ -1,7 +1,4 @@
-"""`super-node fleet apply FILE`: validates a fleet file, prints what it changes, and applies it.
-
-sheet.py reads the file, plan.py compares it with the roster, lease.py runs the plan, and plan_text.py prints.
-"""
+"""`super-node fleet apply FILE`: validates a fleet file, prints what it changes, and applies it."""
 
 from __future__ import annotations
 
@@ -10,26 +7,24 @@ import contextlib
 import gc
 import os
 import sys
-from collections.abc import Callable
-from functools import partial
 from pathlib import Path
 
 from super_node.cli.fleet.plan_text import as_json, print_plan, print_problems, summary
 from super_node.cli.options import Between, add_json
-from super_node.cli.output import ended_by_sigterm, failed, print_json, progress_bar
-from super_node.ledger.arguments import member_name
+from super_node.cli.output import ended_by_sigterm, failed, print_json, step_bar
 from super_node.ledger.enrollment.services import MAX_WEIGHT
-from super_node.ledger.enrollment.terms import MOST_POINTS
-from super_node.operations.fleet.lease import Lease, RejectedError
-from super_node.operations.fleet.plan import Plan, make_plan
-from super_node.operations.fleet.roster import RETRY_S, read_roster
-from super_node.operations.fleet.sheet import Problem, Sheet, SheetError, read_fleet_table, validate
-from super_node.operations.fleet.undialable import address_warnings
-from super_node.remote.cluster import ClusterClient, ClusterError, connect
-from super_node.remote.link import client_settings, fields
+from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
+from super_node.operations.fleet.plan import Plan
+from super_node.operations.fleet.roster import RETRY_S
+from super_node.operations.fleet.sheet import Sheet, SheetError, read_sheet
+from super_node.remote.cluster import ClusterError, connect
+from super_node.remote.link import client_settings
+from super_node.runtime.asking import BatchAsker
 from super_node.runtime.formatting import counted
 from super_node.settings import Settings
+from super_node.tables.reader import TableError, read_file
 
+_WAITING = "Waiting for another `fleet apply` to finish…"
 _RESUME = "a part of the plan may be applied: run the command again to finish it"
 
 
@@ -88,70 +83,98 @@ def run(options: argparse.Namespace) -> int:
 def _run(options: argparse.Namespace) -> int:
     settings = client_settings(options.config)
     try:
-        with progress_bar() as (stage, advance):
-            stage("reading the file", None)
-            table = read_fleet_table(options.file, options.sheet, options.encoding)
-            stage("validating", len(table.rows))
-            sheet = validate(table, os.environ, options.scale_weights, advance)
+        sheet = _read(options)
     except SheetError as error:
         return _refuse(options, Sheet(), Plan(errors=error.problems))
     if sheet.errors:  # the cluster can reveal more of them, but is not worth waiting for
         plan = Plan(errors=sheet.errors, warnings=sheet.warnings)
         with contextlib.suppress(ClusterError), connect(settings, 0) as cluster:
-            plan = _plan(options, settings, sheet, cluster, lambda: None)
+            plan = _dry_run(options, settings, sheet, cluster)
         return _refuse(options, sheet, plan)
-    with (
-        ended_by_sigterm(),
-        connect(settings, RETRY_S, leader_first=True) as cluster,
-        Lease(cluster) as lease,
-    ):
-        planning = partial(_plan, options, settings, sheet, cluster, lease.renew)
-        plan = planning() if options.dry_run else lease.hold(planning, _tell_waiting)
-        if plan.errors:
-            return _refuse(options, sheet, plan)
-        checks = {each.name: each.check for each in plan.changes if each.check}
-        plan.warnings += [
-            Problem(None, None, each) for each in address_warnings(checks, settings.checks.networks)
-        ]
-        return _carry_out(options, sheet, plan, lease)
+    try:
+        with ended_by_sigterm(), connect(settings, RETRY_S, leader_first=True) as cluster:
+            plan = (_dry_run if options.dry_run else _apply)(options, settings, sheet, cluster)
+    except PartlyAppliedError as error:
+        if error.problem is None:
+            return failed("fleet apply", f"{error}; {_RESUME}")
+        print_problems(str(options.file), [error.problem], sheet.headers)
+        return failed("fleet apply", f"correct this; {_RESUME}")
+    if plan.errors:
+        return _refuse(options, sheet, plan)
+    if options.json:
+        print_json(as_json(plan, sheet.variables, applied=not options.dry_run))
+    else:
+        outcome = (
+            "No changes" if not plan.changes else "Dry run, not applied" if options.dry_run else "Applied"
+        )
+        print(f"{outcome}: {summary(plan, prune=options.prune)}.")
+    return 0
 
 
-def _tell_waiting() -> None:
-    print("Waiting for another `fleet apply` to finish…", file=sys.stderr, flush=True)
-
-
-def _plan(
-    options: argparse.Namespace,
-    settings: Settings,
-    sheet: Sheet,
-    cluster: ClusterClient,
-    renew: Callable[[], None],
-) -> Plan:
-    def step(count: int) -> None:
-        advance(count)
-        renew()
-
-    with progress_bar() as (stage, advance):
-        stage("reading the cluster's fleet", None)
-        max_weight, roster = _max_weight(cluster, settings), read_roster(cluster, step)
-        stage("comparing", len(sheet.entries))
-        return make_plan(
-            sheet,
-            roster,
-            prune=options.prune,
-            max_weight=max_weight,
-            sharing=options.allow_shared,
-            advance=step,
+def _read(options: argparse.Namespace) -> Sheet:
+    try:
+        content = read_file(options.file)
+    except TableError as error:
+        raise SheetError(*error.problems) from None
+    with step_bar() as bar:
+        return read_sheet(
+            content,
+            options.file.name,
+            os.environ,
+            sheet_name=options.sheet,
+            encoding=options.encoding,
+            weight_factor=options.scale_weights,
+            progress=bar,
         )
 
 
-def _max_weight(cluster: ClusterClient, settings: Settings) -> int:
-    """Return the highest weight under the reward policy in force, which any member's FOLLOWER INFO has."""
-    for member in settings.cluster.nodes:
-        policy = fields(fields(cluster.reply_to("FOLLOWER", "INFO", member_name(member.id))).get("policy"))
-        if policy:
-            return min(MAX_WEIGHT, MOST_POINTS // max(1, int(policy["reward"]), int(policy["penalty"])))
-    return MAX_WEIGHT
+def _dry_run(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluster: BatchAsker) -> Plan:
+    with step_bar() as bar:
+        plan = plan_sheet(
+            cluster, settings, sheet, prune=options.prune, sharing=options.allow_shared, progress=bar
+        )
+    if not plan.errors:
+        _print_changes(options, sheet, plan)
+    return plan
+
+
+def _apply(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluster: BatchAsker) -> Plan:
+    bars, has_begun = contextlib.ExitStack(), False
+    bar = bars.enter_context(step_bar())
+
+    def progress(step: str, done: int, total: int) -> None:
+        bar(step, done, total)
+
+    def on_plan(plan: Plan) -> None:
+        nonlocal bar, has_begun
+        bars.close()  # a bar would capture what is printed
+        _print_changes(options, sheet, plan)
+        bar, has_begun = bars.enter_context(step_bar()), True
+
+    try:
+        with bars:
+            return apply_sheet(
+                cluster,
+                settings,
+                sheet,
+                prune=options.prune,
+                sharing=options.allow_shared,
+                progress=progress,
+                on_wait=lambda: print(_WAITING, file=sys.stderr, flush=True),
+                on_plan=on_plan,
+            )
+    except KeyboardInterrupt:
+        if has_begun:
+            failed("fleet apply", f"interrupted; {_RESUME}")
+        raise
+
+
+def _print_changes(options: argparse.Namespace, sheet: Sheet, plan: Plan) -> None:
+    if not options.json:
+        print_plan(plan, prune=options.prune)
+        if sheet.variables:
+            print(f"Environment variables used: {', '.join(sorted(sheet.variables))}", flush=True)
+        print_problems(f"warning: {options.file}", plan.warnings, sheet.headers)
 
 
 def _refuse(options: argparse.Namespace, sheet: Sheet, plan: Plan) -> int:
@@ -162,34 +185,3 @@ def _refuse(options: argparse.Namespace, sheet: Sheet, plan: Plan) -> int:
         print_problems(str(options.file), plan.errors, sheet.headers)
     failed("fleet apply", f"{counted(len(plan.errors), 'error')} in the file; nothing was changed")
     return 2
-
-
-def _carry_out(options: argparse.Namespace, sheet: Sheet, plan: Plan, lease: Lease) -> int:
-    if not options.json:
-        print_plan(plan, prune=options.prune)
-        if sheet.variables:
-            print(f"Environment variables used: {', '.join(sorted(sheet.variables))}", flush=True)
-        print_problems(f"warning: {options.file}", plan.warnings, sheet.headers)
-    if not options.dry_run:
-        try:
-            with progress_bar() as (stage, advance):
-                stage("applying", len(plan.changes))
-                lease.apply([each.command for each in plan.changes], advance)
-        except RejectedError as error:
-            change = plan.changes[error.position]
-            problem = Problem(change.row, None, f"the cluster rejected {change.name!r}: {error}")
-            print_problems(str(options.file), [problem], sheet.headers)
-            return failed("fleet apply", f"correct this; {_RESUME}")
-        except ClusterError as error:
-            return failed("fleet apply", f"{error}; {_RESUME}")
-        except KeyboardInterrupt:
-            failed("fleet apply", f"interrupted; {_RESUME}")
-            raise
-    if options.json:
-        print_json(as_json(plan, sheet.variables, applied=not options.dry_run))
-    else:
-        outcome = (
-            "No changes" if not plan.changes else "Dry run, not applied" if options.dry_run else "Applied"
-        )
-        print(f"{outcome}: {summary(plan, prune=options.prune)}.")
-    return 0

@@ -7,11 +7,12 @@ from datetime import UTC, datetime
 
 from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
 from super_node.cli.options import add_json
-from super_node.cli.output import DoneSoFar, failed, print_json, progress_bar
+from super_node.cli.output import failed, print_json, step_bar
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
-from super_node.operations.fleet.roster import RETRY_S, read_roster
-from super_node.remote.cluster import ClusterClient, connect
-from super_node.remote.link import client_settings, fields
+from super_node.operations.fleet.maintenance import excuse_downtime
+from super_node.operations.fleet.roster import RETRY_S
+from super_node.remote.cluster import connect
+from super_node.remote.link import client_settings
 from super_node.runtime.formatting import counted, duration, utc_minute
 
 
@@ -42,32 +43,28 @@ def run(options: argparse.Namespace) -> int:
     now = datetime.now(UTC)
     begin = moment("--from", options.begin, options.timezone, now)
     until = moment("--until", options.until, options.timezone, now)
-    with connect(client_settings(options.config), RETRY_S) as cluster, progress_bar() as (stage, advance):
-        words = [
-            "FLEET",
-            "EXCUSE",
+    with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:
+        excuse = excuse_downtime(
+            cluster,
             options.correction,
             begin,
             until,
             options.reason,
-            *_scope(cluster, options),
-        ]
-        state, show = fields(cluster.ask(*words)), DoneSoFar(advance)
-        stage("excusing downtime", state["total"])
-        while state["done"] < state["total"]:
-            show(state["done"], state["total"])
-            state = fields(cluster.ask(*words))
-    seconds, incomplete = state["excused_ms"] / 1000, state["incomplete"]
-    window = f"from {utc_minute(state['from'])} until {utc_minute(state['until'])}"
+            follower=options.follower,
+            group=options.group,
+            progress=bar,
+        )
+    seconds, incomplete = excuse.excused_ms / 1000, excuse.incomplete
+    window = f"from {utc_minute(excuse.from_ms)} until {utc_minute(excuse.until_ms)}"
     if options.json:
-        result = {name: state[name] for name in ("from", "until", "followers", "incomplete")}
-        print_json({"id": options.correction, **result, "excused_s": seconds})
-    elif state["followers"]:
+        result = {"id": options.correction, "from": excuse.from_ms, "until": excuse.until_ms}
+        print_json({**result, "followers": excuse.followers, "incomplete": incomplete, "excused_s": seconds})
+    elif excuse.followers:
         print(f"The downtime {window} now counts as maintenance:")
-        print(f"{duration(str(seconds))} in all, of {counted(state['followers'], 'follower')}.")
+        print(f"{duration(str(seconds))} in all, of {counted(excuse.followers, 'follower')}.")
     else:
         print(f"There is no downtime {window}, so no uptime has changed.")
-    if state["repeated"] and not options.json:
+    if excuse.repeated and not options.json:
         print(f"The correction {options.correction} was already complete, so this run has changed nothing.")
     if incomplete:
         return failed(
@@ -76,12 +73,3 @@ def run(options: argparse.Namespace) -> int:
             f"the ledger keeps at most {MAX_OUTAGES} outages of each",
         )
     return 0
-
-
-def _scope(cluster: ClusterClient, options: argparse.Namespace) -> list[str]:
-    if options.all:
-        return []
-    if options.group is not None:
-        return ["GROUP", read_roster(cluster).group(options.group)]
-    is_member = options.follower.startswith("node-")
-    return ["FOLLOWER", options.follower if is_member else read_roster(cluster).follower(options.follower).id]

@@ -40,16 +40,9 @@ def run(options: argparse.Namespace) -> int:
 
 def print_list(roster: Roster, options: argparse.Namespace) -> None:
     """Print the followers that the options select. Raises NotFoundError."""
-    owner = None if options.owner is None else roster.owner(options.owner).id
-    group = None if options.group is None else roster.group(options.group)
-    followers = [
-        each
-        for each in roster.followers.values()
-        if (options.retired or not each.retired)
-        and (not options.down or each.health == "down")
-        and owner in (None, each.owner)
-        and group in (None, each.group)
-    ]
+    followers = roster.select(
+        owner=options.owner, group=options.group, down=options.down, retired=options.retired
+    )
     if options.json:
         print_json({"followers": [_as_json(roster, each) for each in followers]})
         return

@@ -10,9 +10,10 @@ from zoneinfo import ZoneInfo
 from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
 from super_node.cli.options import add_json
 from super_node.cli.output import print_json, print_table
-from super_node.operations.fleet.roster import RETRY_S, read_roster
+from super_node.operations.fleet.maintenance import announce_window, cancel_window, list_windows
+from super_node.operations.fleet.roster import RETRY_S
 from super_node.remote.cluster import ClusterClient, connect
-from super_node.remote.link import client_settings, fields
+from super_node.remote.link import client_settings
 from super_node.runtime.formatting import counted, duration, utc_minute
 from super_node.settings import ConfigError
 
@@ -43,10 +44,10 @@ def run(options: argparse.Namespace) -> int:
     _check(options)
     with connect(client_settings(options.config), RETRY_S) as cluster:
         if options.cancel:
-            cluster.ask("FLEET", "CANCEL", options.window)
+            cancel_window(cluster, options.window)
         elif options.window is not None:
             _announce(cluster, options)
-        windows = [fields(each) for each in cluster.ask("FLEET", "WINDOWS")]
+        windows = list_windows(cluster)
     if options.json:
         print_json({"windows": windows})
     else:
@@ -75,9 +76,10 @@ def _check(options: argparse.Namespace) -> None:
 
 def _announce(cluster: ClusterClient, options: argparse.Namespace) -> None:
     begin = moment("--from", options.begin, options.timezone, datetime.now(UTC))
-    group = [] if options.all else ["GROUP", read_roster(cluster).group(options.group)]
-    weekly = ["WEEKLY", options.timezone.key] if options.weekly else []
-    cluster.ask("FLEET", "ANNOUNCE", options.window, begin, options.length, options.reason, *group, *weekly)
+    weekly = options.timezone if options.weekly else None
+    announce_window(
+        cluster, options.window, begin, options.length, options.reason, group=options.group, weekly=weekly
+    )
 
 
 def _cells(window: dict[str, Any]) -> tuple[str, ...]:

@@ -64,6 +64,16 @@ class Plan(msgspec.Struct):
     warnings: list[Problem] = []
 
 
+class _Row(msgspec.Struct, gc=False):
+    """An entry with its follower as the cluster has it, if it exists, and its owner as the file has it."""
+
+    entry: Entry
+    id: str
+    current: Follower | None
+    owner: Owner | None
+    matched_by_url: bool  # neither the id nor the name has matched
+
+
 def make_plan(
     sheet: Sheet,
     roster: Roster,
@@ -80,29 +90,51 @@ def make_plan(
     entries = [each for each in sheet.entries if each.fields.get("name") or each.fields.get("id")]
     owners = _plan_owners(plan, entries, roster, sharing)
     advance(0)
+    matching = _match_followers(plan, entries, roster, prune=prune)
+    _refuse_wrong_sheet(plan, sheet, [each in roster.followers for each in matching.ids], prune=prune)
+    rows = [
+        _Row(entry, follower_id, roster.followers.get(follower_id), owner, at in matching.by_trait)
+        for at, (entry, follower_id, owner) in enumerate(zip(entries, matching.ids, owners, strict=True))
+    ]
+    _check_transfers(plan, rows, roster, sharing)
+    _refuse_similar_groups(plan, rows, roster, prune=prune)
+    changes = _plan_followers(plan, rows, roster, max_weight, advance)
+    if "url" in sheet.headers:
+        _warn_of_missing_urls(plan, changes.values())
+    _order(plan, changes, matching, roster, prune=prune)
+    if sheet.is_doubtful:
+        _refuse_guessed_letters(plan)
+    for problems in (plan.errors, plan.warnings):
+        problems.sort(key=lambda each: each.row or 0)
+    return plan
+
+
+def _match_followers(plan: Plan, entries: list[Entry], roster: Roster, *, prune: bool) -> Matching:
+    """Find each entry's follower, and add the followers without an entry to `plan.missing`."""
     wanted = [
         Wanted(each.row, each.fields.get("id", ""), each.fields.get("name", ""), each.url) for each in entries
     ]
     known = (Known(each.id, each.name, each.url, each.retired) for each in roster.followers.values())
     matching = _note(plan, Matching(_FOLLOWERS, wanted, known, prune=prune))
-    absent = [roster.followers[each] for each in matching.absent]
-    plan.missing = [each for each in absent if not each.retired]
-    if prune and plan.missing and not sheet.entries:
-        message = "has no rows, so --prune would retire every follower: list those that stay"
-        plan.errors.append(Problem(None, None, message))
-    _refuse_wrong_sheet(plan, sheet, [each in roster.followers for each in matching.ids], prune=prune)
-    moves = [
-        (it.row, roster.followers.get(at), to)
-        for it, at, to in zip(entries, matching.ids, owners, strict=True)
-    ]
+    plan.missing = [roster.followers[each.id] for each in matching.absent.values() if not each.retired]
+    return matching
+
+
+def _check_transfers(plan: Plan, rows: list[_Row], roster: Roster, sharing: Collection[str]) -> None:
+    moves = [(each.entry.row, each.current, each.owner) for each in rows]
     plan.errors += inherited(moves, roster, sharing)
-    plan.warnings += [] if plan.errors else newly_shared(moves, roster, sharing)
-    _refuse_similar_groups(plan, zip(entries, matching.ids, strict=True), roster, prune=prune)
+    if not plan.errors:
+        plan.warnings += newly_shared(moves, roster, sharing)
+
+
+def _plan_followers(
+    plan: Plan, rows: list[_Row], roster: Roster, max_weight: int, advance: Callable[[int], None]
+) -> dict[int, Change]:
+    """Return the changes by the index of their rows, and count the other rows in `plan.unchanged`."""
     changes = {}
-    for at, (entry, follower_id) in enumerate(zip(entries, matching.ids, strict=True)):
-        current = roster.followers.get(follower_id)
-        change = _plan_follower(plan, entry, follower_id, current, owners[at], roster)
-        if at in matching.by_trait and current and current.owner and "owner" in change.fields:
+    for at, row in enumerate(rows):
+        entry, current, change = row.entry, row.current, _plan_follower(plan, row, roster)
+        if row.matched_by_url and current and current.owner and "owner" in change.fields:
             message = (
                 f"{change.name!r} has the URL of {current.name!r}, but another owner. To rename and transfer "
                 f"that follower, write {current.id} into the column id; to add a new one, write a new id"
@@ -115,21 +147,15 @@ def make_plan(
             changes[at] = change
         if at % STEP == STEP - 1:
             advance(STEP)
-    if "url" in sheet.headers:
-        _warn_of_missing_urls(
-            plan, [each for each in changes.values() if each.action == ADD and not each.check]
-        )
-    plan.unchanged = len(entries) - len(changes)
-    _order(plan, changes, matching.doubtful, absent, roster, prune=prune)
-    if sheet.is_doubtful:
-        _refuse_guessed_letters(plan)
-    for problems in (plan.errors, plan.warnings):
-        problems.sort(key=lambda each: each.row or 0)
-    return plan
+    plan.unchanged = len(rows) - len(changes)
+    return changes
 
 
 def _refuse_wrong_sheet(plan: Plan, sheet: Sheet, known: list[bool], *, prune: bool) -> None:
-    """Refuse the first of several tables if it may be another list. known: whether each row is a follower."""
+    """Refuse a table that is probably not the fleet. known: whether each row is an existing follower."""
+    if prune and plan.missing and not sheet.entries:
+        message = "has no rows, so --prune would retire every follower: list those that stay"
+        plan.errors.append(Problem(None, None, message))
     if not sheet.rivals or 2 * sum(known) > len(known):
         return
     best = max(sheet.rivals, key=lambda name: _fleet_columns(sheet.rivals[name]))
@@ -162,8 +188,9 @@ def _refuse_guessed_letters(plan: Plan) -> None:
         plan.errors.append(Problem(change.row, None, message))
 
 
-def _warn_of_missing_urls(plan: Plan, added: list[Change]) -> None:
+def _warn_of_missing_urls(plan: Plan, changes: Iterable[Change]) -> None:
     """A note below the table looks like such a row."""
+    added = [each for each in changes if each.action == ADD and not each.check]
     if added and not plan.errors:
         others = f", like {len(added) - 1:,} more," if len(added) > 1 else ""
         message = f"{added[0].name!r}{others} is new and has no URL, so it must send its own reports"
@@ -251,9 +278,8 @@ def _words(fields: Fields) -> list[str]:
     return [word for name, (_, new) in fields.items() for word in (name.upper(), str(new or ""))]
 
 
-def _plan_follower(
-    plan: Plan, entry: Entry, follower_id: str, current: Follower | None, owner: Owner | None, roster: Roster
-) -> Change:
+def _plan_follower(plan: Plan, row: _Row, roster: Roster) -> Change:
+    entry, follower_id, current, owner = row.entry, row.id, row.current, row.owner
     old, cells = current or Follower(follower_id), entry.fields
     action = ADD if current is None else ENROLL if old.retired and not old.removed else CHANGE
     name = cells.get("name") or old.name
@@ -284,15 +310,13 @@ def _plan_follower(
     return change
 
 
-def _refuse_similar_groups(
-    plan: Plan, rows: Iterable[tuple[Entry, str]], roster: Roster, *, prune: bool
-) -> None:
+def _refuse_similar_groups(plan: Plan, rows: list[_Row], roster: Roster, *, prune: bool) -> None:
     spellings: dict[str, Spelling] = {}
     others = {each.id: each.group for each in roster.followers.values() if not (prune or each.retired)}
-    for entry, follower_id in rows:
-        current = roster.followers.get(follower_id) or Follower(follower_id)
+    for row in rows:
+        entry, current = row.entry, row.current or Follower(row.id)
         group = entry.fields.get("group", current.group)
-        others.pop(follower_id, None)
+        others.pop(row.id, None)
         if group == current.group or group not in spellings:
             spellings[group] = Spelling(entry.row, group, group == current.group)
     outside = dict.fromkeys(filter(None, others.values()))
@@ -304,19 +328,14 @@ def _refuse_similar_groups(
 
 
 def _order(
-    plan: Plan,
-    changes: dict[int, Change],
-    doubtful: set[int],
-    absent: list[Follower],
-    roster: Roster,
-    *,
-    prune: bool,
+    plan: Plan, changes: dict[int, Change], matching: Matching, roster: Roster, *, prune: bool
 ) -> None:
     """Add the followers' changes to the plan, so that the number of checks never exceeds its limit."""
     checked = {each.id for each in roster.followers.values() if each.check}
     gaining = sum(each.check is not None and each.id not in checked for each in changes.values())
     losing = [at for at, each in changes.items() if each.check is None and "url" in each.fields]
     excess = len(checked) + gaining - len(losing) - MAX_CHECKS
+    absent = [roster.followers[each] for each in matching.absent]
     spare = [each for each in absent if each.check and (prune or each.retired)]
     if excess > len(spare):
         fix = "split the fleet" if prune else "add --prune to retire the followers that the file lacks"
@@ -324,7 +343,7 @@ def _order(
         message = f"the cluster would have {needed:,} checks, but it takes {MAX_CHECKS:,}: {fix}"
         plan.errors.append(Problem(None, None, message))
     # Once some followers with its URL are retired, a doubtful row could look like a rename of the last one.
-    plan.changes += [changes.pop(at) for at in sorted(doubtful)[: max(0, MAX_CHECKS - len(checked))]]
+    plan.changes += [changes.pop(at) for at in sorted(matching.doubtful)[: max(0, MAX_CHECKS - len(checked))]]
     for each in plan.missing if prune else ():
         plan.changes.append(Change(FOLLOWER, RETIRE, each.id, each.name, ["FOLLOWER", "RETIRE", each.id]))
     for each in spare[: max(0, excess)]:

@@ -80,6 +80,23 @@ class Roster(msgspec.Struct):
             raise NotFoundError(f"there is no group {name!r}{did_you_mean(name, found or groups)}")
         return found[0]
 
+    def select(
+        self, *, owner: str | None = None, group: str | None = None, down: bool = False, retired: bool = False
+    ) -> list[Follower]:
+        """Return the followers of an owner (name or id) and a group. Raises NotFoundError.
+
+        down: only those that are down. retired: include retired followers."""
+        owner_id = None if owner is None else self.owner(owner).id
+        group = None if group is None else self.group(group)
+        return [
+            each
+            for each in self.followers.values()
+            if (retired or not each.retired)
+            and (not down or each.health == "down")
+            and owner_id in (None, each.owner)
+            and group in (None, each.group)
+        ]
+
     def owner_of(self, follower: Follower) -> Owner | None:
         """Return the follower's owner, if it has one."""
         return self.owners.get(follower.owner) or (Owner(follower.owner) if follower.owner else None)

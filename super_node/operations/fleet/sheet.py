@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from fractions import Fraction
 from functools import cache
-from pathlib import Path
+from pathlib import PurePath
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -37,8 +37,9 @@ from super_node.operations.fleet.cells import (
     split_option,
 )
 from super_node.operations.fleet.roster import did_you_mean
+from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.tables.numbers import number_reader
-from super_node.tables.reader import Row, Table, TableError, column_of, parse_table, read_file
+from super_node.tables.reader import Row, Table, TableError, check_size, column_of, parse_table
 
 STEP = 100  # rows between two reports of progress
 _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum:?|summe:?|gesamt:?", re.IGNORECASE)
@@ -61,9 +62,9 @@ class Problem(NamedTuple):
 class SheetError(Exception):
     """The file cannot be read as a table."""
 
-    def __init__(self, problems: list[Problem]) -> None:
-        super().__init__(problems)
-        self.problems = problems
+    def __init__(self, *messages: str) -> None:
+        super().__init__(*messages)
+        self.problems = [Problem(None, None, each) for each in messages]
 
 
 class Entry(msgspec.Struct, gc=False):
@@ -85,7 +86,7 @@ class Entry(msgspec.Struct, gc=False):
 
 
 class Sheet(msgspec.Struct):
-    """A fleet file. `variables`: the names of the environment variables that it uses."""
+    """A fleet file. `variables`: the names that it uses as ${NAME}."""
 
     entries: list[Entry] = []
     headers: dict[str, str] = {}  # as typed, by column
@@ -97,20 +98,43 @@ class Sheet(msgspec.Struct):
     is_doubtful: bool = False  # see Table
 
 
-def read_fleet_table(path: Path, sheet: str | None = None, encoding: str | None = None) -> Table:
-    """Return the table in a CSV, xlsx or YAML file. Raises SheetError."""
+def read_sheet(
+    content: bytes,
+    file_name: str,
+    variables: Mapping[str, str],
+    *,
+    sheet_name: str | None = None,
+    encoding: str | None = None,
+    weight_factor: int = 1,
+    progress: Progress = quiet,
+) -> Sheet:
+    """Return a fleet file's rows with their errors and warnings. Raises SheetError if it is not a table.
+
+    variables: the values for ${NAME}. The file's author can send them to any URL, so pass only what that
+    person may know, and never a node's environment."""
+    begin_step(progress, "reading the file")
+    table = read_fleet_table(content, file_name, sheet_name, encoding)
+    return validate(table, variables, weight_factor, begin_step(progress, "validating", len(table.rows)))
+
+
+def read_fleet_table(
+    content: bytes, file_name: str, sheet_name: str | None = None, encoding: str | None = None
+) -> Table:
+    """Return the table in a CSV, xlsx or YAML file. Only the name's suffix is used. Raises SheetError."""
     try:
-        content = read_file(path)
-        if path.suffix.lower() in yaml_table.SUFFIXES or re.match(rb"followers:\s", content):
+        check_size(content)
+        if PurePath(file_name).suffix.lower() in yaml_table.SUFFIXES or re.match(rb"followers:\s", content):
             return yaml_table.parse_yaml_table(content)
-        return parse_table(content, COLUMNS, ["name"], split=SPLIT_COLUMNS, sheet=sheet, encoding=encoding)
+        return parse_table(
+            content, COLUMNS, ["name"], split=SPLIT_COLUMNS, sheet=sheet_name, encoding=encoding
+        )
     except TableError as error:
-        raise SheetError([Problem(None, None, each) for each in error.problems]) from None
+        raise SheetError(*error.problems) from None
 
 
 def validate(
     table: Table,
-    environment: Mapping[str, str],
+    variables: Mapping[str, str],
     weight_factor: int = 1,
     advance: Callable[[int], None] = lambda _count: None,
 ) -> Sheet:
@@ -124,12 +148,12 @@ def validate(
         table = table._replace(rows=[row for row in table.rows if row.line not in dividers])
     if (urls := sum(bool(row.cells.get("url")) for row in table.rows)) > MAX_CHECKS:
         message = f"{urls:,} rows have a URL, but a cluster takes {MAX_CHECKS:,} checks: split the fleet"
-        raise SheetError([Problem(None, None, message)])
+        raise SheetError(message)
     has_owners = "owner" in table.columns or "owner id" in table.columns
     for column in () if has_owners else ("email", "account"):
         if any(row.cells.get(column) for row in table.rows):
             sheet.errors.append(Problem(None, column, "belongs to an owner: add the column owner"))
-    reader = _RowReader(sheet, environment, has_owners)
+    reader = _RowReader(sheet, variables, has_owners)
     for row in table.rows:
         sheet.entries.append(reader.entry(row))
         if len(sheet.entries) % STEP == 0:
@@ -174,8 +198,8 @@ def _account(raw: bytes) -> str:
 
 
 class _RowReader:
-    def __init__(self, sheet: Sheet, environment: Mapping[str, str], has_owners: bool) -> None:
-        self._sheet, self._environment, self._has_owners = sheet, environment, has_owners
+    def __init__(self, sheet: Sheet, variables: Mapping[str, str], has_owners: bool) -> None:
+        self._sheet, self._variables, self._has_owners = sheet, variables, has_owners
         self._parsers: dict[str, Callable[[bytes], str]] = {
             "name": _label,
             "id": arguments.outside_id,
@@ -248,10 +272,10 @@ class _RowReader:
     def _variable(self, name: str) -> str:
         if f"${{{name}}}" == UNCHANGED:
             raise ValueError(f"{UNCHANGED} stands only for a header's whole value, or for user:password")
-        if not self._environment.get(name):
+        if not self._variables.get(name):
             raise ValueError(f"the environment variable {name} is not set, or is empty: set it")
         self._sheet.variables.add(name)
-        return self._environment[name]
+        return self._variables[name]
 
 
 def _no_variable(name: str) -> str:

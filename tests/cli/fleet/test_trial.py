@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import super_node
-from super_node.cli.fleet.trial import UNREACHABLE, Seen, decide
+from super_node.operations.fleet.trial import UNREACHABLE, Seen, decide
 from tests.support.cluster import Cluster
 
 

@@ -20,7 +20,7 @@ from super_node.cli.replace import ReplaceError, replace
 from super_node.commands import Error
 from super_node.operations.fleet.plan import make_plan
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.fleet.sheet import read_fleet_table, validate
+from super_node.operations.fleet.sheet import read_sheet
 from super_node.remote.reports import NodeReport
 from super_node.security.authority import is_for_host
 from super_node.security.users import Users, permitted
@@ -66,7 +66,7 @@ def test_alone_it_needs_no_answers(init: Init) -> None:
 def test_it_ends_with_a_valid_fleet_file_and_a_login_that_only_reads(init: Init) -> None:
     told, login = init()[1], yaml.load(Path("dashboard-login.txt").read_text(), yaml.BaseLoader)
     assert "fleet apply fleet.csv" in told and "dashboard-login.txt" in told and login["password"] not in told
-    plan = make_plan(validate(read_fleet_table(Path("fleet.csv")), {}), Roster())
+    plan = make_plan(read_sheet(Path("fleet.csv").read_bytes(), "fleet.csv", {}), Roster())
     assert (len(plan.changes), plan.errors, plan.warnings) == (4, [], [])
     viewer = Users("users.acl").login(login["user"], login["password"])
     assert viewer is not None and stat.S_IMODE(Path("dashboard-login.txt").stat().st_mode) == 0o600

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import tempfile
-from pathlib import Path
 from typing import Any
 
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from super_node.cli.fleet.export import export
 from super_node.operations.fleet.cells import COLUMNS
+from super_node.operations.fleet.export import export
 from super_node.operations.fleet.plan import make_plan
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetError, read_fleet_table, validate
@@ -67,10 +65,7 @@ OWNER_FIELDS = _options(
 
 
 def _read(content: bytes, suffix: str) -> Table:
-    with tempfile.NamedTemporaryFile(suffix=suffix) as file:
-        file.write(content)
-        file.flush()
-        return read_fleet_table(Path(file.name))
+    return read_fleet_table(content, f"fleet{suffix}")
 
 
 @settings(max_examples=50)

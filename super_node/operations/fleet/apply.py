@@ -1,0 +1,115 @@
+"""Makes the cluster's fleet equal to a file.
+
+sheet.py reads and validates the file, plan.py compares it with the roster, and lease.py keeps concurrent runs
+apart. The cluster keeps no record of a run: repeating an interrupted run finishes it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from functools import partial
+
+from super_node.ledger.arguments import member_name
+from super_node.ledger.enrollment.services import MAX_WEIGHT
+from super_node.ledger.enrollment.terms import MOST_POINTS
+from super_node.operations.fleet.lease import Lease, RejectedError
+from super_node.operations.fleet.plan import Plan, make_plan
+from super_node.operations.fleet.roster import read_roster
+from super_node.operations.fleet.sheet import Problem, Sheet
+from super_node.operations.fleet.undialable import address_warnings
+from super_node.runtime.asking import BatchAsker, ClusterError, fields
+from super_node.runtime.progress import Progress, begin_step, quiet
+from super_node.settings import Settings
+
+
+class PartlyAppliedError(ClusterError):
+    """A run failed after it had begun to apply its plan. `problem` is set if the cluster rejected a row."""
+
+    def __init__(self, message: str, problem: Problem | None = None) -> None:
+        super().__init__(message)
+        self.problem = problem
+
+
+def plan_sheet(
+    cluster: BatchAsker,
+    settings: Settings,
+    sheet: Sheet,
+    *,
+    prune: bool = False,
+    sharing: Collection[str] = (),
+    progress: Progress = quiet,
+) -> Plan:
+    """Return what apply_sheet would do now, and change nothing. Raises ClusterError.
+
+    prune: retire the followers that are not in the file. sharing: see make_plan."""
+    plan = _compare(cluster, settings, sheet, prune, sharing, progress)
+    _warn_of_addresses(plan, settings)
+    return plan
+
+
+def apply_sheet(
+    cluster: BatchAsker,
+    settings: Settings,
+    sheet: Sheet,
+    *,
+    prune: bool = False,
+    sharing: Collection[str] = (),
+    progress: Progress = quiet,
+    on_wait: Callable[[], None] = lambda: None,
+    on_plan: Callable[[Plan], None] = lambda _plan: None,
+) -> Plan:
+    """Plan as plan_sheet does, apply the plan unless it has errors, and return it.
+
+    on_wait: called when another run must finish first. on_plan: called before the first change, and may raise
+    to cancel the run. Raises PartlyAppliedError, or another ClusterError if nothing has changed."""
+    with Lease(cluster) as lease:
+
+        def renewing(step: str, done: int, total: int) -> None:
+            lease.renew()
+            progress(step, done, total)
+
+        plan = lease.hold(partial(_compare, cluster, settings, sheet, prune, sharing, renewing), on_wait)
+        if plan.errors:
+            return plan
+        _warn_of_addresses(plan, settings)
+        on_plan(plan)
+        commands = [each.command for each in plan.changes]
+        try:
+            lease.apply(commands, begin_step(progress, "applying", len(commands)))
+        except RejectedError as error:
+            change = plan.changes[error.position]
+            message = f"the cluster rejected {change.name!r}: {error}"
+            raise PartlyAppliedError(message, Problem(change.row, None, message)) from error
+        except ClusterError as error:
+            raise PartlyAppliedError(str(error)) from error
+    return plan
+
+
+def _compare(
+    cluster: BatchAsker,
+    settings: Settings,
+    sheet: Sheet,
+    prune: bool,
+    sharing: Collection[str],
+    progress: Progress,
+) -> Plan:
+    advance = begin_step(progress, "reading the cluster's fleet")
+    max_weight, roster = _max_weight(cluster, settings), read_roster(cluster, advance)
+    advance = begin_step(progress, "comparing", len(sheet.entries))
+    return make_plan(sheet, roster, prune=prune, max_weight=max_weight, sharing=sharing, advance=advance)
+
+
+def _max_weight(cluster: BatchAsker, settings: Settings) -> int:
+    """Return the highest weight under the reward policy in force, which any member's FOLLOWER INFO has."""
+    commands = [("FOLLOWER", "INFO", member_name(each.id)) for each in settings.cluster.nodes]
+    for info in cluster.ask_all(commands):
+        if policy := fields(fields(info).get("policy")):
+            return min(MAX_WEIGHT, MOST_POINTS // max(1, int(policy["reward"]), int(policy["penalty"])))
+    return MAX_WEIGHT
+
+
+def _warn_of_addresses(plan: Plan, settings: Settings) -> None:
+    if not plan.errors:
+        checks = {each.name: each.check for each in plan.changes if each.check}
+        warnings = address_warnings(checks, settings.checks.networks)
+        plan.warnings += [Problem(None, None, each) for each in warnings]

@@ -1,0 +1,91 @@
+"""Writes the enrolled followers as a fleet file that applies without a change."""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import io
+from collections import Counter
+from typing import Any
+
+import yaml
+
+from super_node.database.xlsx import to_xlsx
+from super_node.operations.fleet.cells import (
+    COLUMNS,
+    OPTION_COLUMNS,
+    UNCHANGED,
+    encode,
+    join_option,
+    options_of,
+)
+from super_node.operations.fleet.roster import Follower, Owner, Roster, folded
+from super_node.tables.reader import protect
+
+Cells = dict[str, str | int]
+_DUMPER: Any = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
+
+
+def export_file(roster: Roster, suffix: str) -> bytes:
+    """Return what `export` does, for a file that a spreadsheet may open."""
+    content = export(roster, suffix)
+    # Without a byte order mark, Excel reads a CSV file in the system's legacy encoding.
+    return codecs.BOM_UTF8 + content if suffix == ".csv" and not content.isascii() else content
+
+
+def export(roster: Roster, suffix: str) -> bytes:
+    """Return the content of a fleet file with one of the SUFFIXES.
+
+    An owner's id is written only if their name is not unique. So a transfer is an edit of the owner's
+    own cells, and a forgotten id cannot turn it into a rename of the former owner."""
+    names = Counter(folded(each.name) for each in roster.owners.values())
+    rows = []
+    for follower in roster.followers.values():
+        if not follower.retired:
+            owner = roster.owner_of(follower) or Owner("")
+            rows.append(_cells(follower, owner, owner.id if names[folded(owner.name)] > 1 else ""))
+    optional = {"owner id"} | (OPTION_COLUMNS.keys() if _WRITERS[suffix] is _yaml else set())
+    head = [column for column in COLUMNS if column not in optional or any(row.get(column) for row in rows)]
+    return _WRITERS[suffix](head, [[row.get(column, "") for column in head] for row in rows])
+
+
+def _cells(follower: Follower, owner: Owner, owner_id: str) -> Cells:
+    check = follower.check or {}
+    scheme, slashes, rest = follower.url.partition("//")
+    rest += "#" * rest.endswith(" ")  # the ledger strips spaces first, and then the fragment
+    url = scheme + slashes + (f"{UNCHANGED}@" if check.get("credentials") else "") + encode("url", rest)
+    texts = {"name": follower.name, "owner": owner.name, "group": follower.group}
+    cells: Cells = {column: encode(column, text) for column, text in texts.items()}
+    cells |= {"url": url, "email": owner.email, "account": owner.account, "weight": follower.weight}
+    cells |= {"id": follower.id, "owner id": owner_id}
+    for column, uses in options_of(check).items():
+        value = check[OPTION_COLUMNS[column].field]
+        cells[column] = value if isinstance(value, int) else join_option(column, uses)
+    return cells
+
+
+def _csv(head: list[str], rows: list[list[str | int]]) -> bytes:
+    protected = ([protect(each) if isinstance(each, str) else each for each in row] for row in rows)
+    text = io.StringIO()
+    csv.writer(text, lineterminator="\n").writerows([head, *protected])
+    return text.getvalue().encode()
+
+
+def _xlsx(head: list[str], rows: list[list[str | int]]) -> bytes:
+    """Its cells are typed as text, so only an apostrophe that the reader would remove needs protection."""
+    file = io.BytesIO()
+    cells = (
+        [protect(each) if isinstance(each, str) and each[:1] == "'" else each for each in row] for row in rows
+    )
+    to_xlsx(file, "fleet", head, cells)
+    return file.getvalue()
+
+
+def _yaml(head: list[str], rows: list[list[str | int]]) -> bytes:
+    document = {"followers": [dict(zip(head, row, strict=True)) for row in rows]}
+    text: str = yaml.dump(document, Dumper=_DUMPER, allow_unicode=True, sort_keys=False, width=10_000)
+    return text.encode()
+
+
+_WRITERS = {".csv": _csv, ".xlsx": _xlsx, ".yaml": _yaml, ".yml": _yaml}
+SUFFIXES = tuple(_WRITERS)

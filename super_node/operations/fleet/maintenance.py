@@ -1,0 +1,87 @@
+"""Maintenance for many followers at once: windows that are announced ahead, and excuses for past downtime.
+
+Times and durations are arguments of FLEET ANNOUNCE and FLEET EXCUSE, such as Unix milliseconds, "+2h" or
+"30m". All functions raise ClusterError.
+"""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+from zoneinfo import ZoneInfo
+
+from super_node.ledger.arguments import MEMBER_PREFIX
+from super_node.operations.fleet.roster import read_roster
+from super_node.runtime.asking import Asker, fields
+from super_node.runtime.progress import Progress, quiet
+
+
+class Excuse(NamedTuple):
+    """A complete correction of past downtime."""
+
+    from_ms: int
+    until_ms: int
+    followers: int  # that had downtime in the window
+    excused_ms: int
+    incomplete: int  # followers whose outages in the window the ledger may no longer have
+    repeated: bool  # it was complete before this call
+
+
+def list_windows(cluster: Asker) -> list[dict[str, Any]]:
+    """Return the current and future windows, with the fields of FLEET WINDOWS."""
+    return [fields(each) for each in cluster.ask("FLEET", "WINDOWS")]
+
+
+def announce_window(
+    cluster: Asker,
+    window_id: str,
+    begin: str,
+    length: str,
+    reason: str,
+    *,
+    group: str | None = None,
+    weekly: ZoneInfo | None = None,
+) -> None:
+    """Announce a window for a group, or else for all followers. weekly: the zone in which it repeats."""
+    repeat = ["WEEKLY", weekly.key] if weekly else []
+    cluster.ask("FLEET", "ANNOUNCE", window_id, begin, length, reason, *_scope(cluster, None, group), *repeat)
+
+
+def cancel_window(cluster: Asker, window_id: str) -> None:
+    """End a window now, and cancel its repetitions."""
+    cluster.ask("FLEET", "CANCEL", window_id)
+
+
+def excuse_downtime(
+    cluster: Asker,
+    correction_id: str,
+    begin: str,
+    until: str,
+    reason: str,
+    *,
+    follower: str | None = None,
+    group: str | None = None,
+    progress: Progress = quiet,
+) -> Excuse:
+    """Turn past downtime into maintenance, for a follower (name or id), a group, or else all followers.
+
+    Each id applies once, so calling this again finishes an interrupted correction."""
+    words = ["FLEET", "EXCUSE", correction_id, begin, until, reason, *_scope(cluster, follower, group)]
+    while (state := fields(cluster.ask(*words)))["done"] < state["total"]:
+        progress("excusing downtime", state["done"], state["total"])
+    return Excuse(
+        state["from"],
+        state["until"],
+        state["followers"],
+        state["excused_ms"],
+        state["incomplete"],
+        bool(state["repeated"]),
+    )
+
+
+def _scope(cluster: Asker, follower: str | None, group: str | None) -> list[str]:
+    if group is not None:
+        return ["GROUP", read_roster(cluster).group(group)]
+    if follower is None:
+        return []
+    is_member = follower.startswith(MEMBER_PREFIX)  # the roster has no members
+    return ["FOLLOWER", follower if is_member else read_roster(cluster).follower(follower).id]

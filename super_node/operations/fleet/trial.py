@@ -1,0 +1,61 @@
+"""Interprets the replies to FLEET TEST, with which a node probes a service at once.
+
+An Asker reaches only one node, so the caller collects the replies: see remote/trials.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
+from super_node.ledger.measurement.findings import FAILED, PASSED, Findings, Saw, pack
+from super_node.operations.fleet.roster import NotFoundError, read_roster
+from super_node.runtime.asking import Asker, ClusterError, fields
+
+UNREACHABLE, ERROR = "unreachable", "error"  # codes for a node that has not probed
+_RESULTS = {HIT: "passed", MISSED: "failed", EXCUSED: "undecided"}
+
+
+class Seen(msgspec.Struct):
+    """One node's result. code: as in FOLLOWER WHY, or UNREACHABLE or ERROR. passed: None without a probe."""
+
+    node: int
+    voter: bool
+    code: str
+    saw: str
+    ms: int | None = None
+    note: str | None = None
+    passed: bool | None = None
+
+
+def checked_follower(cluster: Asker, name: str) -> str:
+    """Return the id of the follower with this name or id, which must have a check. Raises ClusterError."""
+    try:
+        follower = read_roster(cluster).follower(name)
+    except NotFoundError as error:
+        raise NotFoundError(f"{error}{' (a URL begins with https:// or tcp://)' * ('.' in name)}") from None
+    if follower.check is None:
+        raise ClusterError(f"{follower.name!r} has no health check: give a URL instead")
+    return follower.id
+
+
+def as_seen(node: int, voter: bool, reply: Any) -> Seen:
+    """Return the result in a node's reply to FLEET TEST."""
+    found = fields(reply)
+    saw = _saw(found["code"])
+    passed = saw in PASSED if saw in PASSED | FAILED else None
+    return Seen(node, voter, found["code"], found["saw"], found["ms"], found["note"], passed)
+
+
+def _saw(code: str) -> Saw:
+    return Saw.__members__.get(code.upper(), Saw.NOTHING)
+
+
+def decide(seen: Sequence[Seen]) -> str:
+    """Return what the ledger would make of these results. One service alone cannot show that a node is cut
+    off, so every voter's result counts."""
+    found = {each.node: {"": pack(_saw(each.code), 0, 0, 0)} for each in seen if each.voter}
+    return _RESULTS[Findings.of([""], found).outcomes([])[""]]

@@ -1,0 +1,55 @@
+"""Has every node probe a service at the same time, over a connection to each node."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, as_seen
+from super_node.remote.link import Link, LinkLost, client_address, error_text, is_unknown_command
+from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
+from super_node.settings import SecuritySettings, Settings
+
+REPLY_TIMEOUT_S = 50.0  # a node replies within LIMIT_S of fleet/trials.py plus the longest WITHIN
+
+
+def probe_everywhere(settings: Settings, words: Sequence[str], *, fresh_state: bool) -> list[Seen]:
+    """Send FLEET TEST with these arguments to all nodes at once. fresh_state: each node first catches up with
+    the log, so that it has a check that was set a moment ago."""
+    cluster = ask_cluster(settings.cluster.nodes, settings.security)
+    voters = _voters(cluster)
+    commands = [*[("FOLLOWER", "INFO", words[0])] * fresh_state, ("FLEET", "TEST", *words)]
+    pool = ThreadPoolExecutor(len(cluster.nodes))
+    seen = list(pool.map(partial(_ask, settings.security, commands, voters), cluster.nodes))
+    pool.shutdown()
+    missing = voters - {each.node for each in seen}
+    return seen + [
+        Seen(node, True, UNREACHABLE, "not in cluster.nodes of this configuration") for node in missing
+    ]
+
+
+def _voters(cluster: ClusterReport) -> set[int]:
+    """Return the voters according to the leader, or else to any node, or else to the configuration."""
+    for report in sorted(cluster.nodes, key=lambda each: each.member.id != cluster.leader):
+        if listed := report.info.get("voters"):
+            return set(map(int, listed.split(",")))
+    return {each.member.id for each in cluster.nodes}
+
+
+def _ask(
+    security: SecuritySettings, commands: Sequence[Sequence[str]], voters: set[int], report: NodeReport
+) -> Seen:
+    seen = partial(Seen, report.member.id, report.member.id in voters)
+    if report.problem is not None:
+        return seen(ERROR if report.failure is None else UNREACHABLE, report.problem)
+    try:
+        with Link(client_address(report.member), REPLY_TIMEOUT_S, security) as link:
+            reply = link.ask_all(commands)[-1]
+    except LinkLost as lost:
+        return seen(UNREACHABLE, str(lost))
+    if (error := error_text(reply)) is not None:
+        return seen(
+            ERROR, "this node runs an older release: upgrade it" if is_unknown_command(error) else error
+        )
+    return as_seen(report.member.id, report.member.id in voters, reply)

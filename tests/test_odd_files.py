@@ -25,14 +25,16 @@ def test_a_value_that_does_not_fit_its_tag_is_a_yaml_error(value: str) -> None:
 
 def test_a_number_that_python_does_not_print_is_a_config_error() -> None:
     tree = parse_yaml(f"raft: {{ping_interval_ms: !!int 0x{'f' * 5000}}}")
-    with pytest.raises(ConfigError, match=r"raft\.ping_interval_ms: wants a whole number"):
+    with pytest.raises(ConfigError, match=r"raft\.ping_interval_ms: must be a whole number"):
         settings_from(tree)
 
 
 def test_half_a_character_is_a_config_error() -> None:
-    with pytest.raises(ConfigError, match="half a character"):
+    with pytest.raises(ConfigError, match="invalid Unicode"):
         settings_from(parse_yaml('storage: {data_dir: "\\ud800"}'))
-    with pytest.raises(ConfigError, match=r"SUPER_NODE_CLUSTER__NAME: cluster\.name: wants UTF-8"):
+    with pytest.raises(
+        ConfigError, match=r"SUPER_NODE_CLUSTER__NAME: cluster\.name: must be valid YAML in UTF-8"
+    ):
         load_settings("/dev/null", {"SUPER_NODE_CLUSTER__NAME": "\udcff"})
 
 

@@ -76,8 +76,8 @@ BAD = [
     ("raft: {png_interval_ms: 5}", "raft.png_interval_ms", "did you mean ping_interval_ms?"),
     ("rafft: {ping_interval_ms: 5}", "rafft", "did you mean raft?"),
     ("colour: red", "colour", "no such key"),
-    ("raft: 5", "raft", "wants keys (election_timeout_ms, "),
-    ("raft: {lease_reads: 2}", "raft.lease_reads", "wants true or false, got 2"),
+    ("raft: 5", "raft", "must be a mapping of the keys (election_timeout_ms, "),
+    ("raft: {lease_reads: 2}", "raft.lease_reads", "must be true or false, got 2"),
     ("raft: {election_timeout_ms: [600, 300]}", "raft.election_timeout_ms", "shortest < longest"),
     ("raft: {election_timeout_ms: [300, 300]}", "raft.election_timeout_ms", "shortest < longest"),
     ("raft: {election_timeout_ms: [300]}", "raft.election_timeout_ms", "a list of 2"),
@@ -95,9 +95,13 @@ BAD = [
     (
         f"cluster: {{nodes: [{NODE}, {NODE.replace('id: 1', 'id: 2')}]}}",
         "cluster.nodes[1].raft_port",
-        "of its own",
+        "must be unique",
     ),
-    (f"cluster: {{nodes: [{NODE.replace('7201', '7101')}]}}", "cluster.nodes[0].client_port", "of its own"),
+    (
+        f"cluster: {{nodes: [{NODE.replace('7201', '7101')}]}}",
+        "cluster.nodes[0].client_port",
+        "must be unique",
+    ),
     (f"cluster: {{nodes: [{NODE.replace('7201', '70000')}]}}", "cluster.nodes[0].client_port", "65535"),
     (
         f"cluster: {{nodes: [{NODE.replace('127.0.0.1', 'a b')}]}}",
@@ -109,21 +113,21 @@ BAD = [
         "cluster.nodes[0].host",
         "without a port",
     ),
-    (f"cluster: {{nodes: [{NODE.replace('127.0.0.1', '0.0.0.0')}]}}", "cluster.nodes[0].host", "others"),
+    (f"cluster: {{nodes: [{NODE.replace('127.0.0.1', '0.0.0.0')}]}}", "cluster.nodes[0].host", "other nodes"),
     (f"cluster: {{nodes: [{NODE.replace('id: 1', 'id: 1, x: y')}]}}", "cluster.nodes[0].x", "no such key"),
-    ("cluster: {name: 'a b'}", "cluster.name", "English letters"),
+    ("cluster: {name: 'a b'}", "cluster.name", "ASCII letters"),
     ("storage: {data_dir: ''}", "storage.data_dir", "a directory"),
     ("database: {uri: 'http://localhost'}", "database.uri", "mongodb"),
-    ("database: {name: 'a.b'}", "database.name", "English letters"),
+    ("database: {name: 'a.b'}", "database.name", "ASCII letters"),
     ("rewards: {follower_version: []}", "rewards.follower_version", "or a list of such"),
     ("rewards: {reward: -1}", "rewards.reward", "from 0 to"),
-    ("security: {users_file: users.acl}", "security.users_file", "wants security.tls as well"),
-    ("security: {client_tls: true}", "security.client_tls", "wants security.tls.cert as well"),
-    ("security: {client_tls: true, insecure: true}", "security.client_tls", "wants security.tls.cert"),
+    ("security: {users_file: users.acl}", "security.users_file", "requires security.tls,"),
+    ("security: {client_tls: true}", "security.client_tls", "requires security.tls.cert"),
+    ("security: {client_tls: true, insecure: true}", "security.client_tls", "requires security.tls.cert"),
     ("security: {tls: {cert: c.pem}}", "security.tls.key", "`super_node.py certs init`"),
-    ("security: {tls: {cert: c.pem, key: c.key}}", "security.tls.ca", "belong together"),
+    ("security: {tls: {cert: c.pem, key: c.key}}", "security.tls.ca", "must be set together"),
     ("security: {login: {secret: hunter2}}", "security.login.user", "is missing"),
-    ("security: {login: {user: ann, secret: [2]}}", "security.login.secret", "in quotes"),
+    ("security: {login: {user: ann, secret: [2]}}", "security.login.secret", "quoted"),
     ("cluster: {listen: 0.0.0.0}", "security.tls.cert", "cluster.listen 0.0.0.0"),
     ("security: {tls: {crt: c.pem}}", "security.tls.crt", "did you mean cert?"),
     ("logging: {level: LOUD}", "logging.level", "or WARNING"),
@@ -134,21 +138,21 @@ BAD = [
     ("rewards: {reward: 1:30}", "rewards.reward", "type digits"),
     ("web: {url: fleet.example.org}", "web.url", "such as https://fleet.example.org"),
     ("web: {url: 'https://example.org/fleet'}", "web.url", "without a path"),
-    ("web: {url: 'https://a:b@example.org'}", "web.url", "may hold a password"),
+    ("web: {url: 'https://a:b@example.org'}", "web.url", "may contain a password"),
     ("web: {url: 'https://example.org:70000'}", "web.url", "a port from 1 to 65535"),
     ("web: {url: 'https://[1:2]'}", "web.url", "a valid host"),
     ("web: {public: everyone}", "web.public", "true or false"),
-    ("notify: {mail_server: 'smtp://a:b@c'}", "notify.mail_server", "may hold a password"),
+    ("notify: {mail_server: 'smtp://a:b@c'}", "notify.mail_server", "may contain a password"),
     ("rewards: {reward: true}", "rewards.reward", "got true"),
     ("rewards: {reward:5}", "rewards.reward", "a colon and a space"),
-    ("cluster: {name: Zähler}", "cluster.name", "English letters, digits and . _ -, got 'Zähler'"),
+    ("cluster: {name: Zähler}", "cluster.name", "ASCII letters, digits and . _ -, got 'Zähler'"),
     ("storage: {data_dir: ~}", "storage.data_dir", "the home directory is ~/"),
     ("checks: {networks: [private]}", "checks.networks[0]", "the word public, an IP address, or a network"),
     ("checks: {networks: [public, 10.0.0/8]}", "checks.networks[1]", "got '10.0.0/8'"),
     ("checks: {networks: [10.1.2.3/8]}", "checks.networks[0]", "10.0.0.0/8 or the address 10.1.2.3"),
     ("checks: {networks: []}", "checks.networks", "a list of one or more"),
     ("checks: {at_once: 0}", "checks.at_once", "from 1 to"),
-    ("storage:\nfsync: false", "fsync", "indented below storage"),
+    ("storage:\nfsync: false", "fsync", "in the section storage"),
 ]
 
 
@@ -164,8 +168,8 @@ def test_a_bad_value_is_named(tmp_path: Path, text: str, key: str, wants: str) -
     [
         ("raft:\n  lease_reads: true\n  lease_reads: false\n", 3, "lease_reads is given twice"),
         ("raft: {}\ncluster: {}\nraft: {}\n", 3, "raft is given twice"),
-        ("raft: {true: 2}", 1, "a key is no text"),
-        ("raft: {? [a] : 2}", 1, "a key is no text"),
+        ("raft: {true: 2}", 1, "a key is not a string"),
+        ("raft: {? [a] : 2}", 1, "a key is not a string"),
         ("raft:\n  - [\n", 3, "not valid YAML"),
         ("raft:\n  lease_reads: true\n ping_interval_ms: 5\n", 3, "indented"),
         ('storage:\n  data_dir: "C:\\data"\n', 2, "single quotes"),
@@ -253,19 +257,19 @@ def test_the_environment_overrides_the_file(
         ("SUPER_NODE_RAFT__PNG_MS", "5", "raft.png_ms: there is no such key"),
         ("SUPER_NODE_RAFT__PING_INTERVAL_MS__X", "5", "no such key"),
         ("SUPER_NODE__RAFT", "5", "_raft: there is no such key"),
-        ("SUPER_NODE_RAFT__PING_INTERVAL_MS", "soon", "raft.ping_interval_ms: wants a whole number"),
+        ("SUPER_NODE_RAFT__PING_INTERVAL_MS", "soon", "raft.ping_interval_ms: must be a whole number"),
         (
             "SUPER_NODE_RAFT__PING_INTERVAL_MS",
             "[",
-            "ping_interval_ms: wants UTF-8 text",
+            "ping_interval_ms: must be valid YAML",
         ),
-        ("SUPER_NODE_RAFT__PING_INTERVAL_MS", "", "raft.ping_interval_ms: wants"),
-        ("SUPER_NODE_CHECKS__NETWORKS", "[10.0.0.0/33]", "checks.networks[0]: wants the word public"),
+        ("SUPER_NODE_RAFT__PING_INTERVAL_MS", "", "raft.ping_interval_ms: must be"),
+        ("SUPER_NODE_CHECKS__NETWORKS", "[10.0.0.0/33]", "checks.networks[0]: must be the word public"),
         ("SUPER_NODE_CLUSTER__NODES", "[{id: 1}]", "cluster.nodes[0].host: is missing"),
         (
             "SUPER_NODE_RAFT__HEARTBEAT_INTERVAL_MS",
             "1000",
-            "heartbeat_interval_ms: wants less than half",
+            "heartbeat_interval_ms: must be less than half",
         ),
     ],
 )
@@ -329,7 +333,7 @@ def test_other_hosts_than_loopback_need_protection_or_consent(tmp_path: Path) ->
 @pytest.mark.parametrize("secret", ["*hunter2", "!hunter2 x", "!!hunter2", "!<hunter2>"])
 def test_a_secret_that_is_no_yaml_is_not_shown(tmp_path: Path, secret: str) -> None:
     message = refused(tmp_path, f"security:\n  login:\n    secret: {secret}\n")
-    assert "in quotes" in message
+    assert "quoted" in message
     assert "hunter2" not in message
 
 
@@ -380,7 +384,7 @@ def test_an_old_key_that_changes_nothing_is_taken_with_one_warning(
 
 def test_an_old_key_that_would_change_something_is_refused_with_the_new_one(tmp_path: Path) -> None:
     message = refused(tmp_path, "rewards: {followers_per_interval: 100}")
-    assert "rewards.turn_every" in message and "all your followers, divided by 100 " in message
+    assert "rewards.turn_every" in message and "followers, divided by 100 " in message
     message = refused(tmp_path, "", SUPER_NODE_REWARDS__FOLLOWERS_PER_INTERVAL="100")
     assert message.startswith("environment variable SUPER_NODE_REWARDS__FOLLOWERS_PER_INTERVAL: rewards.")
     assert "rewards.turn_every" in message

@@ -15,10 +15,10 @@ from super_node.settings.amounts import steps_of
 from super_node.settings.keys import A_NETWORK, PUBLIC, ConfigError, Settings, redact_uri
 
 _MAKE_CERTS = (
-    f"`{PROGRAM} init` writes all files of a new cluster; for this one, `{PROGRAM} certs init`, "
-    "`certs node N` and `certs client NAME` make the certificates and say what to write here"
+    f"`{PROGRAM} init` creates the files of a new cluster. For an existing cluster, `{PROGRAM} certs init`, "
+    "`certs node N` and `certs client NAME` create the certificates and print the settings to add"
 )
-_PROTECT = f"{_MAKE_CERTS}. Or type insecure: true, on a network that you trust wholly"
+_PROTECT = f"{_MAKE_CERTS}. On a fully trusted network, you can set insecure: true instead"
 
 
 def conflicts(settings: Settings, wrong: Sequence[str], check_security: bool) -> Iterator[ConfigError]:
@@ -61,7 +61,7 @@ def _check_members(settings: Settings) -> Iterator[ConfigError]:
         if member.id in ids:
             yield ConfigError(
                 f"{key}.id",
-                f"wants an id of its own, got {member.id}, as nodes[{ids[member.id]}]",
+                f"must be unique, but nodes[{ids[member.id]}] also has the id {member.id}",
             )
         ids[member.id] = position
         yield from _check_host(member.host, f"{key}.host")
@@ -70,7 +70,7 @@ def _check_members(settings: Settings) -> Iterator[ConfigError]:
             port: int = getattr(member, name)
             taken = ports.setdefault((host, port), f"cluster.nodes[{position}].{name}")
             if taken != f"{key}.{name}":
-                yield ConfigError(f"{key}.{name}", f"wants a port of its own, got {port}, as {taken}")
+                yield ConfigError(f"{key}.{name}", f"must be unique, but {taken} is also {port}")
 
 
 def _check_host(host: str, key: str) -> Iterator[ConfigError]:
@@ -78,10 +78,10 @@ def _check_host(host: str, key: str) -> Iterator[ConfigError]:
         address = ipaddress.ip_address(host)
     except ValueError:
         if ":" in host:
-            yield ConfigError(key, f"wants a host name or an IP address without a port, got {host!r}")
+            yield ConfigError(key, f"must be a host name or an IP address without a port, got {host!r}")
         return
     if address.is_unspecified or address.is_multicast:
-        yield ConfigError(key, f"wants an address at which the others reach this node, got {host}")
+        yield ConfigError(key, f"must be an address at which the other nodes can reach this node, got {host}")
 
 
 def _check_timing(settings: Settings) -> Iterator[ConfigError]:
@@ -90,13 +90,13 @@ def _check_timing(settings: Settings) -> Iterator[ConfigError]:
     if low >= high:
         yield ConfigError(
             "raft.election_timeout_ms",
-            f"wants [shortest, longest] with shortest < longest, got [{low}, {high}]",
+            f"must be [shortest, longest] with shortest < longest, got [{low}, {high}]",
         )
     heartbeat = settings.raft.heartbeat_interval_ms
     if heartbeat * 2 >= low:
         yield ConfigError(
             "raft.heartbeat_interval_ms",
-            f"wants less than half of the shortest election timeout ({low} ms), got {heartbeat}",
+            f"must be less than half of the shortest election timeout ({low} ms), got {heartbeat}",
         )
 
 
@@ -109,10 +109,12 @@ def _check_networks(settings: Settings) -> Iterator[ConfigError]:
         try:
             typed = ipaddress.ip_interface(text)
         except ValueError:
-            yield ConfigError(key, f"wants {A_NETWORK}, got {text!r}")
+            yield ConfigError(key, f"must be {A_NETWORK}, got {text!r}")
             continue
         if typed.ip != typed.network.network_address:
-            yield ConfigError(key, f"wants the network {typed.network} or the address {typed.ip}, got {text}")
+            yield ConfigError(
+                key, f"must be the network {typed.network} or the address {typed.ip}, got {text}"
+            )
 
 
 def _check_zone(settings: Settings) -> Iterator[ConfigError]:
@@ -128,21 +130,20 @@ def _check_steps(settings: Settings) -> Iterator[ConfigError]:
     steps = steps_of(settings.payouts)
     for uptime, factor in steps:
         if Decimal(uptime) > 100:
-            yield ConfigError(key, f"wants uptimes in percent, from 0 to 100, got {uptime}")
+            yield ConfigError(key, f"uptimes must be percentages from 0 to 100, got {uptime}")
         if Decimal(factor) > 1:
             yield ConfigError(
-                key, f"wants factors from 0 to 1, such as 0.8 for 80%, got {factor} at {uptime}"
+                key, f"factors must be from 0 to 1, such as 0.8 for 80%, got {factor} at {uptime}"
             )
         if any(len(number.partition(".")[2]) > 18 for number in (uptime, factor)):
-            yield ConfigError(key, f"wants at most 18 decimals, got {uptime}: {factor}")
+            yield ConfigError(key, f"numbers must have at most 18 decimals, got {uptime}: {factor}")
     for (lower, before), (uptime, factor) in pairwise(steps):
         if lower == uptime:
             yield ConfigError(key, f"has {uptime} twice: remove one")
         if Decimal(factor) < Decimal(before) <= 1:
             yield ConfigError(
                 key,
-                f"wants factors that do not fall as uptime rises, "
-                f"got {before} at {lower} and {factor} at {uptime}",
+                f"factors must not fall as uptime rises, got {before} at {lower} and {factor} at {uptime}",
             )
 
 
@@ -154,7 +155,7 @@ def _check_web_url(settings: Settings) -> Iterator[ConfigError]:
     except ValueError:
         is_valid = False
     if not is_valid:
-        yield ConfigError("web.url", f"wants a valid host and a port from 1 to 65535, got {url!r}")
+        yield ConfigError("web.url", f"must have a valid host and a port from 1 to 65535, got {url!r}")
 
 
 def _check_security(settings: Settings) -> Iterator[ConfigError]:
@@ -164,18 +165,18 @@ def _check_security(settings: Settings) -> Iterator[ConfigError]:
     if any(files.values()) and not all(files.values()):
         missing = next(name for name, file in files.items() if not file)
         yield ConfigError(
-            f"security.tls.{missing}", f"is missing: cert, key and ca belong together; {_MAKE_CERTS}"
+            f"security.tls.{missing}", f"is missing: cert, key and ca must be set together; {_MAKE_CERTS}"
         )
     if security.client_tls and not tls.cert:
-        yield ConfigError("security.client_tls", f"wants security.tls.cert as well; {_MAKE_CERTS}")
+        yield ConfigError("security.client_tls", f"requires security.tls.cert; {_MAKE_CERTS}")
     if security.login.secret and not security.login.user:
-        yield ConfigError("security.login.user", "is missing: whose secret is security.login.secret?")
+        yield ConfigError("security.login.user", "is missing: security.login.secret requires a user")
     if security.insecure:
         return
     if security.users_file and not tls.cert:
         yield ConfigError(
             "security.users_file",
-            f"wants security.tls as well, since nodes trust what other nodes pass on to them; {_PROTECT}",
+            f"requires security.tls, because nodes trust the commands that other nodes forward; {_PROTECT}",
         )
     wanted: dict[str, object] = {
         "security.tls.cert": tls.cert,
@@ -190,7 +191,7 @@ def _check_security(settings: Settings) -> Iterator[ConfigError]:
         if lacking and not is_loopback(host):
             yield ConfigError(
                 lacking[0],
-                f"{problem}: cluster.{key} {host} lets other machines in, which wants tls, client_tls and "
-                f"users_file; {_PROTECT}",
+                f"{problem}: cluster.{key} {host} is reachable from other machines, which requires tls, "
+                f"client_tls and users_file; {_PROTECT}",
             )
             return

@@ -18,7 +18,7 @@ from super_node.settings.keys import ConfigError
 SERVICE_CONFIG = Path("/etc/super-node/config.yaml")  # where deploy/install.sh puts it
 MAX_CONFIG_BYTES = 4 * 1024 * 1024  # room for 100,000 networks; PyYAML needs seconds for a megabyte
 _BLOCK_BYTES = 1024 * 1024
-NOT_UTF_8 = "is not UTF-8 text: have your editor save the file as UTF-8"
+NOT_UTF_8 = "is not UTF-8 text: save the file as UTF-8"
 ODD_SPACE = "[\t\u00a0\u2000-\u200a\u202f\u3000]"
 _QUOTED = r"""(?<![^\s\[{,])("[^"\n]*"|'[^'\n]*')"""
 
@@ -64,7 +64,7 @@ class _Loader(yaml.SafeLoader):
             if key.tag == "tag:yaml.org,2002:int":  # as in `steps: {90: 1}`
                 key.tag = self.DEFAULT_SCALAR_TAG
             if not isinstance(key, yaml.ScalarNode) or key.tag != "tag:yaml.org,2002:str":
-                raise yaml.MarkedYAMLError(problem="a key is no text", problem_mark=key.start_mark)
+                raise yaml.MarkedYAMLError(problem="a key is not a string", problem_mark=key.start_mark)
             if re.search(f"{ODD_SPACE}|[\u200b\ufeff]", key.value):
                 raise yaml.MarkedYAMLError(
                     problem="a key has an invisible character", problem_mark=key.start_mark
@@ -78,7 +78,9 @@ class _Loader(yaml.SafeLoader):
 
     def construct_scalar(self, node: Any) -> Any:
         if isinstance(node, yaml.ScalarNode) and not node.style and re.match(rf"\w+:{ODD_SPACE}", node.value):
-            raise yaml.MarkedYAMLError(problem="a colon wants a plain space", problem_mark=node.start_mark)
+            raise yaml.MarkedYAMLError(
+                problem="a colon must be followed by a plain space", problem_mark=node.start_mark
+            )
         return super().construct_scalar(node)
 
 
@@ -90,7 +92,7 @@ def parse_yaml(text: str) -> Any:
         return yaml.load(_as_yaml(text), Loader=_Loader)
     except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError):
         # PyYAML lets them out for values that do not fit their tag: !!bool 7, !!int '', [[[[…
-        raise yaml.YAMLError("a value that cannot be read") from None
+        raise yaml.YAMLError("a value cannot be parsed") from None
 
 
 def _as_yaml(text: str) -> str:
@@ -111,35 +113,38 @@ def read_yaml(path: Path) -> dict[str, Any]:
         text = re.sub("\r\n?", "\n", decode_text(read_limited(path, MAX_CONFIG_BYTES)))
         tree = parse_yaml(text)
     except FileNotFoundError:
-        cure = f"go to your cluster's folder, or make a new cluster with `{PROGRAM} init`"
+        cure = f"go to your cluster's folder, or create a cluster with `{PROGRAM} init`"
         if os.access(SERVICE_CONFIG, os.F_OK):
-            cure = (
-                f"go to {SERVICE_CONFIG.parent}, which has one, or make a new cluster with `{PROGRAM} init`"
-            )
+            cure = f"go to {SERVICE_CONFIG.parent}, which has one, or create a cluster with `{PROGRAM} init`"
         problem = f"there is no such file; {cure}"
         raise ConfigError("", problem, str(path)) from None
     except OSError as error:
-        cure = "; type the command as its owner, or with sudo" if isinstance(error, PermissionError) else ""
+        cure = (
+            "; run the command as the file's owner, or with sudo"
+            if isinstance(error, PermissionError)
+            else ""
+        )
         raise ConfigError("", f"cannot be read: {error.strerror or error}{cure}", str(path)) from None
     except yaml.reader.ReaderError as error:
         line, found = text.count("\n", 0, error.position) + 1, text[error.position]
-        problem = NOT_UTF_8 if is_misread(found) else f"has the control character {found!a}: take it out"
+        problem = NOT_UTF_8 if is_misread(found) else f"has the control character {found!a}: remove it"
         raise ConfigError("", problem, f"{path}:{line}") from None
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         source = f"{path}:{mark.line + 1}" if mark is not None else str(path)
         raise ConfigError("", f"not valid YAML: {yaml_problem(error)}", source) from None
     if not isinstance(tree, dict | None):
-        raise ConfigError("", "wants sections such as cluster: and raft:", str(path))
+        raise ConfigError("", "must contain sections such as cluster: and raft:", str(path))
     return tree or {}
 
 
 _YAML_PROBLEMS = {
-    "(alias|tag|handle) '|cannot start any": "a text that begins with one of * ! @ % ` stands in quotes",
-    "escape": "a text with a backslash stands in single quotes",
+    "(alias|tag|handle) '|cannot start any": "a value that begins with one of * ! @ % ` must be quoted",
+    "escape": "a value with a backslash must be in single quotes",
     "quoted scalar": "the quote in line {line} is not closed",
-    "simple key": "line {line} wants the form `key: value`, with a space behind the colon",
-    "flow": "the bracket in line {line} is not closed, a comma is missing, or a text in it wants quotes",
+    "simple key": "line {line} must have the form `key: value`, with a space after the colon",
+    "flow": "the bracket in line {line} is not closed, a comma is missing, or a value in the brackets needs "
+    "quotes",
     "block|not allowed": "this line or one above is wrongly indented, or lacks the form `key: value`",
 }
 

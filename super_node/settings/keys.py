@@ -111,7 +111,7 @@ class ClusterSettings(Section, frozen=True):
     """`cluster`: the cluster's name and founding members."""
 
     name: Annotated[
-        str, Meta(pattern=r"^[A-Za-z0-9._-]{1,64}\Z", description="1 to 64 English letters, digits and . _ -")
+        str, Meta(pattern=r"^[A-Za-z0-9._-]{1,64}\Z", description="1 to 64 ASCII letters, digits and . _ -")
     ] = "super-node"
     listen: Host | None = None
     nodes: Annotated[tuple[Member, ...], Meta(min_length=1)] = tuple(
@@ -151,7 +151,7 @@ class DatabaseSettings(Section, frozen=True):
         str, Meta(pattern=r"^mongodb(\+srv)?://", description="a mongodb:// or mongodb+srv:// address")
     ] = "mongodb://127.0.0.1:27017"
     name: Annotated[
-        str, Meta(pattern=r"^[A-Za-z0-9_-]{1,63}\Z", description="1 to 63 English letters, digits and _ -")
+        str, Meta(pattern=r"^[A-Za-z0-9_-]{1,63}\Z", description="1 to 63 ASCII letters, digits and _ -")
     ] = "super_node"
     intervals_ttl_days: Annotated[int, Meta(ge=1, le=24855)] = 30
     outcomes: Literal["all", "exceptions"] = "all"

@@ -28,13 +28,13 @@ PREFIX = "SUPER_NODE_"  # SUPER_NODE_RAFT__PING_INTERVAL_MS=500 sets raft.ping_i
 _OLD_KEYS: dict[str, tuple[Any, str, str]] = {
     "rewards.followers_per_interval": (
         Annotated[int, Meta(ge=0, le=0)],
-        "rewards.turn_every has taken its place",
-        "write there the number of all your followers, divided by {} and rounded up",
+        "rewards.turn_every has replaced it",
+        "set that key to the number of followers, divided by {} and rounded up",
     ),
     "storage.repair": (
         bool,
-        f"a node with damaged files does not start, and `{PROGRAM} replace` brings it back",
-        "take it out",
+        f"a node with damaged files does not start, and `{PROGRAM} replace` rebuilds it",
+        "remove the key",
     ),
 }
 
@@ -79,9 +79,9 @@ def _take_out_old_keys(tree: dict[str, Any], reading: Reading) -> None:
             value = tree[section].pop(name)
             if scalar(value, inspect.type_info(harmless), key) is WRONG:
                 cure = otherwise.format(shown(value, key))
-                reading.refuse(key, f"there is no such key any more: {instead}; {cure}")
+                reading.refuse(key, f"this key no longer exists: {instead}; {cure}")
             else:
-                reading.warn(key, f"changes nothing any more, take it out: {instead}")
+                reading.warn(key, f"no longer has any effect, so remove it: {instead}")
 
 
 def _add_environment(tree: dict[str, Any], environ: Mapping[str, str], reading: Reading) -> None:
@@ -101,7 +101,7 @@ def _add_environment(tree: dict[str, Any], environ: Mapping[str, str], reading: 
         try:
             value = _from_variable(environ[variable], key)
         except (UnicodeEncodeError, yaml.YAMLError):
-            reading.refuse(key, "wants UTF-8 text, written as in YAML: each quote and bracket is closed")
+            reading.refuse(key, "must be valid YAML in UTF-8: close every quote and bracket")
             continue
         section: Any = tree
         for name in keys[:-1]:

@@ -73,7 +73,7 @@ class Reading:
         if isinstance(given, str) and is_misread(given):
             return self.refuse(key, NOT_UTF_8)
         if isinstance(given, str) and re.search("[\ud800-\udfff]", given):
-            return self.refuse(key, "has half a character")
+            return self.refuse(key, "contains an invalid Unicode character")
         for each in map(bare, choices(kind)):
             if isinstance(each, inspect.StructType):
                 if isinstance(given, each.cls):
@@ -92,12 +92,12 @@ class Reading:
             elif (found := scalar(given, each, key)) is not WRONG:
                 return self._text(found, key) if isinstance(found, str) else self._number(found, given, key)
         return self.refuse(
-            key, f"wants {_wanted(kind, key)}, got {shown(given, key)}{_fix(given, kind, key)}"
+            key, f"must be {_wanted(kind, key)}, got {shown(given, key)}{_fix(given, kind, key)}"
         )
 
     def _number(self, number: Any, given: Any, key: str) -> Any:
         if isinstance(given, str) and _MINUTES_AND_SECONDS.fullmatch(text := _trimmed(given)):
-            self.warn(key, f"{text} counts as minutes and seconds ({number} s){_fix(text, None, key)}")
+            self.warn(key, f"{text} is read as minutes and seconds ({number} s){_fix(text, None, key)}")
         return number
 
     def _section(self, given: Mapping[str, Any], kind: inspect.StructType, key: str) -> Any:
@@ -110,7 +110,7 @@ class Reading:
         lacking = [field.name for field in kind.fields if field.required and field.name not in found]
         for name in lacking:
             if name not in given:
-                self.refuse(prefix + name, f"is missing: it wants {_wanted(kinds[name], name)}")
+                self.refuse(prefix + name, f"is missing: it must be {_wanted(kinds[name], name)}")
         return WRONG if lacking else found
 
     def _table(self, given: Mapping[Any, Any], kind: inspect.DictType, key: str) -> Any:
@@ -129,11 +129,11 @@ class Reading:
         if is_misread(name):
             problem = NOT_UTF_8
         elif value and name in known:
-            problem = "wants a colon and a space before its value"
+            problem = "must be followed by a colon and a space"
         elif elsewhere := meant_key(name, prefix, cutoff=1):
             section, _, last = elsewhere.rpartition(".")
-            problem += f" here; {last} stands " + (
-                f"indented below {section}" if section else "at the margin"
+            problem += f" here; {last} belongs " + (
+                f"in the section {section}" if section else "at the top level"
             )
         elif near := difflib.get_close_matches(name.lower(), known, n=1):
             problem += f"; did you mean {near[0]}?"
@@ -144,10 +144,12 @@ class Reading:
             return self._path(text, key)
         if key == "security.login.secret" and text != _trimmed(text):
             self.warn(
-                key, "has spaces, a line end or typographic quotes around it, which count as part of it"
+                key,
+                "begins or ends with spaces, a line break or typographic quotes, which are part of the "
+                "secret",
             )
         if key == "rewards.follower_version" and "," in text:
-            self.warn(key, f"{text!r} counts as one version; several stand in brackets: [{text}]")
+            self.warn(key, f"{text!r} is read as one version; put several versions in brackets: [{text}]")
         return text.removesuffix("/") if key == "web.url" else text
 
     def _path(self, typed: str, key: str) -> Any:
@@ -155,7 +157,7 @@ class Reading:
         meant = meant_path(typed)
         if meant == typed:
             if typed.startswith("~") or re.search(r"\$[{A-Za-z]|%\w+%|\\", typed):
-                self.warn(key, f"{typed!r} counts letter for letter: only ~/ and $HOME/ are replaced")
+                self.warn(key, f"{typed!r} is used literally: only ~/ and $HOME/ are expanded")
             return typed
         pattern = (
             glob.escape(typed) + "/node-*"
@@ -167,10 +169,10 @@ class Reading:
                 there = str((folder / typed).absolute())
                 self.warn(
                     key,
-                    f"counts letter for letter, as {there!r} exists; stop the nodes and move that to {meant}",
+                    f"is used literally, because {there!r} exists; stop the nodes and move it to {meant}",
                 )
                 return typed
-        return meant or self.refuse(key, f"wants a name, got {typed!r}")
+        return meant or self.refuse(key, f"must be a path, got {typed!r}")
 
 
 def _fits(items: list[Any] | tuple[Any, ...], kind: inspect.Type) -> bool:
@@ -263,7 +265,7 @@ def _wanted(kind: inspect.Type, key: str) -> str:
         case inspect.Metadata(extra_json_schema={"description": words}):
             return str(words)
         case inspect.UnionType(types=(first, second)):
-            return _wanted(first, key) + (", or a list of such" if isinstance(second, _LISTS) else "")
+            return _wanted(first, key) + (", or a list of such values" if isinstance(second, _LISTS) else "")
         case inspect.BoolType():
             return "true or false"
         case inspect.IntType():
@@ -272,16 +274,21 @@ def _wanted(kind: inspect.Type, key: str) -> str:
         case inspect.LiteralType():
             return " or ".join(map(str, kind.values))
         case inspect.TupleType():
-            return f"a list of {len(kind.item_types)} in brackets, each {_wanted(kind.item_types[0], key)}"
+            return (
+                f"a list of {len(kind.item_types)} items in brackets, each {_wanted(kind.item_types[0], key)}"
+            )
         case inspect.VarTupleType(max_length=int(most)):
-            return f"a list of at most {most}, each behind `- ` and with {_wanted(kind.item_type, key)}"
+            return f"a list of at most {most} items, each written as `- ` and {_wanted(kind.item_type, key)}"
         case inspect.VarTupleType():
-            return f"a list of one or more, each behind `- ` and with {_wanted(kind.item_type, key)}"
+            return f"a list of one or more items, each written as `- ` and {_wanted(kind.item_type, key)}"
         case inspect.DictType():
             return "one or more pairs of numbers in braces, such as {90: 0.5, 99: 1}"
         case inspect.StructType():
-            return f"keys ({', '.join(field.name for field in kind.fields)}) in the form `key: value`"
-    return "a text (in quotes, if it has brackets or is true or false)"
+            return (
+                f"a mapping of the keys ({', '.join(field.name for field in kind.fields)}) in the form "
+                "`key: value`"
+            )
+    return "a string (quoted if it has brackets or is true or false)"
 
 
 def shown(given: Any, key: str) -> str:
@@ -291,11 +298,11 @@ def shown(given: Any, key: str) -> str:
     if isinstance(given, list | tuple):
         return f"a list of {len(given)}"
     if isinstance(given, Mapping):
-        return "keys with values"
+        return "a mapping"
     if not _is_word(given):
         return "another kind of value"
     if any(each.startswith(key) for each in _SECRETS) or re.search("@|mongodb.*:|secret", str(given)):
-        return "a text that may hold a password"
+        return "a value that may contain a password"
     return repr(given[:80]) if isinstance(given, str) else str(given).lower()
 
 

@@ -31,7 +31,11 @@ from tests.support.waiting import eventually
 @pytest.mark.parametrize(
     ("config", "uri", "told"),
     [
-        ("raft: {ping_interval_ms: soon}", None, "config.yaml: raft.ping_interval_ms: wants a whole number"),
+        (
+            "raft: {ping_interval_ms: soon}",
+            None,
+            "config.yaml: raft.ping_interval_ms: must be a whole number",
+        ),
         (
             "",
             "mongodb://joe:hunter2@host:port",

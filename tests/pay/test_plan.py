@@ -77,7 +77,7 @@ def test_steps_mean_the_same_however_they_are_written(tmp_path: Path) -> None:
         ("steps: {90: 1, 90.0: 1}", "steps", "twice"),
         ("steps: {101: 1}", "steps", "0 to 100"),
         ("steps: {90: 80}", "steps", "0 to 1"),
-        ("steps: {90: 1, 100: 0.5}", "steps", "do not fall"),
+        ("steps: {90: 1, 100: 0.5}", "steps", "must not fall"),
         (f"steps: {{90: 0.{'1' * 19}}}", "steps", "18 decimals"),
         ("timezone: Europe/Berlim", "timezone", "Europe/Berlin"),
         ("payer_iban: 12345", "payer_iban", "IBAN"),

@@ -175,7 +175,7 @@ def test_hosts_as_people_type_them(typed: str, meant: str) -> None:
         ("--hosts", "a:7201,a:7301", "would share a port"),
         ("--hosts", "127.0.1.1,b,c", "do not reach 127.0.1.1"),
         ("--hosts", "a:22", "wants a port"),
-        ("--hosts", "0.0.0.0", "at which the others reach"),
+        ("--hosts", "0.0.0.0", "at which the other nodes can reach"),
         *(
             ("--hosts", odd, "is no host")
             for odd in ("10.0.0.256", "10.0.0.1-3", "u:hunter2@a", "http://a", "a:", "fe80::1%x", "ä")

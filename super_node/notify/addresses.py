@@ -121,7 +121,7 @@ def read_addresses(path: Path, mail_server: str | None = None) -> Addresses:
 def check_mail_server(url: str) -> None:
     """Raises AddressError unless email can be sent through this URL. Opens no connection."""
     if not url.lower().startswith(("mailto://", "mailtos://")):
-        raise AddressError("the mail server wants a URL such as mailtos://user:secret@example.org")
+        raise AddressError("the mail server must be a URL such as mailtos://user:secret@example.org")
     service_for("somebody@example.org", url)
 
 
@@ -130,7 +130,7 @@ def _check(row: Row, mail_server: str | None) -> None:
         if row.followers != MAIL_SERVER:
             service_for(row.address, mail_server)
         elif row.address != mail_server:
-            raise AddressError("there can be one mail server only")
+            raise AddressError("only one mail server is allowed")
         else:
             check_mail_server(row.address)
     except AddressError as problem:
@@ -151,12 +151,15 @@ def _rows(table: Table, warnings: list[str]) -> Iterator[Row]:
             followers = followers.lower()
         elif not _NAMES.fullmatch(followers):
             wanted = f"a follower's id, a pattern with * and ?, {OPERATOR} or {MAIL_SERVER}"
-            raise AddressError(f"line {row.line}: the column follower wants {wanted}")
+            raise AddressError(f"line {row.line}: the column follower must be {wanted}")
         daily, problem = _DAILY.get(row.cells.get("daily", "").lower()), ""
         if daily is None:
-            problem = f"line {row.line}: the column daily wants yes, no or nothing"
+            problem = f"line {row.line}: the column daily must be yes, no or empty"
         elif daily and followers in (OPERATOR, MAIL_SERVER):
-            problem = f"line {row.line}: a daily summary is of followers: add a row with the pattern *"
+            problem = (
+                f"line {row.line}: a daily summary covers followers, not the operator: add a row with the "
+                "pattern *"
+            )
         if problem and table.columns["daily"].lower() == "daily":
             raise AddressError(problem)
         warnings += [problem] if problem else []  # release 0.8.0 accepts anything below another header

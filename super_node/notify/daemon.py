@@ -89,8 +89,8 @@ class AddressFile:
         try:
             self.addresses, self.problem = self._load(self._path), None
         except AddressError as error:
-            self.problem = f"{error}. The addresses from before go on"
-        _say(self.problem or f"{self._path}: read again")
+            self.problem = f"{error}. The previous addresses remain in use"
+        _say(self.problem or f"{self._path}: reloaded")
         return self.problem is None
 
 
@@ -101,9 +101,9 @@ def _poll(
         notifier.use(file.addresses)
     found = [*cluster_alerts(cluster, alerts.active.values(), time.time()), *notifier.failing()]
     if file.problem:
-        found.append(Alert("The file of notify is wrong", file.problem))
+        found.append(Alert("The file of notify is wrong", file.problem, "The address file is invalid"))
     if notifier.problem and cluster.healthy:
-        found.append(Alert("No owner is told anything", notifier.problem))
+        found.append(Alert("No owner is told anything", notifier.problem, "Owners are not being notified"))
     alerts.observe(found, time.monotonic())
     notifier.site = _site(settings, min(cluster.nodes, key=lambda each: each.problem is not None).member)
 

@@ -40,7 +40,7 @@ _LOGIN = re.compile(r"(?i)^((?:mailto|json|form|xml)s?://)([^/?:]*)(?::([^/?]*))
 _MAIL_KEYS = "|".join({*NotifyEmail.template_args, "user", "pass", "password", "port"})
 _QUERY_PASSWORD = re.compile(rf"(?i)([?&;]pass(?:word)?=)(.*?)(?=&[\w+-]+=|;(?:{_MAIL_KEYS})=|&?\Z)")
 _ENCODING = "in a password, write / as %2F, ? as %3F, & as %26 and % as %25"
-_LATE = "its server does not answer in time"
+_LATE = "its server did not respond in time"
 _NAME = "super node"
 _ASSET = AppriseAsset(app_id=_NAME, app_desc=_NAME, http_redirects=False)
 
@@ -117,16 +117,16 @@ def service_for(address: str, mail_server: str | None) -> NotifyBase:
             "(mail server) to notify's file"
         )
     if url.partition(":")[0].lower() in _LOCAL:
-        raise AddressError("this kind of address acts on notify's own machine: take mail, chat or a webhook")
+        raise AddressError(
+            "this kind of address acts on the machine that runs notify: use email, chat or a webhook"
+        )
     parts = url_to_dict(_with_whole_password(url))  # type: ignore[no-untyped-call]
     if not parts and url.lower().startswith(("http://", "https://")):
         return _Webhook(url)
     if not parts:
-        raise AddressError(
-            "the address is neither a mail address, nor https://…, nor a URL that apprise knows"
-        )
+        raise AddressError("the address must be an email address, an https:// URL or an Apprise URL")
     if named := _FILES.intersection(parts.get("qsd", ())):
-        raise AddressError(f"{min(named)}= would read a file of notify's own machine: leave it out")
+        raise AddressError(f"{min(named)}= would read a file on the machine that runs notify: remove it")
     for name in (*_IGNORED, *["targets"] * by_mail):
         parts.pop(name, None)
     parts = {"overflow": "truncate", "cto": ANSWER_S, "rto": ANSWER_S, **parts}
@@ -134,7 +134,7 @@ def service_for(address: str, mail_server: str | None) -> NotifyBase:
     if service is None or (isinstance(service, NotifyEmail) and not service.smtp_host):
         hint = f"; {_ENCODING}" * ("@" in url)
         raise AddressError(
-            f"apprise cannot use this URL: a part is wrong or missing, or it needs a package{hint}"
+            f"Apprise cannot use this URL: a part is wrong or missing, or it needs a package{hint}"
         )
     if isinstance(service, NotifyEmail):
         if by_mail:
@@ -243,7 +243,7 @@ def _send_once(service: NotifyBase, message: Message, connections: mail.Connecti
     except OSError as error:
         raise _mail_failure(error, service) if is_mail else _failure(error) from None
     except HTTPException:
-        raise AddressError("its server does not answer in HTTP") from None
+        raise AddressError("its server's response is not HTTP") from None
     except AddressError:
         raise
     except Exception as error:  # noqa: BLE001  # any of apprise's services may raise anything
@@ -259,7 +259,7 @@ def _send_once(service: NotifyBase, message: Message, connections: mail.Connecti
 
 def _rejection(outcome: webhook.Outcome) -> AddressError:
     kind = _MaybeTooLong if outcome.status in _TOO_LONG and not outcome.retry_after_s else AddressError
-    return kind(f"its server answers with status {outcome.status}", outcome.retry_after_s)
+    return kind(f"its server responded with status {outcome.status}", outcome.retry_after_s)
 
 
 def _mail_failure(error: OSError, service: NotifyBase) -> AddressError:

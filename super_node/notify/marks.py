@@ -140,7 +140,9 @@ def converted(answer: Any, kind: type[_Answer]) -> _Answer:
     try:
         return msgspec.convert(answer, kind)
     except msgspec.ValidationError:
-        raise ClusterError("a node answers NOTICE in another way than this release knows") from None
+        raise ClusterError(
+            "a node's reply to NOTICE has a format that this release does not support"
+        ) from None
 
 
 def pages(read: Callable[..., Any], row: type[_Answer], command: str, *more: str) -> Iterator[_Answer]:

@@ -10,7 +10,8 @@ from urllib.parse import quote
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT
 from super_node.ledger.measurement.findings import Saw
-from super_node.ledger.measurement.uptime import code_of
+from super_node.ledger.measurement.uptime import split_reason
+from super_node.ledger.measurement.why import REDIRECT_STATUSES
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.notification import notices, watch
 from super_node.notify.alerts import Alert
@@ -35,6 +36,14 @@ _ALARMING = (
     DROPPED,
 )
 _OF_MANY = {watch.DOWN: "are down", watch.UP: "are up again", watch.FLAPPING: "are flapping"}
+_REASONS: dict[int, str] = {
+    Saw.NO_TEXT: "the response does not contain the expected text",
+    Saw.SLOW: "it responded too slowly",
+    Saw.TIMEOUT: "the connection attempt timed out",
+    Saw.NO_ROUTE: "there is no route to its host",
+    Saw.NO_ADDRESS: "its host name does not resolve",
+    Saw.NO_PONG: "it does not reply to pings",
+}
 _MARKUP = re.compile(r"[@<\[*~`|\\#&$]|\b_|:\w+:")
 _CALL = re.compile(r"(?<![^\W_])@|@(?=everyone|here)|<(?=[!@#])")
 
@@ -179,41 +188,56 @@ def _told(event: Event) -> tuple[str, list[str]]:
     member, cure = event.about.startswith(MEMBER_PREFIX), _advice(event)
     by_itself = event.checked or member
     back = (
-        "it earns again as soon as the nodes reach it"
+        "it earns points again as soon as the nodes can reach it"
         if by_itself
-        else "it gets turns again once its program says JOIN"
+        else "scoring resumes after its program sends JOIN"
     )
-    now = {ACTIVE: "It gets turns again.", LEFT: "It has left, and gets no turns."}.get(event.state)
+    now = {ACTIVE: "Scoring has resumed.", LEFT: "It has left the cluster, and is not scored."}.get(
+        event.state
+    )
     match event.kind:
         case notices.WARNING:
-            rule = f"Each missed turn costs points, and {event.of} in a row bring a ban."
+            rule = f"Each missed turn costs points, and {event.of} misses in a row lead to a ban."
             return f"{name} has missed {event.number} turns in a row", [why, rule, cure]
         case notices.BAN:
             cause = "It has missed too many turns in a row."
             if event.text == "spam":
-                cause, why = "It has answered out of turn too often.", ""
-                cure = "Have its program report only the interval that the last OK named."
+                cause, why = "It has reported out of turn too often.", ""
+                cure = "Its program must report only the interval that the last OK reply named."
             effect = f"It earns nothing until then; afterwards {back}."
             return f"{name} is banned until {utc_minute(event.number)}", [cause, why, effect, cure]
         case notices.BAN_OVER:
-            return f"the ban of {name} is over", [now or f"Now {back}."]
+            return f"the ban of {name} has ended", [now or f"Now {back}."]
         case notices.PARDON:
-            return f"the ban of {name} is lifted", [f"The operator's reason: {text}", now or ""]
+            return f"the ban of {name} was lifted", [f"The operator's reason: {text}", now or ""]
         case notices.PAYOUT:
-            what = f"payout {text} will pay {points} of {name}"
-            return what, ["They have left its balance. You hear again when the money is sent."]
+            what = f"payout {text} will pay {points} for {name}"
+            return what, [
+                "The points were deducted from its balance. You will be notified when the money is sent."
+            ]
         case notices.PAID:
-            what = f"payout {text} has paid {points} of {name}"
-            return what, ["The money is sent. If none comes, ask who pays you."]
+            what = f"payout {text} has paid {points} for {name}"
+            return what, ["The money has been sent. If it does not arrive, contact the fleet's operator."]
         case notices.UNDONE:
-            what = f"payout {text} was undone: {name} has {points} back"
+            what = f"payout {text} was undone, which returns {points} to {name}"
             return what, ["A later payout will pay them."]
     return _told_about_owner(event) if event.kind in OF_OWNER else _told_to_operator(event)
 
 
+def _reason(event: Event) -> str:
+    """Return why a service is down. The ledger's descriptions are terse, and replicated, so they stay."""
+    code, number = split_reason(event.of)
+    if code == Saw.WRONG_STATUS:
+        hint = " (set or raise REDIRECTS to follow it)" * (number in REDIRECT_STATUSES)
+        return f"unexpected HTTP status {number}{hint}"
+    if code == Saw.CERTIFICATE_ENDS:
+        return f"its certificate expires in {counted(number, 'day') if number else 'less than a day'}"
+    return _REASONS.get(code, event.why)
+
+
 def _told_about_health(event: Event) -> tuple[str, list[str]]:
-    name, why, advice = as_text(event.text or event.about), as_text(event.why), _advice(event)
-    if code_of(event.of) in (Saw.CERTIFICATE_ENDS, Saw.BAD_CERTIFICATE):
+    name, why, advice = as_text(event.text or event.about), as_text(_reason(event)), _advice(event)
+    if split_reason(event.of)[0] in (Saw.CERTIFICATE_ENDS, Saw.BAD_CERTIFICATE):
         advice = "Install a new certificate. The service counts as down until then, even if it responds."
     waits = "After a long outage, it has to wait before it earns points again. Its page shows until when."
     suspended = waits if event.state == BANNED else ""
@@ -236,7 +260,7 @@ def _told_about_health(event: Event) -> tuple[str, list[str]]:
             return f"{name} is up, and has stopped flapping", [since, suspended]
     left = counted(event.number, "day") if event.number else "less than a day"
     return f"the certificate of {name} expires soon: renew it within {left}", [
-        "The service is up. With this certificate it will then count as down, which costs points."
+        "The service is up. Without a new certificate, it will then count as down, which costs points."
     ]
 
 
@@ -299,8 +323,8 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
             ]
         case notices.OUTBOX:
             return "MongoDB will lack some outcomes, days or bans", [
-                "It was away or behind for too long. Balances, claims and payouts are whole.",
-                "See that it runs, and keeps up.",
+                "It was unavailable or behind for too long. Balances, claims and payouts are complete.",
+                "Check that MongoDB is running and is not overloaded.",
             ]
         case notices.EXPIRED:
             return f"period {event.about} has expired without a payout", [
@@ -308,18 +332,20 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
                 "Its points stay in the balances, and MongoDB has its figures in the collection shares.",
             ]
         case _ if event.kind == DROPPED:
-            return f"{counted(event.number, 'notice')} went unread, and nobody was told", [
-                f"The cluster keeps the last {notices.MOST_NOTICES:,}. See that notify runs all the time."
+            return f"notify missed {counted(event.number, 'notice')}", [
+                f"The cluster keeps only the last {notices.MOST_NOTICES:,}. Keep notify running at all times."
             ]
-    return f"a notice of the kind {event.kind!r}", ["Update notify: it is older than the nodes."]
+    return f"a notice of the unknown kind {event.kind!r}", ["Upgrade notify: it is older than the nodes."]
 
 
 def of_alerts(cluster: str, begun: Sequence[Alert], over: Sequence[str], left: Sequence[str]) -> Message:
-    """Return the operator's message. `over` names the resolved alerts, `left` earlier ones still active."""
-    lines = [*(f"{each.name}: {each.detail}." for each in begun), *(f"Over: {each}." for each in over)]
-    title = _title(cluster, begun[0].name if begun else f"Over: {over[0]}", len(lines) - 1)
+    """Return the operator's message. `over`: titles of resolved alerts. `left`: of earlier, active ones."""
+    lines = [f"{each.title or each.name}: {each.detail}." for each in begun]
+    lines += [f"Resolved: {each}." for each in over]
+    first = (begun[0].title or begun[0].name) if begun else f"Resolved: {over[0]}"
+    title = _title(cluster, first, len(lines) - 1)
     if left or not begun:
-        lines.append(f"Not over yet: {'; '.join(left)}." if left else "All is well again.")
+        lines.append(f"Still active: {'; '.join(left)}." if left else "All problems are resolved.")
     return Message(title, "\n".join(lines), bool(begun))
 
 
@@ -346,7 +372,7 @@ def of_day(
     lines = [
         f"Since {utc_minute(since_ms)}."
         if since_ms
-        else "Since they joined; the next summary is of one day.",
+        else "Since they joined. The next summary will cover one day.",
         f"Balance: {sum(each.balance for each in followers):,} points.",
         "",
         *(line for _, line in sorted(rows)),

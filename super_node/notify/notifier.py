@@ -37,7 +37,7 @@ from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_
 from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
 from super_node.notify.messages import Event, FollowerState, Sums
 from super_node.remote.cluster import ClusterError, NoPermissionError
-from super_node.runtime.formatting import counted
+from super_node.runtime.formatting import counted, numbered
 from super_node.runtime.program import PROGRAM
 from super_node.settings import NotifySettings
 
@@ -144,21 +144,23 @@ class Notifier:
     def failing(self) -> Iterator[Alert]:
         """Yield alerts for the owners' addresses to which delivery fails."""
         if self._clock() < self._lost_at + DAY_MS / 1000:
-            why = f"while their addresses failed, {MOST_NOTICES:,} newer notices came. The log has more"
+            why = (
+                f"{MOST_NOTICES:,} newer notices arrived while delivery was failing. The log has the details"
+            )
             yield Alert("Messages to owners were lost within the last day", why)
         waiting = [each for each in self._failures if each in self._queues]
         if problem := any(map(_is_mail, waiting)) and self._shared_server().problem:
-            yield Alert("Messages wait for the mail server", f"{problem}. They are tried for a day")
+            why = f"{problem}. Delivery is retried for a day"
+            yield Alert("Messages wait for the mail server", why, "Email cannot be delivered")
         owners = (
             each
             for each in waiting
             if each not in self.addresses.operators and not (problem and _is_mail(each))
         )
         for address in islice(owners, MOST_FAILING):
-            cure = f"They are tried for a day. `{PROGRAM} notify [FILE] --test NAME` tries each address"
-            yield Alert(
-                f"Messages wait for {self._queues[address].whose}", f"{self._failures[address].why}. {cure}"
-            )
+            cure = f"Delivery is retried for a day. `{PROGRAM} notify [FILE] --test NAME` tests each address"
+            whose, why = self._queues[address].whose, f"{self._failures[address].why}. {cure}"
+            yield Alert(f"Messages wait for {whose}", why, f"Messages to {whose} cannot be delivered")
 
     def step(self) -> None:
         """Note what has arrived, read what is new, and begin to send what is due."""
@@ -166,9 +168,9 @@ class Notifier:
         now = self._clock()
         try:
             self._read(now)
-            self.problem, state = None, "this notify sends"
+            self.problem, state = None, "this instance of notify is active"
         except LeaseLost:
-            self.problem, state = None, "another notify sends: this one stands by"
+            self.problem, state = None, "another instance of notify is active: this one stands by"
             self._queues, self._failures = {}, {}
         except ClusterError as error:
             self.problem = str(error)
@@ -281,7 +283,7 @@ class Notifier:
             newest, page = self._marks.read(tuple[int, list[Event]], "LIST", str(after))
             if page and (last_lost := page[0].serial - 1) > after:
                 if last_lost > place:
-                    self._say(f"{counted(last_lost - max(after, place), 'notice')} went unread")
+                    self._say(f"missed {counted(last_lost - max(after, place), 'notice')}")
                 self._give_up_waiting(min(last_lost, place))
                 for address in self.addresses.operators:
                     if (lost := last_lost - max(after, self._got(address, place))) > 0:
@@ -341,8 +343,8 @@ class Notifier:
                 if daily:
                     wanted.setdefault(address, []).append(each)
         if unused - self._unused:
-            lines = ", ".join(map(str, sorted(row.line for row in unused)[:MOST_FAILING]))
-            self._say(f"no follower fits line {lines} of the file")
+            lines = numbered("line", sorted(row.line for row in unused)[:MOST_FAILING])
+            self._say(f"no follower matches {lines} of the address file")
         self._unused = unused
         for key, last in self._marks.named("daily").items():
             if _summary(last).at // DAY_MS < today - 30:  # nobody wants it any more
@@ -411,6 +413,7 @@ class Notifier:
             server.in_flight += 1
 
     def _send_alerts(self) -> None:
+        title = self._alerts.title
         for address in filter(self._is_free, self.addresses.operators):
             name = f"troubles {key_of(address)}"
             told = msgspec.json.decode(self._marks.values.get(name, "[]"), type=list[str])
@@ -418,7 +421,9 @@ class Notifier:
             over = [each for each in told if self._alerts.is_resolved(each)]
             if begun or over:
                 left = [each for each in told if each not in over]
-                message = messages.of_alerts(self._name, [*begun.values()], over, left)
+                message = messages.of_alerts(
+                    self._name, [*begun.values()], [*map(title, over)], [*map(title, left)]
+                )
                 value = msgspec.json.encode([*left, *begun]).decode() if left or begun else ""
                 self._begin(address, "the operator", message, partial(self._marks.put, name, value))
 
@@ -448,7 +453,7 @@ class Notifier:
             if sending.server is not None:
                 sending.server.finished(error, self._clock())
             if error is None:
-                self._say(f"told {sending.whose}: {sending.title}")
+                self._say(f"notified {sending.whose}: {sending.title}")
                 self._failures.pop(address, None)
                 if not self._marks.stands_by:
                     sending.done()
@@ -482,11 +487,11 @@ class Notifier:
                 self._queues[address] = self._queues.pop(address)
         asked_s = min(error.retry_after_s, LONGEST_RETRY_AFTER_S)
         self._failures[address] = _Failure(str(error), pause_s, now + wait_s, now + asked_s)
-        self._say(f"cannot tell {whose}: {error}; next try in {max(wait_s, asked_s):.0f} s")
+        self._say(f"cannot notify {whose}: {error}; retrying in {max(wait_s, asked_s):.0f} s")
         events = self._queues[address].events if address in self._queues else []
         old = [each for each in events if each.at < self._now_ms() - DAY_MS]
         if old and pause_s == LAST_RETRY_S:
-            self._say(f"gave up telling {whose} of {counted(len(old), 'event')}")
+            self._say(f"gave up notifying {whose} of {counted(len(old), 'event')}")
             self._events_sent(address, old[-1].serial)
 
 

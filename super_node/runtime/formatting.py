@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 
 
 def counted(number: int, thing: str) -> str:
     """Return the number with its noun, as in "1 follower" and "1,200 followers"."""
     return f"{number:,} {thing}{'' if number == 1 else 's'}"
+
+
+def numbered(thing: str, numbers: Iterable[int | str]) -> str:
+    """Return the noun with its numbers, as in "node 1" and "nodes 1, 2 and 3"."""
+    *others, last = [*map(str, numbers)] or ["(none)"]
+    return f"{thing}s {', '.join(others)} and {last}" if others else f"{thing} {last}"
 
 
 def duration(seconds: str) -> str:

@@ -148,7 +148,7 @@ def test_a_warning_says_what_the_nodes_saw_and_what_to_do(world: World) -> None:
     world.take()
     assert world.bodies["bob"].count("connection refused") == 3
     assert (
-        "earns again as soon as the nodes reach it" in world.bodies["bob"]
+        "earns points again as soon as the nodes can reach it" in world.bodies["bob"]
         and "service is running" in world.bodies["bob"]
     )
 
@@ -255,14 +255,14 @@ def test_a_failing_address_gets_all_later_and_holds_nobody_up(world: World) -> N
     world.miss(1, "a2", "b")
     world.wait(100)
     assert world.tried.count("ann") == 5
-    assert [title[:33] for title in world.take()["ops"]] == ["Messages wait for the owner of a1"]
+    assert [title[:27] for title in world.take()["ops"]] == ["Messages to the owner of a1"]
     world.failing = set()
     world.rows.append(("*", "newcomer", False))
     world.restart()
     world.wait(60)
     told = world.take()
     assert told["ann"] == ["a1 is down: it did not report (+3 more)"]
-    assert told.keys() == {"ann", "ops"} and told["ops"][0].startswith("Over: Messages wait")
+    assert told.keys() == {"ann", "ops"} and told["ops"][0].startswith("Resolved: Messages")
 
 
 def test_it_gives_up_after_a_day_and_when_the_address_is_taken_back(world: World) -> None:
@@ -276,7 +276,7 @@ def test_it_gives_up_after_a_day_and_when_the_address_is_taken_back(world: World
     world.tried.clear()
     world.wait(DAY_S + 2000, 500)
     assert set(world.tried) == {"ann", "ops"}
-    assert "gave up telling the owner of a1 of 2 events" in world.log
+    assert "gave up notifying the owner of a1 of 2 events" in world.log
     assert [*world.book.ledger.notices.marks] == ["place"]
     assert "secret" not in str(world.log)
 
@@ -293,7 +293,7 @@ def test_a_summary_that_waits_is_dropped_when_its_address_is_taken_back(world: W
     world.failing = set()
     world.wait(200)
     assert "own@example.org" in world.tried and "own@example.org" not in world.take()
-    assert sum("no follower fits" in line for line in world.log) == 1
+    assert sum("no follower matches" in line for line in world.log) == 1
 
 
 def test_the_operator_hears_of_messages_that_were_dropped_while_they_waited(
@@ -317,7 +317,7 @@ def test_the_end_of_a_trouble_names_those_that_go_on(world: World) -> None:
     for world.troubles in (["One: x", "Two: y"], ["Two: y"]):
         world.wait(70)
     world.take()
-    assert world.bodies["ops"] == "Over: One.\nNot over yet: Two."
+    assert world.bodies["ops"] == "Resolved: One.\nStill active: Two."
 
 
 def test_it_asks_nobody_to_run_it_again(world: World) -> None:
@@ -377,10 +377,10 @@ def test_a_payout_reaches_those_who_are_paid(world: World) -> None:
     world.start()
     world.miss(1, "a1", "a2")
     for words, title in (
-        (("PAYOUT", "p", 0), "payout p will pay 10 points of a2"),
-        (("UNDO", "p", 0), "payout p was undone: a2 has 10 points back"),
-        (("PAYOUT", "q", 0), "payout q will pay 10 points of a2"),
-        (("PAID", "q"), "payout q has paid 10 points of a2"),
+        (("PAYOUT", "p", 0), "payout p will pay 10 points for a2"),
+        (("UNDO", "p", 0), "payout p was undone, which returns 10 points to a2"),
+        (("PAYOUT", "q", 0), "payout q will pay 10 points for a2"),
+        (("PAID", "q"), "payout q has paid 10 points for a2"),
     ):
         world.book.do("REWARD", *words)
         world.wait()
@@ -401,7 +401,7 @@ def test_the_operator_hears_once_how_many_notices_went_unread(monkeypatch: pytes
     world.failing = set()
     world.restart()
     world.restart()
-    assert world.take()["ops"] == ["7 notices went unread, and nobody was told"]
+    assert world.take()["ops"] == ["notify missed 7 notices"]
 
 
 def test_a_summary_comes_once_a_day_with_that_days_turns(world: World) -> None:
@@ -455,7 +455,7 @@ def test_a_trouble_is_told_once_when_it_has_lasted_and_once_when_it_is_over(worl
     world.troubles = []
     world.restart()
     world.wait(130)
-    assert world.take() == {"ops": ["Over: Long"]}
+    assert world.take() == {"ops": ["Resolved: Long"]}
 
 
 @pytest.mark.parametrize("started", ["before", "meanwhile"])
@@ -471,7 +471,7 @@ def test_the_operator_hears_once_that_there_is_no_quorum(world: World, started: 
     world.runs = dict(reversed(world.runs.items()))  # the one that stood by asks first
     world.quorum, world.troubles = True, []
     world.wait(130)
-    assert world.take() == {"ops": ["Over: No quorum"]}
+    assert world.take() == {"ops": ["Resolved: No quorum"]}
 
 
 def test_an_owner_is_notified_without_a_file(world: World) -> None:

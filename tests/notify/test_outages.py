@@ -5,7 +5,11 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.uptime import reason_of
 from super_node.ledger.money.payments import Page, Sums
+from super_node.ledger.notification import watch
+from super_node.notify import messages
 from super_node.remote.cluster import NoPermissionError
 from super_node.settings import NotifySettings
 from tests.ledger import periods_support
@@ -90,7 +94,7 @@ def test_later_bans_of_one_outage_are_not_sent_even_after_a_restart(bans: bool |
         world.book.join("b")
     world.wait()
     text = "".join(message.body for _, message in world.got)
-    assert (text.count("b is banned"), text.count("the ban of b is over")) == (sent, sent)
+    assert (text.count("b is banned"), text.count("the ban of b has ended")) == (sent, sent)
 
 
 def test_a_shared_outage_is_one_message_for_each_stage_although_the_turns_are_spread() -> None:
@@ -110,14 +114,14 @@ def test_a_shared_outage_is_one_message_for_each_stage_although_the_turns_are_sp
         close(world.book, dict.fromkeys(names, letter * 3))
     down, banned, up, over = world.take()["all"]
     assert (down, up) == ("60 services are down", "60 services are up again")
-    assert "is banned" in banned and "is over" in over and "+59 more" in banned and "+59 more" in over
+    assert "is banned" in banned and "has ended" in over and "+59 more" in banned and "+59 more" in over
 
 
 def test_all_warnings_and_bans_can_be_sent(world: World) -> None:
     world.settings = NotifySettings(bans=True)
     world.start()
     titles = str(run(world, "r" * 5 + "+" * 6))
-    assert "missed 3 turns" in titles and "is banned" in titles and "the ban of a1 is over" in titles
+    assert "missed 3 turns" in titles and "is banned" in titles and "the ban of a1 has ended" in titles
 
 
 def test_a_ban_outside_an_outage_is_sent(world: World) -> None:
@@ -217,6 +221,20 @@ def test_a_new_owner_is_notified_of_an_outage_and_a_certificate(world: World) ->
     assert run(world, "r", "c") == {}
 
 
+@pytest.mark.parametrize(
+    ("saw", "number", "expected"),
+    [
+        (Saw.NO_TEXT, 200, "expected text"),
+        (Saw.WRONG_STATUS, 503, "503"),
+        (Saw.WRONG_STATUS, 301, "REDIRECTS"),
+    ],
+)
+def test_a_subject_describes_the_reason_from_its_code(saw: Saw, number: int, expected: str) -> None:
+    event = messages.Event(1, 0, watch.DOWN, "shop", of=reason_of(saw, number), why="the ledger's words")
+    title = messages.of_events("fleet", "http://n", [event]).title
+    assert expected in title and event.why not in title
+
+
 def test_a_certificate_is_announced_before_it_costs_points(world: World) -> None:
     world.book.ok("FOLLOWER SET", "a1", "NAME", "Shop @all")
     world.start()
@@ -224,7 +242,7 @@ def test_a_certificate_is_announced_before_it_costs_points(world: World) -> None
     assert "certificate of `Shop @\u200ball`" in title and "13 days" in title
     assert world.book.info("a1")["penalties"] == 0
     assert (
-        "certificate ends in 6 days" in run(world, "ee")["ann"][0]
+        "certificate expires in 6 days" in run(world, "ee")["ann"][0]
         and "new certificate" in world.bodies["ann"]
     )
 
@@ -305,4 +323,4 @@ def test_only_an_address_of_all_its_services_gets_an_owner_s_total(world: World)
 def test_a_user_of_release_0_8_0_still_sends_payouts(world: World) -> None:
     refuse(world, "PAYMENTS")
     pay_period(world)
-    assert "points of a1" in world.take()["of a1"][0] and "+notice|payments" in str(world.log)
+    assert "points for a1" in world.take()["of a1"][0] and "+notice|payments" in str(world.log)

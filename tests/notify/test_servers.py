@@ -139,7 +139,7 @@ def test_a_rejected_login_pauses_all_mail_to_that_server(pattern: str) -> None:
     world.wait(3600, 5)
     assert sum(map(addresses.__contains__, world.tried)) <= CONNECTIONS + 10
     if pattern == "{}":
-        assert world.take() == {"ops": ["Messages wait for the mail server"]}
+        assert world.take() == {"ops": ["Email cannot be delivered"]}
     world.failing = set()
     world.wait(1000, 5)
     assert sorted(address for address, _ in world.got if address != "ops") == sorted(addresses)

@@ -44,14 +44,14 @@ def reason_of(code: int, number: int) -> int:
     return code << 16 | number
 
 
-def code_of(reason: int) -> int:
-    """Return the finding's code in a reason; 0 if no finding has shown the outage."""
-    return reason >> 16
+def split_reason(reason: int) -> tuple[int, int]:
+    """Return the finding's code and number in a reason. The code is 0 if no finding has shown the outage."""
+    return divmod(reason, 1 << 16)
 
 
 def describe_reason(reason: int) -> tuple[str, str]:
     """Return the public code and the description of an outage's reason."""
-    return _REASONS.get(reason) or describe(*divmod(reason, 1 << 16))
+    return _REASONS.get(reason) or describe(*split_reason(reason))
 
 
 def percent(up: float, down: float, rules: int = NEWEST, steps: Sequence[Fraction] = ()) -> float | None:

@@ -14,6 +14,7 @@ from super_node.ledger.measurement.findings import FINDING, PASSED, Fault, Saw, 
 from super_node.runtime.rules import NEWEST, Rules
 
 KEPT_TURNS = 10  # of each follower; MongoDB has the earlier ones
+REDIRECT_STATUSES = (301, 302, 303, 307, 308)
 _DAY_MS, _QUARTER_MS = 86_400_000, 900_000
 # Some turns: when the first opened; how many they are, were missed, and have a time; its sum; the longest.
 _POINT = struct.Struct("<qHHHIH")
@@ -64,7 +65,7 @@ _WORDS = _WORDS_8 | {
 _DETAILS: dict[tuple[int, int], str] = {
     **{
         (Saw.WRONG_STATUS, status): f"wrong status {status} (HTTP; set or raise REDIRECTS to follow it)"
-        for status in (301, 302, 303, 307, 308)
+        for status in REDIRECT_STATUSES
     },
     (Saw.NO_TEXT, 0): "connection ended without the text",
     (Saw.SLOW, 0): "answered too slowly (connection)",

@@ -68,7 +68,7 @@ def test_each_message_comes_once_whatever_is_killed(tmp_path: Path) -> None:
             f"(mail server);mailto://{mails.at}?from=cluster@example.org\n"
         )
         first = notify.start("first")
-        eventually(lambda: "this notify sends" in notify.log("first"))
+        eventually(lambda: "this instance of notify is active" in notify.log("first"))
         second = notify.start("second")
         eventually(lambda: "stands by" in notify.log("second"))
 
@@ -78,7 +78,7 @@ def test_each_message_comes_once_whatever_is_killed(tmp_path: Path) -> None:
         cluster.kill(leader)
         eventually(lambda: "w-1 is down" in mails.text("ann@example.org") and noted("ann@example.org"))
         eventually(lambda: "ban over" in str(say("NOTICE", "LIST", 0)))
-        eventually(lambda: f"Node {leader} is away" in hook.text("/ops"))
+        eventually(lambda: f"Node {leader} is unreachable" in hook.text("/ops"))
         eventually(lambda: f"Node {leader} is away" in str(say("NOTICE", "MARKS", 0)))
         first.kill()
         hook.statuses.clear()
@@ -86,11 +86,11 @@ def test_each_message_comes_once_whatever_is_killed(tmp_path: Path) -> None:
         say("REWARD", "ADJUST", "w-1", 115, "a gift", "gift")
         say("REWARD", "PAYOUT", "november", 0)
         for box, to in ((mails, "ann@example.org"), (hook, f"/{SECRET}")):
-            eventually(lambda box=box, to=to: "november will pay 100 points of w-1" in box.text(to))  # type: ignore[misc]
-            for said in ("w-1 is down", "w-1 is banned", "the ban of w-1 is over", "november"):
+            eventually(lambda box=box, to=to: "november will pay 100 points for w-1" in box.text(to))  # type: ignore[misc]
+            for said in ("w-1 is down", "w-1 is banned", "the ban of w-1 has ended", "november"):
                 assert box.text(to).count(said) == 1, box.text(to)
-        eventually(lambda: f"Over: Node {leader} is away" in hook.text("/ops"))
-        assert hook.text("/ops").count(f"Node {leader} is away") == 2
+        eventually(lambda: f"Resolved: Node {leader} is unreachable" in hook.text("/ops"))
+        assert hook.text("/ops").count(f"Node {leader} is unreachable") == 2
         assert "quorum" not in hook.text("/ops"), "a failover is no trouble"
         assert notify.start("trial", "--test", "w-1").wait(30) == 0
         assert "trial" in mails.got[-1].title and "hears of w-1" in hook.text(f"/{SECRET}")

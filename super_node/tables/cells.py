@@ -62,4 +62,4 @@ def column_letters(column: int) -> str:
 
 def too_large(limit: int, unit: str) -> TableError:
     """Returns the error for a file that exceeds a limit."""
-    return TableError(f"has more than {limit:,} {unit}, which is the limit: remove what is not needed")
+    return TableError(f"has more than the limit of {limit:,} {unit}: remove what is not needed")

@@ -57,7 +57,7 @@ class Delimited:
         except csv.Error:
             limit = f"{csv.field_size_limit():,} characters"
             problem = f"line {last + 1} has a cell of more than {limit}, or a quote that is not closed"
-            raise TableError(f"is no CSV file: {problem}") from None
+            raise TableError(f"is not a valid CSV file: {problem}") from None
 
     def _source(self) -> Iterator[str]:
         self._ended = False

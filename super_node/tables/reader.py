@@ -112,7 +112,7 @@ def read_file(path: Path, limits: Limits = LIMITS) -> bytes:
             while len(content) <= limits.file_bytes and (chunk := file.read(MB)):
                 content += chunk
     except OSError as problem:
-        raise TableError(f"cannot read it: {problem.strerror or problem}") from None
+        raise TableError(f"cannot be read: {problem.strerror or problem}") from None
     check_size(content, limits)
     return bytes(content)
 
@@ -251,8 +251,8 @@ class _Reader:
         self._most_characters = book.most_bytes  # many cells can share one long text
         data = (each for each in taken if each[0] > header.line and each[0] not in headings)
         warnings = [
-            f"only the sheet {sheet.name!r} was read, and not {sheets[at].name!r}, which has such a "
-            "table too: move its rows over if they belong to the table"
+            f"only the sheet {sheet.name!r} was read, although {sheets[at].name!r} has a similar "
+            "table: if those rows belong to the table, move them"
             for at in fitting[1:]
         ]
         if skipped := sorted(line for line in headings if line > header.line):
@@ -295,7 +295,7 @@ class _Reader:
             wanted = " and ".join(self._required or list(self._columns)[:2])
             raise NoHeaderError(f"has no row that names the columns {wanted}: add one above the data")
         problems = [
-            f"line {header.line}: has no column {name}: add it, or give that name to the column that holds it"
+            f"line {header.line}: has no column {name}: add it, or rename the column that has this data"
             for name in self._required
             if name not in header.places
         ]
@@ -305,7 +305,7 @@ class _Reader:
                 problems.append(f"line {header.line}: has two columns named {name}, {both}: keep one")
             elif len(found) > 1 and name not in self._split:
                 typed = " and ".join(repr(header.cells[at]) for at in found[:2])
-                fix = f"give the name {name} to the one that is meant"
+                fix = f"rename the intended column to {name}"
                 problems.append(f"line {header.line}: the columns {typed} both mean {name}: {fix}")
         if problems:
             raise TableError(*problems)
@@ -381,7 +381,7 @@ def _named(sheets: Sequence[Sheet], name: str) -> Sheet:
     for sheet in sheets:
         if sheet.name.strip().casefold() == name.strip().casefold():
             return sheet
-    raise TableError(f"has no sheet {name!r}: give one of {', '.join(repr(each.name) for each in sheets)}")
+    raise TableError(f"has no sheet {name!r}: choose one of {', '.join(repr(each.name) for each in sheets)}")
 
 
 def _filled_place(line: int, cells: dict[int, Cell], header: _Header, places: list[int]) -> int:
@@ -390,7 +390,7 @@ def _filled_place(line: int, cells: dict[int, Cell], header: _Header, places: li
     if len(filled) > 1:
         both = " and ".join(repr(header.cells[at]) for at in filled.values())
         raise TableError(
-            f"line {line}: fills the columns {both}: keep the one that applies, and empty the rest"
+            f"line {line}: fills the columns {both}: keep the one that applies, and clear the rest"
         )
     return next(iter(filled.values()), places[0])
 

@@ -89,7 +89,7 @@ class Workbook:
                 raise TableError(f"is an OpenDocument file (.ods): {SAVE_AS_XLSX}")
             books = [part for kind, part in self._related("").values() if kind == "officeDocument"]
             if not books or not books[0].endswith("workbook.xml"):
-                raise TableError(f"is a ZIP archive, but no xlsx file: {SAVE_AS_XLSX}")
+                raise TableError(f"is a ZIP archive, but not an xlsx file: {SAVE_AS_XLSX}")
             related = self._related(books[0])
             used = {part for kind, part in related.values() if kind in ("worksheet", "sharedStrings")}
             if sum(self._parts[part].file_size for part in used & self._parts.keys()) > self.most_bytes:
@@ -167,7 +167,7 @@ class Workbook:
 
     def _too_large(self) -> TableError:
         limit = f"{self._limits.unpacked_bytes // MB} MB or {_MAX_RATIO} times its own size"
-        return TableError(f"unpacks to more than {limit}, which is the limit: save the table as CSV")
+        return TableError(f"unpacks to more than the limit of {limit}: save the table as CSV")
 
     def _elements(self, part: str, *tags: str) -> list[tuple[str, Attributes]]:
         """Returns the elements with these tags, in order."""

@@ -117,7 +117,7 @@ def test_other_columns_are_named() -> None:
         ("name,url\r\nJörg,u\r\n".encode("cp850"), "line 2: .*unknown encoding"),  # or Jîrg on a Mac
         pytest.param("name,url\n" + "a," * 600_000, "characters in one row", id="long row"),
         pytest.param("name,url" + "\n" * 3_000_001, "3,000,000 lines", id="many lines"),
-        (zipped({"a.csv": b""}), "no xlsx file"),
+        (zipped({"a.csv": b""}), "not an xlsx file"),
     ],
 )
 def test_an_error_names_the_place_and_the_fix(content: str | bytes, said: str) -> None:

@@ -25,7 +25,7 @@ from super_node.settings import Settings
 from super_node.tables.reader import TableError, read_file
 
 _WAITING = "Waiting for another `fleet apply` to finish…"
-_RESUME = "a part of the plan may be applied: run the command again to finish it"
+_RESUME = "the plan may be partly applied: run the command again to finish"
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -36,13 +36,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("file", type=Path, metavar="FILE", help="a CSV, xlsx or YAML file")
     parser.add_argument("--dry-run", action="store_true", help="print the plan, and change nothing")
-    parser.add_argument("--prune", action="store_true", help="retire the followers that the file lacks")
+    parser.add_argument("--prune", action="store_true", help="retire followers that are not in the file")
     parser.add_argument(
         "--scale-weights",
         type=Between(1, MAX_WEIGHT),
         default=1,
         metavar="N",
-        help="multiply the file's weights by N, so that a weight such as 2.5 becomes whole",
+        help="multiply the file's weights by N, so that a weight such as 2.5 becomes an integer",
     )
     parser.add_argument(
         "--sheet", metavar="NAME", help="the sheet of an xlsx file to read (default: the first)"
@@ -58,7 +58,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="OWNER",
-        help="let this owner get the account or e-mail address of a follower's former owner; can be repeated",
+        help="allow this owner the same account or e-mail address as a follower's former owner (repeatable)",
     )
     add_json(parser)
 
@@ -67,7 +67,9 @@ def _encoding(name: str) -> str:
     try:
         b"\xe4".decode(name, "replace")
     except (LookupError, ValueError):
-        raise argparse.ArgumentTypeError(f"{name!r} is unknown: give a name such as windows-1250") from None
+        raise argparse.ArgumentTypeError(
+            f"{name!r} is not a known encoding: use a name such as windows-1250"
+        ) from None
     return name
 
 
@@ -98,7 +100,7 @@ def _run(options: argparse.Namespace) -> int:
         if error.problem is None:
             return failed("fleet apply", f"{error}; {_RESUME}")
         print_problems(str(options.file), [error.problem], sheet.headers)
-        return failed("fleet apply", f"correct this; {_RESUME}")
+        return failed("fleet apply", f"fix this error; {_RESUME}")
     if plan.errors:
         return _refuse(options, sheet, plan)
     if options.json:

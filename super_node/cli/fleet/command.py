@@ -14,11 +14,11 @@ from super_node.cli.output import failed
 from super_node.remote.cluster import ClusterError
 
 SUBCOMMANDS = {
-    "apply": ("apply", "make the fleet equal to a CSV, xlsx or YAML file"),
-    "export": ("export", "write the fleet as a file"),
+    "apply": ("apply", "update the fleet to match a CSV, xlsx or YAML file"),
+    "export": ("export", "write the fleet to a file"),
     "list": ("listing", "list the followers with their health, uptime and owner"),
-    "test": ("trial", "have every node probe a service now, and print what each saw"),
-    "window": ("windows", "announce, cancel or list maintenance windows for a group or all"),
+    "test": ("trial", "probe a service from every node now, and print the results"),
+    "window": ("windows", "announce, cancel or list maintenance windows for a group or the fleet"),
     "excuse": ("excuse", "turn the downtime in a past window into maintenance"),
 }
 

@@ -19,8 +19,8 @@ from super_node.runtime.formatting import counted, duration, utc_minute
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet excuse`."""
     parser.description = (
-        "Turn the downtime in a past window into maintenance, on record. Points do not change. A correction "
-        "cannot be undone. Each ID applies once, so you can repeat the command after an interruption."
+        "Turn the downtime in a past window into maintenance. The correction is recorded and cannot be "
+        "undone. Points do not change. Each ID applies once, so you can safely repeat the command."
     )
     parser.add_argument(
         "correction", metavar="ID", help="a name for this correction, such as a ticket number"
@@ -28,8 +28,10 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--from", dest="begin", required=True, metavar="TIME", help=f"{EXAMPLES}, or '2h ago'"
     )
-    parser.add_argument("--until", required=True, metavar="TIME", help="the end, written like --from")
-    parser.add_argument("--reason", required=True, metavar="TEXT", help="why; the owners see it")
+    parser.add_argument(
+        "--until", required=True, metavar="TIME", help="the end, in the same formats as --from"
+    )
+    parser.add_argument("--reason", required=True, metavar="TEXT", help="the reason, which owners can see")
     scope = parser.add_mutually_exclusive_group(required=True)
     scope.add_argument("--follower", metavar="NAME", help="one follower (name or id)")
     scope.add_argument("--group", metavar="NAME", help="the followers that are in this group now")
@@ -61,15 +63,15 @@ def run(options: argparse.Namespace) -> int:
         print_json({**result, "followers": excuse.followers, "incomplete": incomplete, "excused_s": seconds})
     elif excuse.followers:
         print(f"The downtime {window} now counts as maintenance:")
-        print(f"{duration(str(seconds))} in all, of {counted(excuse.followers, 'follower')}.")
+        print(f"{duration(str(seconds))} in total, across {counted(excuse.followers, 'follower')}.")
     else:
         print(f"There is no downtime {window}, so no uptime has changed.")
     if excuse.repeated and not options.json:
-        print(f"The correction {options.correction} was already complete, so this run has changed nothing.")
+        print(f"The correction {options.correction} was already complete, so this run changed nothing.")
     if incomplete:
         return failed(
             "fleet excuse",
             f"{counted(incomplete, 'follower')} may have more downtime in that window than was excused: "
-            f"the ledger keeps at most {MAX_OUTAGES} outages of each",
+            f"the ledger keeps at most {MAX_OUTAGES} outages per follower",
         )
     return 0

@@ -45,7 +45,9 @@ def run(options: argparse.Namespace) -> int:
         return 0
     try:
         if path.exists() and not options.force:
-            return failed("fleet export", f"{path} exists: give another name, or add --force to overwrite it")
+            return failed(
+                "fleet export", f"{path} already exists: choose another name, or add --force to overwrite it"
+            )
         # Half a file, applied with --prune, would retire the other half of the fleet.
         write_private(path, content)
     except OSError as error:

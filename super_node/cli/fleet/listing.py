@@ -19,7 +19,7 @@ _HEAD = ("name", "id", "owner", "group", "weight", "state", "health", "since", "
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet list`."""
     parser.description = (
-        "List the followers with their health, its reason, their uptime since enrollment, and their owner. "
+        "List the followers with their owner, health, failure reason and uptime since enrollment. "
         "An owner's login lists only that owner's followers."
     )
     parser.add_argument("--down", action="store_true", help="list only the followers that are down")

@@ -17,7 +17,7 @@ _WEEKDAY = re.compile(r"([a-z]{3,9}),? +([01]?\d|2[0-3]):([0-5]\d)")
 
 def add_timezone(parser: argparse.ArgumentParser) -> None:
     """Add --timezone ZONE: options.timezone is a ZoneInfo or None."""
-    text = "time zone of times that name none, such as Europe/Berlin or UTC"
+    text = "the time zone for times without one, such as Europe/Berlin or UTC"
     parser.add_argument("--timezone", type=_zone, metavar="ZONE", help=text)
 
 
@@ -40,10 +40,10 @@ def moment(option: str, typed: str, zone: ZoneInfo | None, now: datetime) -> str
     if found.tzinfo is None:
         if zone is None:
             raise ConfigError(
-                option, f"{typed!r} names no time zone: add --timezone, such as --timezone UTC", "fleet"
+                option, f"{typed!r} has no time zone: add --timezone, such as --timezone UTC", "fleet"
             )
         if found.replace(tzinfo=zone).utcoffset() != found.replace(tzinfo=zone, fold=1).utcoffset():
-            problem = f"the clocks of {zone} skip or repeat {typed!r}: add its offset, as in 02:30+01:00"
+            problem = f"{typed!r} is skipped or repeated in {zone}: add a UTC offset, as in 02:30+01:00"
             raise ConfigError(option, problem, "fleet")
         found = found.replace(tzinfo=zone)
     return str(round(found.timestamp() * 1000))

@@ -100,7 +100,10 @@ def print_problems(prefix: str, problems: Sequence[Problem], headers: Mapping[st
 
 def _write(lines: Sequence[str], file: TextIO, most: int) -> None:
     if file.isatty() and len(lines) > most + 1:
-        lines = [*lines[:most], f"  … and {len(lines) - most:,} more; a pipe, a file or --json gets all"]
+        lines = [
+            *lines[:most],
+            f"  … and {len(lines) - most:,} more; redirect the output or use --json to see all",
+        ]
     file.writelines(f"{printable(each)}\n" for each in lines)
 
 

@@ -17,16 +17,16 @@ from super_node.remote.link import client_settings
 from super_node.remote.trials import probe_everywhere
 
 _VERDICTS = {
-    "passed": "Passed: by the majority of the nodes, the service is up.",
-    "failed": "Failed: by the majority of the nodes, the service is down.",
-    "undecided": "Undecided: too few nodes could probe the service, or they are split.",
+    "passed": "Passed: a majority of the nodes found the service up.",
+    "failed": "Failed: a majority of the nodes found the service down.",
+    "undecided": "Undecided: too few nodes could probe the service, or the nodes disagree.",
 }
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `fleet test`."""
     parser.description = (
-        "Have every node probe a follower or a URL now. The result changes no points and no uptime. "
+        "Probe a follower or a URL from every node now. The result does not affect points or uptime. "
         "The exit code is 0 only if the service passes."
     )
     parser.add_argument("service", metavar="NAME|URL", help="a follower's name or id, or a URL")
@@ -42,9 +42,7 @@ def run(options: argparse.Namespace) -> int:
         try:
             parse_check(os.fsencode(options.service), [os.fsencode(each) for each in options.check])
         except RefusedError as refused:
-            hint = (
-                "" if "://" in options.service else "; quote a name that has spaces, and give it no options"
-            )
+            hint = "" if "://" in options.service else "; quote a name that has spaces; options require a URL"
             failed("fleet test", refused.error.removeprefix("ERR ") + hint)
             return 2
     with progress_bar() as (stage, _advance):
@@ -54,7 +52,7 @@ def run(options: argparse.Namespace) -> int:
                 follower = checked_follower(cluster, options.service)
         seen = probe_everywhere(settings, [follower] if follower else words, fresh_state=bool(follower))
     if all(each.code == ERROR and "NOPERM" in each.saw for each in seen):
-        return failed("fleet test", "only an admin may use it: this user lacks the permissions")
+        return failed("fleet test", "this user lacks the permission: log in as an admin")
     result = decide(seen)
     if options.json:
         print_json({"follower": follower, "result": result, "nodes": seen})
@@ -72,4 +70,4 @@ def _print(seen: Sequence[Seen], result: str) -> None:
         # Without a probe, the note is the same reason in more detail.
         saw = "; ".join(filter(None, (None if each.note and each.passed is None else each.saw, each.note)))
         rows.append((node, outcome, "" if each.ms is None else f"{each.ms:,} ms", saw))
-    print_table(("node", "result", "time", "what it saw"), rows, right=("time",), caption=_VERDICTS[result])
+    print_table(("node", "result", "time", "details"), rows, right=("time",), caption=_VERDICTS[result])

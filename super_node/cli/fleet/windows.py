@@ -24,12 +24,12 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet window`."""
     parser.description = (
         "Announce a maintenance window for a group or for all followers, once or weekly, or cancel one. It "
-        "uses no owner's budget. Without ID, list the current and future windows."
+        "does not count against the owners' budgets. Without ID, list the current and future windows."
     )
     parser.add_argument("window", nargs="?", metavar="ID", help="a name for the window")
     parser.add_argument("--from", dest="begin", metavar="TIME", help=f"{EXAMPLES}, +2h, or 'sunday 04:00'")
     parser.add_argument("--for", dest="length", metavar="DURATION", help="the length, such as 30m or 2h")
-    parser.add_argument("--reason", metavar="TEXT", help="why; the owners see it")
+    parser.add_argument("--reason", metavar="TEXT", help="the reason, which owners can see")
     parser.add_argument("--weekly", action="store_true", help="repeat at the same local time in --timezone")
     scope = parser.add_mutually_exclusive_group()
     scope.add_argument("--group", metavar="NAME", help="the followers of this group")
@@ -64,11 +64,7 @@ def _check(options: argparse.Namespace) -> None:
     if options.window is None:
         missing = ["an ID"] if options.cancel or any(given.values()) else []
     else:
-        given |= (
-            {"--timezone, in which the weekly time stays the same": options.timezone}
-            if options.weekly
-            else {}
-        )
+        given |= {"--timezone, which --weekly requires": options.timezone} if options.weekly else {}
         missing = [] if options.cancel else [name for name, value in given.items() if not value]
     if missing:
         raise ConfigError("", f"add {', and '.join(missing)}", "fleet window")

@@ -96,7 +96,7 @@ def split_option(column: str, cell: str) -> list[Values]:
     if column == "header":
         lines = [line.partition(":") for line in re.split("[\r\n]", cell) if line.strip()]
         if not all(colon for _, colon, _ in lines):
-            raise ValueError("write each header on a line of its own, as in Authorization: Bearer ${TOKEN}")
+            raise ValueError("write each header on a separate line, as in Authorization: Bearer ${TOKEN}")
         return [(name.strip(), value.strip()) for name, _, value in lines]
     if column == "json":
         return [_split_comparison(cell)]

@@ -38,7 +38,7 @@ def check_change(entry: Entry, current: Follower) -> CheckChange:
     url, before = entry.fields.get("url", current.url), current.check or {}
     if not url:
         if column := next(filter(entry.options.get, entry.options), None):
-            raise CheckError(column, "needs a url: give one, or empty this cell")
+            raise CheckError(column, "requires a URL: add one, or clear this cell")
         if not before:
             return CheckChange(None, [], {})
         return CheckChange(None, ["CHECK", "OFF"], {"url": (PRIVATE_FIELDS["url"](current.url), None)})
@@ -78,10 +78,10 @@ def _parse(url: str, options: dict[str, list[Values]]) -> Check:
 def _refuse_foreign_options(entry: Entry, scheme: str, options: dict[str, list[Values]]) -> None:
     for column in options:
         if column.upper() not in TYPES[scheme].options:
-            fix = "empty this cell"
+            fix = "clear this cell"
             if column not in entry.options:
-                fix = f"add an empty column {column}, which removes it from the current check"
-            raise CheckError(column, f"{scheme}:// takes no option {column}: {fix}")
+                fix = f"add an empty column {column} to remove it from the current check"
+            raise CheckError(column, f"{scheme}:// does not support the option {column}: {fix}")
 
 
 def _keeps_secrets(entry: Entry, bare: Check, headers: list[Values], before: dict[str, Any]) -> bool:
@@ -93,11 +93,11 @@ def _keeps_secrets(entry: Entry, bare: Check, headers: list[Values], before: dic
         return False
     column = "header" if kept else "url"
     if not had_credentials and not before.get("headers"):
-        raise CheckError(column, f"the cluster has no secret for {UNCHANGED}: name a variable, as ${{TOKEN}}")
+        raise CheckError(column, f"the cluster has no secret for {UNCHANGED}: use a variable like ${{TOKEN}}")
     if TYPES[bare.target.scheme].web and not bare.has_origin_of(before["url"]):
         raise CheckError(
             "url",
-            "has another scheme, host or port, to which the check's stored secrets are not sent: give them "
+            "changes the scheme, host or port, and stored secrets are not sent to a new address: enter them "
             "again, as in ${TOKEN}, or remove them with an empty cell in the column header",
         )
     if (
@@ -110,8 +110,8 @@ def _keeps_secrets(entry: Entry, bare: Check, headers: list[Values], before: dic
         stored = [f"the header {name}" for name in before["headers"]] + ["credentials"] * had_credentials
         raise CheckError(
             column,
-            f"a check's secrets are kept or replaced together, and it has {', '.join(stored)}: in the "
-            f"columns url and header, either write {UNCHANGED} for exactly these, or give all values",
+            f"a check's secrets are kept or replaced together, and this one has {', '.join(stored)}: in the "
+            f"columns url and header, either write {UNCHANGED} for exactly these, or enter all values",
         )
     return True
 

@@ -30,12 +30,12 @@ def inherited(moves: Collection[Move], roster: Roster, sharing: Collection[str])
             theirs = {getattr(each, column).lower() for each in (seller, in_file.get(seller.id, seller))}
             if (value := _new_value(buyer, roster, column)) and value in theirs:
                 message = (
-                    f"{buyer.name!r} would get the {noun} of the former owner {seller.name!r}: give the new "
-                    f"owner's {noun}, or empty the cell. If both use it, add --allow-shared "
+                    f"{buyer.name!r} would get the {noun} of the former owner {seller.name!r}: enter the new "
+                    f"owner's {noun}, or clear the cell. If both use it, add --allow-shared "
                     f"{shlex.quote(buyer.name)} once"
                 )
                 if seller.id not in in_file:
-                    message += f". If the owner is only renamed, write {seller.id} into the column owner id"
+                    message += f". If the owner is only renamed, enter {seller.id} in the column owner id"
                 yield Problem(row, column, message)
 
 
@@ -54,9 +54,9 @@ def renamed(row: int, old: Owner, new: Owner) -> Iterator[Problem]:
     if folded(old.name) != folded(new.name):
         kept = [noun for it, noun in _DETAILS.items() if getattr(new, it) == getattr(old, it) != ""]
         message = (
-            f"{old.name!r} is renamed to {new.name!r}, and keeps its {''.join(f'{it}, ' for it in kept)}"
-            "history and pay. If this is a sale, give the buyer its own e-mail address and account, and no "
-            f"owner id. If the rename is applied, first undo it: apply the file with {old.name!r} again"
+            f"{old.name!r} is renamed to {new.name!r}, and keeps their {''.join(f'{it}, ' for it in kept)}"
+            "history and pay. If this is a sale, give the buyer their own e-mail address and account, and no "
+            f"owner id. If the rename is already applied, first apply the file with {old.name!r} again"
         )
         yield Problem(row, "owner", message)
 

@@ -61,7 +61,9 @@ class Lease:
             result = work()
             if not self._lapsed:
                 return result
-        raise ClusterError(f"the cluster is too slow to keep a lease of {LEASE_MS} ms: run it again later")
+        raise ClusterError(
+            f"the cluster responds too slowly to hold a lease of {LEASE_MS} ms: try again later"
+        )
 
     def renew(self) -> None:
         """Renew the lease, if this run has taken it and a quarter of it has passed."""

@@ -88,7 +88,7 @@ class Matching:
         for each in self._wanted:
             self.absent.pop(each.id, None)
             if each.id in rows:
-                message = f"row {rows[each.id]} has the id {each.id} too: empty this cell to add a new one"
+                message = f"row {rows[each.id]} also has the id {each.id}: clear this cell to get a new id"
                 self.errors.append(Problem(each.row, self._kind.id_column, message))
             elif each.id:
                 rows[each.id] = each.row
@@ -103,7 +103,7 @@ class Matching:
             found = [each for each in found if not each.retired] or found
             if len(found) > 1:
                 ids = " or ".join(each.id for each in found[:5])
-                fix = f"write its id, {ids}, into the column {self._kind.id_column}"
+                fix = f"enter the right id, {ids}, in the column {self._kind.id_column}"
                 message = f"{len(found)} {self._kind.noun}s are named {name!r}: {fix}"
                 self.errors.append(Problem(row, self._kind.name_column, message))
             if found:
@@ -121,8 +121,8 @@ class Matching:
             if known := (by_id if each.id else by_name).get(number):
                 column, was = (kind.id_column, known.id) if each.id else (kind.name_column, known.name)
                 message = (
-                    f"{text} is new, and the file lacks the {kind.noun} {was}. If a spreadsheet changed it, "
-                    f"type '{was} with the apostrophe; otherwise give this row an id that is no number"
+                    f"{text} is new, and the {kind.noun} {was} is missing. If a spreadsheet changed it, "
+                    f"type '{was} with the apostrophe; otherwise give this row a non-numeric id"
                 )
                 self.errors.append(Problem(each.row, column, message))
 
@@ -140,7 +140,7 @@ class Matching:
                 self.doubtful.add(at)
                 message = (
                     f"{name!r} is added as a new {kind.noun}, because several share its {kind.trait}. If "
-                    f"it is {found[0].name!r} renamed, write {found[0].id} into the column {kind.id_column}"
+                    f"it is {found[0].name!r} renamed, enter {found[0].id} in the column {kind.id_column}"
                 )
                 self.warnings.append(Problem(row, kind.name_column, message))
 
@@ -156,7 +156,7 @@ class Matching:
             fix = "use one spelling" if kind.noun == "owner" and other.text != each.text else "rename one"
             where = f"in row {other.row}"
             if not other.row:
-                where = f"in the cluster, which has the id {staying[other.text]}"
+                where = f"in the cluster (id {staying[other.text]})"
             message = f"{each.text!r} {likeness(each, other)} {where}: {fix}"
             self.errors.append(Problem(each.row, kind.name_column, message))
 

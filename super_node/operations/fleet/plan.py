@@ -136,12 +136,12 @@ def _plan_followers(
         entry, current, change = row.entry, row.current, _plan_follower(plan, row, roster)
         if row.matched_by_url and current and current.owner and "owner" in change.fields:
             message = (
-                f"{change.name!r} has the URL of {current.name!r}, but another owner. To rename and transfer "
-                f"that follower, write {current.id} into the column id; to add a new one, write a new id"
+                f"{change.name!r} has the URL of {current.name!r}, but a different owner. To rename and "
+                f"transfer that follower, enter {current.id} in the column id; to add one, enter a new id"
             )
             plan.errors.append(Problem(entry.row, "name", message))
         if "weight" in change.fields and (entry.weight or 0) > max_weight:
-            message = f"is too high for the cluster's reward and penalty: give at most {max_weight:,}"
+            message = f"is too high for the cluster's reward and penalty: the maximum is {max_weight:,}"
             plan.errors.append(Problem(entry.row, "weight", message))
         if change.fields or change.action != CHANGE:
             changes[at] = change
@@ -154,7 +154,7 @@ def _plan_followers(
 def _refuse_wrong_sheet(plan: Plan, sheet: Sheet, known: list[bool], *, prune: bool) -> None:
     """Refuse a table that is probably not the fleet. known: whether each row is an existing follower."""
     if prune and plan.missing and not sheet.entries:
-        message = "has no rows, so --prune would retire every follower: list those that stay"
+        message = "has no rows, so --prune would retire every follower: list the followers to keep"
         plan.errors.append(Problem(None, None, message))
     if not sheet.rivals or 2 * sum(known) > len(known):
         return
@@ -192,7 +192,7 @@ def _warn_of_missing_urls(plan: Plan, changes: Iterable[Change]) -> None:
     """A note below the table looks like such a row."""
     added = [each for each in changes if each.action == ADD and not each.check]
     if added and not plan.errors:
-        others = f", like {len(added) - 1:,} more," if len(added) > 1 else ""
+        others = f" (and {len(added) - 1:,} more)" if len(added) > 1 else ""
         message = f"{added[0].name!r}{others} is new and has no URL, so it must send its own reports"
         plan.warnings.append(Problem(added[0].row, None, message))
 
@@ -227,7 +227,9 @@ def _plan_owners(
     known = (Known(each.id, each.name, each.email.lower()) for each in roster.owners.values())
     matching = _note(plan, Matching(_OWNERS, wanted, known, prune=False))
     if len(roster.owners.keys() | matching.ids) > MAX_OWNERS:
-        plan.errors.append(Problem(None, "owner", f"a cluster takes {MAX_OWNERS:,} owners: split the fleet"))
+        plan.errors.append(
+            Problem(None, "owner", f"exceeds the limit of {MAX_OWNERS:,} owners: split the fleet")
+        )
     owners = {}
     for key, owner_id, each, given in zip(rows_of, matching.ids, wanted, cells, strict=True):
         old = roster.owners.get(owner_id) or Owner(owner_id)
@@ -259,9 +261,9 @@ def _owner_cells(plan: Plan, rows: list[Entry]) -> dict[str, str]:
             if value is not None and not first_row:
                 cells[column], first_row = value, entry.row if value else 0
             elif value and value != cells[column]:
-                fix = "change the column owner id too" if column == "owner" else "an owner has only one"
-                message = f"{value!r} differs from {cells[column]!r} in row {first_row} of the same owner"
-                plan.errors.append(Problem(entry.row, column, f"{message}: make them equal; {fix}"))
+                fix = "or change the owner id" if column == "owner" else "because an owner has only one"
+                message = f"{value!r} differs from {cells[column]!r} in row {first_row} for the same owner"
+                plan.errors.append(Problem(entry.row, column, f"{message}: use the same value, {fix}"))
     return cells
 
 
@@ -294,7 +296,9 @@ def _plan_follower(plan: Plan, row: _Row, roster: Roster) -> Change:
     if action == CHANGE and (old.removed or old.state == LEFT):
         how = "was removed by an admin" if old.removed else "has left"
         command_name = "PARDON" if old.removed else "CHECK" if old.check else "JOIN"
-        message = f"{name!r} {how} and stays out: FOLLOWER {command_name} {follower_id} … brings it back"
+        message = (
+            f"{name!r} {how} and is not scored: to reinstate it, send FOLLOWER {command_name} {follower_id} …"
+        )
         plan.warnings.append(Problem(entry.row, None, message))
     try:
         if not entry.has_invalid_url:
@@ -303,7 +307,7 @@ def _plan_follower(plan: Plan, row: _Row, roster: Roster) -> Change:
             fields |= check_fields
             change.check = check if words else None
             if check and not words and old.check and old.check["secrets_lost"]:
-                message = f"a restore lost the secrets of {name!r}, so it is not probed: give them again"
+                message = f"a restore lost the secrets of {name!r}, so it is not probed: enter them again"
                 plan.warnings.append(Problem(entry.row, None, message))
     except CheckError as error:
         plan.errors.append(Problem(entry.row, error.column, str(error)))
@@ -338,9 +342,9 @@ def _order(
     absent = [roster.followers[each] for each in matching.absent]
     spare = [each for each in absent if each.check and (prune or each.retired)]
     if excess > len(spare):
-        fix = "split the fleet" if prune else "add --prune to retire the followers that the file lacks"
+        fix = "split the fleet" if prune else "add --prune to retire followers that are not in the file"
         needed = MAX_CHECKS + excess - len(spare)
-        message = f"the cluster would have {needed:,} checks, but it takes {MAX_CHECKS:,}: {fix}"
+        message = f"the cluster would have {needed:,} checks, but the limit is {MAX_CHECKS:,}: {fix}"
         plan.errors.append(Problem(None, None, message))
     # Once some followers with its URL are retired, a doubtful row could look like a rename of the last one.
     plan.changes += [changes.pop(at) for at in sorted(matching.doubtful)[: max(0, MAX_CHECKS - len(checked))]]

@@ -148,5 +148,5 @@ def _find(kind: str, name: str, by_id: dict[str, _Named], prefer: Callable[[_Nam
         raise NotFoundError(f"there is no {kind} {name!r}{did_you_mean(name, names)}")
     if len(found) > 1:
         ids = ", ".join(each.id for each in found[:10])
-        raise NotFoundError(f"{len(found)} {kind}s are named {name!r}: give one of the ids {ids}")
+        raise NotFoundError(f"{len(found)} {kind}s are named {name!r}: use one of the ids {ids}")
     return found[0]

@@ -147,7 +147,7 @@ def validate(
         sheet.warnings += [Problem(line, None, message) for line in dividers]
         table = table._replace(rows=[row for row in table.rows if row.line not in dividers])
     if (urls := sum(bool(row.cells.get("url")) for row in table.rows)) > MAX_CHECKS:
-        message = f"{urls:,} rows have a URL, but a cluster takes {MAX_CHECKS:,} checks: split the fleet"
+        message = f"{urls:,} rows have a URL, but the limit is {MAX_CHECKS:,} checks: split the fleet"
         raise SheetError(message)
     has_owners = "owner" in table.columns or "owner id" in table.columns
     for column in () if has_owners else ("email", "account"):
@@ -187,7 +187,7 @@ def _label(raw: bytes) -> str:
     try:
         return arguments.label(raw, "the name")
     except RefusedError as error:
-        fix = f"give one line of at most {arguments.MAX_NAME_BYTES} bytes, without tabs"
+        fix = f"use one line of at most {arguments.MAX_NAME_BYTES} bytes, without tabs"
         raise ValueError(f"{reason(error)}: {fix}") from None
 
 
@@ -237,7 +237,7 @@ class _RowReader:
             self._reject(entry, "name", "looks like a row of totals: delete the row, or give it an id")
         if self._has_owners and not cells.get("owner") and not cells.get("owner id"):
             for column in filter(cells.get, ("email", "account")):
-                self._reject(entry, column, "belongs to an owner: name the row's owner, or empty this cell")
+                self._reject(entry, column, "belongs to an owner: enter the row's owner, or clear this cell")
         return entry
 
     def _reject(self, entry: Entry, column: str, message: str) -> None:
@@ -271,7 +271,7 @@ class _RowReader:
 
     def _variable(self, name: str) -> str:
         if f"${{{name}}}" == UNCHANGED:
-            raise ValueError(f"{UNCHANGED} stands only for a header's whole value, or for user:password")
+            raise ValueError(f"{UNCHANGED} can replace only a header's whole value, or user:password")
         if not self._variables.get(name):
             raise ValueError(f"the environment variable {name} is not set, or is empty: set it")
         self._sheet.variables.add(name)
@@ -279,7 +279,9 @@ class _RowReader:
 
 
 def _no_variable(name: str) -> str:
-    raise ValueError(f"only {', '.join(SECRET_COLUMNS)} take variables: write $${{{name}}} for this text")
+    raise ValueError(
+        f"only {', '.join(SECRET_COLUMNS)} support variables: write $${{{name}}} for literal text"
+    )
 
 
 def _read_weights(table: Table, sheet: Sheet, factor: int) -> None:
@@ -296,7 +298,7 @@ def _read_weights(table: Table, sheet: Sheet, factor: int) -> None:
                 numbers[key] = factor * (read(row) if cell else Fraction(1))
             if not 0 < numbers[key] <= MAX_WEIGHT:
                 scaled = f" after --scale-weights {factor}" if factor > 1 else ""
-                raise ValueError(f"is out of range{scaled}: give a weight from 1 to {MAX_WEIGHT:,}")
+                raise ValueError(f"is out of range{scaled}: use a weight from 1 to {MAX_WEIGHT:,}")
             weights.append((entry, cell, numbers[key]))
         except ValueError as error:
             sheet.errors.append(Problem(row.line, "weight", f"{cell[:40]!r} {error}"))
@@ -304,10 +306,10 @@ def _read_weights(table: Table, sheet: Sheet, factor: int) -> None:
     needed = math.lcm(*(each.denominator for each in distinct))
     fix = f"multiply all weights by {needed * factor}, or add --scale-weights {needed * factor}"
     if needed * max(distinct, default=0) > MAX_WEIGHT:
-        fix = f"use fewer decimals: the factor that makes all weights whole takes them past {MAX_WEIGHT:,}"
+        fix = f"use fewer decimals: scaled to integers, the weights would exceed {MAX_WEIGHT:,}"
     for entry, cell, weight in weights:
         if weight.denominator == 1:
             entry.weight = int(weight)
         else:
-            message = f"{cell!r} is not a whole number, and weights are never rounded: {fix}"
+            message = f"{cell!r} is not an integer, and weights are never rounded: {fix}"
             sheet.errors.append(Problem(entry.row, "weight", message))

@@ -38,7 +38,7 @@ def checked_follower(cluster: Asker, name: str) -> str:
     except NotFoundError as error:
         raise NotFoundError(f"{error}{' (a URL begins with https:// or tcp://)' * ('.' in name)}") from None
     if follower.check is None:
-        raise ClusterError(f"{follower.name!r} has no health check: give a URL instead")
+        raise ClusterError(f"{follower.name!r} has no health check: specify a URL instead")
     return follower.id
 
 

@@ -46,12 +46,12 @@ def address_warnings(
     if unknown:
         names = _some(list(dict.fromkeys(repr(checks[name].target.host) for name in unknown)))
         warnings.append(
-            f"this machine finds no address for {_services(unknown)}: check the spelling of {names}"
+            f"this machine cannot resolve the address of {_services(unknown)}: check the spelling of {names}"
         )
     if unchecked:
         warnings.append(
             f"checks.networks was not verified for {_services(unchecked)}, because this machine's "
-            f"resolver gave no result within {limit_s:g} s in all; `fleet test NAME` asks the nodes"
+            f"resolver did not finish within {limit_s:g} s; `fleet test NAME` asks the nodes"
         )
     return warnings
 

@@ -81,7 +81,7 @@ def _table(entries: list[_Node], unknown: list[str]) -> Table:
             if (column := known[key]) is None:
                 continue
             if (cell := _cell(column, node)) is None:
-                problems.append(f"line {node.line}: {column} takes text: put its value in single quotes")
+                problems.append(f"line {node.line}: {column} must be text: put its value in single quotes")
             if column in cells and (
                 column not in SPLIT_COLUMNS or (cell and cells[column] not in ("", cell))
             ):
@@ -125,16 +125,16 @@ class _Composer:
         line, nodes, characters = event.start_mark.line + 1, self._nodes, self._characters
         if isinstance(event, yaml.AliasEvent):
             if event.anchor not in self._anchors:
-                raise TableError(f"line {line}: has an unknown alias: quote a text that begins with *")
+                raise TableError(f"line {line}: has an unknown alias: quote text that begins with *")
             node, nodes, characters = self._anchors[event.anchor]
             self._count(nodes, characters)
             return node
         if event.tag:
-            raise TableError(f"line {line}: has a YAML tag: quote a text that begins with !")
+            raise TableError(f"line {line}: has a YAML tag: quote text that begins with !")
         if isinstance(event, yaml.ScalarEvent):
             node = _Node(line, "" if not event.style and event.value in _NULLS else event.value)
         elif depth == _MAX_DEPTH:
-            raise TableError(f"line {line}: is nested too deeply: a follower's keys take text")
+            raise TableError(f"line {line}: is nested too deeply: a follower's values must be text")
         else:
             items = []
             while not isinstance(item := next(self._events), yaml.CollectionEndEvent):
@@ -160,11 +160,13 @@ def _mapping(items: list[_Node]) -> dict[str, _Node]:
     mapping: dict[str, _Node] = {}
     for key, value in zip(items[::2], items[1::2], strict=True):
         if not isinstance(key.value, str) or key.value in mapping:
-            raise TableError(f"line {key.line}: has a key that is repeated or is no text: is a `- ` missing?")
+            raise TableError(
+                f"line {key.line}: has a key that is repeated or is not text: is a `- ` missing?"
+            )
         mapping[key.value] = value
     merged = mapping.pop("<<", _Node(0, []))
     for source in merged.value if isinstance(merged.value, list) else [merged]:
         if not isinstance(source.value, dict):
-            raise TableError(f"line {merged.line}: `<<` takes the alias of a mapping")
+            raise TableError(f"line {merged.line}: `<<` requires the alias of a mapping")
         mapping = source.value | mapping
     return mapping

@@ -103,7 +103,7 @@ def test_json_is_read_as_windows_saves_it(keep: Keep, encoding: str) -> None:
 
 
 def test_a_long_file_that_is_no_table_is_refused(keep: Keep) -> None:
-    with pytest.raises(PaidListError, match="list: is no CSV file"):
+    with pytest.raises(PaidListError, match="list: is not a valid CSV file"):
         read_paid_list(keep("x" * 200_000), KNOWN)
 
 
@@ -170,5 +170,5 @@ def test_what_is_missing_is_said(keep: Keep, tmp_path: Path) -> None:
     path = keep(CLEAN).partition("=")[2]
     with pytest.raises(PaidListError, match="does not tell the payout's name: say --paid NAME="):
         read_paid_list(path, KNOWN)
-    with pytest.raises(PaidListError, match="cannot read it"):
+    with pytest.raises(PaidListError, match="cannot be read"):
         read_paid_list(f"x={tmp_path / 'nothing'}", KNOWN)

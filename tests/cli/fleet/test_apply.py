@@ -61,7 +61,7 @@ def test_renames_transfers_and_accounts(admin: Admin) -> None:
 
 def test_a_url_alone_does_not_give_a_follower_to_another_owner(admin: Admin) -> None:
     admin.apply("name,url,owner\na,HOST,Ann\n")
-    assert "write a into the column id" in admin.errors("name,url,owner\nb,HOST,Bob\n")[2, "name"]
+    assert "a in the column id" in admin.errors("name,url,owner\nb,HOST,Bob\n")[2, "name"]
     assert admin.apply("id,name,url,owner\na,b,HOST,Bob\n")["change", "a"]["owner"] == ("Ann", "Bob")
 
 
@@ -77,7 +77,7 @@ def test_stored_secrets_do_not_follow_a_url_to_another_host(admin: Admin) -> Non
 
 def test_a_shared_url_is_no_rename(admin: Admin) -> None:
     admin.apply("name,url\na,HOST\nb,HOST\n")
-    assert "write a into the column id" in admin.run("name,url\nc,HOST\n", "--dry-run").err
+    assert "a in the column id" in admin.run("name,url\nc,HOST\n", "--dry-run").err
     assert [*admin.apply("name,url\nc,HOST\n")] == [("add", "c")]
 
 

@@ -121,7 +121,7 @@ def test_a_rename_warns_that_it_may_be_a_sale_and_can_be_undone(admin: Admin, he
     admin.apply(f"{start},Ann,{ANN}")
     for options in (["--dry-run"], ["--dry-run", "--json"], []):
         done = admin.run(f"{start},Zoe Novak,{ANN}", *options)
-        assert (done.code, "keeps its account, e-mail address" in done.out + done.err) == (0, True)
+        assert (done.code, "account, e-mail address, history" in done.out + done.err) == (0, True)
     assert accounts(admin) == {"Zoe Novak": IBAN}
     assert "sale" not in admin.run(f"{start},Zoe Novak,{ANN}").err
     admin.apply(f"{start},Ann,{ANN}")

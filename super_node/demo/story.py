@@ -8,8 +8,8 @@ import time
 from collections.abc import Callable, Sequence
 
 from super_node.cli.payouts.payout import pay_out
-from super_node.cli.payouts.protocol import RETRY_S
 from super_node.follower.pool import FollowerPool
+from super_node.operations.payouts.runs import RETRY_S
 from super_node.remote.cluster import ClusterClient, ClusterError, connect
 from super_node.remote.link import client_address
 from super_node.settings import Settings

@@ -20,11 +20,11 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.cli.output import printable
-from super_node.cli.payouts import money_list
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.money.payments import UNOWNED, Payment, Sums
 from super_node.ledger.restore.listed_payouts import PeriodList
+from super_node.operations.payouts import money_list
 from super_node.pay.money import to_money
 from super_node.pay.plan import Plan, plan_of
 from super_node.settings import ConfigError, PayoutSettings, decode_text

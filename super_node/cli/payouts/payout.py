@@ -24,10 +24,15 @@ from super_node.cli.options import (
     command_line,
 )
 from super_node.cli.output import failed, print_json, print_table, progress_bar
-from super_node.cli.payouts import payment_files, period_payout
 from super_node.cli.payouts.names import warn_of_similar_names
-from super_node.cli.payouts.periods import period_name
-from super_node.cli.payouts.protocol import (
+from super_node.cli.payouts.settlement import Bar
+from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
+from super_node.cli.streams import print_csv
+from super_node.database.documents import to_date
+from super_node.database.report import to_csv
+from super_node.operations.payouts import payment_files, period_payout
+from super_node.operations.payouts.periods import period_name
+from super_node.operations.payouts.runs import (
     RETRY_S,
     Claim,
     all_claims,
@@ -36,11 +41,6 @@ from super_node.cli.payouts.protocol import (
     warn_if_empty,
     with_advice,
 )
-from super_node.cli.payouts.settlement import Bar
-from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
-from super_node.cli.streams import print_csv
-from super_node.database.documents import to_date
-from super_node.database.report import to_csv
 from super_node.pay.reading import Payout, Progress, as_payout, list_payouts, quiet
 from super_node.remote.cluster import ClusterClient, ClusterError, connect
 from super_node.remote.link import client_settings

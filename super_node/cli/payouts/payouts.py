@@ -7,10 +7,10 @@ from typing import Any
 
 from super_node.cli.options import add_config, add_json, command_line
 from super_node.cli.output import DoneSoFar, failed, print_json, print_table, progress_bar
-from super_node.cli.payouts.own_claims import mark_paid, print_waiting, read_waiting
 from super_node.cli.payouts.period_list import payout_fields, period_fields, print_periods, unpaid_periods
-from super_node.cli.payouts.protocol import RETRY_S, all_claims, warn_if_empty, with_advice
 from super_node.database.documents import to_date
+from super_node.operations.payouts.own_claims import mark_paid, print_waiting, read_waiting
+from super_node.operations.payouts.runs import RETRY_S, all_claims, warn_if_empty, with_advice
 from super_node.pay.reading import Payout, list_payouts
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings

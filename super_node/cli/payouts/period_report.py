@@ -8,8 +8,6 @@ from fractions import Fraction
 from typing import Any
 
 from super_node.cli.output import failed, print_json, print_table, progress_bar
-from super_node.cli.payouts.periods import find_period
-from super_node.cli.payouts.protocol import RETRY_S, warn_if_empty, with_advice
 from super_node.cli.payouts.settlement import Bar
 from super_node.cli.payouts.spreadsheet import SpreadsheetError, write_xlsx
 from super_node.cli.streams import print_csv
@@ -17,6 +15,8 @@ from super_node.database.documents import to_date
 from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import Totals
 from super_node.ledger.money.payments import Share
+from super_node.operations.payouts.periods import find_period
+from super_node.operations.payouts.runs import RETRY_S, warn_if_empty, with_advice
 from super_node.pay.plan import thresholds
 from super_node.pay.reading import frozen_plan, list_payouts, read_shares
 from super_node.remote.cluster import ClusterError, connect

@@ -13,8 +13,8 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.cli.output import Advance, DoneSoFar, Stage
-from super_node.cli.payouts.protocol import all_claims
 from super_node.ledger.money.payments import ROWS_A_PAGE, Page
+from super_node.operations.payouts.runs import all_claims
 from super_node.pay import record
 from super_node.pay.compute import Result
 from super_node.pay.plan import Plan

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from super_node.cli.payouts import payment_files
-from super_node.cli.payouts.payment_files import Export, PaymentFileError
 from super_node.ledger.money.payments import Payment
+from super_node.operations.payouts import payment_files
+from super_node.operations.payouts.payment_files import Export, PaymentFileError
 from super_node.pay.plan import plan_of
 from super_node.settings import PayoutSettings
 from tests.pay.payments import ADDRESS, BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN, TOKEN, payment

@@ -13,14 +13,15 @@ import msgspec
 
 from super_node.cli.options import command_line
 from super_node.cli.output import print_json, printable, progress_bar
-from super_node.cli.payouts import money_list, payment_files, statements
-from super_node.cli.payouts.periods import find_period
-from super_node.cli.payouts.protocol import standing
+from super_node.cli.payouts import statements
 from super_node.cli.payouts.settlement import Bar, Recorder
 from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.documents import to_date
 from super_node.database.report import to_csv
+from super_node.operations.payouts import money_list, payment_files
+from super_node.operations.payouts.periods import find_period
+from super_node.operations.payouts.runs import standing
 from super_node.pay import record
 from super_node.pay.compute import PlanError, Result
 from super_node.pay.plan import Plan, in_words, plan_of

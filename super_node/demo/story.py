@@ -7,9 +7,9 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
-from super_node.cli.payouts.payout import pay_out
+from super_node.cli.payouts.common import RETRY_S
 from super_node.follower.pool import FollowerPool
-from super_node.operations.payouts.runs import RETRY_S
+from super_node.operations.payouts.points_payout import pay_points
 from super_node.remote.cluster import ClusterClient, ClusterError, connect
 from super_node.remote.link import client_address
 from super_node.settings import Settings
@@ -59,7 +59,7 @@ class Story:
     def _payment(self) -> None:
         try:
             with connect(self._settings, RETRY_S) as cluster:
-                result = pay_out(cluster, self._payout)
+                result = pay_points(cluster, self._payout)
         except ClusterError as error:
             self._say(f"payout {self._payout}: {error}")
             return

@@ -14,11 +14,11 @@ from super_node.pay.record import PeriodInfo
 from super_node.runtime.asking import Asker, ClusterError, Paged, ask_json, ask_pages, fields
 from super_node.runtime.zones import zone_named
 
-Progress = Callable[[int, int], None]  # so many followers are done, of how many
+Progress = Callable[[str, int, int], None]  # the step, the units done, and their total or 0 if unknown
 
 
-def quiet(_done: int, _total: int) -> None:
-    """No progress is shown."""
+def quiet(_step: str, _done: int, _total: int) -> None:
+    """Ignore progress."""
 
 
 class Period(msgspec.Struct, frozen=True):
@@ -141,7 +141,7 @@ def read_shares(cluster: Asker, period: str, progress: Progress = quiet) -> list
     shares: list[Share] = []
     for page in ask_pages(cluster, _Shares, "PERIOD", "SHARES", period):
         shares += page.shares
-        progress(page.total if page.cursor is None else page.cursor, page.total)
+        progress(f"reading period {period}", page.total if page.cursor is None else page.cursor, page.total)
     return shares
 
 
@@ -166,12 +166,19 @@ def list_payouts(cluster: Asker, *name: str) -> list[Payout]:
     return [as_payout(each) for each in cluster.ask("REWARD", "PAYOUTS", *name)]
 
 
+def find_payout(cluster: Asker, name: str) -> Payout | None:
+    """Return the payout with this name, if it exists."""
+    return next(iter(list_payouts(cluster, name)), None)
+
+
 def as_payout(answer: Any) -> Payout:
     """Decode a node's description of a payout."""
     try:
         return msgspec.convert(fields(answer), Payout)
     except msgspec.ValidationError as problem:
-        raise ClusterError(f"no description of a payout: {str(answer)[:100]!r}") from problem
+        raise ClusterError(
+            f"invalid description of a payout in a node's reply: {str(answer)[:100]!r}"
+        ) from problem
 
 
 def frozen_plan(payout: Payout) -> Plan:

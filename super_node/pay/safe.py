@@ -7,10 +7,13 @@ chain, so this module rejects the mismatches that it can recognize without one.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from decimal import Decimal
 
 from super_node.ledger.enrollment.owner_commands import ETHEREUM
 from super_node.ledger.money.payments import Payment
-from super_node.pay.transfers import Order
+from super_node.pay.money import display
+from super_node.pay.transfers import Order, total_of
+from super_node.runtime.rules import Rules
 from super_node.settings import PayoutSettings, iso_currency
 
 ACCOUNT = ETHEREUM
@@ -37,13 +40,18 @@ _UNITS = {"USD": "USD", "DAI": "USD", "EUR": "EUR", "ETH": "ETH", "BTC": "BTC"} 
 
 
 def check(settings: PayoutSettings, currency: str, _decimals: int) -> None:
-    """Raise ValueError unless a token is set."""
+    """Raise ValueError unless a token is set for the payout's currency."""
+    if (settings.currency or "").upper() != currency.upper():
+        raise ValueError(
+            f"the payout is in {currency}, but payouts.currency is not: use a configuration with "
+            f"`currency: {currency}` and a payouts.token that is worth 1 {currency}"
+        )
     if not settings.token:
         coin = f", or `{NATIVE}` if {currency} is the chain's own coin" * _may_be_coin(settings, currency)
         raise ValueError(f"payouts.token is not set: give {_right_token(currency)}{coin}")
 
 
-def other_unit(settings: PayoutSettings, currency: str) -> str:
+def _other_unit(settings: PayoutSettings, currency: str) -> str:
     """Return what the token is if it is not the payout's currency; "" if it may be."""
     token = settings.token or ""
     if token == NATIVE:
@@ -56,11 +64,33 @@ def other_unit(settings: PayoutSettings, currency: str) -> str:
 
 def wrong_unit(settings: PayoutSettings, currency: str) -> str:
     """Return why the token is not the payout's currency; "" if it may be."""
-    if not (sent := other_unit(settings, currency)):
+    if not (sent := _other_unit(settings, currency)):
         return ""
     return (
         f"the payout is in {currency}, but payouts.token is {sent}, and nothing is converted: "
         f"set payouts.token to {_right_token(currency)}"
+    )
+
+
+def takes_any_unit(rules: int) -> bool:
+    """Return whether a payout of this rules version gets its file even in a wrong unit, as in 0.9.0."""
+    return rules < Rules.PAYOUT_RULES
+
+
+def payable(payments: Sequence[Payment]) -> list[Payment]:
+    """Return the payments that belong in a Safe file."""
+    return [each for each in payments if Decimal(each.amount) and ACCOUNT.fullmatch(each.account)]
+
+
+def unit_warning(order: Order, file: str, payments: Sequence[Payment]) -> str:
+    """Return the warning for a file that has these payments in a wrong unit; "" if the unit may be right."""
+    currency, total = order.currency, total_of(payments)
+    if not payments or not (sent := _other_unit(order.settings, currency)):
+        return ""
+    return (
+        f"WRONG UNIT? {file} sends {display(total)} of {sent} for {display(total, currency)}: "
+        "nothing is converted. It is written only because this payout is from release 0.9.0. Do not sign it "
+        f"unless one token is worth 1 {currency}: correct payouts.token, and export to another file"
     )
 
 

@@ -64,7 +64,7 @@ def check(settings: PayoutSettings, currency: str, decimals: int) -> None:
         raise ValueError("payouts.payer_iban is outside SEPA: give the IBAN of an account in a SEPA country")
     if settings.payer_bic and not settings.payer_bic[4:6].isalpha():
         raise ValueError(
-            "payouts.payer_bic has no country code as its 5th and 6th letter: correct or remove it"
+            "payouts.payer_bic has no country code as its 5th and 6th characters: correct or remove it"
         )
 
 

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
@@ -30,14 +30,10 @@ from super_node.runtime.asking import Asker, ClusterError
 
 
 class Settlement:
-    """The amounts of one period. All methods raise ClusterError, and `compute` also PlanError.
+    """The amounts of one period. All methods raise ClusterError, and `compute` also PlanError."""
 
-    progress_of(step): returns the function that shows this step's progress."""
-
-    def __init__(
-        self, cluster: Asker, period: Period, progress_of: Callable[[str], Progress] = lambda _step: quiet
-    ) -> None:
-        self._cluster, self.period, self._progress_of = cluster, period, progress_of
+    def __init__(self, cluster: Asker, period: Period, progress: Progress = quiet) -> None:
+        self._cluster, self.period, self._progress = cluster, period, progress
         self._results: dict[str, Result] = {}
         self.warnings: list[str] = []
 
@@ -47,13 +43,13 @@ class Settlement:
         if totals is None:
             raise ClusterError(f"payout {payout.name} is not complete")
         if payout.name not in self._results:
-            result, progress = Result([], [], [], totals), self._progress_of(f"reading payout {payout.name}")
+            result = Result([], [], [], totals)
             for number in range(payout.pages):
                 page = read_page(self._cluster, payout, number)
                 result.lines.extend(page.lines)
                 result.back_pay.extend(page.back_pay)
                 result.payments.extend(page.payments)
-                progress(number + 1, payout.pages)
+                self._progress(f"reading payout {payout.name}", number + 1, payout.pages)
             self._results[payout.name] = result
         return self._results[payout.name]
 
@@ -67,7 +63,7 @@ class Settlement:
         earlier = [(each, totals) for each in live[own + 1 :] if (totals := totals_of(each))]
         same = [each for each, totals in earlier if totals.currency == plan.currency]
         self.warnings = list(_other_currencies(earlier, periods, plan))
-        shares = read_shares(self._cluster, self.period.name, self._progress_of("reading the period"))
+        shares = read_shares(self._cluster, self.period.name, self._progress)
         back_pay = list(self._back_pay(same, periods))
         return compute(plan, self.period.length_ms, shares, self._payees(plan, same[:1], shares), back_pay)
 
@@ -110,7 +106,7 @@ class Settlement:
             paid = self.recorded(payout)
             yield from back_pay_of(
                 *(period.name, frozen_plan(payout), period.length_ms, paid.totals, paid.lines),
-                read_shares(self._cluster, period.name, self._progress_of(f"reading period {period.name}")),
+                read_shares(self._cluster, period.name, self._progress),
                 [each for later in earlier[:at] for each in self.recorded(later).back_pay],
             )
 

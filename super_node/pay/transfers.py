@@ -6,6 +6,7 @@ import hashlib
 import re
 from collections.abc import Sequence
 from datetime import date
+from decimal import MAX_PREC, Decimal, localcontext
 from typing import NamedTuple, Protocol
 
 from super_node.ledger.money.payments import Payment
@@ -59,6 +60,12 @@ def identifier(length: int, payout: str, detail: str | int) -> str:
     digest = hashlib.sha256(ascii((payout, detail)).encode()).hexdigest()[:_HASH_DIGITS].upper()
     readable = "-".join(re.findall("[A-Za-z0-9]+", payout)) or "payout"
     return f"{readable[: length - _HASH_DIGITS - 1].rstrip('-')}-{digest}"
+
+
+def total_of(payments: Sequence[Payment]) -> str:
+    """Return the exact sum of the amounts."""
+    with localcontext(prec=MAX_PREC):
+        return f"{sum(Decimal(each.amount) for each in payments) or Decimal(0):f}"
 
 
 def parts(form: Format, payments: Sequence[Payment]) -> list[Sequence[Payment]]:

@@ -1,18 +1,10 @@
-"""`super-node payout NAME`: claims every follower's balance, and prints the list to pay. For a period, see
-period_payout.py.
-
-The ledger records a payout's progress, so the command is idempotent. It can be repeated, interrupted or run
-twice at once: every point is claimed once, and the list is the same. Each run reports whether the list is
-new, because a list that is not new may already have been paid.
-"""
+"""`super-node payout NAME`: the options, and the output of a payout of points. For a period, see
+period_payout.py."""
 
 from __future__ import annotations
 
 import argparse
-import secrets
-import sys
 from collections.abc import Sequence
-from typing import Any, NamedTuple
 
 from super_node.cli.options import (
     Between,
@@ -23,123 +15,32 @@ from super_node.cli.options import (
     add_xlsx,
     command_line,
 )
-from super_node.cli.output import failed, print_json, print_table, progress_bar
-from super_node.cli.payouts.names import warn_of_similar_names
-from super_node.cli.payouts.settlement import Bar
+from super_node.cli.output import failed, print_json, print_table, printable, step_bar
+from super_node.cli.payouts import payment_files, period_payout
+from super_node.cli.payouts.common import RETRY_S, print_state, run_as_json, warn, warn_if_empty, with_advice
 from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
 from super_node.cli.streams import print_csv
-from super_node.database.documents import to_date
 from super_node.database.report import to_csv
-from super_node.operations.payouts import payment_files, period_payout
-from super_node.operations.payouts.periods import period_name
-from super_node.operations.payouts.runs import (
-    RETRY_S,
-    Claim,
-    all_claims,
-    claim_batches,
-    standing,
-    warn_if_empty,
-    with_advice,
-)
-from super_node.pay.reading import Payout, Progress, as_payout, list_payouts, quiet
-from super_node.remote.cluster import ClusterClient, ClusterError, connect
+from super_node.operations.payouts.payment_files import PaymentFileError
+from super_node.operations.payouts.points_payout import pay_points, preview_points
+from super_node.operations.payouts.runs import Run, mark_paid, similar_payouts, undo
+from super_node.operations.payouts.statements import StatementError
+from super_node.pay.compute import PlanError
+from super_node.pay.reading import find_payout
+from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
-from super_node.runtime.formatting import counted, utc_minute
+from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.formatting import counted
 
 _HEAD = ("follower", "points")
 _WITHOUT_PERIOD = (
-    "config.yaml has a pay plan, but without --period a payout takes whole balances. With `basis: time`, a "
-    "period's payout pays for the same time again"
+    "config.yaml has a pay plan, but without --period a payout claims whole balances. With `basis: time`, a "
+    "period's payout then pays for the same time again"
 )
 
 
-class PayoutResult(NamedTuple):
-    """The outcome of one run of the command."""
-
-    state: str  # for programs: new, continued, complete, paid, undone, dry run
-    since_ms: int | None
-    note: str  # the same for people
-    claims: Sequence[Claim] = ()
-    before: int = 0  # so many of the claims, the first ones, were made before this run
-    to_pay: bool = False
-    repeated: bool = False  # another run may have printed this list: somebody could act on it twice
-
-
-def pay_out(
-    cluster: ClusterClient, name: str, progress: Progress = quiet, least: int = 1, *, members: bool = True
-) -> PayoutResult:
-    """Claims what the payout has not claimed yet, and tells the whole list. members: with the cluster's
-    own nodes. Raises ClusterError."""
-    own = secrets.token_hex(8)
-    first = as_payout(cluster.ask("REWARD", "START", name, str(least), _who(members), own))
-    claims: list[Claim] = []
-    before = 0
-    for begin, some in claim_batches(cluster, "PAYOUT", name, progress=progress):
-        claims += some
-        if begin < first.done:
-            before = len(claims)
-    if first.followers is not None:  # a restored payout may go on in the middle of a piece
-        before = first.followers
-    state, since_ms, note = standing(first)
-    if state == "continued" and first.run == own:
-        state, note = "new", f"new, claimed {utc_minute(since_ms)}"
-    elif state == "continued":
-        note += (
-            f": {_sum(claims[:before])} claimed before this run, {_sum(claims[before:])} since then. "
-            "If the other run prints this list too, pay it once"
-        )
-    if (first.least, bool(first.members)) != (least, members):
-        nodes = "with" if first.members else "without"
-        note += f". As the first run wanted it: --min {first.least}, {nodes} the cluster's own nodes"
-    recorded = first.applied_index is not None
-    return PayoutResult(
-        state, since_ms, note, claims, before, to_pay=recorded and state != "paid", repeated=state != "new"
-    )
-
-
-def preview(
-    cluster: ClusterClient, name: str, progress: Progress, least: int = 1, *, members: bool = True
-) -> PayoutResult:
-    """What pay_out would claim now; changes nothing. Raises ClusterError."""
-    claims = all_claims(cluster, "DUE", name, str(least), _who(members), progress=progress)
-    note = "dry run, nothing claimed"
-    earlier = list_payouts(cluster, name)
-    for known in earlier:
-        note += f"; this payout is there already, {standing(known)[2]}"
-    return PayoutResult("dry run", None, note, claims, repeated=bool(earlier))
-
-
-def undo(cluster: ClusterClient, name: str, progress: Progress) -> PayoutResult:
-    """Gives every follower back what the payout has claimed, once. Raises ClusterError."""
-    done_before = any(each.state == "undone" for each in list_payouts(cluster, name))
-    claims = all_claims(cluster, "UNDO", name, progress=progress)
-    since_ms = list_payouts(cluster, name)[0].undone_at
-    note = f"undone, {_sum(claims)} given back"
-    if done_before:
-        note = f"undone since {utc_minute(since_ms)}, nothing given back now"
-    return PayoutResult("undone", since_ms, note, claims, repeated=done_before)
-
-
-def note_paid(cluster: ClusterClient, name: str, progress: Progress) -> PayoutResult:
-    """Notes that the money is sent. Raises ClusterError."""
-    cluster.ask("REWARD", "PAID", name)
-    since_ms = list_payouts(cluster, name)[0].paid_at
-    claims = all_claims(cluster, "DUE", name, progress=progress)
-    return PayoutResult(
-        "paid", since_ms, f"paid since {utc_minute(since_ms)}, cannot be undone any more", claims
-    )
-
-
-def _who(members: bool) -> str:
-    return "all" if members else "outside"
-
-
-def _sum(claims: Sequence[Claim]) -> str:
-    return f"{sum(points for _, points in claims):,} points of {counted(len(claims), 'follower')}"
-
-
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super-node payout`."""
+    """Add the options of `super-node payout`."""
     parser.description = (
         "With --period, pay a closed period: compute each owner's amount under the pay plan, claim the "
         "period's points, and write payment files and statements. Without it, claim every follower's "
@@ -179,26 +80,24 @@ def run(options: argparse.Namespace) -> int:
         _check_options(options)
         warn_if_empty(options.config, settings)
         with connect(settings, RETRY_S) as cluster:
-            known = next(iter(list_payouts(cluster, name)), None)
-            if options.undo or options.paid:
-                _check_period(options, known)
-            else:
-                warn_of_similar_names(cluster, name)
+            known = find_payout(cluster, name)
+            if not (options.undo or options.paid):
+                _warn_of_similar_names(cluster, name)
             if options.undo or not ((known and known.period) or (options.period and not options.paid)):
                 if settings.payouts.currency and not (known or options.undo or options.paid):
-                    print(f"warning: {_WITHOUT_PERIOD}", file=sys.stderr)
+                    warn(_WITHOUT_PERIOD)
                 _pay_points(cluster, options)
             elif options.min != 1:
                 raise _UsageError("--min counts points: for a period, set payouts.minimum in config.yaml")
             else:
-                period_payout.run(cluster, settings, options, known)
+                period_payout.run(cluster, settings, options, new=known is None)
     except _UsageError as error:
         failed("payout", error)
         return 2
     except ClusterError as error:
         return failed("payout", with_advice(error))
-    except (SpreadsheetError, *period_payout.ERRORS) as error:
-        return failed("payout", error)
+    except (SpreadsheetError, PlanError, PaymentFileError, StatementError) as error:
+        return failed("payout", printable(str(error)))
     return 0
 
 
@@ -208,73 +107,60 @@ class _UsageError(Exception):
 
 def _check_options(options: argparse.Namespace) -> None:
     if (options.undo or options.paid) and (options.min != 1 or options.no_members):
-        raise _UsageError("--undo and --paid are for the whole payout: leave out --min and --no-members")
+        raise _UsageError("--undo and --paid apply to the whole payout: omit --min and --no-members")
     if (options.undo or options.paid) and (given := period_payout.given_options(options)):
-        raise _UsageError(f"--undo and --paid only change the payout's state: leave out {given[0]}")
-    if options.dry_run and payment_files.targets(options):
-        raise _UsageError(
-            "a dry run writes no payment file, because a bank would pay it: leave out --dry-run"
-        )
+        raise _UsageError(f"--undo and --paid only change the payout's state: omit {given[0]}")
+    if options.dry_run and payment_files.requested(options).names:
+        raise _UsageError("a dry run writes no payment file, because a bank would execute it: omit --dry-run")
     if options.period is not None and not options.period.strip():
         raise _UsageError("--period is empty: give a period such as 2026-12")
 
 
-def _check_period(options: argparse.Namespace, known: Payout | None) -> None:
-    if known and options.period and period_name(options.period) != known.period:
-        raise ClusterError(f"payout '{known.name}' does not pay that period: see `payouts`")
+def _warn_of_similar_names(cluster: Asker, name: str) -> None:
+    if similar := similar_payouts(cluster, name):
+        others = ", ".join(f"'{each.name}' ({each.state})" for each in similar)
+        warn(
+            f"'{name}' is a new payout, although its name differs only in case or spacing from {others}. "
+            "To print an existing payout's list, type its name exactly"
+        )
 
 
-def _pay_points(cluster: ClusterClient, options: argparse.Namespace) -> None:
+def _pay_points(cluster: Asker, options: argparse.Namespace) -> None:
     name = options.name
     if given := period_payout.given_options(options):
-        raise _UsageError(f"{given[0]} is for money: add --period, such as --period 2026-12")
-    of = "dry run of payout" if options.dry_run else "undone payout" if options.undo else "payout"
+        raise _UsageError(f"{given[0]} requires a period: add one, such as --period 2026-12")
+    kind = "dry run of payout" if options.dry_run else "undone payout" if options.undo else "payout"
     if options.xlsx is not None:
-        check_target(options.xlsx, f"{of} {name}")
-    with progress_bar() as (stage, advance):
-        stage(f"payout {name}", None)
-        progress = Bar(stage, advance).of(f"payout {name}")
-        if options.paid:
-            result = note_paid(cluster, name, progress)
-        elif options.undo:
-            result = undo(cluster, name, progress)
+        check_target(options.xlsx, f"{kind} {name}")
+    with step_bar() as progress:
+        progress(f"payout {name}", 0, 0)
+        if options.paid or options.undo:
+            result = (mark_paid if options.paid else undo)(cluster, name, options.period, progress)
         else:
-            work = preview if options.dry_run else pay_out
-            result = work(cluster, name, progress, options.min, members=not options.no_members)
-    if result.repeated or sys.stderr.isatty():
-        print(f"payout {name}: {result.note}", file=sys.stderr)
+            operation = preview_points if options.dry_run else pay_points
+            result = operation(cluster, name, options.min, members=not options.no_members, progress=progress)
+    print_state(name, result)
     if options.json:
-        print_json(_for_programs(name, result))
+        print_json(run_as_json(name, result))
     elif options.csv:
         print_csv(to_csv(_HEAD, result.claims))
     else:
         _print_list(name, result, command_line(options.config, "payout", name))
     if options.xlsx is not None:
-        notes = ((of, name), ("state", result.note))
-        write_xlsx(options.xlsx, f"{of} {name}", _HEAD, result.claims, notes)
+        notes = ((kind, name), ("state", result.note))
+        write_xlsx(options.xlsx, f"{kind} {name}", _HEAD, result.claims, notes)
 
 
-def _for_programs(name: str, result: PayoutResult) -> dict[str, Any]:
-    return {
-        "payout": name,
-        "claims": [{"follower": who, "points": n} for who, n in result.claims],
-        "state": result.state,
-        "since": to_date(result.since_ms),
-        "note": result.note,
-        "claimed_before": result.before,
-    }
-
-
-def _print_list(name: str, result: PayoutResult, command: str) -> None:
-    """The list for people. Where this run has claimed a part of it, a column tells which."""
+def _print_list(name: str, result: Run, command: str) -> None:
+    """Print the list for people. For a resumed payout, a column shows which claims are from earlier runs."""
     head: tuple[str, ...] = _HEAD
     rows: Sequence[tuple[str | int, ...]] = result.claims
     if result.state == "continued":
         head = (*head, "claimed")
-        rows = [(*row, "before" if n < result.before else "since then") for n, row in enumerate(rows)]
+        rows = [(*row, "earlier" if n < result.claimed_before else "now") for n, row in enumerate(rows)]
     sums = (counted(len(rows), "follower"), sum(points for _, points in result.claims), "")[: len(head)]
     print_table(head, [*rows, sums], right=("points",), title=f"payout {name}")
     print(result.note)
     if result.to_pay:
         print(f"once the money is sent: {command} --paid")
-        print(f"to give the points back: {command} --undo")
+        print(f"to return the points: {command} --undo")

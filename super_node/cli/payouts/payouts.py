@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Sequence
+from pathlib import Path
 from typing import Any
 
 from super_node.cli.options import add_config, add_json, command_line
-from super_node.cli.output import DoneSoFar, failed, print_json, print_table, progress_bar
-from super_node.cli.payouts.period_list import payout_fields, period_fields, print_periods, unpaid_periods
+from super_node.cli.output import failed, print_json, print_table, step_bar
+from super_node.cli.payouts.common import RETRY_S, warn_if_empty, with_advice
 from super_node.database.documents import to_date
-from super_node.operations.payouts.own_claims import mark_paid, print_waiting, read_waiting
-from super_node.operations.payouts.runs import RETRY_S, all_claims, warn_if_empty, with_advice
-from super_node.pay.reading import Payout, list_payouts
+from super_node.operations.payouts.overview import WaitingClaim, mark_claim_paid, read_overview
+from super_node.pay.money import display
+from super_node.pay.reading import Payout, Period, totals_of
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
-from super_node.runtime.formatting import utc_minute
+from super_node.runtime.formatting import counted, utc_minute
+
+_MOST_SHOWN = 12  # periods, for people
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """The options of `super-node payouts`."""
+    """Add the options of `super-node payouts`."""
     parser.description = (
         "List all payouts, newest first, with the state of each and the next step for unfinished ones. "
         "Also list the periods that have no payout, and the followers' own claims that wait for payment."
@@ -31,34 +35,27 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Prints a line for each payout; 0, or 1 when the cluster cannot say. Raises ConfigError."""
+    """Print a line for each payout. Return 0, or 1 if a request fails. Raises ConfigError."""
     settings = client_settings(options.config)
     warn_if_empty(options.config, settings)
     try:
-        with connect(settings, RETRY_S) as cluster, progress_bar() as (stage, advance):
-            stage("payouts", None)
-            marked = mark_paid(cluster, *options.paid) if options.paid else ""
-            found, waiting = list_payouts(cluster), read_waiting(cluster, advance)
-            unpaid = unpaid_periods(cluster)
-            for each in found:
-                if each.followers is None:
-                    stage(f"payout {each.name}", each.total)
-                    upto = DoneSoFar(advance)
-                    points = [n for _, n in all_claims(cluster, "DUE", each.name, progress=upto)]
-                    each.followers, each.points = len(points), sum(points)
+        with connect(settings, RETRY_S) as cluster, step_bar() as progress:
+            paid_at = mark_claim_paid(cluster, *options.paid) if options.paid else None
+            found, unpaid, waiting = read_overview(cluster, progress)
     except ClusterError as error:
         return failed("payouts", with_advice(error))
     if options.json:
         print_json(
             {
-                "payouts": [_for_programs(each) for each in found],
-                "own_claims": [each.as_json() for each in waiting],
-                "unpaid_periods": [period_fields(each) for each in unpaid],
+                "payouts": [_payout_as_json(each) for each in found],
+                "own_claims": [each._asdict() | {"at": to_date(each.at)} for each in waiting],
+                "unpaid_periods": [_period_as_json(each) for each in unpaid],
             }
         )
         return 0
-    if marked:
-        print(marked)
+    if options.paid:
+        follower, claim_id = options.paid
+        print(f"claim '{claim_id}' of {follower}: marked as paid on {utc_minute(paid_at)}")
     rows = [
         (
             each.name,
@@ -71,19 +68,19 @@ def run(options: argparse.Namespace) -> int:
         for each in found
     ]
     command = command_line(options.config, "payout", "NAME")
-    cures = {
+    next_steps = {
         "to pay": f"to pay: `{command}` prints the list; once the money is sent, `{command} --paid`",
-        "broken off": f"broken off, or still running: `{command}` goes on",
-        "half undone": f"half undone: `{command} --undo` goes on",
+        "broken off": f"broken off: the payout was interrupted or is still running; `{command}` resumes it",
+        "half undone": f"half undone: `{command} --undo` finishes undoing it",
     }
     states = {each.state for each in found}
     head = ("payout", "begun", "followers", "points", "min", "state")
     print_table(head, rows, right=head[2:5], title="payouts" if rows else "no payouts yet")
-    for state, cure in cures.items():
+    for state, next_step in next_steps.items():
         if state in states:
-            print(cure)
-    print_periods(found, unpaid, command)
-    print_waiting(waiting, options.config)
+            print(next_step)
+    _print_periods(found, unpaid, command)
+    _print_waiting(waiting, options.config)
     return 0
 
 
@@ -92,10 +89,12 @@ def _state(payout: Payout) -> str:
     return f"{payout.state} {utc_minute(since)}" if since else payout.state
 
 
-def _for_programs(payout: Payout) -> dict[str, Any]:
+def _payout_as_json(payout: Payout) -> dict[str, Any]:
     times = {
         name: to_date(getattr(payout, name)) for name in ("begun_at", "complete_at", "paid_at", "undone_at")
     }
+    totals = totals_of(payout)
+    money = {name: totals and getattr(totals, name) for name in ("currency", "total", "carried", "remainder")}
     return {
         "payout": payout.name,
         "state": payout.state,
@@ -104,5 +103,46 @@ def _for_programs(payout: Payout) -> dict[str, Any]:
         "points": payout.points,
         "min": payout.least,
         "members": bool(payout.members),
-        **payout_fields(payout),
+        "period": payout.period or None,
+        **money,
+        "sha256": payout.sha256 or None,
     }
+
+
+def _period_as_json(period: Period) -> dict[str, Any]:
+    span = {"from": to_date(period.begins_at), "until": to_date(period.until), "timezone": period.zone}
+    return {"period": period.name, **span, "state": period.state}
+
+
+def _print_periods(payouts: Sequence[Payout], unpaid: Sequence[Period], command: str) -> None:
+    """Print the amounts and hashes of the payouts of periods, and the periods that have no payout."""
+    paid = [
+        (each.name, each.period, display(totals.total, totals.currency), each.sha256)
+        for each in payouts
+        if each.undone is None and (totals := totals_of(each))
+    ]
+    if paid:
+        print()
+        print_table(("payout", "period", "amount", "SHA-256 of the record"), paid, right=("amount",))
+    if unpaid:
+        print()
+        rows = [(each.name, each.state, each.span()) for each in unpaid[:_MOST_SHOWN]]
+        print_table(("unpaid period", "state", "time"), rows)
+    if older := unpaid[_MOST_SHOWN:]:
+        expired = sum(each.state == "expired" for each in older)
+        print(f"and {len(older):,} earlier periods, of which {expired:,} have expired: see --json")
+    if any(each.state == "closed" for each in unpaid):
+        print(f"to pay a closed period: `{command} --period PERIOD`")
+
+
+def _print_waiting(claims: Sequence[WaitingClaim], config: Path) -> None:
+    """Print the claims, if there are any, and the command that marks a claim as paid."""
+    if not claims:
+        return
+    points = sum(each.points for each in claims)
+    print(f"\nwaiting for payment: {counted(len(claims), 'own claim')} of {counted(points, 'point')}")
+    rows = [
+        (each.follower, each.owner or "", each.id, f"{each.points:,}", utc_minute(each.at)) for each in claims
+    ]
+    print_table(("follower", "owner", "claim id", "points", "claimed"), rows, right={"points"})
+    print(f"once the money is sent: `{command_line(config, 'payouts', '--paid', 'FOLLOWER', 'CLAIM-ID')}`")

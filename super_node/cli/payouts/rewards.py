@@ -44,7 +44,7 @@ def since(text: str) -> datetime:
         begin = datetime.max.replace(tzinfo=UTC)
     if begin > datetime.now(UTC):
         raise argparse.ArgumentTypeError(
-            f"wants a past day or an age, such as 2026-11-01, 24h or 30d, got {text!r}"
+            f"must be a past date or an age, such as 2026-11-01, 24h or 30d, not {text!r}"
         )
     return begin
 
@@ -114,7 +114,7 @@ def run(options: argparse.Namespace) -> int:
                 lines.append(line)
                 advance(1)
             together = total(lines)
-            period = "MongoDB has nothing yet"
+            period = "MongoDB has no data yet"
             if until is not None:
                 period = f"{begin:%Y-%m-%d} to {until:%Y-%m-%d %H:%M:%S} UTC"
             if options.xlsx is not None:
@@ -149,7 +149,8 @@ def open_records(settings: Settings, command: str) -> Records:
     if cluster_name == DEMO_CLUSTER != settings.cluster.name:
         database = database.of_demo()
         print(
-            f"{command}: the demo runs on these ports: reading its database {database.name}", file=sys.stderr
+            f"{command}: the demo is running on these ports: reading its database {database.name}",
+            file=sys.stderr,
         )
     return Records(database, cluster_name, lambda: cluster_id)
 

@@ -1,1 +1,17 @@
-"""Payouts."""
+"""Previews, makes, undoes and lists payouts, and assembles their files.
+
+    period_payout.py   pays money for a period: start with `pay_period`
+    points_payout.py   claims whole balances, without a period
+    runs.py            what both share, including `undo` and `mark_paid`
+    payment_files.py   the files for a bank or a wallet
+    statements.py      the owners' statements, and the payout's record
+    money_list.py      a period's payout as rows or JSON, and its warnings
+    periods.py         finds a period, and reports its figures
+    overview.py        lists payouts, unpaid periods and the followers' own claims
+
+The ledger records a payout's progress, so every operation is idempotent. A payout can be repeated,
+interrupted or run twice at once: every point is claimed once, and the list is the same. All operations raise
+ClusterError.
+
+Notes, warnings and reasons are part of the command line's JSON, so programs may depend on their wording.
+"""

@@ -1,4 +1,4 @@
-"""Shows the payout of a period: as a table for people, as rows for CSV and xlsx, and as JSON."""
+"""The payout of a period as rows for CSV and xlsx and as JSON, and the warnings for its payer."""
 
 from __future__ import annotations
 
@@ -9,13 +9,11 @@ from typing import Any
 
 import msgspec
 
-from super_node.cli.output import print_table
 from super_node.database.documents import to_date
 from super_node.database.xlsx import Cell
 from super_node.ledger.measurement.uptime import percent
-from super_node.ledger.money.payments import UNOWNED, Line, Payment
+from super_node.ledger.money.payments import UNOWNED, Payment
 from super_node.pay.compute import Result
-from super_node.pay.money import display
 from super_node.pay.plan import Plan, thresholds
 from super_node.pay.reading import Period
 from super_node.runtime.formatting import counted, utc_minute
@@ -35,11 +33,12 @@ def rows(name: str, period: Period, result: Result, serial: int, *, typed: bool)
         if not typed:
             texts = [f"'{text}" if text.startswith(("=", "+", "-", "@")) else text for text in texts]
         amount, carried = (Decimal(money) if typed else money for money in (each.amount, each.carried))
-        note = ", ".join(filter(None, ("" if serial else "dry run", _note(each))))
+        note = ", ".join(filter(None, ("" if serial else "dry run", note_of(each))))
         yield *texts, amount, result.totals.currency, carried, note, serial
 
 
-def _note(payment: Payment) -> str:
+def note_of(payment: Payment) -> str:
+    """Return why the amount is held, and whether the account has changed."""
     held = "no owner" if payment.held and payment.owner.startswith(UNOWNED) else payment.held
     return ", ".join(filter(None, (held, "account changed" if payment.account_changed_at else "")))
 
@@ -66,52 +65,6 @@ def for_programs(period: Period, plan: Plan, result: Result) -> dict[str, Any]:
     }
 
 
-def print_list(title: str, period: Period, plan: Plan, result: Result) -> None:
-    """Print each owner's amount, and how the sums add up."""
-    totals, services = result.totals, dict[str, list[Line]]()
-    for line in result.lines:
-        services.setdefault(line.payee, []).append(line)
-    head = (
-        "owner",
-        "services",
-        "uptime",
-        "earned",
-        "back pay",
-        "carried in",
-        "amount",
-        "carried",
-        "account",
-        "note",
-    )
-    table, steps = [], thresholds(plan)
-    for each in result.payments:
-        lines = services.get(each.owner, [])
-        uptime = percent(sum(line.up_ms for line in lines), sum(line.down_ms for line in lines), steps=steps)
-        table.append(
-            (
-                *(
-                    each.name,
-                    f"{len(lines):,}",
-                    "–" if uptime is None else f"{uptime:.2f}%",
-                    display(each.earned),
-                ),
-                *(_unless_zero(each.back_pay), _unless_zero(each.carried_in), display(each.amount)),
-                *(_unless_zero(each.carried), each.account, _note(each)),
-            )
-        )
-    print_table(head, table, right=head[1:8], title=f"{title}: period {period.name}, {period.span()}")
-    paid = counted(sum(1 for each in result.payments if _unless_zero(each.amount)), "owner")
-    print(f"to pay: {display(totals.total, totals.currency)} to {paid}")
-    print(
-        f"{display(totals.total)} to pay + {display(totals.carried)} carried + {display(totals.remainder)} "
-        f"remainder = {display(totals.budget)} for the period + {display(totals.carried_in)} carried in"
-    )
-
-
-def _unless_zero(amount: str) -> str:
-    return display(amount) if amount.strip("0.") else ""
-
-
 def warnings(period: Period, plan: Plan, result: Result) -> Iterator[str]:
     """Yield what the payer should know before paying."""
     if period.is_partial and plan.pool is not None:
@@ -132,7 +85,7 @@ def warnings(period: Period, plan: Plan, result: Result) -> Iterator[str]:
             f"(payouts.min_measured_percent is {plan.min_measured_percent}): {_some([*named])}"
         )
     for each in result.payments:
-        if each.account_changed_at and _unless_zero(each.amount):
+        if each.account_changed_at and Decimal(each.amount):
             when = utc_minute(each.account_changed_at)
             yield f"the account of {each.name} changed on {when}: confirm {each.account} with the owner"
     held = [each.owner for each in result.payments if each.held == "no account"]

@@ -1,72 +1,124 @@
-"""Sends the REWARD commands for payouts, and decodes their replies. All of these commands are idempotent."""
+"""What the payouts of points and of periods share: starting, claiming, undoing and marking as paid."""
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Iterator
-from pathlib import Path
+import secrets
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple, TypeVar
 
 import msgspec
 
-from super_node.pay.reading import Payout, Progress
-from super_node.remote.cluster import ClusterClient, ClusterError, OldRulesError, UnavailableError
-from super_node.runtime.formatting import utc_minute
-from super_node.settings import Settings, read_yaml
-
-RETRY_S = 30.0  # for each command
+from super_node.operations.payouts.periods import period_name
+from super_node.pay.reading import Payout, Progress, as_payout, find_payout, list_payouts, quiet
+from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.formatting import counted, utc_minute
 
 Claim = tuple[str, int]  # follower, points
+_Decoded = TypeVar("_Decoded")
+
+PAY_ONCE = ". If the other run prints this list too, pay it once"
 
 
-def warn_if_empty(config: Path, settings: Settings) -> None:
-    """Explain in advance why a command may wait for nodes that do not exist."""
-    if settings == Settings() and config.is_file() and not read_yaml(config):
-        fix = "give your cluster's file with --config"
-        print(f"warning: {config} is empty, so the default addresses are used: {fix}", file=sys.stderr)
+class Run(NamedTuple):
+    """The outcome of one run of a payout."""
+
+    state: str  # new, continued, complete, paid, undone or dry run
+    since_ms: int | None  # when the payout entered this state
+    note: str  # the state for people
+    claims: Sequence[Claim] = ()
+    claimed_before: int = 0  # how many of the claims, the first ones, were made before this run
+    to_pay: bool = False
+    repeated: bool = False  # another run may have returned this list, so somebody could pay it twice
 
 
-def all_claims(cluster: ClusterClient, command: str, *arguments: str, progress: Progress) -> list[Claim]:
-    """Run REWARD PAYOUT, DUE or UNDO for all followers, and return the claims. Raises ClusterError."""
-    return [
-        claim
-        for _, batch in claim_batches(cluster, command, *arguments, progress=progress)
-        for claim in batch
-    ]
+DRY_RUN = Run("dry run", None, "dry run, nothing claimed")
+
+
+def start(cluster: Asker, *command: str) -> tuple[Payout, Run]:
+    """Send REWARD START or PERIOD START, which begins a payout unless its name exists."""
+    token = secrets.token_hex(8)
+    payout = as_payout(cluster.ask(*command, token))
+    run = standing(payout)
+    if run.state == "continued" and payout.run == token:
+        run = Run("new", run.since_ms, f"new, claimed {utc_minute(run.since_ms)}")
+    return payout, run
+
+
+def standing(payout: Payout) -> Run:
+    """Return the state in which a run finds an existing payout."""
+    if payout.state == "paid":
+        state, since_ms, note = "paid", payout.paid_at, "paid since {}, nothing taken now"
+    elif payout.state == "broken off":
+        state, since_ms, note = "continued", payout.begun_at, "begun at {} and broken off, or still running"
+    else:
+        since_ms = payout.complete_at or payout.begun_at  # an older release kept only the first claim's time
+        state, note = "complete", "complete since {}, nothing taken now"
+    return Run(state, since_ms, note.format(utc_minute(since_ms)), repeated=True)
+
+
+def undo(cluster: Asker, name: str, period: str | None = None, progress: Progress = quiet) -> Run:
+    """Return to every follower what the payout has claimed. period: refuse if the payout is for another."""
+    known = find_payout(cluster, name)
+    check_period(known, period)
+    claims = all_claims(cluster, "UNDO", name, progress=progress)
+    since_ms = list_payouts(cluster, name)[0].undone_at
+    if known and known.state == "undone":
+        note = f"undone since {utc_minute(since_ms)}, nothing given back now"
+        return Run("undone", since_ms, note, claims, repeated=True)
+    return Run("undone", since_ms, f"undone, {sum_in_words(claims)} given back", claims)
+
+
+def mark_paid(cluster: Asker, name: str, period: str | None = None, progress: Progress = quiet) -> Run:
+    """Record that the money is sent. period: refuse if the payout is for another."""
+    check_period(find_payout(cluster, name), period)
+    cluster.ask("REWARD", "PAID", name)
+    since_ms = list_payouts(cluster, name)[0].paid_at
+    claims = all_claims(cluster, "DUE", name, progress=progress)
+    return Run("paid", since_ms, f"paid since {utc_minute(since_ms)}, cannot be undone any more", claims)
+
+
+def check_period(known: Payout | None, period: str | None) -> None:
+    """Raise ClusterError if the user has named a period that the payout does not pay."""
+    if known and period and period_name(period) != known.period:
+        raise ClusterError(f"payout '{known.name}' does not pay that period: see `payouts`")
+
+
+def similar_payouts(cluster: Asker, name: str) -> list[Payout]:
+    """Return the payouts whose names differ from a new name only in case or spacing."""
+
+    def folded(text: str) -> str:
+        return "".join(text.lower().split())
+
+    similar = [each for each in list_payouts(cluster) if folded(each.name) == folded(name)]
+    return similar if similar and not find_payout(cluster, name) else []
+
+
+def all_claims(cluster: Asker, command: str, name: str, *more: str, progress: Progress) -> list[Claim]:
+    """Run REWARD PAYOUT, DUE or UNDO for all followers, and return the claims."""
+    batches = claim_batches(cluster, command, name, *more, progress=progress)
+    return [claim for _, batch in batches for claim in batch]
 
 
 def claim_batches(
-    cluster: ClusterClient, command: str, name: str, *more: str, progress: Progress
+    cluster: Asker, command: str, name: str, *more: str, progress: Progress
 ) -> Iterator[tuple[int, list[Claim]]]:
     """Like all_claims, but yield each batch with the position of its first follower."""
     done, total = 0, 1
     while done < total:
-        begin, answer = done, cluster.ask("REWARD", command, name, str(done), *more)
-        try:
-            done, total, claims = msgspec.convert(answer, tuple[int, int, list[Claim]])
-        except msgspec.ValidationError as problem:
-            raise ClusterError(f"no answer to REWARD {command}: {str(answer)[:100]!r}") from problem
-        progress(done, total)
+        begin, reply = done, cluster.ask("REWARD", command, name, str(done), *more)
+        done, total, claims = decode_reply(reply, tuple[int, int, list[Claim]], command)
+        progress(f"payout {name}", done, total)
         yield begin, claims
 
 
-def with_advice(error: ClusterError) -> str:
-    """Return the error's message, and advise running the command again if that can help."""
-    if isinstance(error, UnavailableError):
-        return f"{error}. Run it again: it resumes where it stopped"
-    if isinstance(error, OldRulesError):
-        return f"{error}, then run this again"
-    return str(error)
+def decode_reply(reply: object, kind: type[_Decoded], command: str) -> _Decoded:
+    """Convert the reply to a subcommand of REWARD."""
+    try:
+        return msgspec.convert(reply, kind)
+    except msgspec.ValidationError as problem:
+        raise ClusterError(f"unexpected reply to REWARD {command}: {str(reply)[:100]!r}") from problem
 
 
-def standing(payout: Payout) -> tuple[str, int | None, str]:
-    """Return an existing payout's state, the time at which it entered that state, and a readable note."""
-    if payout.state == "paid":
-        return "paid", payout.paid_at, f"paid since {utc_minute(payout.paid_at)}, nothing taken now"
-    if payout.state == "broken off":
-        return (
-            "continued",
-            payout.begun_at,
-            f"begun at {utc_minute(payout.begun_at)} and broken off, or still running",
-        )
-    since_ms = payout.complete_at or payout.begun_at  # an older release kept neither: the first claim's time
-    return "complete", since_ms, f"complete since {utc_minute(since_ms)}, nothing taken now"
+def sum_in_words(claims: Sequence[Claim]) -> str:
+    """Return, for example, "1,200 points of 3 followers"."""
+    return f"{sum(points for _, points in claims):,} points of {counted(len(claims), 'follower')}"

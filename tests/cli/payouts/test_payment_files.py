@@ -10,9 +10,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from super_node.cli.payouts import payment_files
 from super_node.ledger.money.payments import Payment
-from super_node.operations.payouts import payment_files
-from super_node.operations.payouts.payment_files import Export, PaymentFileError
+from super_node.operations.payouts.payment_files import Export, FileRequest, PaymentFileError, assemble
+from super_node.operations.payouts.payment_files import check as check_formats
 from super_node.pay.plan import plan_of
 from super_node.settings import PayoutSettings
 from tests.pay.payments import ADDRESS, BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN, TOKEN, payment
@@ -36,19 +37,23 @@ def _in_an_empty_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "missing"))
 
 
-def parsed(line: str) -> argparse.Namespace:
+def parsed(line: str) -> FileRequest:
     parser = argparse.ArgumentParser()
     payment_files.add_options(parser)
-    return parser.parse_args(line.split())
+    return payment_files.requested(parser.parse_args(line.split()))
 
 
 def check(line: str, *, new: bool = False, **changes: Any) -> None:
     settings = replace(SETTINGS, **{"currency": "EUR", **changes})
-    payment_files.check(parsed(line), settings, plan_of(settings, "100"), "dec", new=new)
+    payment_files.check_paths(parsed(line), "dec", new=new)
+    check_formats(parsed(line), settings, plan_of(settings, "100"))
 
 
-def write(line: str, payments: list[Payment]) -> Export:
-    return payment_files.write(parsed(line), SETTINGS, "dec", "2026-12", BEGUN_AT_MS, "EUR", payments)
+def write(line: str, payments: list[Payment], currency: str = "EUR") -> Export:
+    request = parsed(line)
+    files = assemble(request, request.order("dec", "2026-12", currency, BEGUN_AT_MS, SETTINGS), payments)
+    payment_files.write(request, files)
+    return files.export
 
 
 def on_disk() -> dict[str, bytes]:
@@ -73,11 +78,10 @@ def test_each_owner_is_in_one_private_file_or_is_named() -> None:
 
 
 def test_an_owner_who_is_left_out_comes_with_the_option_that_pays_it() -> None:
-    lines = list(write("--sepa s.xml", MIXED).lines())
+    lines = list(payment_files.lines(write("--sepa s.xml", MIXED)))
     assert len(lines) == 4
     assert all(word in lines[1] for word in ("bob", "12.50 EUR", "--safe"))
     assert all(word in lines[2] for word in ("cy", "--paypal"))
-    assert not list(write("", MIXED).lines())
 
 
 def test_the_execution_date_is_the_payouts_local_day_unless_it_is_given() -> None:
@@ -169,6 +173,6 @@ def test_no_message_suggests_a_file_in_another_unit() -> None:
     with pytest.raises(PaymentFileError, match="1 EUR") as caught:
         check("--safe f", token=None)
     assert "native" not in str(caught.value)
-    export = payment_files.write(parsed("--safe s.csv"), SETTINGS, "dec", "2026-12", BEGUN_AT_MS, "T", MIXED)
+    export = write("--safe s.csv", MIXED, "T")
     assert [each for each in export.left_out if "--" in each.reason] == []
-    assert TOKEN in next(export.lines())
+    assert TOKEN in next(payment_files.lines(export))

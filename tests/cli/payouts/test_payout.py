@@ -3,6 +3,7 @@ the list is new."""
 
 from __future__ import annotations
 
+import errno
 import json
 import re
 import subprocess
@@ -10,6 +11,7 @@ import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
+from unittest import mock
 
 import openpyxl
 import pytest
@@ -256,9 +258,11 @@ def test_a_new_name_that_differs_only_in_case_or_spacing_gets_a_warning(typed: T
 
 
 def test_nothing_is_claimed_if_the_spreadsheet_cannot_be_written(
-    fleet: Fleet, typed: Type, tmp_path: Path
+    fleet: Fleet, typed: Type, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (tmp_path / "list.xlsx.partial").mkdir()  # unlike missing permissions, this also stops root
+    full_disk = mock.MagicMock()
+    full_disk.return_value.__enter__.return_value.write.side_effect = OSError(errno.ENOSPC, "No space left")
+    monkeypatch.setattr("super_node.cli.private_files.tempfile", mock.Mock(TemporaryFile=full_disk))
     done = typed("payout", "2026-11", "--xlsx", str(tmp_path / "list.xlsx"))
     assert done.code == 1 and "list.xlsx" in done.errors and fleet.balance(300) == 300
 

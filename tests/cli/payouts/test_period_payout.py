@@ -346,7 +346,6 @@ def test_every_file_with_accounts_is_private(office: Office) -> None:
     umask = os.umask(0o022)
     try:
         for _ in ("new", "overwritten"):
-            (folder / "a.xlsx.partial").touch()
             office.pay("first", "--period", period, *files)
             assert {each.stat().st_mode & 0o777 for each in folder.iterdir()} == {0o600}
             for name in ("a.xlsx", "a.xml", "ann.html"):

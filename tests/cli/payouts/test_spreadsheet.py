@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -50,3 +51,12 @@ def test_the_list_of_a_payout_is_overwritten_by_that_payout_alone(tmp_path: Path
         with pytest.raises(SpreadsheetError, match="list of payout a&b"):
             write_xlsx(file, title, ("follower",), [("b",)])
     assert file.read_bytes() == before
+
+
+def test_a_list_without_accounts_follows_the_umask(tmp_path: Path) -> None:
+    umask = os.umask(0o027)
+    try:
+        write_xlsx(tmp_path / "list.xlsx", "x", ("follower",), [("a",)])
+    finally:
+        os.umask(umask)
+    assert (tmp_path / "list.xlsx").stat().st_mode & 0o777 == 0o640

@@ -4,20 +4,26 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import msgspec
 import pytest
 
 from super_node.cli.payouts import statements
-from super_node.cli.payouts.statements import StatementError, Written
+from super_node.cli.payouts.statements import Written
 from super_node.commands import Error
 from super_node.database.report import Records, ReportError
 from super_node.ledger.money.payments import Share
+from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.payouts.runs import DRY_RUN
+from super_node.operations.payouts.statements import StatementError, assemble_statements, file_names
 from super_node.pay.compute import Payee, compute
 from super_node.pay.plan import Plan
+from super_node.pay.reading import Period
 from super_node.pay.record import PeriodInfo, encode, sha256_of, verify
 from super_node.settings import DatabaseSettings, settings_from
 from tests.database.conftest import client, name, server  # noqa: F401 - fixtures
@@ -35,6 +41,7 @@ class Month:
 
     def __init__(self, story: Story, directory: Path) -> None:
         self.story, self.book, self.directory = story, story.book, directory
+        self.open_records: Callable[[], Records] = lambda: pytest.fail("MongoDB is not needed")
         self.book.at_ms = BEGIN
         self.book.take_office("node-1", ban_threshold=1000)
         planned = [
@@ -77,11 +84,12 @@ class Month:
         self.book.at_ms += 1
 
     def write(self, payout: str = "dec", *, dry_run: bool = False) -> Written:
-        facts = payout, PERIOD, PLAN, self.result
-        complete_at = None if dry_run else self.complete_at
-        return statements.write(
-            self, settings_from({}), self.directory, *facts, encode(*facts), complete_at=complete_at
-        )
+        period = Period("2026-12", BEGIN, PERIOD.until, "UTC", PERIOD.length_ms, "closed", None, None)
+        sha256 = sha256_of(encode(payout, PERIOD, PLAN, self.result))
+        recorded = None if dry_run else mock.Mock(complete_at=self.complete_at, sha256=sha256)
+        paid = PeriodPayout(payout, DRY_RUN, period, PLAN, self.result, [], recorded)
+        assembled = assemble_statements(self, settings_from({}), paid, self.open_records)
+        return statements.write(self.directory, payout, assembled)
 
     def files(self) -> dict[str, str]:
         return {each.name: each.read_text("utf-8") for each in self.directory.iterdir()}
@@ -91,16 +99,13 @@ class Month:
 
 
 @pytest.fixture
-def month(client: Any, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Month:  # noqa: F811
-    monkeypatch.setattr(statements, "open_records", lambda *_: pytest.fail("MongoDB is not needed"))
+def month(client: Any, name: str, tmp_path: Path) -> Month:  # noqa: F811
     return Month(Story(client, name), tmp_path / "new" / "statements")
 
 
 @pytest.fixture
-def with_mongodb(month: Month, server: Any, name: str, monkeypatch: pytest.MonkeyPatch) -> Month:  # noqa: F811
-    monkeypatch.setattr(
-        statements, "open_records", lambda *_: Records(DatabaseSettings(uri=server.uri, name=name))
-    )
+def with_mongodb(month: Month, server: Any, name: str) -> Month:  # noqa: F811
+    month.open_records = lambda: Records(DatabaseSettings(uri=server.uri, name=name))
     return month
 
 
@@ -208,6 +213,6 @@ def test_other_files_are_never_overwritten(tmp_path: Path, file: str) -> None:
 
 
 def test_file_names_differ_in_more_than_case() -> None:
-    names = statements.file_names(["ann", "Ann", "bob", "service:roof"])
+    names = file_names(["ann", "Ann", "bob", "service:roof"])
     assert (list(names), names["bob"]) == (["ann", "Ann", "bob"], "bob.html")
     assert names["ann"].lower() != names["Ann"].lower()

@@ -1,0 +1,55 @@
+"""Messages and JSON fields that the payout commands share."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from typing import Any
+
+from super_node.cli.output import printable
+from super_node.database.documents import to_date
+from super_node.operations.payouts.runs import Run
+from super_node.remote.cluster import ClusterError, OldRulesError, UnavailableError
+from super_node.settings import Settings, read_yaml
+
+RETRY_S = 30.0  # for each command
+
+
+def warn(text: str) -> None:
+    """Print a warning to standard error."""
+    print(printable(f"warning: {text}"), file=sys.stderr)
+
+
+def warn_if_empty(config: Path, settings: Settings) -> None:
+    """Explain in advance why a command may wait for nodes that do not exist."""
+    if settings == Settings() and config.is_file() and not read_yaml(config):
+        fix = "give your cluster's file with --config"
+        warn(f"{config} is empty, so the default addresses are used: {fix}")
+
+
+def with_advice(error: ClusterError) -> str:
+    """Return the error's message, and advise running the command again if that can help."""
+    if isinstance(error, UnavailableError):
+        return f"{error}. Run it again: it resumes where it stopped"
+    if isinstance(error, OldRulesError):
+        return f"{error}, then run this again"
+    return str(error)
+
+
+def print_state(name: str, run: Run) -> None:
+    """Print the payout's state to standard error. A script gets it only if the list could be paid twice."""
+    if run.repeated or sys.stderr.isatty():
+        print(printable(f"payout {name}: {run.note}"), file=sys.stderr)
+
+
+def run_as_json(name: str, run: Run, **more: object) -> dict[str, Any]:
+    """Return the fields that `payout --json` prints for every kind of payout."""
+    return {
+        "payout": name,
+        "claims": [{"follower": follower, "points": points} for follower, points in run.claims],
+        **more,
+        "state": run.state,
+        "since": to_date(run.since_ms),
+        "note": run.note,
+        "claimed_before": run.claimed_before,
+    }

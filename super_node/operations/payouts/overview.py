@@ -1,0 +1,66 @@
+"""Lists the payouts, the periods without a payout, and the followers' own claims that wait for payment."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from super_node.operations.payouts.runs import all_claims, decode_reply
+from super_node.pay.reading import Payout, Period, Progress, list_payouts, list_periods, quiet
+from super_node.runtime.asking import Asker, OldRulesError
+
+
+class WaitingClaim(NamedTuple):
+    """An own claim that is not marked as paid. owner: the follower's owner at the time of the claim."""
+
+    follower: str
+    owner: str | None
+    id: str
+    points: int
+    at: int
+
+
+class Overview(NamedTuple):
+    """Payouts and periods are newest first, and claims oldest first."""
+
+    payouts: list[Payout]
+    unpaid_periods: list[Period]
+    own_claims: list[WaitingClaim]
+
+
+def read_overview(cluster: Asker, progress: Progress = quiet) -> Overview:
+    """Return what has been paid, and what waits for payment."""
+    progress("reading payouts", 0, 0)
+    payouts = list_payouts(cluster)
+    for each in payouts:
+        if each.followers is None:  # an older release kept no sums
+            points = [n for _, n in all_claims(cluster, "DUE", each.name, progress=progress)]
+            each.followers, each.points = len(points), sum(points)
+    return Overview(payouts, _unpaid_periods(cluster), _waiting_claims(cluster, progress))
+
+
+def mark_claim_paid(cluster: Asker, follower: str, claim_id: str) -> int:
+    """Mark an own claim as paid. Return when it was first marked, in ms."""
+    return decode_reply(cluster.ask("REWARD", "SETTLE", follower, claim_id), int, "SETTLE")
+
+
+def _unpaid_periods(cluster: Asker) -> list[Period]:
+    try:
+        return [each for each in list_periods(cluster) if each.payout is None]
+    except OldRulesError:
+        return []
+
+
+def _waiting_claims(cluster: Asker, progress: Progress) -> list[WaitingClaim]:
+    found: list[WaitingClaim] = []
+    while True:
+        after = (found[-1].follower, found[-1].id) if found else ()
+        try:
+            reply = cluster.ask("REWARD", "UNPAID", *after)
+        except OldRulesError:
+            if found:
+                raise
+            return []  # the ledger lists own claims only once all nodes are upgraded
+        if not (page := decode_reply(reply, list[WaitingClaim], "UNPAID")):
+            return found
+        found += page
+        progress("reading own claims", len(found), 0)

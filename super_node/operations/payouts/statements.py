@@ -1,0 +1,112 @@
+"""Assembles a statement for each owner of a period's payout, and the record that `verify` recomputes."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from typing import NamedTuple
+
+from super_node.database.report import Records, ReportError
+from super_node.ledger.money.payments import UNOWNED
+from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.pay import record
+from super_node.pay.facts import Facts
+from super_node.pay.reading import Progress, quiet
+from super_node.pay.statement import PREVIEW_FILE, RECORD_FILE
+from super_node.runtime.asking import Asker
+from super_node.runtime.formatting import counted, utc_minute
+from super_node.settings import Settings
+
+
+class StatementError(Exception):
+    """The statements cannot be made. The message names the cause and the fix."""
+
+
+class StatementFile(NamedTuple):
+    """One owner's statement. is_partial: it lacks changes or outages, which an earlier export may have."""
+
+    name: str
+    content: bytes
+    is_partial: bool
+
+
+class Statements(NamedTuple):
+    """A payout's record and statements. `files` renders one statement at a time, and can be read once."""
+
+    record_name: str
+    record: bytes
+    files: Iterator[StatementFile]
+    warnings: list[str]
+
+
+def assemble_statements(
+    cluster: Asker,
+    settings: Settings,
+    payout: PeriodPayout,
+    open_records: Callable[[], Records],
+    progress: Progress = quiet,
+) -> Statements:
+    """Return the statements of a payout or a dry run. Raises StatementError and ClusterError.
+
+    open_records: connects to MongoDB. It is called only if the ledger has dropped some outages."""
+    figures, recorded = (payout.name, payout.period.info, payout.plan, payout.result), payout.recorded
+    content = record.encode(*figures)
+    sha256 = record.sha256_of(content)
+    if recorded and sha256 != recorded.sha256:
+        raise StatementError(
+            f"the ledger's data for payout {payout.name} does not match the recorded hash, which happens "
+            "after a restore from the payout's list: use the statements that were written earlier"
+        )
+    progress("reading changes and outages", 0, 0)
+    payer = settings.payouts.payer_name or settings.cluster.name
+    facts = Facts(cluster, payer, *figures, sha256, recorded.complete_at if recorded else None)
+    warnings = _complete_outages(facts, open_records)
+    if facts.changes_from:
+        warnings.append(
+            f"the statements lack the changes before {utc_minute(facts.changes_from)}: "
+            "see MongoDB's collection audit"
+        )
+    return Statements(RECORD_FILE if recorded else PREVIEW_FILE, content, _render(facts, progress), warnings)
+
+
+def _render(facts: Facts, progress: Progress) -> Iterator[StatementFile]:
+    names = file_names(facts.payments)
+    for done, (owner, name) in enumerate(names.items(), 1):
+        statement = facts.statement(owner)
+        is_partial = bool(facts.changes_from) or any(map(statement.unlisted_ms, statement.lines))
+        yield StatementFile(name, facts.renderer.render(statement).encode(), is_partial)
+        progress("writing statements", done, len(names))
+
+
+def file_names(payees: Iterable[str]) -> dict[str, str]:
+    """Return the name of each owner's file. Some file systems ignore case, so ids that differ only in case
+    get a suffix that no id can have."""
+    owners = [each for each in payees if not each.startswith(UNOWNED)]
+    alike = Counter(map(str.lower, owners))
+    return {
+        each: f"{each}.html"
+        if alike[each.lower()] == 1
+        else f"{each}~{hashlib.sha256(each.encode()).hexdigest()[:8]}.html"
+        for each in owners
+    }
+
+
+def _complete_outages(facts: Facts, open_records: Callable[[], Records]) -> list[str]:
+    """Add the outages that only MongoDB has. Return warnings."""
+    if not facts.lacking():
+        return []
+    why = "MongoDB does not have these outages"
+    try:
+        with contextlib.closing(open_records()) as records:
+            facts.complete(records)
+    except ReportError as error:
+        why = str(error)
+    if not (lines := facts.lacking()):
+        return []
+    examples = ", ".join(line.follower for line in lines[:5]) + ", …" * (len(lines) > 5)
+    return [
+        f"some downtime of {counted(len(lines), 'service')} ({examples}) is not itemized. The amounts "
+        f"are not affected. Repeat the command when MongoDB is up to date: {why}"
+    ]

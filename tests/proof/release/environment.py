@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import sys
 import venv
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from tests.support.cluster import ROOT
@@ -53,6 +56,16 @@ class Environment:
         done = self.run(*command)
         assert done.returncode == 0, f"{command}: {done.stdout[-3000:]}{done.stderr[-3000:]}"
         return done.stdout
+
+    @contextmanager
+    def started(self, folder: str, *command: str) -> Iterator[subprocess.Popen[bytes]]:
+        """Run a command in a subfolder. Unless the test kills it, it must exit with 0 on SIGTERM."""
+        with subprocess.Popen(command, cwd=self.folder / folder, env=self.variables) as process:
+            try:
+                yield process
+            finally:
+                process.terminate()
+            assert process.wait(60) in (0, -signal.SIGKILL), command
 
     def python(self, program: str) -> str:
         return self.says("python", "-c", program)

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import json
-import subprocess
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -16,18 +14,6 @@ from tests.support.ports import absent_mongodb, free_client_port
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(900), pytest.mark.needs_tool("gcc")]
-
-
-@contextmanager
-def started(environment: Environment, folder: str, *words: str) -> Iterator[None]:
-    """`super-node WORDS`, which has to end well on SIGTERM."""
-    command = ["super-node", *words]
-    with subprocess.Popen(command, cwd=environment.folder / folder, env=environment.variables) as process:
-        try:
-            yield
-        finally:
-            process.terminate()
-        assert process.wait(60) == 0, command
 
 
 @pytest.mark.parametrize("file", ["*.whl", "*.tar.gz"])
@@ -49,7 +35,7 @@ def test_three_nodes_pay_a_follower(tmp_path: Path, file: str) -> None:
     new.variables["SUPER_NODE_REWARDS__INTERVAL_MS"] = "1000"
     with ExitStack() as running:
         for node in "123":
-            running.enter_context(started(new, f"machine-{node}", "--id", node))
+            running.enter_context(new.started(f"machine-{node}", "super-node", "--id", node))
         eventually(lambda: new.run("super-node", "status").returncode == 0, "a good status", 60)
 
         new.says("super-node", "follower-access", "w-1", "--dir", "home")
@@ -58,7 +44,7 @@ def test_three_nodes_pay_a_follower(tmp_path: Path, file: str) -> None:
             done = new.run("super-node", "cli", "REWARD", "BALANCE", "w-1")
             return int(done.stdout) if done.returncode == 0 else 0
 
-        with started(new, "home", "follower", "w-1.access"):
+        with new.started("home", "super-node", "follower", "w-1.access"):
             eventually(lambda: balance() > 0, "a reward", 60)
             paid = json.loads(new.says("super-node", "payout", "first", "--no-members", "--json"))
         (claim,) = paid["claims"]

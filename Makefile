@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
 
 .DEFAULT_GOAL := help
-.PHONY: help setup installed release lock run test test-python released proof proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
+.PHONY: help setup installed release lock run test test-released smoke test-python released proof proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -33,14 +33,26 @@ lock:  ## requirements.lock anew: the newest versions that tests/requirements.tx
 run: setup  ## the demo: database, three nodes and a fleet of followers on this machine; Ctrl-C ends it
 	$(BIN)/python super_node.py demo
 
-test: setup  ## everything that a change can break
-	$(BIN)/python -m pytest -n 4 --dist loadfile --ignore tests/proof
+# $(call pytest,WORKERS,MARKERS,PATHS): first the tests that measure real time, one by one, then the others in parallel.
+define pytest
+$(BIN)/python -m pytest -m "$(2) and alone" $(3)
+$(BIN)/python -m pytest -m "$(2) and not alone" $(3) -n $(1) --dist loadfile --no-loadscope-reorder
+endef
 
-# OTHER_VENV: an environment of that Python to reuse.
+# Many tests wait for real nodes, so there are more workers than cores.
+test: setup  ## everything that a change can break
+	$(call pytest,6,not proof,--ignore tests/proof --ignore tests/released)
+
+test-released: setup  ## the data and the interfaces of every release still work
+	$(BIN)/python -m pytest -n 2 tests/released
+
+smoke: dist  ## install the wheel, and go from a sheet to a payment file through a killed leader
+	$(BIN)/python -m pytest tests/proof/release/test_main_job.py -k wheel
+
 test-python:  ## setup, the demo and what differs most between Pythons, with another one: PYTHON=python3.14
-	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && venv="$(or $(OTHER_VENV),$$directory)" && \
-	PIP_QUIET=1 PIP_COMPILE=0 $(MAKE) setup VENV="$$venv" && \
-	"$$venv/bin/python" -m pytest -n 2 --dist loadfile tests/demo/test_demo.py::test_a_secure_demo_in_a_terminal \
+	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
+	PIP_QUIET=1 PIP_COMPILE=0 $(MAKE) setup VENV="$$directory" && \
+	"$$directory/bin/python" -m pytest -n 2 --dist loadfile tests/demo/test_demo.py::test_a_secure_demo_in_a_terminal \
 	  tests/security/test_pem.py tests/raft/storage/test_faults.py tests/raft/worker/test_child.py \
 	  tests/checks/test_probe.py tests/ledger/test_versioned.py
 
@@ -50,10 +62,11 @@ released: setup  ## keep what this release stores and offers: every later one ha
 	$(BIN)/python -m tests.released.surface
 	$(BIN)/python -m tests.released.write
 
-proof: proof-clusters proof-search  ## the long evidence: both of the following
+proof: release proof-clusters libraries proof-search  ## the long evidence: packages, clusters, libraries, search, newest Python
+	PATH="$(CURDIR)/.libraries/languages/bin:$$PATH" $(MAKE) test-python PYTHON=python3
 
 proof-clusters: setup installed  ## real clusters under faults, upgrades, installed nodes
-	$(BIN)/python -m pytest -n 3 --dist loadfile tests/proof --ignore tests/proof/release --ignore tests/proof/libraries
+	$(call pytest,3,proof,--ignore tests/proof/release --ignore tests/proof/libraries)
 
 proof-search: setup  ## 1,000 simulated schedules and the exhaustive search
 	$(BIN)/python -m tests.proof.model --jobs 2 --seconds 60
@@ -79,7 +92,7 @@ dist: $(STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' -o -name '*
 	$(BIN)/pip wheel --quiet --disable-pip-version-check --no-cache-dir --no-deps --wheel-dir "$$directory/dist" "$$directory"/dist/*.tar.gz && \
 	rm -rf dist *.egg-info && mv "$$directory/dist" dist
 
-release: dist  ## source package and wheel in dist/; each is installed in an empty environment, and pays a follower
+release: dist  ## source package and wheel in dist/; each way to install is tested in an empty environment
 	$(BIN)/python -m pytest tests/proof/release
 	@ls dist/*
 

@@ -9,6 +9,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -50,7 +51,7 @@ def require_tool(name: str) -> str:
     path = shutil.which(name)
     if path is not None:
         return path
-    reason = f"{name} is not installed here (.ci/run installs it)"
+    reason = f"{name} is not installed"
     if os.environ.get("SUPER_NODE_REQUIRE_TOOLS"):
         pytest.fail(reason)
     pytest.skip(reason)
@@ -83,9 +84,20 @@ def pytest_collection() -> None:
     gc.disable()
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Mark tests/proof. Start with the files that wait for processes, so that short tests come last."""
+    for item in items:
+        if item.path.is_relative_to(ROOT / "tests/proof"):
+            item.add_marker("proof")
+    waiting = {item.path for item in items if any(map(item.get_closest_marker, ("process", "needs_tool")))}
+    items.sort(key=lambda item: item.path not in waiting)
+
+
 def pytest_collection_finish() -> None:
     """The garbage collector would walk all modules and tests again and again, for a second each time."""
     gc.freeze()
+    gc.set_threshold(20_000)
     gc.enable()
 
 
@@ -93,6 +105,17 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     """@pytest.mark.needs_tool("redis-cli"): require_tool before the test."""
     for mark in item.iter_markers("needs_tool"):
         require_tool(mark.args[0])
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> Iterator[None]:
+    """End the output with the reasons for skips."""
+    yield
+    reasons = Counter(report.longrepr[2] for report in terminalreporter.stats.get("skipped", ()))
+    if reasons:
+        terminalreporter.section("skipped tests (.ci/install installs the missing programs)")
+    for reason, count in reasons.most_common():
+        terminalreporter.line(f"{count:5}  {reason.removeprefix('Skipped: ')}")
 
 
 def cpu_s() -> float:
@@ -108,7 +131,7 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
     with skipped_without_mongodb():
         yield
     used = cpu_s() - before
-    if used > MOST_CPU_S and "proof" not in item.path.parts:
+    if used > MOST_CPU_S and not item.get_closest_marker("proof"):
         pytest.fail(f"took {used:.1f} s of processor time; over {MOST_CPU_S} s it belongs to tests/proof")
 
 

@@ -171,5 +171,5 @@ def test_a_ca_that_cannot_be_read_is_refused_at_the_start(tmp_path: Path) -> Non
 
 
 def test_a_node_does_not_load_libcurl() -> None:
-    code = "import sys, raft.node, checks.process; sys.exit('pycurl' in sys.modules)"
+    code = "import sys, super_node.raft.node, super_node.checks.process; sys.exit('pycurl' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)

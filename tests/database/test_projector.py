@@ -149,6 +149,7 @@ def test_killed_between_write_and_checkpoint(own_server: EmbeddedServer, project
         assert stored(client["ledger"]) == model.documents()
 
 
+@pytest.mark.alone
 def test_stop_does_not_wait_for_an_absent_mongodb(own_server: EmbeddedServer, projectors: Projectors) -> None:
     model = Model()
     model.close_interval()

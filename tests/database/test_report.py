@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import Mock
 
@@ -261,7 +262,7 @@ def test_another_clusters_ledger_is_no_report(story: Story, server: Any, client:
         mine.close()
 
 
-def test_an_absent_mongodb_is_named_in_time() -> None:
+def test_an_absent_mongodb_is_named_in_time(monkeypatch: pytest.MonkeyPatch) -> None:
     away = Records(DatabaseSettings(uri=f"mongodb://me:secret@127.0.0.1:{free_port()}"))
     began = time.monotonic()
     with pytest.raises(
@@ -269,10 +270,11 @@ def test_an_absent_mongodb_is_named_in_time() -> None:
     ) as error:
         away.report(TODAY, TODAY)
     assert "secret" not in str(error.value) and time.monotonic() - began < 20
-    began = time.monotonic()
+    stopped_s = time.monotonic()
+    monkeypatch.setattr("super_node.database.report.time", SimpleNamespace(monotonic=lambda: stopped_s))
+    monkeypatch.setattr("super_node.database.report.run_together", lambda *_: pytest.fail("asked again"))
     with pytest.raises(ReportError):
         away.record("a", (1,), 1)
-    assert time.monotonic() - began < 1, "it was asked again at once"
     away.close()
 
 

@@ -285,6 +285,7 @@ def test_it_goes_on_when_the_leader_is_killed(demo: RunningDemo) -> None:
     eventually(lambda: ask_node(member, OPEN).problem is None, "the node that was killed", 30)
 
 
+@pytest.mark.proof
 def test_a_secure_demo_in_a_terminal(
     tmp_path: Path, require_tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -1,4 +1,4 @@
-"""Simulated clusters under faults: the first schedules. `make proof` runs thousands."""
+"""Simulated clusters under faults: the first schedules. `make sim` runs thousands."""
 
 from __future__ import annotations
 
@@ -8,19 +8,16 @@ import pytest
 
 from tests.proof.simulation.schedule import Schedule, command_of, execute
 
-SCHEDULES, BATCH = 20, 5
+SCHEDULES = 5
 
 
-@pytest.mark.parametrize("first", range(0, SCHEDULES, BATCH))
-def test_safety_under_faults_and_progress_after_them(first: int) -> None:
+@pytest.mark.parametrize("seed", range(SCHEDULES))
+def test_safety_under_faults_and_progress_after_them(seed: int) -> None:
     logging.disable()  # the storage tells of each torn tail, full disk and damaged file: there are thousands
     try:
-        for seed in range(first, first + BATCH):
-            outcome = execute(Schedule(seed))
-            if outcome.failure is not None:
-                told = (
-                    f"seed {seed}, {outcome.failure}\nreplay: {command_of(Schedule(seed))}\n{outcome.trace}"
-                )
-                pytest.fail(told, pytrace=False)
+        outcome = execute(Schedule(seed))
     finally:
         logging.disable(logging.NOTSET)
+    if outcome.failure is not None:
+        replay = command_of(Schedule(seed))
+        pytest.fail(f"seed {seed}, {outcome.failure}\nreplay: {replay}\n{outcome.trace}", pytrace=False)

@@ -18,7 +18,7 @@ from tests.support.waiting import eventually
 def need_server(programs: Sequence[str] = (MONGOD, STAND_IN)) -> None:
     """Skip the test where none of them is, also under .ci/run: it cannot install them everywhere."""
     if not any(map(find_program, programs)):
-        pytest.skip(f"no {' or '.join(programs)} is installed here")
+        pytest.skip(f"{' or '.join(programs)} is not installed")
 
 
 def need_mongod() -> None:

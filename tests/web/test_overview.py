@@ -69,6 +69,7 @@ def test_the_leader_knows_how_far_each_member_is() -> None:
 
 
 @pytest.mark.process
+@pytest.mark.alone
 def test_survivors_know_of_a_killed_leader_within_4_s(tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         dead = cluster.leader()

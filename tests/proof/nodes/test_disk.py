@@ -79,6 +79,7 @@ def hand_over(cluster: Cluster, node: int) -> bool:
     return bool(cluster.client(node).execute_command("RAFT", "TRANSFER"))
 
 
+@pytest.mark.alone
 def test_a_follower_with_a_full_disk_goes_on_as_far_as_it_can(tmp_path: Path) -> None:
     """It hears its leader, passes its clients' commands on, and catches up by itself."""
     with (
@@ -104,6 +105,7 @@ def test_a_follower_with_a_full_disk_goes_on_as_far_as_it_can(tmp_path: Path) ->
         assert cluster.processes[1].poll() is None
 
 
+@pytest.mark.alone
 def test_a_leader_with_a_full_disk_hands_over(tmp_path: Path) -> None:
     with (
         small_disk(tmp_path / "data" / "node-1", "20m") as resize,
@@ -124,6 +126,7 @@ def test_a_leader_with_a_full_disk_hands_over(tmp_path: Path) -> None:
         assert cluster.execute(1, "GET", "after") == "full"
 
 
+@pytest.mark.alone
 def test_a_majority_of_full_disks_refuses_writes_and_serves_reads(tmp_path: Path) -> None:
     data = tmp_path / "data"
     with (

@@ -37,6 +37,7 @@ os.fdatasync = fdatasync
 
 
 @pytest.mark.parametrize("whom", ["leader", "follower"])
+@pytest.mark.alone
 def test_a_node_whose_disk_hangs_answers_its_clients_and_ends(tmp_path: Path, whom: str) -> None:
     """Gone within two election timeouts; what was in the log is INDETERMINATE, nothing is served."""
     program = node_with(HANGS.format(directory=str(tmp_path)))

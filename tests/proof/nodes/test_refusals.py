@@ -97,6 +97,7 @@ def without_quorum(cluster: Cluster, how: str, survivor: str) -> Iterator[int]:
 @pytest.mark.parametrize(
     ("survivor", "how"), [("leader", "killed"), ("leader", "stopped"), ("follower", "killed")]
 )
+@pytest.mark.alone
 def test_without_a_quorum_every_command_is_refused_in_time(cluster: Cluster, how: str, survivor: str) -> None:
     cluster.leader()
     cluster.execute(1, "SET", "k", "v")
@@ -156,6 +157,7 @@ def test_certainly_not_executed_means_just_that(cluster: Cluster) -> None:
         assert set(cluster.execute(node, "MGET", *refused)) == {None}
 
 
+@pytest.mark.alone
 def test_a_follower_whose_leader_is_stopped_answers_in_time(cluster: Cluster) -> None:
     """The leader's sockets stay open and silent: forwarded commands still get an answer."""
     leader = cluster.leader()

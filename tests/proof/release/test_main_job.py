@@ -99,7 +99,9 @@ def test_from_a_sheet_to_a_payment_file(tmp_path: Path, install: Callable[[Envir
         eventually(lambda: ask("cli", "REWARD", "BALANCE", "light"), "a reward")
 
         nodes[eventually(lambda: ask("status"), "a leader")["leader"]].kill()
-        (period,) = eventually(lambda: (ask("payouts") or {}).get("unpaid_periods"), "a closed period", 3 * PERIOD_S)
+        (period,) = eventually(
+            lambda: (ask("payouts") or {}).get("unpaid_periods"), "a closed period", 3 * PERIOD_S
+        )
         payout = ("payout", "first", "--period", period["period"])
         new.says(*program, *payout, "--sepa", "first.xml")
         new.says(*program, *payout, "--sepa", "again.xml")

@@ -70,6 +70,7 @@ def test_fifty_reconnects_leak_nothing(net: Any, listener: socket.socket, monkey
     assert len(one._by_fd) == 0
 
 
+@pytest.mark.alone
 def test_close_ends_all_threads_and_files_and_may_be_repeated(net: Any) -> None:
     free_port()  # the first one leaves a file open
     files, threads = open_files(), raft_threads()
@@ -88,6 +89,7 @@ def test_close_ends_all_threads_and_files_and_may_be_repeated(net: Any) -> None:
     eventually(lambda: open_files() == files)
 
 
+@pytest.mark.alone
 def test_close_breaks_off_a_dial_that_gets_no_answer(net: Any, listener: socket.socket) -> None:
     one = net.make(1, {1: 0, 2: listener.getsockname()[1]})
     listener.settimeout(5)

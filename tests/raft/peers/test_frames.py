@@ -151,9 +151,9 @@ def test_a_large_frame_in_small_pieces_takes_linear_time() -> None:
     payload = random.Random(1).randbytes(MAX_PAYLOAD_BYTES)
     stream = memoryview(encode_frame(FrameType.MESSAGE, payload))
     decoder = FrameDecoder()
-    began = time.monotonic()
+    began = time.thread_time()
     got = []
     for start in range(0, len(stream), 1024):
         got += decoder.feed(stream[start : start + 1024])
     assert got == [(FrameType.MESSAGE, payload)]
-    assert time.monotonic() - began < 4  # copying all again for each piece would move 128 GiB
+    assert time.thread_time() - began < 4  # copying all again for each piece would move 128 GiB

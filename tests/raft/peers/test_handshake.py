@@ -134,6 +134,7 @@ def test_nothing_behind_the_hello_is_read() -> None:
 
 
 @pytest.mark.parametrize("first", [b"", hello_frame()[:-1]])
+@pytest.mark.alone
 def test_silence_ends_at_the_deadline(first: bytes) -> None:
     ours, theirs = socket.socketpair()
     with ours, theirs:
@@ -145,6 +146,7 @@ def test_silence_ends_at_the_deadline(first: bytes) -> None:
         assert 0.1 <= time.monotonic() - began < 2
 
 
+@pytest.mark.alone
 def test_dripping_bytes_do_not_move_the_deadline() -> None:
     ours, theirs = socket.socketpair()
     stop = threading.Event()
@@ -205,6 +207,7 @@ def test_too_long_a_cluster_name_is_refused_at_the_start() -> None:
         PeerNetwork(1, "x" * 1000, {}, HOST, 0, lambda *_: None)
 
 
+@pytest.mark.alone
 def test_silent_strangers_do_not_hold_up_a_peer(one: Any) -> None:
     strangers = [socket.create_connection(one.address) for _ in range(20)]
     try:

@@ -7,6 +7,8 @@ import socket
 import time
 from typing import Any
 
+import pytest
+
 from super_node.raft.core.messages import AppendEntries, Entry
 from super_node.raft.peers import dialer as dialer_module
 from super_node.raft.peers.dialer import Backoff
@@ -82,6 +84,7 @@ def test_three_nodes_know_who_spoke(net: Any) -> None:
     assert all(message == Ping(sender, to) for to, sender, message in messages)
 
 
+@pytest.mark.alone
 def test_reconnects_after_the_peer_restarts_and_tells_of_its_death(net: Any) -> None:
     ports = {1: free_port(), 2: free_port()}
     one, two = net.make(1, ports), net.make(2, ports)

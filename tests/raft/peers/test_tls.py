@@ -228,6 +228,7 @@ def shaking(authority: Authority) -> Iterator[Any]:
     made.join()
 
 
+@pytest.mark.alone
 def test_no_deadline_for_the_tls_handshake_etcd_ghsa_6vch_q96h_7gc3(
     shaking: Any, authority: Authority
 ) -> None:

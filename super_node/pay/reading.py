@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
@@ -12,13 +11,8 @@ from super_node.ledger.money.payments import Page, Share, Sums
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
 from super_node.runtime.asking import Asker, ClusterError, Paged, ask_json, ask_pages, fields
+from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.zones import zone_named
-
-Progress = Callable[[str, int, int], None]  # the step, the units done, and their total or 0 if unknown
-
-
-def quiet(_step: str, _done: int, _total: int) -> None:
-    """Ignore progress."""
 
 
 class Period(msgspec.Struct, frozen=True):

@@ -16,17 +16,16 @@ from super_node.pay.plan import Plan
 from super_node.pay.reading import (
     Payout,
     Period,
-    Progress,
     frozen_plan,
     list_payouts,
     list_periods,
-    quiet,
     read_owners,
     read_page,
     read_shares,
     totals_of,
 )
 from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.progress import Progress, quiet
 
 
 class Settlement:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from super_node.operations.payouts.runs import all_claims, decode_reply
-from super_node.pay.reading import Payout, Period, Progress, list_payouts, list_periods, quiet
+from super_node.pay.reading import Payout, Period, list_payouts, list_periods
 from super_node.runtime.asking import Asker, OldRulesError
+from super_node.runtime.progress import Progress, quiet
 
 
 class WaitingClaim(NamedTuple):

@@ -15,18 +15,10 @@ from super_node.operations.payouts.runs import Claim, Run
 from super_node.pay import record, safe
 from super_node.pay.compute import PlanError, Result
 from super_node.pay.plan import Plan, plan_of
-from super_node.pay.reading import (
-    Payout,
-    Period,
-    Progress,
-    as_payout,
-    find_payout,
-    frozen_plan,
-    list_periods,
-    quiet,
-)
+from super_node.pay.reading import Payout, Period, as_payout, find_payout, frozen_plan, list_periods
 from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.progress import Progress, quiet
 from super_node.settings import ConfigError, PayoutSettings, ambiguities
 
 

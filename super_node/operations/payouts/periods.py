@@ -11,16 +11,9 @@ from typing import Any
 from super_node.ledger.measurement.uptime import Totals
 from super_node.ledger.money.payments import Share
 from super_node.pay.plan import thresholds
-from super_node.pay.reading import (
-    Period,
-    Progress,
-    find_payout,
-    frozen_plan,
-    list_periods,
-    quiet,
-    read_shares,
-)
+from super_node.pay.reading import Period, find_payout, frozen_plan, list_periods, read_shares
 from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.progress import Progress, quiet
 from super_node.settings import PayoutSettings
 
 CURRENT = "current"

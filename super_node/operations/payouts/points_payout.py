@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.runs import Claim, Run, sum_in_words
-from super_node.pay.reading import Progress, find_payout, quiet
+from super_node.pay.reading import find_payout
 from super_node.runtime.asking import Asker
+from super_node.runtime.progress import Progress, quiet
 
 
 def pay_points(

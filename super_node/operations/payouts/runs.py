@@ -9,9 +9,10 @@ from typing import NamedTuple, TypeVar
 import msgspec
 
 from super_node.operations.payouts.periods import period_name
-from super_node.pay.reading import Payout, Progress, as_payout, find_payout, list_payouts, quiet
+from super_node.pay.reading import Payout, as_payout, find_payout, list_payouts
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import counted, utc_minute
+from super_node.runtime.progress import Progress, quiet
 
 Claim = tuple[str, int]  # follower, points
 _Decoded = TypeVar("_Decoded")

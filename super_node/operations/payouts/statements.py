@@ -13,10 +13,10 @@ from super_node.ledger.money.payments import UNOWNED
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.pay import record
 from super_node.pay.facts import Facts
-from super_node.pay.reading import Progress, quiet
 from super_node.pay.statement import PREVIEW_FILE, RECORD_FILE
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted, utc_minute
+from super_node.runtime.progress import Progress, quiet
 from super_node.settings import Settings
 
 

@@ -68,7 +68,7 @@ def new_client(
     given = _options(uri)
     if given.get("w", "").isdigit() and int(given["w"]) == 0:
         raise DatabaseConfigError(
-            f"database.uri: w=0 (unacknowledged writes) would lose outcomes; leave w out: {redact_uri(uri)}"
+            f"database.uri: w=0 (unacknowledged writes) would lose outcomes; remove w: {redact_uri(uri)}"
         )
     defaults = _DEFAULTS if is_loopback_uri(uri) else _DEFAULTS | _REMOTE_DEFAULTS
     options = {name: value for name, value in defaults.items() if name.lower() not in given}
@@ -135,10 +135,13 @@ class Connection:
         except DatabaseConfigError as problem:
             if self._client is None:
                 raise
-            logger.error("the changed certificates for MongoDB are not used, those before stay: %s", problem)
+            logger.error(
+                "the changed certificates for MongoDB are rejected, and the previous ones remain in use: %s",
+                problem,
+            )
             return self._client
         if self._client is not None:
-            logger.info("the changed certificates for MongoDB are in force")
+            logger.info("the changed certificates for MongoDB are in use")
             self._client.close()
         self._client = made
         return made

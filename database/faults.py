@@ -70,7 +70,7 @@ def fault_of(problem: Exception, client: MongoClient[dict[str, Any]] | None = No
     if isinstance(problem, ConnectionFailure):
         if "SSL handshake failed" in reason:
             cure = "correct the tls options in database.uri, or the files that they name"
-            return Fault("refused", f"speaks another TLS: {reason}", cure)
+            return Fault("refused", f"failed the TLS handshake: {reason}", cure)
         return Fault("away", f"is away: {reason}", f"start it or correct database.uri; {WAITING}")
     if code == _NO_MAJORITY:
         return Fault("away", f"has no majority: {reason}", f"start its missing members; {WAITING}")

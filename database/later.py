@@ -119,7 +119,7 @@ def read_later(
         except (KeyError, TypeError, msgspec.ValidationError) as problem:
             what = f"has a document that this program did not write: {problem}"
             raise OtherLedgerError(f"MongoDB's database {settings.name} {what}") from problem
-    raise InUseError(f"a cluster writes to MongoDB's database {settings.name} now: stop its nodes first")
+    raise InUseError(f"a cluster is writing to MongoDB's database {settings.name}: stop its nodes first")
 
 
 def _seconds_to_wait(checkpoint: Document, policy: Policy | None) -> float:
@@ -148,7 +148,7 @@ def _checkpoint(database: Database[Document], backup: Backup) -> Document:
     if not _is_same(database, backup, found.get("cluster_id") or ""):
         raise OtherLedgerError(f"{where} holds the ledger of another cluster named {backup.cluster_name}")
     if found["applied_index"] < backup.ledger.outbox.projected_index:
-        raise OtherLedgerError(f"{where} was set back to a time before the backup")
+        raise OtherLedgerError(f"{where} was restored to a state from before the backup")
     return found
 
 

@@ -208,7 +208,10 @@ class Projector:
             return self._found_foreign_data(problem)
         except NewerFormatError as problem:
             told = f"a newer release has written database {self._database_name}: {problem}"
-            cure = "nothing is written there, outcomes wait in the replicated ledger; update this node"
+            cure = (
+                "writes to MongoDB are paused, and outcomes are queued in the replicated ledger; upgrade "
+                "this node"
+            )
             self._report("newer", f"MongoDB at {self._address}: {told} – {cure}")
             return self._back_off()
         except (PyMongoError, RefusedDocumentError, DatabaseConfigError) as problem:
@@ -229,8 +232,8 @@ class Projector:
         inherited = checkpoint is not None and succeeds(cluster_id, checkpoint.cluster_id)
         if checkpoint is not None and not ours and not (inherited and stored <= projected):
             raise ForeignDataError(
-                f"its checkpoint is of the cluster with the id {checkpoint.cluster_id}, not of {cluster_id}, "
-                f"{_author(checkpoint)}"
+                f"its checkpoint belongs to the cluster with the id {checkpoint.cluster_id}, not to "
+                f"{cluster_id}, {_author(checkpoint)}"
             )
         if checkpoint is not None and stored > applied:
             raise ForeignDataError(
@@ -247,10 +250,10 @@ class Projector:
         if stored < wanted:
             if self._rewriting is None:
                 logger.warning(
-                    "MongoDB database %s at %s was wiped or restored from a backup: it has log indexes up to "
-                    "%d, the ledger had written up to %d. All balances, claims, adjustments and terms are "
-                    "written anew; outcomes, days and bans of log indexes %d to %d may be missing there for "
-                    "good",
+                    "MongoDB database %s at %s was wiped or restored from a backup: it has log indexes up "
+                    "to %d, the ledger had written up to %d. All balances, claims, adjustments and terms "
+                    "are written again; outcomes, days and bans of log indexes %d to %d may be permanently "
+                    "missing there",
                     self._database_name,
                     self._address,
                     stored,
@@ -327,7 +330,7 @@ class Projector:
         """A round went through: if it is the first after an outage, say so."""
         if self._outage_since_s is not None:
             logger.info(
-                "MongoDB at %s takes writes again after %.1f s; what waited in the ledger follows",
+                "MongoDB at %s accepts writes again after %.1f s; writing the queued rows",
                 self._address,
                 self._monotonic_s() - self._outage_since_s,
             )

@@ -56,13 +56,13 @@ class ReportError(Exception):
 class AwayError(ReportError):
     """MongoDB does not answer. The text has its address, which is not for everybody."""
 
-    public = "MongoDB does not answer"
+    public = "MongoDB does not respond"
 
 
 class RefusalError(AwayError):
     """MongoDB does not let this client read."""
 
-    public = f"MongoDB refuses this node: `{PROGRAM} rewards` tells its operator why"
+    public = f"MongoDB rejects this node: `{PROGRAM} rewards` shows the operator why"
 
 
 class Line(NamedTuple):
@@ -337,7 +337,7 @@ class Records:
             if fault.state == "refused":
                 self._problem = RefusalError(f"{who} {fault.what} – {fault.cure}")
             else:
-                self._problem = AwayError(f"{who} does not answer: {brief(problem)}")
+                self._problem = AwayError(f"{who} does not respond: {brief(problem)}")
             self._away_until = time.monotonic() + AWAY_S
             raise copy(self._problem) from problem
         self._check_owner(checkpoints)
@@ -355,7 +355,7 @@ class Records:
             owner = f"of another cluster named {name}: its id is {owners[name]}, this one's {cluster_id}"
         else:
             return
-        cure = "set database.name in config.yaml to a database of this cluster's own"
+        cure = "set database.name in config.yaml to a database that only this cluster uses"
         raise ReportError(f"the database {self._settings.name} holds the ledger {owner}; {cure}")
 
 

@@ -133,7 +133,7 @@ class LedgerWriter:
         applied_index = found.get("applied_index")
         if not isinstance(applied_index, int):
             raise RefusedDocumentError(
-                f"the document {self._cluster_name!r} in collection `projection` is no checkpoint: "
+                f"the document {self._cluster_name!r} in collection `projection` is not a checkpoint: "
                 f"its applied_index is {applied_index!r}; delete that document"
             )
         written_in = found.get("format", 1)

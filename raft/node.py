@@ -239,7 +239,7 @@ class RaftNode:
         for thread in self._threads:
             thread.join(JOIN_S)
             if thread.is_alive():
-                log.error("thread %s has not ended within %.0f s", thread.name, JOIN_S)
+                log.error("thread %s did not stop within %.0f s", thread.name, JOIN_S)
 
     def _hand_over(self) -> None:
         """Spare clients an election when a leader is stopped on purpose (thesis 3.10)."""
@@ -254,7 +254,7 @@ class RaftNode:
     def _transfer(self, now: float, target: int | None = None) -> None:
         refusal = self.core.transfer(target, now)
         if refusal is not None:
-            log.warning("leadership is not handed over: %s", refusal)
+            log.warning("leadership was not transferred: %s", refusal)
 
     def wait(self, timeout: float | None = None) -> bool:
         """Block until the node has stopped or hit a fatal error. Returns False after `timeout` seconds."""

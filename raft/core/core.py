@@ -101,11 +101,11 @@ class RaftCore:
         Raises ProtocolViolation, with nothing changed, if no correct peer sends it."""
         state = self._at(now)
         if not 0 <= message.term <= min(state.term + FURTHEST_TERM, LARGEST_TERM):
-            raise ProtocolViolation(f"node {sender} speaks of term {message.term} in term {state.term}")
+            raise ProtocolViolation(f"node {sender} sent term {message.term} in term {state.term}")
         if isinstance(message, (AppendEntries, InstallSnapshot, RequestVote)):
             name = message.candidate_id if isinstance(message, RequestVote) else message.leader_id
             if name != sender:
-                raise ProtocolViolation(f"node {sender} speaks in the name of node {name}")
+                raise ProtocolViolation(f"node {sender} sent a message as node {name}")
         if isinstance(message, AppendEntriesResponse):
             replication.handle_append_entries_response(state, sender, message)
         elif isinstance(message, AppendEntries):

@@ -129,7 +129,7 @@ class Acceptor:
         oldest = next(thread for thread, host in going_on.items() if host == busiest)
         self._broken_off.add(oldest)
         shut_down(self._handshakes[oldest][0])
-        text = f"broken off, to make room: {most} handshakes are under way"
+        text = f"closed to make room: {most} handshakes are in progress"
         self._quiet_log.warning("too many", busiest, text)
 
     def _shake(self, sock: socket.socket, host: str) -> None:

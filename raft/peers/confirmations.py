@@ -66,7 +66,7 @@ class Confirmations:
         """A peer says that this node has confirmed so much."""
         term, index = self.own
         if self._syncs and not self.set_back and (term < confirmed[0] or index < confirmed[1]):
-            text = "node %d has this node's word for term %d and entry %d; the disk has term %d and entry %d"
+            text = "node %d saw this node confirm term %d and entry %d; the disk has term %d and entry %d"
             log.warning(text, peer_id, *confirmed, term, index)
             with self._lock:
                 self.marks = self.marks | {self._identity: confirmed}

@@ -147,7 +147,7 @@ def wrap_incoming(
         if sock.recv(1, socket.MSG_PEEK) != FIRST_BYTE:
             return sock
     if certificates is None:
-        text = "the dialer speaks TLS, this node does not: set security.tls in its config.yaml"
+        text = "the dialer uses TLS, but this node does not: set security.tls in its config.yaml"
         raise HandshakeError("tls", text)
     return TlsSocket(sock, certificates.current.peers, server=True)
 
@@ -157,7 +157,7 @@ def check_dialer(sock: Stream, hello: Hello, certificates: Certificates | None) 
     if isinstance(sock, TlsSocket):
         _check_certificate(sock, hello.cluster, hello.from_id)
     elif certificates is not None and not certificates.migrating:
-        text = f"node {hello.from_id} speaks without TLS, which this cluster wants: set security.tls"
+        text = f"node {hello.from_id} connects without TLS, which this cluster requires: set security.tls"
         raise HandshakeError("plain", f"{text} in its config.yaml", hello.from_id)
 
 
@@ -165,7 +165,7 @@ def _check_certificate(sock: TlsSocket, cluster: str, node_id: int) -> None:
     wanted, names = node_name(cluster, node_id), sock.names()
     if wanted not in names:
         text = f"the certificate is for {' and '.join(names)[:300] or 'nobody'}, not for {wanted[:300]}"
-        raise HandshakeError("certificate", f"{text}: give each node its own", node_id)
+        raise HandshakeError("certificate", f"{text}: give each node its own certificate", node_id)
 
 
 def _tune(sock: socket.socket) -> None:
@@ -198,7 +198,7 @@ def introduce(sock: Stream, hello: Hello, deadline_s: float = DEADLINE_S) -> Wel
         raise HandshakeError("garbage", f"the peer answers hello with a {frame_type.name} frame")
     welcome = _decode(payload, Welcome)
     if welcome.node_id != hello.to_id:
-        raise HandshakeError("target", f"node {welcome.node_id} answers in the place of node {hello.to_id}")
+        raise HandshakeError("target", f"node {welcome.node_id} responded instead of node {hello.to_id}")
     return welcome
 
 

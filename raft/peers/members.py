@@ -188,7 +188,7 @@ class Peers:
             new = hello.from_id not in self._members and self._admit_guest(hello, source)
         self._check_own_data(hello.from_id, hello.confirmed if hello.to_identity else NOTHING)
         if new:
-            text = "node %d: is no member here, let in as a guest; answered at %s:%d"
+            text = "node %d: is not a member here, and is accepted as a guest; replying to %s:%d"
             _logger.info(text, hello.from_id, *answer_address(hello, source))
         confirmed = self._confirmations.of(hello.identity)
         return Welcome(own.from_id, own.run_id, own.identity, own.cluster_id, own.newest_rules, confirmed)
@@ -259,7 +259,7 @@ class Peers:
             raise HandshakeError(
                 "copy",
                 f"node {peer_id} is still connected from {before[0]}:{before[1]}. Unless it has just moved, "
-                f"stop the copy of it: `{PROGRAM} restore` makes a second cluster",
+                f"stop the copy of it: `{PROGRAM} restore` creates a second cluster",
                 peer_id,
             )
         self.reached |= hello.dialed == (self._own.host, self._own.raft_port)
@@ -424,10 +424,10 @@ def check_hello(hello: Hello, own: Hello) -> None:
         )
     check_cluster_id(hello.from_id, hello.cluster_id, own)
     if hello.to_id != own.from_id:
-        text = f"the dialer looks for node {hello.to_id}, this is node {own.from_id}"
+        text = f"the dialer expects node {hello.to_id}, but this is node {own.from_id}"
         raise HandshakeError("target", f"{text}: correct the addresses", hello.from_id)
     if hello.from_id == own.from_id:
-        text = f"two nodes say that they are node {own.from_id}: each needs an id of its own"
+        text = f"two nodes claim to be node {own.from_id}: each needs a unique id"
         raise HandshakeError("sender", text, hello.from_id)
     if hello.to_identity and hello.to_identity != own.identity:
         raise HandshakeError("identity", _lost_directory(own.from_id), hello.from_id)
@@ -443,9 +443,9 @@ def check_cluster_id(peer_id: int, cluster_id: str, own: Hello) -> None:
     if not _may_be_one(cluster_id, own.cluster_id):
         raise HandshakeError(
             "cluster",
-            f"node {peer_id} and node {own.from_id} are of different clusters: another cluster of the same "
-            "name, perhaps one restored from a backup. Correct the addresses; a node changes clusters with "
-            "an empty data directory and RAFT ADD",
+            f"node {peer_id} and node {own.from_id} belong to different clusters: another cluster of the "
+            "same name, perhaps one restored from a backup. Correct the addresses; a node changes clusters "
+            "with an empty data directory and RAFT ADD",
             peer_id,
         )
 
@@ -476,7 +476,7 @@ def answer_address(hello: Hello, source: str) -> tuple[str, int]:
     """Where to dial a guest back: its own listening address, at source (where it dialed from) if it listens
     everywhere. Raises HandshakeError (sender) if it is none."""
     if hello.from_id < 1 or not 0 < hello.raft_port < 65536:
-        text = f"node {hello.from_id} is no member and gives no address to answer to"
+        text = f"node {hello.from_id} is not a member, and sent no address for replies"
         raise HandshakeError("sender", text, hello.from_id)
     return source if hello.host in _ANY_HOST else hello.host, hello.raft_port
 
@@ -484,7 +484,7 @@ def answer_address(hello: Hello, source: str) -> tuple[str, int]:
 def _out_of_date(knower: int, node_id: int) -> HandshakeError:
     text = f"the log of node {knower} has another data directory for node {node_id}"
     return HandshakeError(
-        "sender", f"{text}: that ends as it catches up, or the leader's log says what to do"
+        "sender", f"{text}: this resolves when it catches up; otherwise the leader's log has the fix"
     )
 
 

@@ -218,10 +218,10 @@ class PeerNetwork:
         ended."""
         dialers = self.peers.close()
         if self._acceptor is not None and not self._acceptor.stop(_JOIN_S):
-            _logger.error("the raft port's threads have not ended within %.0f s", _JOIN_S)
+            _logger.error("the raft port's threads did not stop within %.0f s", _JOIN_S)
         for dialer in dialers:
             if not dialer.join(_JOIN_S):
-                _logger.error("the dialer of node %d has not ended within %.0f s", dialer.peer_id, _JOIN_S)
+                _logger.error("the dialer of node %d did not stop within %.0f s", dialer.peer_id, _JOIN_S)
         self._handover.close()
         for link in list(self._by_fd.values()):
             self._close_link(link)
@@ -298,7 +298,7 @@ class PeerNetwork:
             self._close_link(old)
         outgoing = self._outgoing.get(new.peer_id)
         if outgoing is not None and outgoing.run_id != new.run_id:  # leads to the dead process: dial again
-            self._lost(outgoing, "it runs anew")
+            self._lost(outgoing, "it has restarted")
         statistics = self.peers.note_connection(new.peer_id, new.identity)
         statistics.connects_in += 1
         link = IncomingLink(new, statistics)

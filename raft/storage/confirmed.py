@@ -54,7 +54,7 @@ class ConfirmedFile:
             if found == _sealed(found.marks, found.cluster_id):
                 self.marks, self.cluster_id = found.marks, found.cluster_id
                 return
-        log.warning("%s: damaged, and written anew: check the disk", self._path)
+        log.warning("%s: damaged, and rewritten: check the disk", self._path)
 
     def save(self, marks: Marks, cluster_id: str) -> None:
         """Write the file if the marks or the id have changed. An empty cluster_id keeps the saved one.

@@ -47,7 +47,7 @@ class Disk:
 
     def _too_late(self) -> NoReturn:
         self._abandoned = get_ident()
-        raise HungDiskError("the disk has answered too late")
+        raise HungDiskError("the disk responded too late")
 
     def watched(self, what: str, where: Path | int, call: Callable[..., T], *arguments: object) -> T:
         """call(*arguments), noted as under way."""
@@ -202,14 +202,14 @@ def ensure_directory(disk: Disk, directory: Path) -> None:
             missing.append(directory)
             directory = directory.parent
     except OSError as error:
-        raise StorageError(f"{directory}: cannot make the data directory, or find it: {error}") from error
+        raise StorageError(f"{directory}: cannot create or find the data directory: {error}") from error
     for path in reversed(missing):
         try:
             with contextlib.suppress(FileExistsError):  # another node was faster
                 disk.mkdir(path)
             disk.fsync_dir(path.parent)
         except OSError as error:
-            raise StorageError(f"{path}: cannot make the data directory: {error}") from error
+            raise StorageError(f"{path}: cannot create the data directory: {error}") from error
 
 
 # Replacing a small file so that after any crash either the old or the new content is there, whole.

@@ -113,8 +113,8 @@ def check_identity(
         foreign = sorted(name for name in disk.listdir(directory) if _is_data(name))
         if foreign:
             raise DamageError(
-                f"{directory}: has data ({foreign[0]}) but no {NAME}, so nobody can tell whose it is; "
-                f"wanted node {node_id} of cluster {cluster!r}"
+                f"{directory}: has data ({foreign[0]}) but no {NAME}, so its owner is unknown; expected "
+                f"node {node_id} of cluster {cluster!r}"
             )
         return new_identity(directory, cluster, node_id, founding=founding, disk=disk)
     found = decode_identity(content, path)

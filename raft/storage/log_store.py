@@ -167,7 +167,7 @@ class LogStore:
             except OSError as error:
                 path = self._directory / segments.segment_name(entry.index)
                 if not is_full(error):
-                    raise StorageError(f"{path}: cannot make the segment: {error}") from error
+                    raise StorageError(f"{path}: cannot create the segment: {error}") from error
                 self.truncate_suffix(before + 1)
                 raise DiskFullError(f"{path}: the disk is full") from error
             if self._segments:

@@ -104,7 +104,7 @@ def _check_configurations(directory: Path, log: LogStore) -> None:
         except ConfigurationFormatError as error:
             raise DamageError(
                 f"{directory}: entry {entry.index} of the log, whose checksum is right: {error}. A node "
-                f"must not go on without knowing who belongs to its cluster"
+                "cannot run without knowing its cluster's members"
             ) from error
 
 
@@ -114,7 +114,7 @@ def _check_terms(hard_state: HardStateFile, log: LogStore) -> None:
     last_term = log.term(log.last_index)
     if last_term > hard_state.state.term:
         raise DamageError(
-            f"{hard_state.path}: has term {hard_state.state.term} (0: no file), but the log's last entry has "
-            f"term {last_term}: the file was lost or replaced by an older one. A node must not go on without "
-            f"its vote"
+            f"{hard_state.path}: has term {hard_state.state.term} (0: no file), but the log's last entry "
+            f"has term {last_term}: the file was lost or replaced by an older one. A node cannot run "
+            "without the record of its vote"
         )

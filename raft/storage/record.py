@@ -168,7 +168,7 @@ def decode_records(blob: bytes, start: int, count: int, index: int) -> list[Entr
         if crc32c(blob[offset + 4 : end]) != crc:
             raise FormatError(offset, f"record {expected} has a wrong checksum")
         if found != expected:
-            raise FormatError(offset, f"record {found} stands where {expected} should be")
+            raise FormatError(offset, f"record {found} is in the place of record {expected}")
         entries.append(Entry(found, term, kind, blob[body : body + length]))
         offset = end
     return entries
@@ -208,7 +208,9 @@ def scan_segment(blob: bytes, first_index: int, last_term: int) -> Scan:
             scan.fault = f"record {expected} has a wrong checksum"
             break
         if index != expected or synced >= index or kind > 255:
-            raise FormatError(offset, f"record {index} (synced {synced}) stands where {expected} should be")
+            raise FormatError(
+                offset, f"record {index} (synced {synced}) is in the place of record {expected}"
+            )
         if term != last_term:
             if term < last_term:
                 raise FormatError(offset, f"record {index} has term {term} after term {last_term}")

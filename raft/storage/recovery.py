@@ -172,10 +172,12 @@ class Recovery:
             evidence = find_evidence(blob, start, fault.bad_index)
             if evidence is not None:
                 offset, index = evidence
-                proof = f"record {index} at byte {offset} of {later.name} says that it had been safe on disk"
+                proof = (
+                    f"record {index} at byte {offset} of {later.name} shows that it had been synced to disk"
+                )
                 raise CorruptLogError(path, fault.offset, f"{fault.reason}; {proof}")
             if position > fault.file and self._check_header(later, blob, first_index) >= fault.bad_index:
-                proof = f"the header of {later.name} says that it had been safe on disk"
+                proof = f"the header of {later.name} shows that it had been synced to disk"
                 raise CorruptLogError(path, fault.offset, f"{fault.reason}; {proof}")
 
     def _cut(self, fault: _Fault) -> None:

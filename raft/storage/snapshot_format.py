@@ -170,9 +170,9 @@ def read_chunks(read_at: ReadAt) -> Iterator[bytes]:
         at, chunks, size, total = at + len(blob), chunks + 1, size + length, _extend(total, blob)
         yield blob[CHUNK_OVERHEAD:]
     if read_footer(read_at, at) != (chunks, size, total):
-        raise FormatError(at, "the footer does not fit the chunks: some are missing or moved")
+        raise FormatError(at, "the footer does not match the chunks: some are missing or moved")
     if read_at(at + FOOTER_SIZE, 1):
-        raise FormatError(at + FOOTER_SIZE, "there is something behind the end")
+        raise FormatError(at + FOOTER_SIZE, "there is data after the end")
 
 
 def read_footer(read_at: ReadAt, at: int) -> tuple[int, int, int]:

@@ -207,9 +207,11 @@ class SnapshotStore:
         instead = f"the snapshot of entry {base}" if base else "no snapshot at all"
         if first is None or first > base + 1:
             begins = "there is no log" if first is None else f"the log begins at entry {first}"
-            reason = f"{error.reason}; {instead} could stand in for it, but {begins}"
+            reason = f"{error.reason}; {instead} could replace it, but {begins}"
             raise CorruptSnapshotError(error.file, error.offset, reason)
-        logger.error("%s. Going on with %s and the log, which still reaches back to it", error, instead)
+        logger.error(
+            "%s. Continuing with %s and the log, which still covers the entries after it", error, instead
+        )
 
     def _describe(self, path: Path, *, every_byte: bool) -> SnapshotInfo:
         """Check a snapshot, or only its beginning and its end. Raises as open()."""
@@ -217,7 +219,8 @@ class SnapshotStore:
         header = file.verify() if every_byte else file.verify_end()
         if header.cluster != self.cluster:
             raise IdentityError(
-                f"{path}: is a snapshot of cluster {header.cluster!r}, this node is of {self.cluster!r}"
+                f"{path}: is a snapshot of cluster {header.cluster!r}, but this node belongs to "
+                f"{self.cluster!r}"
             )
         if path.name != snapshot_name(header.index):
             raise CorruptSnapshotError(path, 16, f"its header says that it covers entry {header.index}")

@@ -174,8 +174,8 @@ class DigestComparison:
             if digest != majority and peer not in self._named:
                 self._named.add(peer)
                 log.error(
-                    "node %d differs: at index %d the digest of its state is %s, a majority's is %s. It ends "
-                    "by itself; what to do then stands in its log", peer, own.index, digest, majority,
+                    "node %d differs: at index %d the digest of its state is %s, a majority's is %s. That "
+                    "node exits, and its log has the fix", peer, own.index, digest, majority,
                 )  # fmt: skip
 
     def _tell_no_verdict(self, index: int, by_digest: dict[str, list[int]], silent: list[int]) -> None:

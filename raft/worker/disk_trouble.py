@@ -70,7 +70,7 @@ class DiskWatch:
             took = took + passed if seen_s == began_s else min(now - began_s * 1000, passed)
             self._seen[thread] = (began_s, took)
             if took >= self._limit_ms and self._calls.get(thread) is call:
-                return f"{_name(where)}: {what} has not returned for {took / 1000:.1f} s: is the disk ill?"
+                return f"{_name(where)}: {what} has not returned for {took / 1000:.1f} s: check the disk"
         # A look may fall between two calls; a worker that waits for space is seldom found in one.
         waited = self._turn_waited_ms + (passed if worker in self._seen else -passed)
         self._turn, self._turn_waited_ms = turn, max(waited, 0.0) if turn == self._turn else 0.0
@@ -147,9 +147,9 @@ class FullDisk:
         """Tell the core what the disk has left, and people of a change. Returns whether it is full."""
         room, low = self._stored.room()
         if low and not self._state.log.low:
-            what = "the disk is full: waiting for space, nothing is lost; free some on this disk"
+            what = "the disk is full: waiting for space, and nothing is lost; free some space on this disk"
             self._meter.tell(FULL_DISK, what, logging.ERROR, log)
         elif self._state.log.low and not low:
-            log.warning("there is space on the disk again: going on")
+            log.warning("there is space on the disk again: resuming")
         self._state.log.note_room(room, low)
         return low

@@ -35,7 +35,7 @@ class OwnMembership:
         self.connect_members()
         if self._was_member and not state.committed_configuration.has(state.node_id):
             log.warning(
-                "node %d does not belong to the cluster any more (entry %d): stop it, or bring it back with "
+                "node %d does not belong to the cluster any more (entry %d): stop it, or add it again with "
                 "RAFT ADD",
                 state.node_id,
                 state.configurations[0][0],

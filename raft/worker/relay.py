@@ -92,7 +92,7 @@ class Relay:
                 window.sent += size
             else:
                 self._mailbox.lost += len(messages)
-                why = "does not take them in time" if self._reaches(peer) else "is not connected"
+                why = "does not accept them in time" if self._reaches(peer) else "is not connected"
                 self._quiet_log.warning("lost", f"node {peer}", f"misses published messages: it {why}")
 
     def _reaches(self, peer: int) -> bool:
@@ -129,7 +129,7 @@ class Relay:
         if self._incoming >= MAX_INCOMING:
             self._mailbox.lost += len(message.messages)
             self._quiet_log.warning(
-                "behind", f"node {sender}", "its published messages are lost: too many wait"
+                "behind", f"node {sender}", "its published messages are lost: too many are queued"
             )
             return
         size = max(sum(map(weight, message.messages)), weight((b"", b"", False)))

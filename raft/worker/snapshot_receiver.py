@@ -208,7 +208,7 @@ class SnapshotReceiver:
             if not self._told_full:
                 self._told_full = True
                 log.warning(
-                    "%s; the snapshot of entry %d from node %d needs %d bytes: free some on this disk; "
-                    "tried again every %.0f s",
+                    "%s; the snapshot of entry %d from node %d needs %d bytes: free some space on this "
+                    "disk; retrying every %.0f s",
                     *(error, source.last_index, source.leader, source.total, DISK_FULL_PAUSE_MS / 1000),
                 )

@@ -120,7 +120,7 @@ class SnapshotSender:
         if (message.term, message.last_index) != (self._state.term, stream.info.index):
             return
         if not 0 <= message.wanted <= stream.info.bytes:
-            raise ProtocolViolation(f"node {peer} wants byte {message.wanted} of {stream.info.bytes}")
+            raise ProtocolViolation(f"node {peer} requests byte {message.wanted} of {stream.info.bytes}")
         # The same offset again answers a duplicate, or the peer takes nothing just now (its disk is full, it
         # loads). To answer that would double every later chunk, or go round in a circle at full speed.
         if message.wanted == stream.wanted:

@@ -60,7 +60,7 @@ def founding_configuration(identity: Identity) -> Configuration:
     """
     servers = identity.founding_servers()
     if not servers:
-        raise IdentityError("identity.json names no founding members: nobody could ever be elected")
+        raise IdentityError("identity.json names no founding members: no leader could ever be elected")
     return Configuration(
         voters=tuple(server.id for server in servers), servers=servers, cluster_id=identity.cluster_id
     )
@@ -72,7 +72,7 @@ def warn_of_differences(listed: Iterable[Member], configuration: Configuration, 
     if differs is not None:
         log.warning("%s", differs)
     if not configuration.has(node_id):
-        log.warning("node %d is not a member as far as its log goes: it waits for RAFT ADD", node_id)
+        log.warning("node %d is not a member according to its log: it waits for RAFT ADD", node_id)
 
 
 def difference(listed: Iterable[Server], configuration: Configuration) -> str | None:

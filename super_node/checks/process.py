@@ -130,7 +130,7 @@ class ChildTester:
         if time.monotonic() >= child.hangs_at:
             raise TimeoutError("it hangs")
         if self._orders and child.spare and not child.kept_up:
-            log.info("this machine has no processor time to spare: probing takes its share now")
+            log.info("this machine has no idle CPU time: probes now compete with other processes for the CPU")
             self._drop().end()
             self._poller.wake()
             return
@@ -286,5 +286,5 @@ def _read_ca(file: str | None) -> str:
     try:
         certificates = read_certificates(Path(file)) if file else []
     except OSError as error:
-        raise UnfitFileError(f"checks.ca wants a PEM file with certificates, or null: {error}") from None
+        raise UnfitFileError(f"checks.ca must be a PEM file with certificates, or null: {error}") from None
     return "".join(each.public_bytes(Encoding.PEM).decode() for each in certificates)

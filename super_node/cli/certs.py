@@ -48,7 +48,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def _user(text: str) -> str:
     if not _USER.fullmatch(text) or text.strip(".") == "":
-        raise argparse.ArgumentTypeError(f"wants letters, digits and ._- alone, got {text!r}")
+        raise argparse.ArgumentTypeError(f"must contain only letters, digits and ._-, got {text!r}")
     return text
 
 
@@ -63,8 +63,8 @@ def run(options: argparse.Namespace) -> int:
         start = command_line(options.config, "certs", "init", *_directory(options.dir))
         return failed(
             "certs",
-            f"{error.filename} is missing: type this in the folder where `{PROGRAM} init` ran, which has "
-            f"ca.key. For a cluster without a CA, `{start}` makes one",
+            f"{error.filename} is missing: run this command in the folder where `{PROGRAM} init` ran, which "
+            f"has ca.key. For a cluster without a CA, `{start}` creates one",
         )
     except (OSError, ValueError) as error:
         return failed("certs", error)
@@ -78,8 +78,8 @@ def _init(options: argparse.Namespace, settings: Settings) -> str:
         for member in settings.cluster.nodes
     )
     return (
-        f"Wrote {path}, which every machine gets, and {path.with_suffix('.key')}, which signs certificates: "
-        f"keep it here, and copy it to no node.\nNow make the certificate of each node:\n{nodes}"
+        f"Wrote {path}, which every machine needs, and {path.with_suffix('.key')}, which signs certificates: "
+        f"keep it here, and never copy it to a node.\nNow issue a certificate for each node:\n{nodes}"
     )
 
 
@@ -93,7 +93,7 @@ def _node(options: argparse.Namespace, settings: Settings) -> str:
         give_to_node(file, settings)
     wrote = f"Wrote {path} and {key}. Copy both and {ca} to the machine of node {number}"
     if settings.security.tls.cert:
-        return f"{wrote}, where the node's user has to be able to read them."
+        return f"{wrote}, and make them readable for the node's user."
     return (
         f"{wrote}.\n"
         f"In config.yaml, the same for all nodes:\n"
@@ -112,19 +112,19 @@ def _client(options: argparse.Namespace, settings: Settings) -> str:
     path = certify_client(options.dir, settings.cluster.name, user)
     ca, key, member = options.dir / "ca.pem", path.with_suffix(".key"), settings.cluster.nodes[0]
     return (
-        f"Wrote {path} and {key}: they log in as {user}, without a secret.\n"
-        f"Copy both beside ca.pem wherever {user} works; an operator's to each node's machine too, "
-        f"for `status` and `replace`.\n"
-        f"Browsers import the same as {path.with_suffix('.p12')}, with the password {user}.\n"
-        f"In the users file, for an operator, who may do everything:\n"
+        f"Wrote {path} and {key}: they log in as {user}, without a password.\n"
+        f"Copy both next to ca.pem on each machine that {user} uses. Copy an operator's files to each "
+        "node's machine too, for `status` and `replace`.\n"
+        f"For a browser, import {path.with_suffix('.p12')} with the password {user}.\n"
+        "In the users file, for an operator, who has all permissions:\n"
         f"{operator_user(user)}\n"
-        f"or for a follower, who may speak for itself alone (`{PROGRAM} follower-access` needs no file):\n"
+        f"or for a follower, which may act only for itself (`{PROGRAM} follower-access` needs no file):\n"
         f"{follower_user(user)}\n"
         f"In config.yaml, for the commands of {PROGRAM}:\n"
-        f"security:\n"
-        f"  login:\n"
+        "security:\n"
+        "  login:\n"
         f"    user: {user}\n"
-        f"With redis-cli:\n"
+        "With redis-cli:\n"
         f"redis-cli --tls --cacert {ca} --cert {path} --key {key} -h {member.host} -p {member.client_port}"
     )
 

@@ -64,13 +64,13 @@ def run(options: argparse.Namespace) -> int:
                 )
             its_name = name
         if name not in (None, its_name):
-            problem = f"is {name}, but {options.access} is for {its_name} alone: leave --id out"
+            problem = f"is {name}, but {options.access} is only for {its_name}: omit --id"
             raise ConfigError("--id", problem, "follower")
         name, nodes = its_name, nodes or its_nodes
-        shut_out = f"the cluster refuses the login in {options.access}: ask its operator for a new file"
+        shut_out = f"the cluster rejects the login in {options.access}: ask its operator for a new file"
     elif name is None or nodes is None:
         raise ConfigError(
-            "", "wants the FILE that `follower-access` has made, or --id and --connect", "follower"
+            "", "give either the FILE from `follower-access`, or --id and --connect", "follower"
         )
     else:
         security = client_settings(options.config, needed=False).security

@@ -40,6 +40,7 @@ from super_node.remote.link import (
     fields,
     is_unknown_command,
 )
+from super_node.runtime.formatting import counted
 from super_node.runtime.program import PROGRAM
 from super_node.security.pem import for_openssl, read_certificates
 from super_node.security.users import hash_of
@@ -102,7 +103,9 @@ def _names(text: str) -> list[str]:
     if not names:
         raise argparse.ArgumentTypeError("give a follower's id")
     if "default" in names:
-        raise argparse.ArgumentTypeError("`default` is the user of clients without a login: take another id")
+        raise argparse.ArgumentTypeError(
+            "`default` is the user of clients without a login: choose another id"
+        )
     return names
 
 
@@ -147,7 +150,7 @@ def _for_all(command: str, cluster: ClusterClient, settings: Settings) -> Access
                 "this cluster has no users (security.users_file), so nobody needs a login. A self-reporting "
                 f"follower runs as: {PROGRAM} follower --id NAME --connect {','.join(connect)}"
             )
-        warning = "clients without a login get in too, until the users file says `user default off`"
+        warning = "clients can connect without a login until the users file contains `user default off`"
         failed(command, f"warning: {warning}")
     asked = next((each for each in nodes if (each["host"], each["client_port"]) == cluster.address), nodes[0])
     ca, fingerprint, security = "", "", settings.security
@@ -201,7 +204,7 @@ def _give(
     try:
         answers = _ask_all(cluster, [words for *_, words in wanted]) if wanted else []
     except UnavailableError as error:
-        raise AccessError(f"{error}. Should a user have been made all the same, use --new-secret") from None
+        raise AccessError(f"{error}. If a user was created despite this error, use --new-secret") from None
     for (name, access, _), answer in zip(wanted, answers, strict=True):
         yield f"{name}: {problem}" if (problem := error_text(answer)) else access
 
@@ -219,13 +222,13 @@ def _why_not(login: Login, described: Any, options: argparse.Namespace) -> str |
     """Why the login gets no secret. described: what ACL GETUSER says of its user."""
     user = login.access.user
     if described is not None and not _is_own_user(login, described):
-        return f"the user {user} is there already, and has other rights than this login's: take another id"
+        return f"the user {user} already exists with different permissions: choose another id"
     if options.new_secret:
         return None
     if described is not None:
-        return "has a user already, whose secret stays; --new-secret ends that one and makes another"
+        return "already has a login, which is unchanged; use --new-secret to replace its password"
     if options.dir is not None and os.path.lexists(file := options.dir / file_name(user)):
-        return f"{file} is there already, but the cluster has no such user; --new-secret replaces the file"
+        return f"{file} already exists, but the cluster has no such user; --new-secret replaces the file"
     return None
 
 
@@ -238,8 +241,8 @@ def _write(directory: Path, access: Access) -> None:
             opened.write(to_text(access))
     except OSError as error:
         raise AccessError(
-            f"{file}: {error.strerror}. From {access.user} on, users may have been made whose secrets "
-            "nobody has: use --new-secret for them"
+            f"{file}: {error.strerror}. {access.user} and later users may have been created, but their "
+            "passwords were not saved: use --new-secret for them"
         ) from None
 
 
@@ -286,10 +289,15 @@ def give_access(
     if options.json:
         print_json(made)
     elif made:
-        where = "Send each text" if directory is None else f"Wrote {len(made)} in {directory}: send each file"
+        where = (
+            "Send each text"
+            if directory is None
+            else f"Wrote {counted(len(made), 'access file')} to {directory}. Send each file"
+        )
         revoke = command_line(options.config, "cli", "ACL", "DELUSER", made[0].user)
         print(
-            f"{where} to its owner alone; the cluster cannot show a secret again.\nTo revoke one: {revoke}",
+            f"{where} only to its owner; the cluster cannot show a password again.\n"
+            f"To revoke a login: {revoke}",
             file=sys.stderr,
         )
     elif not exit_code:

@@ -26,7 +26,7 @@ COMMANDS = {
     "fleet": ("cli.fleet.command", "apply, export and list the followers and their owners"),
     "follower": ("cli.follower", "run a follower that reports to the cluster in each of its turns"),
     "follower-access": ("cli.follower_access", "create a follower's login and the access file for its owner"),
-    "owner-access": ("cli.owner_access", "create an owner's login for all of its followers"),
+    "owner-access": ("cli.owner_access", "create an owner's login for all of their followers"),
     "audit": ("cli.audit", "show who changed what, and when"),
     "status": ("cli.status", "show the state of every node and the health of the cluster"),
     "cli": ("cli.shell.shell", "send a command to the cluster, or open an interactive shell"),
@@ -44,7 +44,7 @@ COMMANDS = {
 OLD_COMMANDS = {
     "bench": (
         2,
-        "`redis-benchmark -p PORT -t set,get` loads a running cluster; `make bench` is for a checkout",
+        "`redis-benchmark -p PORT -t set,get` benchmarks a running cluster; in a checkout, use `make bench`",
     ),
     "compile": (0, "a checkout runs from its sources; `pip install .` compiles them and installs super-node"),
 }
@@ -119,7 +119,7 @@ def _run(given: Sequence[str] | None) -> int:
     importing = _without_collections if given is None else nullcontext  # not in another program
     if arguments and arguments[0] in OLD_COMMANDS:
         code, instead = OLD_COMMANDS[arguments[0]]
-        print(f"{PROGRAM}: there is no command {arguments[0]} any more: {instead}", file=sys.stderr)
+        print(f"{PROGRAM}: the command {arguments[0]} no longer exists: {instead}", file=sys.stderr)
         return code
     with importing():
         parser = build_parser(arguments)
@@ -128,9 +128,9 @@ def _run(given: Sequence[str] | None) -> int:
         print(f"super-node {VERSION}, {how_it_runs()}")
         return 0
     if options.command is None and options.id is None:
-        parser.error("say which node to run (--id N) or give a command; --help lists them")
+        parser.error("give a node to run (--id N) or a command; --help lists the commands")
     if options.command is not None and options.id is not None:
-        parser.error(f"--id N runs a node; it does not go with {options.command}")
+        parser.error(f"--id N runs a node; it cannot be used with {options.command}")
     with importing():
         module = import_module(f"super_node.{COMMANDS[options.command][0] if options.command else NODE}")
     from super_node.settings import ConfigError  # here, as it needs a package

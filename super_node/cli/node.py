@@ -97,9 +97,9 @@ def check_data_dir(settings: Settings, node_id: int, config: Path) -> None:
             if _has_files(other):
                 raise ConfigError(
                     "storage.data_dir",
-                    f"node {node_id} would begin empty in {directory.absolute()}, while it has data in "
-                    f"{other}. Write data_dir: {other.parent} to go on with that data, or "
-                    f"data_dir: {directory.absolute().parent} to begin anew",
+                    f"node {node_id} would start empty in {directory.absolute()}, but it has data in "
+                    f"{other}. Set data_dir: {other.parent} to use that data, or data_dir: "
+                    f"{directory.absolute().parent} to start empty",
                     str(config),
                 )
 
@@ -123,10 +123,10 @@ def check_address(settings: Settings, node_id: int, source: str) -> None:
         try:
             try_port(listen_on, port)
         except OSError as error:
-            wrong, wants = host_key, "an address of this machine"
+            wrong, expected = host_key, "an address of this machine"
             if error.errno in (errno.EADDRINUSE, errno.EACCES):
-                wrong, wants = f"{place}.{name}", "a port that this node can listen on"
-            problem = f"wants {wants}, got {listen_on}:{port}: {error.strerror or error}"
+                wrong, expected = f"{place}.{name}", "a port that this node can listen on"
+            problem = f"must be {expected}, got {listen_on}:{port}: {error.strerror or error}"
             raise ConfigError(wrong, problem, source) from None
 
 
@@ -141,8 +141,12 @@ def wait_for_own_name(host: str, signals: StopSignal) -> bool:
             try_port(host, 0)
             return True
         except OSError as error:
-            text = f"waiting until this name leads to this machine ({error.strerror or error}). If it never"
-            quiet_log.warning("name", host, f"{text} will, correct it in config.yaml and restart the node")
+            text = (
+                f"waiting until this name resolves to this machine ({error.strerror or error}). If the name"
+            )
+            quiet_log.warning(
+                "name", host, f"{text} is wrong, correct it in config.yaml and restart the node"
+            )
         if signals.wait(1.0):
             return False
 
@@ -169,7 +173,7 @@ def supervise(node: Node, signals: NodeSignals, replace: str) -> int:
     except Exception as error:
         what = f"{error or type(error).__name__}"
         if isinstance(error, DamageError):
-            what += f". Check the disk, then type `{replace}`: the other nodes give this one everything again"
+            what += f". Check the disk, then run `{replace}`, which rebuilds this node from the others"
         log.critical("cannot start: %s", what, exc_info=_unexpected(error))
         _stop(node)
         return 2 if isinstance(error, OtherReleaseError | UnfitFileError) else 1
@@ -177,13 +181,13 @@ def supervise(node: Node, signals: NodeSignals, replace: str) -> int:
     refresh_at = time.monotonic() + REFRESH_S
     while not signals.requested and not node.wait(0.2):
         if signals.take_hangup():
-            log.info("SIGHUP: reading certificates and users again")
+            log.info("SIGHUP: reloading certificates and users")
             node.reload()
         elif time.monotonic() >= refresh_at:
             refresh_at = time.monotonic() + REFRESH_S
             node.refresh()
     if not signals.requested:
-        log.critical("stopped by a fatal fault")
+        log.critical("stopped by a fatal error")
         _stop(node)
         return node.exit_code or 1
     log.info("stopping")

@@ -79,7 +79,7 @@ def run(options: argparse.Namespace) -> int:
 def _test(settings: Settings, addresses: Addresses, who: str) -> int:
     """Sends at once, also beside a notify that runs. 0 if every address has taken the message."""
     if who in ("operator", OPERATOR):
-        whose = "the cluster's troubles"
+        whose = "the cluster's alerts"
         found = {each: f"address {n} of the operator" for n, each in enumerate(addresses.operators, 1)}
     else:
         whose, found = who, {row.address: f"line {row.line}" for row in addresses.rows_of(who)}
@@ -92,7 +92,9 @@ def _test(settings: Settings, addresses: Addresses, who: str) -> int:
         found |= {own: "FOLLOWER NOTIFY or the owner's email"} if own else {}
     if not found:
         return failed("notify", f"there is no address for {whose}")
-    message = Message(f"{settings.cluster.name}: a trial message", f"This address hears of {whose}.")
+    message = Message(
+        f"{settings.cluster.name}: test message", f"This address receives notifications for {whose}."
+    )
     exit_code = 0
     for address, source in found.items():
         try:

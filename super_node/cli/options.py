@@ -65,7 +65,7 @@ class Between:
         if not self._low <= value <= self._high:
             unit = f" of {UNITS[self._unit][0]}" if self._unit else ""
             raise argparse.ArgumentTypeError(
-                f"wants a whole number{unit} from {self._low} to {self._high}, got {text!r}"
+                f"must be a whole number{unit} from {self._low} to {self._high}, got {text!r}"
             )
         return value
 

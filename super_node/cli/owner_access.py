@@ -23,12 +23,12 @@ _RULES = ("+@connection", "+@followers", "+@rewards", "+once", "+fleet|list", "+
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node owner-access`."""
     parser.description = (
-        "Create a user for each owner, and print its access file. The user reaches all followers that the "
-        "owner has at any time, and no others. The password is shown only once."
+        "Create a user for each owner, and print their access file. The user has access to all followers "
+        "that the owner has at any time, and no others. The password is shown only once."
     )
     add_config(parser)
     parser.add_argument("names", nargs="*", metavar="NAME", help="names or ids of owners")
-    parser.add_argument("--all", action="store_true", help="every owner that has no user yet")
+    parser.add_argument("--all", action="store_true", help="every owner who has no user yet")
     add_output_options(parser)
 
 

@@ -139,7 +139,7 @@ def ended_after(seconds: float) -> Iterator[None]:
     """Ends the process with exit 1 if the block takes longer."""
 
     def give_up() -> None:
-        log.critical("stopping took longer than %g s: ending now", seconds)
+        log.critical("stopping took longer than %g s: exiting now", seconds)
         os._exit(1)
 
     timer = threading.Timer(seconds, give_up)

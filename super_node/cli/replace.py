@@ -42,6 +42,7 @@ from super_node.remote.link import (
     is_not_a_member,
 )
 from super_node.remote.reports import ask_cluster, ask_node
+from super_node.runtime.formatting import numbered
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.sockets import try_port
 from super_node.settings import Member, SecuritySettings, Settings, load_settings
@@ -69,7 +70,7 @@ def replace(settings: Settings, node_id: int, config: Path, tell: Callable[[str]
     check_data_dir(settings, node_id, config)
     _check_stopped(settings, node_id, directory, config)
     others = _find_others(settings, node_id)
-    tell(f"node {node_id} is stopped, and {_named(others)} can do without it")
+    tell(f"node {node_id} is stopped, and there is a quorum without it: {_named(others)}")
 
     _change_membership(settings.security, others, "REMOVE", node_id)
     tell(f"node {node_id} is removed from the cluster")
@@ -81,9 +82,11 @@ def replace(settings: Settings, node_id: int, config: Path, tell: Callable[[str]
         give_to_node(directory, settings)
         tell(f"its new data directory is {directory}")
     except DirectoryLockedError as error:
-        raise ReplaceError(f"node {node_id} was started meanwhile: stop it, and run this again") from error
+        raise ReplaceError(
+            f"node {node_id} was started meanwhile: stop it, and run this command again"
+        ) from error
     except (StorageError, DiskFullError, OSError) as error:
-        raise ReplaceError(f"{error}. Put that right, and run this again") from error
+        raise ReplaceError(f"{error}. Fix that, and run this command again") from error
 
     me = settings.member(node_id)
     ports = (str(port) for port in (me.raft_port, me.client_port, me.http_port))
@@ -102,7 +105,7 @@ def _check_stopped(settings: Settings, node_id: int, directory: Path, config: Pa
     try:
         exists = Disk().exists(directory)
     except OSError as error:
-        raise ReplaceError(f"{error}. Put that right, and run this again") from error
+        raise ReplaceError(f"{error}. Fix that, and run this command again") from error
     if exists:
         try:
             lock = DirectoryLock(directory)
@@ -144,29 +147,31 @@ def _find_others(settings: Settings, node_id: int) -> tuple[Member, ...]:
     others = _members(settings, listed, node_id) if listed else ()
     if not others:
         raise ReplaceError(
-            f"node {node_id} is the only one in cluster.nodes: nobody else can give it its data again. "
-            f"If the cluster has other members, add one there; else `{PROGRAM} restore` makes a new "
+            f"node {node_id} is the only one in cluster.nodes: no other node has a copy of its data. If the "
+            f"cluster has other members, add one to that list; otherwise `{PROGRAM} restore` creates a new "
             "cluster from a backup"
         )
     cluster = ask_cluster(others, settings.security)
     set_back = [each.member for each in cluster.nodes if SET_BACK in each.info.get("refusal", "")]
     if cluster.leader is None and set_back:
         raise ReplaceError(
-            f"without {_named(set_back)}, set back too, there is no majority. `{PROGRAM} restore` makes a "
-            "new cluster from a backup or a snapshot. Or give up what was written and paid since: stop all "
-            f"nodes, delete {confirmed.NAME} in each data directory, and start them"
+            f"there is no quorum without {_named(set_back)}, whose data was also restored to an older "
+            f"state. `{PROGRAM} restore` creates a new cluster from a backup or a snapshot. Alternatively, "
+            f"to discard all later writes and payouts, stop all nodes, delete {confirmed.NAME} in each data "
+            "directory, and start them"
         )
     if cluster.leader is None:
         raise ReplaceError(
-            f"{_named(others)} cannot do without node {node_id}: {cluster.problem}. Start what is down. "
-            f"If too many are lost for good, `{PROGRAM} restore` makes a new cluster from a backup"
+            f"there is no quorum without node {node_id} (tried {_named(others)}): {cluster.problem}. Start "
+            f"the nodes that are down. If too many are permanently lost, `{PROGRAM} restore` creates a new "
+            "cluster from a backup"
         )
     me = settings.member(node_id)
     for other in others:
         if (other.host, other.raft_port) == (me.host, me.raft_port):
             raise ReplaceError(
-                f"{me.host}:{me.raft_port} is the address of node {other.id}: correct that of node {node_id} "
-                "in cluster.nodes"
+                f"{me.host}:{me.raft_port} is the address of node {other.id}: correct the address of node "
+                f"{node_id} in cluster.nodes"
             )
     return tuple(sorted(others, key=lambda other: other.id != cluster.leader))
 
@@ -178,12 +183,12 @@ def _members(settings: Settings, listed: tuple[Member, ...], node_id: int) -> tu
         name = report.info.get("cluster_name", settings.cluster.name)
         if name != settings.cluster.name:
             raise ReplaceError(
-                f"node {report.member.id} is of cluster {name!r}, not {settings.cluster.name!r}"
+                f"node {report.member.id} belongs to cluster {name!r}, not {settings.cluster.name!r}"
             )
     known = [report for report in reports if report.problem is None]
     if not known:
         problems = "; ".join(f"node {report.member.id}: {report.problem}" for report in reports)
-        raise ReplaceError(f"no other node of cluster.nodes answers: {problems}")
+        raise ReplaceError(f"no other node in cluster.nodes responds: {problems}")
     best = max(known, key=lambda each: (bool(each.number("leader_id")), each.number("term") or 0))
     try:
         with Link(client_address(best.member), REPLY_TIMEOUT_S, settings.security) as link:
@@ -192,7 +197,7 @@ def _members(settings: Settings, listed: tuple[Member, ...], node_id: int) -> tu
         told = [{name: fields(each)[name] for name in names} for each in answer]
         members = msgspec.convert(told, tuple[Member, ...])
     except (LinkLost, TypeError, KeyError, msgspec.ValidationError) as error:
-        raise ReplaceError(f"node {best.member.id} does not say who the members are: {error}") from error
+        raise ReplaceError(f"node {best.member.id} did not return the list of members: {error}") from error
     return tuple(member for member in members if member.id != node_id)
 
 
@@ -208,10 +213,10 @@ def _change_membership(
         with ClusterClient(map(client_address, members), security, RETRY_S, wait_for_nodes=True) as cluster:
             error = error_text(cluster.reply_to(*command, *arguments))
     except UnavailableError as unavailable:
-        raise ReplaceError(f"{' '.join(command)}: {unavailable}. Run this again") from unavailable
+        raise ReplaceError(f"{' '.join(command)}: {unavailable}. Run this command again") from unavailable
     if error is not None and not (action == "REMOVE" and is_not_a_member(error, node_id)):
         replied = next(each for each in members if client_address(each) == cluster.address)
-        raise ReplaceError(f"node {replied.id} answers to {' '.join(command)}: {error}")
+        raise ReplaceError(f"node {replied.id} returned an error for {' '.join(command)}: {error}")
 
 
 # --- the disk's part
@@ -246,8 +251,7 @@ def _make_new(directory: Path, cluster: str, node_id: int, others: Sequence[Memb
 
 
 def _named(members: Sequence[Member]) -> str:
-    ids = ", ".join(str(each) for each in sorted(member.id for member in members))
-    return f"node {ids}" if len(members) == 1 else f"nodes {ids}"
+    return numbered("node", sorted(member.id for member in members))
 
 
 # --- the command
@@ -281,5 +285,5 @@ def run(options: argparse.Namespace) -> int:
         return 0
     print(f"Start it now, on this machine:\n  {replaced.start}")
     if replaced.old_data is not None:
-        print(f"Once it votes ({PROGRAM} status) you can remove {replaced.old_data}")
+        print(f"Once it is a voter (see `{PROGRAM} status`), you can remove {replaced.old_data}")
     return 0

@@ -19,7 +19,7 @@ from super_node.cli.status_timing import timing_table
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.remote.link import Failure, client_settings, whole_number
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
-from super_node.runtime.formatting import duration
+from super_node.runtime.formatting import duration, numbered
 from super_node.settings import DatabaseSettings, Settings, is_loopback
 
 _SETTLED_S = 5
@@ -32,14 +32,15 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
     for report in cluster.nodes:
         if report.problem is not None and cluster.healthy and not cluster.lists(report):
             found.append(
-                f"node {report.member.id} is no member: take it out of {config}, or start and RAFT ADD it"
+                f"node {report.member.id} is not a member: remove it from {config}, or start it and add it "
+                "with RAFT ADD"
             )
         elif step := _how_to_start(report, config):
             found.append(step)
     running = [each for each in cluster.nodes if each.problem is None and each.info.get("role") != "removed"]
     needed = len(cluster.nodes) // 2 + 1
     if not cluster.healthy and len(running) < needed:
-        found.append(f"no majority yet: {needed} of {len(cluster.nodes)} nodes have to run, and answer")
+        found.append(f"no majority yet: {needed} of {len(cluster.nodes)} nodes must be running and reachable")
     # Nodes that have just started have had no time to dial and to ping.
     settled = [each for each in running if (each.number("uptime_s") or 0) >= _SETTLED_S]
     for report in settled:
@@ -47,22 +48,23 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
         deaf = [str(each.member.id) for each in settled if number in each.info.get("silent", "").split(",")]
         if deaf and not cluster.refusals:
             found.append(
-                f"node {number} runs, but node {', '.join(deaf)} does not hear it. If that lasts, open port "
-                f"{member.raft_port} of {member.host} for the other nodes, and read their logs"
+                f"node {number} is running, but {numbered('node', deaf)} cannot reach it. If this persists, "
+                f"open port {member.raft_port} of {member.host} for the other nodes, and check their logs"
             )
     # Nodes that reach a MongoDB while config.yaml names none may have its URI in their environment.
     unnamed = settings.database.uri == DatabaseSettings().uri
     if database_is_local(settings) and not (unnamed and cluster.healthy and cluster.database_state == "ok"):
         found.append(
-            "no MongoDB for all nodes: with this database.uri each leader writes to its own machine.\n"
-            "  Pay works without one; for `rewards`, name one in each config.yaml and restart the nodes"
+            "no shared MongoDB: with this database.uri, each leader writes to its own machine.\n"
+            "  Payouts work without MongoDB; for `rewards`, set a shared server in each config.yaml and "
+            "restart the nodes"
         )
     leader = next((report for report in running if report.member.id == cluster.leader), None)
     if leader is not None and _has_no_follower(leader):
         address = f"{leader.member.host}:{leader.member.client_port}"
-        words, does = ["follower", "--id", "NAME", "--connect", address], "runs a self-reporting one"
+        words, does = ["follower", "--id", "NAME", "--connect", address], "runs a self-reporting follower"
         if settings.security.users_file:
-            words, does = ["follower-access", "NAME"], "lets a self-reporting one in"
+            words, does = ["follower-access", "NAME"], "creates a login for a self-reporting follower"
         many = f"`{command_line(config, 'fleet', 'apply', 'FILE')}` adds services"
         found.append(f"no follower yet: {many}; `{command_line(config, *words)}` {does}")
     return found
@@ -72,15 +74,16 @@ def _how_to_start(report: NodeReport, config: Path) -> str | None:
     number, host = report.member.id, report.member.host
     if report.failure is Failure.REFUSED:
         if is_loopback(host):
-            return f"node {number} is not started: type `{start_line(config, number)}`"
+            return f"node {number} is not running: run `{start_line(config, number)}`"
         return (
-            f"node {number} is not started: on {host} type `{install_line(number)}`\n"
+            f"node {number} is not running: on {host}, run `{install_line(number)}`\n"
             f"  (once installed: `sudo systemctl start super-node@{number}`; "
             f"by hand: `super-node --id {number}`)"
         )
     if report.failure is Failure.UNREACHABLE and not is_loopback(host):
         return (
-            f"node {number}: is {host} up and known here, and is its port {report.member.client_port} open?"
+            f"node {number}: check that {host} is up, that its name resolves, and that its port "
+            f"{report.member.client_port} is open"
         )
     return None
 

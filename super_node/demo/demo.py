@@ -185,12 +185,19 @@ class Demo:
         """Starts everything. Raises DemoError; ports are looked at before anything else is touched."""
         if busy := ports_in_use(self._members):
             raise DemoError(
-                f"ports in use: {', '.join(busy)}; is a demo running? --ports BASE chooses others"
+                f"ports in use: {', '.join(busy)}. Stop the other demo, or choose other ports with --ports "
+                "BASE"
             )
         if self._secure and self._follower_count > MOST_SECURE:
-            raise DemoError(f"--secure runs at most {MOST_SECURE} followers, as each logs in for itself")
+            raise DemoError(
+                f"--secure runs at most {MOST_SECURE} followers, because each has its own login and thread"
+            )
         prepare_directory(self._data_dir, self._keep)
-        self.say("data of the last demo kept" if self._keep else f"begins afresh in {self._data_dir}/")
+        self.say(
+            "continuing with the previous demo's data"
+            if self._keep
+            else f"starting empty in {self._data_dir}/"
+        )
         self.say(self._database.start())
         settings, followers = self._write_settings()
         file = self._data_dir / "fleet.csv"
@@ -276,7 +283,7 @@ class Demo:
         for place, node in enumerate(self._nodes):
             if not node.running:
                 self._nodes[place] = self._start_node(node.member)
-                self.say(f"{node.name} starts again, as process {self._nodes[place].process.pid}")
+                self.say(f"{node.name} is restarting as process {self._nodes[place].process.pid}")
 
     def _start_followers(self, followers: Sequence[Follower]) -> None:
         """All on one connection; with users each on its own, as it may speak for itself alone."""
@@ -317,7 +324,9 @@ class Demo:
             if self._leader is not None:
                 return
             if time.monotonic() > deadline:
-                self.say(f"no leader after {FIRST_LEADER_S:g} s; the logs in {self._data_dir}/logs/ tell why")
+                self.say(
+                    f"no leader after {FIRST_LEADER_S:g} s; the logs in {self._data_dir}/logs/ have the cause"
+                )
                 return
             self._signals.wait(0.2)
 
@@ -325,7 +334,7 @@ class Demo:
         for node in self._nodes:
             if not node.running and not node.end_is_told:
                 node.end_is_told = True
-                self.say(f"{node.name} ended ({node.ending()}); its log: {node.log_file}")
+                self.say(f"{node.name} exited ({node.ending()}); its log: {node.log_file}")
                 if any(each.running for each in self._nodes):
                     self.say(_how_to_restart())
         if not any(node.running for node in self._nodes):
@@ -394,7 +403,7 @@ class Demo:
             f"{node.name}  {self._dashboard(node.member)}  client port {node.member.client_port}  "
             f"process {node.process.pid}"
             if node.running
-            else f"{node.name}  has ended; {_how_to_restart()}"
+            else f"{node.name}  has exited; {_how_to_restart()}"
             for node in self._nodes[:MOST_IN_VIEW]
         ]
         if lines != self._in_view and self._console.is_interactive:
@@ -412,7 +421,7 @@ class Demo:
         if self._protection is not None:
             page = f"{page}    # user {MONITOR}, secret {self._protection.secret}"
             others = f"redis-cli{as_flaky} -p {port} FOLLOWER LEAVE reliable-01"
-            not_allowed = [("not allowed", f"{others}    # NOPERM: it may speak for itself alone")]
+            not_allowed = [("not allowed", f"{others}    # NOPERM: it may act only for itself")]
         queries = [
             ("MongoDB", f"{self._database.shell} 'db.rewards.find()'"),
             ("", f"{self._database.shell} 'db.intervals.find()'"),
@@ -429,7 +438,7 @@ class Demo:
                 "pay so far",
                 f"{program} payout mine --period current --dry-run --config {_shown(self._config)}",
             ),
-            ("a lost node", f"kill -9 {self._nodes[0].process.pid}    # node 1: the others go on"),
+            ("a lost node", f"kill -9 {self._nodes[0].process.pid}    # node 1: the others continue"),
             ("logs", f"{self._data_dir}/logs/"),
             ("the end", "Ctrl-C"),
         ]

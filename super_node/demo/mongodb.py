@@ -131,10 +131,10 @@ class EmbeddedServer:
         if path is None:
             raise NoServerError(
                 f"{self.program} is not installed: install MongoDB, or name one in database.uri "
-                f"(up to Python 3.13, `pip install {PACKAGE}` brings a stand-in)"
+                f"(up to Python 3.13, `pip install {PACKAGE}` installs a stand-in)"
             )
         if not port_free(self.host, self.port):  # another server there would answer in the new one's place
-            raise DemoError(f"cannot start a server at {self.host}:{self.port}: the port is taken")
+            raise DemoError(f"cannot start a server at {self.host}:{self.port}: the port is in use")
         self.storage_path.mkdir(parents=True, exist_ok=True)
         self.log_path.parent.mkdir(parents=True, exist_ok=True)
         command = [path, *self._arguments(), *self._options]
@@ -203,7 +203,9 @@ class EmbeddedServer:
         while time.monotonic() < ends_s:
             answered = answers(self.uri, 0.5)
             if not self.running:
-                raise DemoError(f"{self.program} ended at once, see {self.log_path}: {self._last_words()}")
+                raise DemoError(
+                    f"{self.program} exited immediately, see {self.log_path}: {self._last_words()}"
+                )
             if answered:
                 return
             time.sleep(0.05)
@@ -213,7 +215,7 @@ class EmbeddedServer:
         """The last reason in the log of mongod, which is JSON, else the last line."""
         told = self.log_path.read_text(errors="replace").strip()
         reasons = re.findall(r'"(?:reason|error)":"(.*?)"', told) if self.program == MONGOD else []
-        return (reasons or told.splitlines() or ["it said nothing"])[-1]
+        return (reasons or told.splitlines() or ["no output"])[-1]
 
 
 class DemoDatabase:
@@ -246,13 +248,13 @@ class DemoDatabase:
         try:
             if answers(self.uri, 1.0):
                 self._take()
-                return f"MongoDB answers at {redact_uri(self.uri)}; the demo uses its database {self.name}"
+                return f"MongoDB is running at {redact_uri(self.uri)}; the demo uses its database {self.name}"
             self._server = server = self._start_server(*embedded_place(self.uri))
         except NoServerError:
             self.missing = True
             return (
-                f"no MongoDB at {redact_uri(self.uri)}, and none that starts here: the demo runs without "
-                "history. To see that too, install MongoDB"
+                f"no MongoDB at {redact_uri(self.uri)}, and none can be started here: the demo runs without "
+                "history. To see the history, install MongoDB"
             )
         except DatabaseConfigError as error:
             raise DemoError(str(error)) from None

@@ -104,10 +104,12 @@ def port_free(host: str, port: int) -> bool:
 def prepare_directory(data_dir: Path, keep: bool) -> None:
     """Makes the demo's directory, empty unless `keep`. Raises DemoError for one that holds something else."""
     if data_dir.exists() and not data_dir.is_dir():
-        raise DemoError(f"{data_dir} is no directory; --data-dir chooses another place")
+        raise DemoError(f"{data_dir} is not a directory; choose another with --data-dir")
     if data_dir.is_dir() and any(data_dir.iterdir()):
         if not (data_dir / MARKER).exists():
-            raise DemoError(f"{data_dir} holds files that are not a demo's; --data-dir chooses another place")
+            raise DemoError(
+                f"{data_dir} contains files that no demo created; choose another directory with --data-dir"
+            )
         if not keep:
             shutil.rmtree(data_dir)
     data_dir.mkdir(parents=True, exist_ok=True)

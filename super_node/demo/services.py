@@ -100,10 +100,10 @@ class Services:
         self._within_ms = min(200, settings.rewards.interval_ms // 10)
         self._does = {
             HEALTHY: f"works, and has the weight {WEIGHT}",
-            BAD_LINK: "answers all but node 2",
-            ONE_PLACE: "answers node 1 only",
-            SLOW: f"takes {2 * self._within_ms} ms, and may take {self._within_ms}",
-            BROKEN: "fails for everybody",
+            BAD_LINK: "responds to all nodes but node 2",
+            ONE_PLACE: "responds only to node 1",
+            SLOW: f"takes {2 * self._within_ms} ms, but its limit is {self._within_ms} ms",
+            BROKEN: "fails for all nodes",
             AWAY: "is down, after FOLLOWER AWAY",
         }
         if len(settings.cluster.nodes) == 1:
@@ -191,7 +191,10 @@ class Services:
         self._pay_is_shown = True
 
     def _show(self) -> None:
-        lines = ["web services are paid too: every node tests each in its turn, and the majority decides", ""]
+        lines = [
+            "web services are paid too: every node probes each service in its turn, and the majority decides",
+            "",
+        ]
         for name, does in self._does.items():
             lines += [f"  {name:<14} {does:<33} {self._dashboard}f/{name}", f"    {self._turns[name].words}"]
         lines += [

@@ -41,7 +41,7 @@ class Story:
         return self._settings.rewards.interval_ms / 1000
 
     def _outage(self) -> None:
-        self._say("now all followers that report lose their network for a moment: that is nobody's fault")
+        self._say("all self-reporting followers now lose their network briefly, which is excused")
         for pool in self._pools:
             pool.fall_silent(2.2 * self._interval_s)
 
@@ -67,4 +67,4 @@ class Story:
         self._say(f"payout {self._payout}: {points} points to {len(result.claims)} followers")
         self._say(result.note)
         if self._payment in self._scenes:
-            self._say("it is run again soon, and will take nothing more: the list stays the same")
+            self._say("it runs again soon, and claims no more points: the list stays the same")

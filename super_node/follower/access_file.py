@@ -59,9 +59,9 @@ def to_text(access: Access) -> str:
     """The file's content."""
     file = ("./" if access.user.startswith("-") else "") + file_name(access.user)
     browser = [
-        "# The browser will warn that it does not know who made the page's certificate. Look at the",
-        "# certificate: if its SHA-256 fingerprint is the one below, go on, for this page alone.",
-        "# Do not import the CA into a browser: its holder could pose as any site to you.",
+        "# The browser will warn that the page's certificate has an unknown issuer. View the",
+        "# certificate: if its SHA-256 fingerprint is the one below, continue, for this page only.",
+        "# Do not import the CA into a browser: its holder could impersonate any site.",
         f"fingerprint: {access.fingerprint}",
     ]
     lines = [
@@ -87,7 +87,7 @@ def _introduction(access: Access, file: str) -> list[str]:
             "# Open the page below in a browser. A service that the cluster checks needs nothing else.",
             f"follower: {ANY_OWN}",
         ]
-    steps = [f"# Save all of this text as {file}, and type:", f"#   super-node follower {file}"]
+    steps = [f"# Save all of this text as {file}, and run:", f"#   super-node follower {file}"]
     return [
         f"# Access for the follower {access.follower} to the cluster {access.cluster}. Keep it secret.",
         *(
@@ -116,19 +116,21 @@ def read(path: Path) -> tuple[str, str, list[Address], SecuritySettings]:
             except argparse.ArgumentTypeError as error:
                 raise _wrong(path, f"{where} {error}") from None
         elif key in _KEYS and _WORD.fullmatch(value) is None:
-            raise _wrong(path, f"{where} wants one word of ASCII: save the text as you were sent it")
+            raise _wrong(path, f"{where} must be one word in ASCII: save the text exactly as you received it")
         elif key in _KEYS and found.get(key, value) != value:
-            raise _wrong(path, f"{where} differs from a line above: save each follower's text by itself")
+            raise _wrong(
+                path, f"{where} differs from a line above: save each follower's text in a separate file"
+            )
         found[key] = value
     for key in _KEYS:
         if key not in found:
-            raise _wrong(path, f"lacks the line `{key}: …`: save all of the text that you were sent")
+            raise _wrong(path, f"lacks the line `{key}: …`: save all of the text that you received")
     tls = found.get("tls", "").lower() != "no"  # a text that was cut short must not send the secret openly
     try:
         ca = str(kept_in_memory(path, "\n".join(lines).encode())) if tls else None
     except OSError:
         problem = "the CA, from -----BEGIN CERTIFICATE----- to its END, is missing or damaged"
-        raise _wrong(path, f"{problem}: save all of the text as you were sent it") from None
+        raise _wrong(path, f"{problem}: save all of the text exactly as you received it") from None
     login = LoginSettings(user=found["user"], secret=found["secret"])
     security = SecuritySettings(tls=TlsSettings(ca=ca), client_tls=tls, login=login)
     return found["follower"], found["version"], list(dict.fromkeys(nodes)), security
@@ -151,7 +153,9 @@ def _values(path: Path, lines: list[str]) -> Iterator[tuple[str, str, str]]:
             if value:
                 yield f"line {number}: `{key}:`", key, value
         elif key in _KEYS and line and not line.startswith(("#", "-----BEGIN")):
-            problem = f"has no key: if `{key}:` above it was wrapped, join the two; else write # before it"
+            problem = (
+                f"has no key: if `{key}:` above it was wrapped, join the two lines; otherwise put # before it"
+            )
             raise _wrong(path, f"line {number}: {problem}")
         elif line:
             key = ""

@@ -96,7 +96,7 @@ class Follower:
             left_s = ban_seconds(error)
             self.joined = False
             self._ask_in(left_s)
-            log.warning("%s: banned, joins again in %g s", self.name, left_s)
+            log.warning("%s: banned, rejoining in %g s", self.name, left_s)
         elif command[1] == "JOIN":
             self.refused = True
             log.error("%s: not admitted: %s", self.name, error)
@@ -181,7 +181,7 @@ class FollowerPool:
             except (LinkLost, NodeUnfitError, ConfigError) as reason:  # ConfigError: a file is away
                 text, cause = str(reason), error_text(reason.__cause__) or ""
                 if self._shut_out and (_WRONG_SECRET in cause or cause.startswith("NOPERM")):
-                    text = "refuses the secret" if _WRONG_SECRET in cause else text
+                    text = "rejects the password" if _WRONG_SECRET in cause else text
                     self._note_refusal(node)
                 if text != told.get(node) and not self.refused:  # not each time while the cluster is away
                     log.warning("node %s:%d: %s; trying the next one", *node, text)

@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from super_node.ledger.enrollment.owner_commands import MAIL
 from super_node.notify.delivery import AddressError, service_for
+from super_node.runtime.formatting import numbered
 from super_node.tables.reader import WHOLE_LEDGER, Table, TableError, read_table
 
 OPERATOR, MAIL_SERVER = "(operator)", "(mail server)"
@@ -73,8 +74,8 @@ class Addresses:
     """
 
     def __init__(self, rows: Sequence[Row] = (), mail_server: str | None = None) -> None:
-        skipped = ", ".join(str(row.line) for row in rows if not row.address)
-        self.warnings = [f"no address in line {skipped}: skipped"] if skipped else []
+        skipped = [row.line for row in rows if not row.address]
+        self.warnings = [f"skipped {numbered('line', skipped)}: no address"] if skipped else []
         rows = [row for row in rows if row.address]
         self.operators = list(dict.fromkeys(row.address for row in rows if row.followers == OPERATOR))
         self.mail_server = next((row.address for row in rows if row.followers == MAIL_SERVER), mail_server)

@@ -37,7 +37,7 @@ REPLY_TIMEOUT_S = 5.0
 NO_REPLY = "no answer in time"
 
 _SPEAKS_TLS = "this port speaks TLS"  # how a node replies to a client without TLS, before it disconnects
-_NEEDS_TLS = "speaks TLS: security.client_tls has to be true here too"
+_NEEDS_TLS = "uses TLS: set security.client_tls to true here too"
 _WHOLE = re.compile(r"-?[0-9]{1,18}")
 # Without these options, redis-py spends a round trip on CLIENT SETINFO. Later releases have renamed them.
 _NO_SETINFO: dict[str, Any] = (
@@ -198,9 +198,9 @@ class Link:
         try:
             message = self._pubsub.get_message(timeout=timeout_s, **options)
         except (TypeError, LookupError, AttributeError, ValueError) as error:  # what redis-py makes of it
-            raise LinkLost("sent what is no message") from error
+            raise LinkLost("sent an invalid message") from error
         if message is not None and message["type"] == "pong":  # redis-py's name for any text: we never ping
-            raise LinkLost("sent what is no message")
+            raise LinkLost("sent an invalid message")
         return message
 
     def _lost(self, error: Exception) -> LinkLost:
@@ -211,10 +211,13 @@ class Link:
         user, tls = self._security.login.user, self._security.client_tls
         if isinstance(error, redis.AuthenticationError):
             if "required" not in str(error):  # WRONGPASS
-                return f"refuses security.login: {user} has another secret, is off, or is no user there"
+                return (
+                    f"rejects security.login: the password is wrong, or the user {user} is disabled or "
+                    "unknown"
+                )
             if user is None:  # NOAUTH
-                return "wants a login: write the name of a user into security.login.user"
-            unknown = f"refuses security.login: {user} is off, is no user there, or wants a secret"
+                return "requires a login: set security.login.user"
+            unknown = f"rejects security.login: the user {user} is disabled, is unknown, or needs a password"
             return wrong_certificate(self.address, self._timeout_s, self._security, trusted=True) or unknown
         if isinstance(error, redis.ResponseError):  # the node's own answer to a login or to SUBSCRIBE
             return str(error_text(error))
@@ -263,7 +266,7 @@ def login_options(security: SecuritySettings) -> dict[str, Any]:
     if not security.client_tls:
         return found
     if not security.tls.ca:
-        raise ConfigError("security.tls.ca", "is missing: client_tls wants the cluster's ca.pem")
+        raise ConfigError("security.tls.ca", "is missing: client_tls requires the cluster's ca.pem")
     for option, file in client_files(security).items():
         if not os.access(file, os.R_OK):
             key, made_by = "security.login.user", f"certs client {user}"
@@ -271,8 +274,8 @@ def login_options(security: SecuritySettings) -> dict[str, Any]:
                 key, made_by = "security.tls.ca", "certs init"
             raise ConfigError(
                 key,
-                f"wants the file {file}, which is not here or not yours to read: copy it from the machine "
-                f"that has ca.key, where `{PROGRAM} {made_by}` makes it",
+                f"requires the file {file}, which is missing or unreadable: copy it from the machine "
+                f"that has ca.key, where `{PROGRAM} {made_by}` creates it",
             )
         try:
             found[option] = for_openssl(file, "key" if option == "ssl_keyfile" else "certificate")
@@ -316,6 +319,6 @@ def addresses(text: str) -> list[tuple[str, int]]:
         host, _, port = part.strip().rpartition(":")
         host = host.removeprefix("[").removesuffix("]")
         if not host or not port.isdigit() or not 1 <= int(port) <= 65535:
-            raise argparse.ArgumentTypeError(f"wants HOST:PORT[,HOST:PORT…], got {part!r}")
+            raise argparse.ArgumentTypeError(f"must be HOST:PORT[,HOST:PORT…], got {part!r}")
         found.append((host, int(port)))
     return found

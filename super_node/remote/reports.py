@@ -28,7 +28,7 @@ from super_node.remote.link import (
     whole_number,
 )
 from super_node.remote.nearest import nearest
-from super_node.runtime.formatting import counted, duration, utc_minute
+from super_node.runtime.formatting import counted, duration, numbered, utc_minute
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.rules import FIRST
 from super_node.runtime.threads import DaemonThreads
@@ -40,9 +40,9 @@ _POLL_S = 0.1
 _CLOCK_FIELD = "clock_ahead_s_"
 _CLOCK_TOLERANCE_S = 4
 _DATABASE_PROBLEMS = {
-    "refused": "MongoDB refuses what the leader writes: its log says why",
+    "refused": "MongoDB rejects the leader's writes: the leader's log has the cause",
     "foreign": "MongoDB has another cluster's ledger: set database.name to a new name on every node",
-    "newer": "a newer release has written to MongoDB: update the nodes",
+    "newer": "a newer release has written to MongoDB: upgrade the nodes",
 }
 # Why services cannot be measured, and the fix.
 _UNMEASURED = {
@@ -69,7 +69,7 @@ _UNMEASURED = {
     ),
     unmeasured.SPLIT: (
         "the nodes disagree, and there is no majority",
-        "Check that all nodes run. A service's page shows what each node saw",
+        "Check that all nodes are running. A service's page shows what each node saw",
     ),
 }
 
@@ -135,7 +135,7 @@ class ClusterReport(msgspec.Struct, frozen=True):
             expires, number = report.number("certificate_expires"), report.member.id
             if expires and expires < now_s + ENDS_SOON_DAYS * 86400:
                 day, cure = time.strftime("%Y-%m-%d", time.gmtime(expires)), f"{PROGRAM} certs node {number}"
-                found.append(f"node {number}: its certificate ends on {day}: `{cure}` makes a new one")
+                found.append(f"node {number}: its certificate expires on {day}: `{cure}` issues a new one")
         files: dict[str, list[str]] = {}
         for report in self.nodes:
             if "users_digest" in report.info:
@@ -143,13 +143,14 @@ class ClusterReport(msgspec.Struct, frozen=True):
         if len(files) > 1:
             groups = " / ".join(", ".join(ids) for ids in files.values())
             found.append(
-                f"security.users_file differs between nodes {groups}: copy it, then type ACL LOAD there"
+                f"security.users_file differs between nodes {groups}: copy the correct file to the other "
+                "nodes, then run ACL LOAD on them"
             )
         members = [report for report in self.nodes if self._is_member(report)]
         newest = max((report.newest_rules for report in members), default=FIRST)
         older = [str(report.member.id) for report in members if report.newest_rules < newest]
         if older and newest > self._rules:
-            found.append(f"the rules of the newer release wait for node {', '.join(older)}: update it")
+            found.append(f"the newer release's rules take effect once you upgrade {numbered('node', older)}")
         excused = max((report.number("excused_intervals") or 0 for report in members), default=0)
         if excused >= EXCUSED_IN_ROW:
             found.append(
@@ -160,8 +161,8 @@ class ClusterReport(msgspec.Struct, frozen=True):
             found.append(clocks)
         if self.database_state == "away":
             found.append(
-                "MongoDB is away: start it, or correct database.uri. Followers are paid without it, and it "
-                "catches up; only `rewards` needs it"
+                "MongoDB is unreachable: start it, or correct database.uri. Payouts work without it, and it "
+                "catches up later; only `rewards` needs it"
             )
         return found
 
@@ -219,7 +220,9 @@ class ClusterReport(msgspec.Struct, frozen=True):
         for report in self.nodes:
             refusal = report.info.get("refusal")
             if not refusal and self._is_member(report) and report.newest_rules < self._rules:
-                refusal = "refused by the others, its release does not know their rules: install theirs"
+                refusal = (
+                    "rejected by the other nodes, because its release is too old for their rules: upgrade it"
+                )
             if refusal:
                 found[report.member.id] = refusal
         return found
@@ -272,7 +275,7 @@ def _report_of(member: Member, reply: Any) -> NodeReport:
         return NodeReport(member, {}, error)
     info = parse_info(str(reply))
     if info.get("node_id") not in (None, str(member.id)):
-        return NodeReport(member, {}, f"node {info['node_id']} answers at this address")
+        return NodeReport(member, {}, f"node {info['node_id']} responds at this address")
     return NodeReport(member, info)
 
 
@@ -348,7 +351,7 @@ def judge(reports: tuple[NodeReport, ...]) -> ClusterReport:
     """Whether the reachable nodes agree on a leader that is one of them, and are a majority of the voters."""
     leaders = [report for report in reports if report.info.get("role") == "leader"]
     if not leaders:
-        return ClusterReport(reports, None, None, "no node says that it leads")
+        return ClusterReport(reports, None, None, "no node reports that it is the leader")
     # A deposed leader that has not noticed yet may say so too: the highest term counts.
     leader = max(leaders, key=lambda report: report.number("term") or 0)
     term = leader.number("term")
@@ -364,6 +367,6 @@ def judge(reports: tuple[NodeReport, ...]) -> ClusterReport:
     }
     if len(behind_it) * 2 <= len(voters):
         agree = f"only {len(behind_it)} of {len(voters)} voters agree"
-        problem = f"node {leader.member.id} says that it leads, but {agree}"
+        problem = f"node {leader.member.id} reports that it is the leader, but {agree}"
         return ClusterReport(reports, None, term, problem)
     return ClusterReport(reports, leader.member.id, term, None)

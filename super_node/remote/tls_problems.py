@@ -22,14 +22,14 @@ def tls_problem(
     """What keeps TLS with this node from working; None if it is something else."""
     if isinstance(cause, ssl.SSLCertVerificationError):
         if cause.verify_code in _OTHER_HOST and (node := _node(address, timeout_s)):
-            return f"its certificate was made for another host than {address[0]}: {node.cure}"
-        return f"its certificate does not fit security.tls.ca: {cause.verify_message}"
+            return f"its certificate is not valid for the host {address[0]}: {node.cure}"
+        return f"its certificate cannot be verified with security.tls.ca: {cause.verify_message}"
     if not isinstance(cause, ssl.SSLError | ConnectionResetError | BrokenPipeError | None):
         return None
     if problem := _unusable(client_files(security)):
         return problem
     if cause is not None and not shown_at(address, timeout_s):
-        return "does not speak TLS: is security.client_tls true in its config.yaml?"
+        return "does not use TLS: check that security.client_tls is true in its config.yaml"
     return wrong_certificate(address, timeout_s, security, trusted=False)
 
 
@@ -52,7 +52,7 @@ def wrong_certificate(
     if wanted not in named:
         problem = f"is for {named[0] if named else 'another program'}, not for {wanted}"
     elif not trusted and not any(_has_signed(each, chain[-1]) for each in cas):
-        problem = f"is signed by another CA than that of {ca}"
+        problem = f"is signed by a CA that is not in {ca}"
     return problem and f"{file} {problem}: {wanted.cure}"
 
 
@@ -82,7 +82,7 @@ def _unusable(files: dict[str, Path]) -> str | None:
         if "ssl_certfile" in files:
             certificate, key = files["ssl_certfile"], files["ssl_keyfile"]
             if read_certificates(certificate)[0].public_key() != read_key(key).public_key():
-                return f"{key} is no key for {certificate}: copy both again"
+                return f"{key} is not the key of {certificate}: copy both again"
     except OSError as error:
         return str(error)
     return None

@@ -36,7 +36,7 @@ def is_unknown_command(error: str) -> bool:
 def cluster_error(error: str) -> ClusterError:
     """Return the exception for an error reply, which is `CODE text`, or only the text for ERR."""
     if is_unknown_command(error):
-        fix = "start and upgrade all nodes, which `status` names"
+        fix = "start and upgrade all nodes; `status` lists them"
         return OldRulesError(f"the cluster still has the rules of an older release: {fix}")
     return (NoPermissionError if error.startswith("NOPERM") else ClusterError)(error)
 

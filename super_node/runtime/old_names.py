@@ -76,7 +76,9 @@ def find(asking: MetaPathFinder, name: str, path: Sequence[str] | None) -> Modul
         return _alias_spec(name, real_name)
     if importer.co_name == "find_spec":  # that of importlib.util, which only asks
         return None
-    raise ModuleNotFoundError(f"No module named {name!r}; that of super node is {real_name} now", name=name)
+    raise ModuleNotFoundError(
+        f"No module named {name!r}; super node's module is now named {real_name}", name=name
+    )
 
 
 def _importer() -> CodeType:

@@ -46,4 +46,4 @@ def how_it_runs() -> str:
     module = find_spec("super_node.raft.core.core")
     if module is not None and not str(module.origin).endswith(".py"):
         return "compiled"
-    return "not compiled: no C compiler, or no Python headers, were there when it was installed"
+    return "not compiled: no C compiler or no Python headers were found during installation"

@@ -86,7 +86,7 @@ def _load_ca(directory: Path, now: datetime) -> tuple[x509.Certificate, ec.Ellip
     if ca is None or not isinstance(key, ec.EllipticCurvePrivateKey):
         raise ValueError(f"{key_file} is not the key of {file}")
     if ca.not_valid_after_utc <= now:
-        raise ValueError(f"{file} ended on {ca.not_valid_after_utc:%Y-%m-%d}: make a new CA with --dir")
+        raise ValueError(f"{file} expired on {ca.not_valid_after_utc:%Y-%m-%d}: create a new CA with --dir")
     return ca, key
 
 

@@ -42,7 +42,7 @@ def read_certificates(path: Path) -> list[x509.Certificate]:
     try:
         return x509.load_pem_x509_certificates(pem)
     except (ValueError, x509.InvalidVersion):
-        raise UnfitFileError(f"{path} holds no certificate: it is damaged, copy it again") from None
+        raise UnfitFileError(f"{path} contains no valid certificate: copy the file again") from None
 
 
 def read_key(path: Path) -> PrivateKeyTypes:
@@ -51,7 +51,7 @@ def read_key(path: Path) -> PrivateKeyTypes:
     try:
         return serialization.load_pem_private_key(pem, password=None)
     except (ValueError, UnsupportedAlgorithm):
-        raise UnfitFileError(f"{path} holds no key: it is damaged, copy it again") from None
+        raise UnfitFileError(f"{path} contains no valid key: copy the file again") from None
 
 
 def for_openssl(path: Path, what: str) -> str:
@@ -93,18 +93,18 @@ def _as_pem(path: Path, data: bytes, what: str) -> bytes:
     text = _from_der(data) or data.translate(_SPACES, _NOT_TEXT)
     blocks = [(label.decode(), b"".join(body.split()).decode()) for label, body in _BLOCK.findall(text)]
     if _PKCS12.match(data):
-        cause = f"it is PKCS #12, which `openssl pkcs12 -nodes -in {path}` turns into PEM"
+        cause = f"it is PKCS #12, which `openssl pkcs12 -nodes -in {path}` converts to PEM"
     elif what == "key" and _LOCKED.search(text):
-        cause = f"it has a password, which `openssl pkey -in {path}` takes off"
+        cause = f"it has a password, which `openssl pkey -in {path}` removes"
     elif not blocks:
         cause = "no line begins with -----BEGIN" if text.strip() else "it is empty"
     elif not all(body for _, body in blocks):
-        cause = "it is cut off or damaged, copy it again"
+        cause = "it is truncated or damaged; copy it again"
     elif not any(label.endswith(what.upper()) for label, _ in blocks):
         cause = f"it is a {blocks[0][0]}"
     else:
         return "".join(_block(label, body) for label, body in blocks).encode()
-    raise UnfitFileError(f"{path} holds no {what} that can be used: {cause}")
+    raise UnfitFileError(f"{path} contains no usable {what}: {cause}")
 
 
 def _block(label: str, body: str) -> str:

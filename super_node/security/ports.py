@@ -63,7 +63,7 @@ def accept(listener: socket.socket, name: str, log: QuietLog) -> tuple[socket.so
     except OSError as error:
         if error.errno in _BROKEN_LISTENER:
             raise
-        log.warning("accept", name, f"cannot accept a connection, and tries again: {error.strerror}")
+        log.warning("accept", name, f"cannot accept a connection, retrying: {error.strerror}")
         time.sleep(_PAUSE_S)  # the listener may stay readable
         return None
     if "." in host:  # a listener on "::" sees 10.0.0.1 as ::ffff:10.0.0.1

@@ -177,7 +177,7 @@ class TlsSocket:
         without any data ends the connection: the other side could ask for new keys without end, each of which
         costs 30 µs and perhaps an answer that waits here."""
         if self._ready and max(self._taken, self._to_send.pending) > RECORD_BYTES:
-            raise ConnectionAbortedError(errno.ECONNABORTED, "the other side speaks TLS, but sends no data")
+            raise ConnectionAbortedError(errno.ECONNABORTED, "the peer sends TLS records, but no data")
         if self._timeout == 0:
             buffer = _memory.buffer
             most = min(most, buffer.size)
@@ -217,7 +217,7 @@ class TlsSocket:
                 sent = send(self._sock, self._encrypted)
                 if sent < len(self._encrypted):
                     self._encrypted = self._encrypted[sent:]
-                    raise BlockingIOError(errno.EAGAIN, "the socket takes no more")
+                    raise BlockingIOError(errno.EAGAIN, "the socket's send buffer is full")
             else:
                 self._limit()
                 sent = self._sock.send(self._encrypted)
@@ -288,8 +288,8 @@ class Holder(NamedTuple):
     def cure(self) -> str:
         """How it gets a new certificate."""
         return (
-            f"where ca.key is, move {self.kind}-{self.name}.* away, "
-            f"type `{PROGRAM} certs {self.kind} {self.name}`, and copy the new files over the old ones"
+            f"on the machine that has ca.key, move {self.kind}-{self.name}.* away, run `{PROGRAM} certs "
+            f"{self.kind} {self.name}`, and copy the new files over the old ones"
         )
 
 
@@ -369,9 +369,9 @@ class Certificates:
         try:
             self.current = load(self._files, self._holder)
         except OSError as error:
-            log.error("the changed certificate is not used, the one before stays in force: %s", error)
+            log.error("the changed certificate is rejected, and the previous one remains in use: %s", error)
         else:
-            log.info("the changed certificate is in force, until %s", self.current.expires)
+            log.info("the changed certificate is in use, and is valid until %s", self.current.expires)
 
 
 def certificates_of(settings: TlsSettings, node_id: int, cluster: str | None = None) -> Certificates | None:
@@ -404,11 +404,11 @@ def load(files: Files, holder: Holder | None = None) -> Contexts:
         try:
             made.load_cert_chain(cert, key, password="")  # or OpenSSL asks at the terminal
         except ssl.SSLError as error:
-            raise UnfitFileError(f"{files.key} is no key for {files.cert}: {reason(error)}") from None
+            raise UnfitFileError(f"{files.key} is not the key of {files.cert}: {reason(error)}") from None
         try:
             made.load_verify_locations(ca)
         except ssl.SSLError as error:
-            raise UnfitFileError(f"{files.ca} is damaged, copy it again: {reason(error)}") from None
+            raise UnfitFileError(f"{files.ca} is damaged; copy it again: {reason(error)}") from None
         if server:
             made.num_tickets = 0  # nobody here resumes a session
         return made
@@ -426,7 +426,7 @@ def load(files: Files, holder: Holder | None = None) -> Contexts:
         if holder not in named:
             setting = "security.tls.cert" if named[0].cluster == holder.cluster else "cluster.name"
             raise UnfitFileError(
-                f"{files.cert} is for {named[0]}, this is {holder}. If {setting} is right: {holder.cure}"
+                f"{files.cert} is for {named[0]}, but this is {holder}. If {setting} is right: {holder.cure}"
             )
         _check_signature(contexts, files, holder)
     return contexts
@@ -445,6 +445,6 @@ def _check_signature(contexts: Contexts, files: Files, holder: Holder) -> None:
         if error.verify_code in _NOT_NOW:
             raise OSError(f"{files.ca}: {error.verify_message}: set the clock, or change the CA") from None
         raise UnfitFileError(
-            f"{files.cert} is not signed by a CA in {files.ca} ({error.verify_message}): one of them is "
-            f"another cluster's. If {files.ca} is right: {holder.cure}"
+            f"{files.cert} is not signed by a CA in {files.ca} ({error.verify_message}): one of the files "
+            f"belongs to another cluster. If {files.ca} is right: {holder.cure}"
         ) from None

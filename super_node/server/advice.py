@@ -19,7 +19,10 @@ def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> st
     cure = f"set `cluster.listen: {'0.0.0.0' if '.' in listens_on else repr('::')}` in config.yaml"
     now = _addresses(name)
     if now and listens_on not in now:
-        return f"{name} is {now[0]} now, but this node listens on {listens_on}: restart it; or {cure} first"
+        return (
+            f"{name} now resolves to {now[0]}, but this node listens on {listens_on}: restart it; or {cure} "
+            "first"
+        )
     if not ip_address(listens_on).is_loopback:
         return None
     others = (each.host for each in cluster.nodes if each.host != me.host)
@@ -54,8 +57,8 @@ def why_no_election(
         late = [node_id] if founded else []
         if founded and not away and node_id in voters:
             return (
-                f"node {node_id} has no vote: its data directory is new, and the cluster is not. If most "
-                f"nodes have lost their data, stop all and `{PROGRAM} restore` a backup"
+                f"node {node_id} cannot vote: its data directory is new, but the cluster is not. If most "
+                f"nodes have lost their data, stop all nodes and `{PROGRAM} restore` a backup"
             )
     running = set(voters) - set(away)
     if not away or not configuration.has_quorum(running) or configuration.has_quorum(running - set(late)):

@@ -58,7 +58,7 @@ class Monitor:
         meter, state, limit = self._node.meter, self._parts.core.state, self._samples_until_lost
         reason = None if status.role == "removed" else why_no_quorum(status)
         if reason is None and self._samples_without_quorum >= limit:
-            log.info("a quorum answers again: node %s leads term %d", status.leader_id, status.term)
+            log.info("the quorum is restored: node %s leads term %d", status.leader_id, status.term)
         self._samples_without_quorum = 0 if reason is None else self._samples_without_quorum + 1
         if self._samples_without_quorum == limit:
             meter.tell(NO_QUORUM, f"no quorum: {reason}; writes are refused")

@@ -36,8 +36,8 @@ class CertificateWatch:
         now = node.clock.monotonic_ms()
         if left_days < ENDS_SOON_DAYS and now >= self._next_alert_ms:
             self._next_alert_ms = now + DAY_S * 1000
-            fix = f"`{PROGRAM} certs node {node.node_id}` makes a new one"
-            node.meter.tell(CERTIFICATE, f"this node's certificate ends in {left_days} days: {fix}")
+            fix = f"`{PROGRAM} certs node {node.node_id}` issues a new one"
+            node.meter.tell(CERTIFICATE, f"this node's certificate expires in {left_days} days: {fix}")
 
 
 def reload_users(settings: Settings, users: Users) -> None:
@@ -47,8 +47,8 @@ def reload_users(settings: Settings, users: Users) -> None:
     try:
         changed = users.load()
     except ValueError as error:
-        log.error("the changed users file is not used, the one before stays in force: %s", error)
+        log.error("the changed users file is rejected, and the previous one remains in use: %s", error)
         return
     more = len(changed) - MAX_LOGGED_USERS
     names = ", ".join(changed[:MAX_LOGGED_USERS]) + (f" and {more} more" if more > 0 else "")
-    log.info("the users file is in force; new, changed or gone: %s", names or "nobody")
+    log.info("the users file is loaded; added, changed or removed users: %s", names or "nobody")

@@ -40,7 +40,7 @@ PERIODS = (1, 7, 30)  # days
 ON_RECORD = 10  # of each kind, for the owner of a follower
 CSV = "text/csv; charset=utf-8"
 XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
-LATE = "CLUSTERDOWN this node's worker does not answer"
+LATE = "CLUSTERDOWN this node's worker does not respond"
 _NOT_HERE = ("follower", "banned_s")
 
 
@@ -99,14 +99,16 @@ class Api:
         if path in ("rewards.csv", "rewards.xlsx"):
             first, last = _days(given)
             if not first <= last < midnight(datetime.now(UTC)):
-                return refusal("ERR from and to want days that are over (UTC), the first and the last", 404)
+                return refusal(
+                    "ERR from and to must be the first and last day (UTC), and both must have ended", 404
+                )
             members, all_columns = _yes(given, "members", "yes"), _yes(given, "all_columns", "no")
             return self._read(lambda records: _rewards(records, first, last, members, all_columns, path))
         count = b"%d" % number(given, "count", 100, 1, MOST)
         if path == "followers":
             state = given.get("state")
             if state not in (None, "active", "banned", "left"):
-                raise RefusedError("ERR state wants active, banned or left")
+                raise RefusedError("ERR state must be active, banned or left")
             cursor = b"%d" % number(given, "cursor", 0)
             return _ready_made(b"~FOLLOWERS", cursor, count, *([state.encode()] if state else []))
         if path in ("intervals", "claims"):
@@ -123,11 +125,11 @@ class Api:
         """The page that a thread of its own makes of what MongoDB has."""
         records = self._records
         if records is None:
-            raise RefusedError("NODATABASE this node has none")
+            raise RefusedError("NODATABASE this node has no database")
         return Later(
             [],
             partial(_unless_refused, lambda page: page),
-            lambda: refusal("NODATABASE MongoDB does not answer in time"),
+            lambda: refusal("NODATABASE MongoDB did not respond in time"),
             read=partial(_try, read, records),
         )
 
@@ -205,10 +207,10 @@ def _rewards(
     """The days from first to last as the file that path names."""
     kind = path.removeprefix("rewards.")
     if not records.has_all_until(last + DAY):
-        raise RefusedError("NODATABASE MongoDB does not have all of these days yet: ask again later")
+        raise RefusedError("NODATABASE MongoDB does not have all of these days yet: try again later")
     lines = list(islice(records.lines(first, last + DAY, members=members), MOST_LINES + 1))
     if len(lines) > MOST_LINES:
-        raise RefusedError(f"ERR more than {MOST_LINES} followers: type {PROGRAM} rewards --{kind}")
+        raise RefusedError(f"ERR more than {MOST_LINES} followers: use {PROGRAM} rewards --{kind}")
     together = total(lines)
     name = f"rewards-{first:%Y-%m-%d}-{last:%Y-%m-%d}.{kind}"
     disposition = ("Content-Disposition", f'attachment; filename="{name}"')
@@ -222,7 +224,7 @@ def _rewards(
 def _yes(given: dict[str, str], name: str, default: str) -> bool:
     text = given.get(name, default)
     if text not in ("yes", "no"):
-        raise RefusedError(f"ERR {name} wants yes or no")
+        raise RefusedError(f"ERR {name} must be yes or no")
     return text == "yes"
 
 
@@ -237,7 +239,7 @@ def _day(given: dict[str, str], name: str, default: datetime) -> datetime:
     try:
         return default if text is None else datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC)
     except ValueError:
-        raise RefusedError(f"ERR {name} wants a day such as 2026-11-30") from None
+        raise RefusedError(f"ERR {name} must be a date such as 2026-11-30") from None
 
 
 def _ready_made(*words: bytes) -> Later:

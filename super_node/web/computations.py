@@ -123,7 +123,7 @@ class Computations(Generic[_Result]):
                 result = refusal(refused.error)
             except Exception:
                 log.exception("a page cannot be computed")
-                result = refusal("ERR this node has a fault: its log says which", 500)
+                result = refusal("ERR internal error: see this node's log", 500)
             rest_s, now_s = REST * (self._cpu_clock() - began_s), self._clock()
             fresh_s = max(rest_s, self._min_fresh_s)
             if isinstance(result, Page):

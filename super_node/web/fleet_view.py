@@ -69,13 +69,13 @@ class Query(NamedTuple):
         texts |= {"scope": given.get("scope", "fleet"), "sort": given.get("sort", "health")}
         query = cls(**texts, page=number(given, "page", 1, 1, MOST_PAGES))
         if query.scope not in ("fleet", "owner"):
-            raise RefusedError("ERR scope takes fleet or owner")
+            raise RefusedError("ERR scope must be fleet or owner")
         if len(query.q) > MAX_SEARCH:
-            raise RefusedError(f"ERR q takes up to {MAX_SEARCH} characters")
+            raise RefusedError(f"ERR q must have at most {MAX_SEARCH} characters")
         if "health" in given and query.health not in _URGENCY:
-            raise RefusedError(f"ERR health takes {', '.join((*HEALTH_NAMES, RETIRED))}")
+            raise RefusedError(f"ERR health must be one of {', '.join((*HEALTH_NAMES, RETIRED))}")
         if query.sort.removeprefix("-") not in SORTS:
-            raise RefusedError(f"ERR sort takes {', '.join(SORTS)}; put - in front to reverse it")
+            raise RefusedError(f"ERR sort must be one of {', '.join(SORTS)}; put - in front to reverse it")
         return query
 
 
@@ -98,7 +98,7 @@ class FleetView:
         RefusedError."""
         query = Query.of(given)
         if own and query.owner not in ("", own):
-            raise RefusedError("NOPERM this login reaches only its own services")
+            raise RefusedError("NOPERM this login has access only to its owner's services")
         if own:
             query = query._replace(owner=own, scope="owner")
         return self._boards.with_board(lambda board: self._page(board, query, for_owner=bool(own)))

@@ -9,7 +9,7 @@ from super_node.web.pages import Later, Page
 _FOR_PROGRAMS = ("/api/", "/health/", "/static/", "/status", "/metrics")
 _EXPLANATIONS = {
     401: ("Please log in", "Reload this page, and enter the user and password from your access file."),
-    403: ("This page is not open to you", "Your login reaches only its own pages."),
+    403: ("You do not have access to this page", "Your login gives access only to your own pages."),
     404: ("There is no such page", "Check the address. The service or the owner may have another id."),
     421: ("Unknown address", "Use a node's address, or set web.url in config.yaml to this one."),
     503: ("The cluster is unavailable", "It has no leader, or is busy. This page reloads itself."),

@@ -31,8 +31,8 @@ from super_node.web.statements import NO_STATEMENT, Statements
 PAGES, API = "/o/", api.PATH + "owners/"
 KEPT_PAYOUTS = 3
 STATEMENTS_FRESH_S = 60.0  # only what MongoDB adds to a statement can change
-_NOT_OWN = refusal("NOPERM this login reaches only the pages of its own owner")
-_NO_OWNER = refusal("ERR there is no owner with this id, and not exactly one with this name", 404)
+_NOT_OWN = refusal("NOPERM this login has access only to its owner's pages")
+_NO_OWNER = refusal("ERR no owner has this id, and the name is unknown or ambiguous", 404)
 
 _Show = Callable[[Owner], Page | Later]
 

@@ -64,7 +64,7 @@ def number(given: dict[str, str], name: str, default: int, low: int = 0, high: i
     if text is None:
         return default
     if not (text.isascii() and text.isdigit() and len(text) < 20 and low <= int(text) <= high):
-        raise RefusedError(f"ERR {name} wants a whole number from {low} to {high}")
+        raise RefusedError(f"ERR {name} must be a whole number from {low} to {high}")
     return int(text)
 
 
@@ -73,7 +73,7 @@ def page_number(query: str) -> int:
     return number(dict(parse_qsl(query, keep_blank_values=True)), "page", 1, 1)
 
 
-ONLY_READING = json_page({"error": "ERR only GET and HEAD"}, 405, ("Allow", "GET, HEAD"))
+ONLY_READING = json_page({"error": "ERR only GET and HEAD are allowed"}, 405, ("Allow", "GET, HEAD"))
 
 
 class Later(NamedTuple):
@@ -109,7 +109,7 @@ def answer(path: str, status: NodeStatus, now_monotonic_s: float) -> Page:
     if path == "/health/ready":
         reason = why_not_ready(status)
         return Page(200, TEXT, b"ready\n") if reason is None else Page(503, TEXT, f"{reason}\n".encode())
-    return Page(404, TEXT, f"not found; there are {', '.join(PATHS)}\n".encode())
+    return Page(404, TEXT, f"not found; the paths are {', '.join(PATHS)}\n".encode())
 
 
 def fields(status: NodeStatus, now_monotonic_s: float) -> dict[str, Any]:

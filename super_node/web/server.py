@@ -122,7 +122,7 @@ class Exchange:
         elif isinstance(event, h11.Data):
             self._body_bytes += max(len(event.data), LEAST_CHUNK_BYTES * event.chunk_start)
             if self._body_bytes > MAX_BODY_BYTES:
-                self.refuse(413, "the request has too large a body, or too many chunks")
+                self.refuse(413, "the request body is too large, or has too many chunks")
         elif isinstance(event, h11.EndOfMessage):
             self._answer()
         else:  # ConnectionClosed, or PAUSED behind a request that was the last one
@@ -297,7 +297,7 @@ class HttpServer:
         if self._listener is not None:
             self._thread.join(timeout_s)
             if self._thread.is_alive():
-                log.error("thread http does not end")
+                log.error("thread http did not stop")
                 return
             self._listener.close()
         self._poller.close()
@@ -390,7 +390,7 @@ class HttpServer:
             text = "is served without TLS, which security.tls.migrating allows"
             self._quiet_log.warning("plain", f"HTTP client {client.address}", text)
         elif first:
-            client.exchange.refuse(400, "this port speaks TLS: begin the address with https://")
+            client.exchange.refuse(400, "this port uses TLS: begin the address with https://")
 
     def _go_on(self, client: _Client, events: int = 0) -> None:
         """Ask the worker, send what there is to send, and choose what to wait for."""
@@ -485,8 +485,8 @@ class HttpServer:
         try:
             found = read()
         except Exception:
-            log.exception("an HTTP client gets no answer from MongoDB")
-            found = Error("ERR this node has a fault: its log says which")
+            log.exception("an HTTP request failed to read MongoDB")
+            found = Error("ERR internal error: see this node's log")
         finally:
             self._readers.release()
         self._replied(client, later, [found])
@@ -518,4 +518,4 @@ def _unless_faulty(make: Callable[[], Page | Later]) -> Page | Later:
         return make()
     except Exception:
         log.exception("a page cannot be served")
-        return Page(500, TEXT, b"this node has a fault: its log says which\n")
+        return Page(500, TEXT, b"internal error: see this node's log\n")

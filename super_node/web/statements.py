@@ -15,7 +15,7 @@ from super_node.pay.statement import STYLE, Statement
 from super_node.runtime.asking import Asker
 from super_node.web.pages import Page, refusal
 
-NO_STATEMENT = refusal("ERR this owner has no statement of such a payout", 404)
+NO_STATEMENT = refusal("ERR this owner has no statement for this payout", 404)
 _LONG = 100  # rows. A longer statement is rendered beforehand, so that it does not hold up the HTTP thread
 # A statement is one file, so its style is inline. The policy allows that style by its hash, and nothing else.
 _POLICY = (

@@ -115,8 +115,8 @@ def test_nothing_is_overwritten(config: Path, capsys: pytest.CaptureFixture[str]
     [
         ("ca.pem", None, "`super_node.py certs init`"),
         ("ca.key", None, "`super_node.py certs init`"),
-        ("ca.pem", "nonsense", "ca.pem holds no certificate"),
-        ("ca.key", "nonsense", "ca.key holds no key"),
+        ("ca.pem", "nonsense", "ca.pem contains no usable certificate"),
+        ("ca.key", "nonsense", "ca.key contains no usable key"),
     ],
 )
 def test_a_ca_that_cannot_be_used_is_one_line(
@@ -137,7 +137,7 @@ def test_a_ca_that_has_ended_or_has_another_key_signs_nothing(
 ) -> None:
     long_ago = datetime.datetime(2001, 1, 1, tzinfo=datetime.UTC)
     make_ca(Path("certs"), "test", now=long_ago)
-    assert "certs/ca.pem ended on 2010-12-29" in certs(capsys, "node", "4")[1]
+    assert "certs/ca.pem expired on 2010-12-29" in certs(capsys, "node", "4")[1]
     make_ca(Path("other"), "test")
     Path("other/ca.key").rename("certs/ca.key")
     assert "certs/ca.key is not the key of certs/ca.pem" in certs(capsys, "node", "4")[1]

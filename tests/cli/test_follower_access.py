@@ -94,7 +94,7 @@ def test_a_new_secret_ends_the_old_one_also_of_a_user_that_was_made_meanwhile(
 
 def test_the_line_that_revokes_works_as_it_is_printed(nodes: Nodes, run: Run) -> None:
     _, out, err = run("revoked")
-    words = shlex.split(err.partition(f"To revoke one: {PROGRAM} ")[2])
+    words = shlex.split(err.partition(f"To revoke a login: {PROGRAM} ")[2])
     assert words[:3] == ["cli", "--config", str(nodes.cluster.config)]
     assert super_node.main(words) == 0
     secret = out.partition("secret: ")[2].split()[0]
@@ -121,7 +121,7 @@ def test_a_node_without_a_quorum_is_not_asked_for_each_name(
 def test_no_other_user_is_taken_for_a_followers(run: Run) -> None:
     code, out, err = run("admin", "--new-secret")
     assert (code, out) == (1, "")
-    assert "other rights" in err
+    assert "different permissions" in err
 
 
 @pytest.mark.parametrize("name", ["node-1", "default", "a@b", "w*", "..", "x" * 65])

@@ -56,7 +56,7 @@ from tests.support.waiting import eventually
         (
             "{cluster: {listen: 192.0.2.1}, security: {insecure: true}}",
             None,
-            "config.yaml: cluster.listen: wants an address of this machine, got 192.0.2.1:7101",
+            "config.yaml: cluster.listen: must be an address of this machine, got 192.0.2.1:7101",
         ),
     ],
 )
@@ -147,7 +147,7 @@ SHIPPED = ("--config", str(ROOT / "config.yaml"))
         (("--config", "/nope.yaml", "status"), "/nope.yaml: there is no such file"),
         ((), "--id N"),
         (("--id", "x"), "--id"),
-        (("--id", "1", "status"), "does not go with status"),
+        (("--id", "1", "status"), "cannot be used with status"),
         (("dance",), "dance"),
         (("status", "--dance"), "--dance"),
         (("follower", "--id", "a"), "--connect"),

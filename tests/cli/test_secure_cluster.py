@@ -60,7 +60,7 @@ def problem(cluster: Cluster, security: SecuritySettings) -> str | None:
 
 def test_status_logs_in_as_the_settings_say(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
     code, told = run(capsys, cluster, "status")
-    notes = [note for note in told["notes"] if not note.startswith("MongoDB is away")]  # there is none
+    notes = [note for note in told["notes"] if not note.startswith("MongoDB is unreachable")]  # there is none
     assert (code, told["healthy"], notes) == (0, True, [])
 
 
@@ -76,7 +76,7 @@ def test_cli_logs_in_by_certificate_or_secret(
     assert f"user={MONITOR}" in capsys.readouterr().out
     monkeypatch.setenv("SUPER_NODE_SECURITY__LOGIN__SECRET", "wrong")
     assert super_node.main([*words[:3], "--node", "2", "PING"]) == 1
-    assert "refuses security.login" in capsys.readouterr().err
+    assert "rejects security.login" in capsys.readouterr().err
 
 
 def test_each_refusal_names_the_key_that_mends_it(cluster: Cluster, tmp_path: Path) -> None:
@@ -89,20 +89,20 @@ def test_each_refusal_names_the_key_that_mends_it(cluster: Cluster, tmp_path: Pa
     (tmp_path / "no-ca").write_text("nonsense")
     spoiled = replace(security, login=monitor, tls=replace(security.tls, ca=str(tmp_path / "no-ca")))
     for settings, key in (
-        (OPEN, "security.client_tls has to be true"),
+        (OPEN, "set security.client_tls to true"),
         (
             replace(security, login=LoginSettings()),
-            "wants a login: write the name of a user into security.login",
+            "requires a login: set security.login",
         ),
-        (wrong, f"refuses security.login: {MONITOR} has another secret"),
+        (wrong, f"rejects security.login: the password is wrong, or the user {MONITOR}"),
         (cluster.protection.of("w-1"), "NOPERM this user has no permissions to run the 'raft|info' command"),
-        (foreign, "does not fit security.tls.ca"),
+        (foreign, "cannot be verified with security.tls.ca"),
     ):
         told = str(problem(cluster, settings))
         assert key in told
         assert "0000" not in told
-    assert "no-ca holds no certificate" in str(problem(cluster, spoiled))
-    with pytest.raises(ConfigError, match=r"login\.user: wants .*client-nobody\.pem.*certs client nobody"):
+    assert "no-ca contains no usable certificate" in str(problem(cluster, spoiled))
+    with pytest.raises(ConfigError, match=r"login\.user: requires .*client-nobody\.pem.*certs client nobody"):
         problem(cluster, cluster.protection.of("nobody"))
 
 
@@ -111,7 +111,7 @@ def test_each_refusal_names_the_key_that_mends_it(cluster: Cluster, tmp_path: Pa
     [
         (client_name("before", "admin"), True, 0, "is for client admin of cluster 'before'"),
         (node_name(NAME, 1), True, 0, "is for node 1 of"),
-        (client_name(NAME, "admin"), False, 0, "another CA"),
+        (client_name(NAME, "admin"), False, 0, "a CA that is not in"),
         (client_name(NAME, "admin"), True, 1000, "not now"),
     ],
 )
@@ -130,7 +130,7 @@ def test_a_wrong_certificate_of_a_client_is_told_as_what_it_is(
 def test_a_certificate_for_another_host_is_told_with_its_cure(cluster: Cluster) -> None:
     moved = replace(load_settings(cluster.config, {}).member(1), host="127.1")
     told = str(ask_node(moved, cluster.security, timeout_s=10).problem)
-    assert "another host" in told and "certs node 1" in told
+    assert "not valid for the host" in told and "certs node 1" in told
 
 
 def test_the_cashier_of_the_manual_pays(

@@ -53,7 +53,7 @@ def test_notes_tell_of_certificates_that_end_soon_and_of_users_files_that_differ
     day = 86400
     told = [f"{info(n)}\r\ncertificate_expires:{n * 20 * day}\r\nusers_digest:{n // 2}" for n in (1, 2, 3)]
     ends, differ = judge(reports(*told)).notes(now_s=0)
-    assert ends.startswith("node 1: its certificate ends on 1970-01-21: ")
+    assert ends.startswith("node 1: its certificate expires on 1970-01-21: ")
     assert "certs node 1" in ends
     assert "between nodes 1 / 2, 3:" in differ
     assert judge(reports(info(1), info(2), None)).notes(now_s=0) == []
@@ -66,12 +66,12 @@ def test_new_rules_wait_for_a_node_of_the_release_before_and_then_keep_it_out() 
         assert judge(reports(f"{leader}{newer}1", second, f"{info(3)}{newer}1")).notes(now_s=0) == []
     waiting = judge(reports(f"{leader}{newer}1", info(2), f"{info(3)}{newer}1"))
     assert waiting.sound
-    assert waiting.notes(now_s=0) == ["the rules of the newer release wait for node 2: update it"]
+    assert waiting.notes(now_s=0) == ["the newer release's rules take effect once you upgrade node 2"]
     raised = judge(reports(f"{leader}{newer}2", info(2), f"{info(3)}{newer}2"))
     assert not raised.sound
     assert raised.notes(now_s=0) == []
     (refusal,) = to_tree(raised)["refusals"]
-    assert refusal.startswith("node 2: refused by the others") and "install" in refusal
+    assert refusal.startswith("node 2: rejected by the other nodes") and "upgrade" in refusal
     assert refusal in shown(raised, 200)
     removed = info(1, "leader", voters="1,3")
     assert judge(reports(f"{removed}{newer}2", info(2), f"{info(3)}{newer}2")).sound
@@ -228,7 +228,7 @@ def test_dead_silent_and_mistaken_nodes_are_told_with_the_reason(
     assert [node.problem for node in report.nodes] == [
         "connection refused",
         "no answer in time",
-        "node 7 answers at this address",
+        "node 7 responds at this address",
     ]
     cluster.nodes[1].kill()
     assert super_node.main(["status", "--json", "--config", str(cluster.config(tmp_path))]) == 1
@@ -257,7 +257,7 @@ def test_it_says_what_to_type_on_which_machine(uri: str, local: bool) -> None:
         NodeReport(nodes[2], {}, "no answer in time", Failure.UNREACHABLE),
     )
     start, reach, majority, *database = missing(judge((first, refused, away)), settings, Path("config.yaml"))
-    assert "on host-2 type `sudo sh machine-2/install.sh 2`" in start
+    assert "on host-2, run `sudo sh machine-2/install.sh 2`" in start
     assert "host-3" in reach and "7201" in reach
     assert "2 of 3" in majority
     assert ["database.uri" in each for each in database] == [True] * local
@@ -272,7 +272,7 @@ def test_it_says_what_to_type_on_which_machine(uri: str, local: bool) -> None:
 def test_it_does_not_ask_to_start_a_node_that_was_removed() -> None:
     cluster = judge(reports(info(1, "leader", voters="1,2"), info(2, voters="1,2"), None))
     (step,) = missing(cluster, settings_from({}), Path("config.yaml"))
-    assert "node 3 is no member" in step
+    assert "node 3 is not a member" in step
 
 
 @pytest.mark.parametrize(("names", "lacks"), [(["node-1"], True), (["node-1", "w-1"], False), (None, False)])

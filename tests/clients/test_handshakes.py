@@ -326,7 +326,7 @@ def test_new_files_count_for_the_next_client_and_bad_ones_change_nothing(
     live.key.write_text("no key")
     certificates.refresh()
     certificates.refresh()
-    assert caplog.text.count("the changed certificate is not used") == 1
+    assert caplog.text.count("the changed certificate is rejected") == 1
     connect(harness, trusting(old))
     install(new)
     certificates.refresh()

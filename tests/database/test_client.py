@@ -111,10 +111,10 @@ def test_a_new_ca_counts_at_once_and_a_broken_one_never(
     assert connection.client() is first
     ca.write_text("half a file")
     assert connection.client() is first
-    assert "are not used" in caplog.text
+    assert "are rejected" in caplog.text
     ca.write_bytes(new)
     second = connection.client()
     assert second is not first
     assert connection.client() is second
-    assert "are in force" in caplog.text
+    assert "are in use" in caplog.text
     connection.close()

@@ -420,7 +420,7 @@ def test_another_ledger_is_left_alone(lost: Projected, client: Any) -> None:
         read_later(lost.settings, backup)
     database["summary"].update_one({}, {"$inc": {"term": -1}})
     database["projection"].update_one({}, {"$inc": {"applied_index": -1}})
-    with pytest.raises(OtherLedgerError, match="set back to a time before the backup"):
+    with pytest.raises(OtherLedgerError, match="restored to a state from before the backup"):
         read_later(lost.settings, backup)
     database["projection"].update_one({}, {"$set": {"format": 99}})
     with pytest.raises(OtherLedgerError, match="newer release"):

@@ -115,7 +115,7 @@ def test_away_at_the_start_then_started(
     eventually(lambda: caught_up(model), "everything is projected")
     eventually(lambda: projector.state == "ok", "the state is ok again")
     (news,) = lines(caplog)
-    assert "takes writes again after" in news
+    assert "accepts writes again after" in news
     with new_client(own_server.uri) as client:
         assert stored(client["ledger"]) == model.documents()
 
@@ -265,7 +265,7 @@ def test_a_wiped_database_gets_every_follower_again(
     assert source.asked_full == [0, 2, 4], "in pieces"
     (warning,) = lines(caplog, logging.WARNING)
     assert "wiped or restored" in warning
-    assert "log indexes 1 to 3 may be missing" in warning
+    assert "log indexes 1 to 3 may be permanently missing" in warning
     model.close_interval()
     eventually(lambda: caught_up(model), "it goes on")
     assert stored(client[name]) == model.documents(intervals_from=lost)
@@ -312,7 +312,7 @@ def test_a_database_restored_from_a_backup_gets_every_follower_again(
     assert stored(client[name])["rewards"] == model.documents()["rewards"]
     (warning,) = lines(caplog, logging.WARNING)
     assert "log indexes up to 1, the ledger had written up to 2" in warning
-    assert "log indexes 2 to 2 may be missing" in warning
+    assert "log indexes 2 to 2 may be permanently missing" in warning
 
 
 def test_an_older_dump_that_is_restored_under_a_running_cluster_is_noticed(
@@ -549,7 +549,7 @@ def test_documents_in_a_newer_format_are_left_alone(
     projector.start()
     eventually(lambda: projector.state == "newer", "the newer format is noticed")
     (error,) = lines(caplog, logging.ERROR)
-    assert name in error and "format 99" in error and "update this node" in error
+    assert name in error and "format 99" in error and "upgrade this node" in error
     assert client[name].list_collection_names() == ["projection"]
     assert model.projected == 0
 

@@ -266,7 +266,7 @@ def test_an_absent_mongodb_is_named_in_time(monkeypatch: pytest.MonkeyPatch) -> 
     away = Records(DatabaseSettings(uri=f"mongodb://me:secret@127.0.0.1:{free_port()}"))
     began = time.monotonic()
     with pytest.raises(
-        ReportError, match=r"MongoDB at mongodb://\*\*\*@127.0.0.1:\d+ does not answer"
+        ReportError, match=r"MongoDB at mongodb://\*\*\*@127.0.0.1:\d+ does not respond"
     ) as error:
         away.report(TODAY, TODAY)
     assert "secret" not in str(error.value) and time.monotonic() - began < 20

@@ -345,7 +345,7 @@ def test_a_checkpoint_that_vanished_is_not_made_anew(client: Any, name: str) -> 
 @pytest.mark.parametrize("value", [None, "12", 1.5, {}])
 def test_a_document_that_is_no_checkpoint_is_refused(client: Any, name: str, value: object) -> None:
     client[name]["projection"].insert_one({"_id": "test", "applied_index": value})
-    with pytest.raises(RefusedDocumentError, match="is no checkpoint"):
+    with pytest.raises(RefusedDocumentError, match="is not a checkpoint"):
         writer_of(client, name).read_checkpoint()
 
 

@@ -269,7 +269,7 @@ def test_it_goes_on_when_the_leader_is_killed(demo: RunningDemo) -> None:
     told = len(demo.output())
     os.kill(pid, signal.SIGKILL)
     eventually(
-        lambda: f"node-{leader} ended (killed by SIGKILL)" in demo.output(), "the demo's word of it", 20
+        lambda: f"node-{leader} exited (killed by SIGKILL)" in demo.output(), "the demo's word of it", 20
     )
 
     next_leader = re.compile(r"node \d is the leader, term")

@@ -80,7 +80,7 @@ def test_a_silent_port_is_no_mongodb() -> None:
 
 def test_a_port_in_use_is_told_at_once(server: EmbeddedServer, tmp_path: Path) -> None:
     second = EmbeddedServer(tmp_path, port=server.port)
-    with pytest.raises(DemoError, match=f"127.0.0.1:{server.port}: the port is taken"):
+    with pytest.raises(DemoError, match=f"127.0.0.1:{server.port}: the port is in use"):
         second.start()
     assert not second.running
 
@@ -90,7 +90,7 @@ def test_a_server_that_ends_at_once_is_told_with_its_last_words(tmp_path: Path, 
     broken = new_server(tmp_path, program)
     (tmp_path / DATA[program]).mkdir()
     (tmp_path / DATA[program] / "WiredTiger").mkdir()  # where a file belongs
-    with pytest.raises(DemoError, match=f"ended at once, see {tmp_path}/server.log: .+"):
+    with pytest.raises(DemoError, match=f"exited immediately, see {tmp_path}/server.log: .+"):
         broken.start()
     assert not broken.running
 

@@ -80,7 +80,7 @@ def test_a_fresh_demo_empties_only_its_own_directory(tmp_path: Path) -> None:
 @pytest.mark.parametrize("keep", [True, False])
 def test_a_directory_with_other_files_is_refused_and_left_alone(tmp_path: Path, keep: bool) -> None:
     (tmp_path / "thesis.txt").write_text("years of work")
-    with pytest.raises(DemoError, match="not a demo's"):
+    with pytest.raises(DemoError, match="that no demo created"):
         prepare_directory(tmp_path, keep)
     assert (tmp_path / "thesis.txt").read_text() == "years of work"
 

@@ -102,7 +102,7 @@ def test_notes_hide_no_row_and_one_without_an_address_is_named(
     rows = '#1 customer,a,json://h/a\n# remark\n,#b,json://h/b\n,c,\n"two,\nlines, a@b.org",d,json://h/d'
     (tmp_path / "f").write_text(f"note,follower,address\n{rows}")
     assert [row.followers for row in AddressFile(tmp_path / "f").addresses.rows] == ["a", "d"]
-    assert "no address in line 5" in capsys.readouterr().err
+    assert "skipped line 5" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

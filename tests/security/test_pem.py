@@ -68,8 +68,8 @@ def test_what_cannot_be_read_is_told_with_its_cause(tmp_path: Path) -> None:
     text = files.ca.read_text()
     for data, cause in (
         (b"", "is empty"),
-        ((text + text[:200]).encode(), "cut off"),
-        ((text[:200] + "\n" + text).encode(), "cut off"),
+        ((text + text[:200]).encode(), "truncated"),
+        ((text[:200] + "\n" + text).encode(), "truncated"),
         ((text[:100] + text[165:]).encode(), "damaged"),
         (text.replace("-----", "—–").encode(), "-----BEGIN"),
         (files.key.read_bytes(), "PRIVATE KEY"),

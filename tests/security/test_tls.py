@@ -200,7 +200,7 @@ def test_files_that_cannot_be_used_are_named_once_and_change_nothing(
     certificates.refresh()
     certificates.refresh()
     assert certificates.current is before
-    assert caplog.text.count("the changed certificate is not used") == 1
+    assert caplog.text.count("the changed certificate is rejected") == 1
     assert str(path) in caplog.text
     with pytest.raises(OSError, match=path.name):
         load(files)
@@ -209,7 +209,7 @@ def test_files_that_cannot_be_used_are_named_once_and_change_nothing(
 @pytest.mark.parametrize(
     ("name", "says"),
     [
-        (node_name("be/fore", 1), "is for node 1 of cluster 'be/fore', this is node 1 of cluster 'test'"),
+        (node_name("be/fore", 1), "is for node 1 of cluster 'be/fore', but this is node 1 of cluster 'test'"),
         (node_name("test", 2), "is for node 2 of"),
         (client_name("test", "1"), "is for client 1 of"),
         (node_name("test", 1), "is not signed by"),

@@ -18,7 +18,7 @@ NAMES = {"debian": "127.0.1.1", "localhost": "127.0.0.1", "a": "10.0.0.1", "b": 
     [
         ("debian b", "127.0.1.1", "listens on 127.0.1.1 (that is debian"),
         ("127.0.0.1 b", "127.0.0.1", "no other machine"),
-        ("a b", "10.0.0.9", "a is 10.0.0.1 now"),
+        ("a b", "10.0.0.9", "a now resolves to 10.0.0.1"),
         ("debian b", "0.0.0.0", None),
         ("debian debian", "127.0.1.1", None),
         ("localhost 127.0.0.2", "127.0.0.1", None),

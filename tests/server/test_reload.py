@@ -48,7 +48,7 @@ def test_a_certificate_that_ends_soon_is_told_of_once_a_day(node: RaftNode, tmp_
     for _ in range(3):
         node.refresh()
     (trouble,) = node.meter.troubles
-    assert trouble.what.startswith("this node's certificate ends in 20 days: ")
+    assert trouble.what.startswith("this node's certificate expires in 20 days: ")
     assert "certs node 1" in trouble.what
     node.clock.ahead_ms = DAY_MS  # type: ignore[attr-defined]
     node.refresh()

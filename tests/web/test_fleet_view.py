@@ -125,7 +125,7 @@ def test_trouble_in_the_cluster_is_told() -> None:
     assert served.json("fleet")["cluster_troubles"] == []
     served.status = {"unmeasured": "overloaded=2/4"}
     shown = served.json("fleet")
-    assert shown["cluster_health"] == "warning" and "go unmeasured" in shown["cluster_troubles"][0]
+    assert shown["cluster_health"] == "warning" and "cannot be measured" in shown["cluster_troubles"][0]
     figures = Figures(version="0.9.0", disk_free_bytes=10**6, certificate_expires=86_400)
     served.status = {"silent": (3,), "heard": (Heard(2, 1.0, 0.0, figures),)}
     served.book.at_ms += UNSTORED_MS

@@ -36,7 +36,7 @@ def test_an_owner_lands_on_its_page_and_opens_a_statement(office: Office, serve:
     expect(page.locator("#place")).to_have_text(f"{EVIL} (ann)")
     expect(page.locator("#pay div").first).to_have_text("Earned so far Provisional3,750.00 USDm")
     expect(page.locator("#services tbody th")).to_have_text([LONG])
-    page.get_by_text("How the amount comes about").press("Enter")
+    page.get_by_text("How the amount is calculated").press("Enter")
     expect(page.locator("#lines tbody th")).to_have_text([LONG, "sold"], use_inner_text=True)
     expect(page.locator("#links a")).to_have_count(1)
     assert page.locator("img").count() == 0 and page.evaluate("document.documentElement.scrollWidth") <= 360

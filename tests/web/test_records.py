@@ -76,7 +76,7 @@ def test_rewards_of_days_that_are_over(server: Any, client: Any, name: str) -> N
 
     # Yesterday's last turns may not be in MongoDB yet.
     missing = ask(server.uri, name, "rewards.csv", f"from={day}")
-    assert missing.code == 503 and b"ask again later" in missing.body
+    assert missing.code == 503 and b"try again later" in missing.body
     for wrong in ("from=2026-13-01", "to=x"):
         assert ask(server.uri, name, "rewards.csv", wrong).code == 400, wrong
     for never in ("to=9999-12-31", "from=2026-11-02&to=2026-11-01"):
@@ -178,9 +178,9 @@ def test_mongodb_says_why_of_the_turns_for_which_the_ledger_does_not(
 def test_without_mongodb_a_page_says_so(name: str) -> None:
     uri = f"mongodb://127.0.0.1:{free_port()}/?serverSelectionTimeoutMS=100"
     found = json.loads(ask(uri, name, "records/a").body)
-    assert "does not answer" in found["problem"] and found["periods"] == []
+    assert "does not respond" in found["problem"] and found["periods"] == []
     found = json.loads(ask(uri, name, "turns/a").body)
-    assert "does not answer" in found["problem"] and found["turns"] == []
+    assert "does not respond" in found["problem"] and found["turns"] == []
     refused = ask(uri, name, "rewards.csv")
     assert refused.code == 503 and b"127.0.0.1" not in refused.body
 
@@ -201,7 +201,7 @@ def test_a_refused_login_is_not_told_as_silence(tmp_path: Path) -> None:
     with new_server(tmp_path / "mongo", options=["--auth"]) as server:
         uri = server.uri.replace("://", "://joe:hunter2@")
         problem = json.loads(ask(uri, "ledger", "records/a").body)["problem"]
-        assert "refuses" in problem and "127.0.0.1" not in problem
+        assert "rejects" in problem and "127.0.0.1" not in problem
         with closing(Records(DatabaseSettings(uri=uri), "test")) as records:
             for _ in range(2):
                 with pytest.raises(ReportError, match="correct user, password"):

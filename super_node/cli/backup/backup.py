@@ -111,17 +111,22 @@ class Source:
                     self._judge("RAFT SNAPSHOT", link.ask("RAFT", "SNAPSHOT"))
                 opened = self.open()
             except LinkLost as reason:
-                raise BackupError(f"{self}: lost while it took a snapshot: {reason}") from reason
+                raise BackupError(
+                    f"{self}: the connection was lost while it took a snapshot: {reason}"
+                ) from reason
             if opened[0] >= floor:
                 return opened
             self.release(opened[0])
-        raise BackupError(f"{self}: its newest snapshot is of entry {opened[0]}, wanted {floor} or later")
+        raise BackupError(
+            f"{self}: its newest snapshot ends at entry {opened[0]}, but the backup needs entry {floor} or "
+            "later"
+        )
 
     def open(self) -> tuple[int, int, int]:
         """RAFT BACKUP OPEN: (index, term, bytes) of the newest snapshot. Raises LinkLost too."""
         answer = self._judge("RAFT BACKUP OPEN", self._connected().ask("RAFT", "BACKUP", "OPEN"))
         if not isinstance(answer, list) or len(answer) != 3 or not all(isinstance(n, int) for n in answer):
-            raise BackupError(f"{self}: answers {answer!r:.100} to RAFT BACKUP OPEN")
+            raise BackupError(f"{self}: returned {answer!r:.100} for RAFT BACKUP OPEN")
         index, term, size = answer
         return index, term, size
 
@@ -139,7 +144,7 @@ class Source:
         if (error := error_text(answer)) is not None and not error.startswith((*TRY_AGAIN, "NOPERM")):
             raise NotOpenError(error)
         if not isinstance(self._judge("RAFT BACKUP READ", answer), bytes):
-            raise BackupError(f"{self}: answers {answer!r:.100} to RAFT BACKUP READ")
+            raise BackupError(f"{self}: returned {answer!r:.100} for RAFT BACKUP READ")
         piece: bytes = answer
         return piece
 
@@ -169,7 +174,7 @@ def find_source(cluster: ClusterClient) -> tuple[Source, int]:
     try:
         info = cluster.run(_info_after_read)
     except UnavailableError as error:
-        raise BackupError(f"no node answers a read: {error}") from error
+        raise BackupError(f"no node can serve a read: {error}") from error
     applied = max(0, whole_number(info.get("applied_index", "")) or 0)
     return Source(cluster.address, info.get("node_id", "?"), cluster.security), applied
 
@@ -220,13 +225,15 @@ def _fetch(
         # Read back, every checksum.
         header = SnapshotFile(ReadOnlyDisk(), partial).verify(DoneSoFar(advance))
         if (header.index, header.term, new.size) != (index, term, size):
-            raise BackupError(f"{source}: sent another snapshot than it said; nothing was kept")
+            raise BackupError(
+                f"{source}: sent a different snapshot from the one it announced; nothing was saved"
+            )
         _check_target(file, force)
         new.put_in_place(file)
     except CorruptFileError as error:
         raise BackupError(
-            f"{source}: what it sent is damaged at byte {error.offset}: {error.reason}. Nothing was kept; "
-            f"`verify` its data directory, and back up from another node"
+            f"{source}: the snapshot that it sent is damaged at byte {error.offset}: {error.reason}. "
+            "Nothing was saved; `verify` its data directory, and back up from another node"
         ) from error
     except (StorageError, DiskFullError) as error:
         raise BackupError(str(error)) from error
@@ -245,13 +252,15 @@ def _pieces(source: Source, opened: tuple[int, int, int]) -> Iterator[bytes]:
             for piece in source.read(index, offset, size):
                 offset, failures = offset + len(piece), 0
                 if not piece or offset > size:
-                    raise BackupError(f"{source}: its snapshot ends at byte {offset}, it said {size}")
+                    raise BackupError(
+                        f"{source}: its snapshot ends at byte {offset}, but it announced {size} bytes"
+                    )
                 yield piece
         except (LinkLost, NotOpenError) as reason:
             if failures == RESUMES:
                 raise BackupError(
-                    f"{source}: broke off at byte {offset} of {size}: {reason}; given up after {failures} "
-                    "attempts to go on"
+                    f"{source}: the transfer failed at byte {offset} of {size}: {reason}; gave up after "
+                    f"{failures} attempts to resume"
                 ) from reason
             failures += 1
             if isinstance(reason, NotOpenError):
@@ -268,8 +277,8 @@ def _open_again(source: Source, opened: tuple[int, int, int]) -> None:
         if found != opened:
             source.release(found[0])
             raise BackupError(
-                f"{source}: was started again in the middle; its newest snapshot is now of entry {found[0]}, "
-                f"no longer of {opened[0]}: back up again"
+                f"{source}: restarted during the backup, and its newest snapshot now ends at entry "
+                f"{found[0]} instead of {opened[0]}: run the backup again"
             )
 
 
@@ -285,12 +294,12 @@ def _keep_newest(backup: Backup, keep: int) -> Backup:
     try:
         return msgspec.structs.replace(backup, dropped=drop_oldest(Path(backup.file), backup.cluster, keep))
     except OSError as error:
-        raise BackupError(f"{backup.file} is sound, but older ones cannot be removed: {error}") from error
+        raise BackupError(f"{backup.file} is intact, but older backups cannot be removed: {error}") from error
 
 
 def _check_target(file: Path, force: bool) -> None:
     if file.is_dir():
-        raise BackupError(f"{file}: is a directory, wanted the name of a file; or type --dir before it")
+        raise BackupError(f"{file}: is a directory; give a file name, or use --dir")
     if not file.parent.is_dir():
         raise BackupError(f"{file}: there is no directory {file.parent}")
     try:
@@ -298,7 +307,9 @@ def _check_target(file: Path, force: bool) -> None:
     except OSError as error:
         raise BackupError(f"{file}: cannot tell whether it exists: {error.strerror}") from error
     if exists and not force:
-        raise BackupError(f"{file}: exists; --force overwrites it, --dir DIR writes a new one each time")
+        raise BackupError(
+            f"{file}: already exists; use --force to overwrite it, or --dir DIR to write a new file each time"
+        )
 
 
 # --- the command
@@ -341,7 +352,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Prints what was backed up; 0, or 1 with one line on standard error. Raises ConfigError."""
     if options.keep is not None and options.dir is None:
-        failed("backup", "--keep goes with --dir DIR, not with FILE")
+        failed("backup", "--keep requires --dir DIR instead of FILE")
         return 2
     try:
         with ended_by_sigterm(), progress_bar() as (stage, advance):
@@ -370,8 +381,9 @@ def to_text(backup: Backup, config: Path) -> str:
     restore = escape(shlex.join([backup.file, "--config", str(config)]))
     return (
         f"[bold green]{escape(backup.file)}[/bold green]: {backup.bytes:,} bytes, every checksum verified, "
-        f"in {backup.seconds} s\ncluster {escape(backup.cluster)} up to entry {backup.index} of term "
-        f"{backup.term}, from node {escape(backup.node)} at {escape(backup.address)}\n"
-        f"It holds all that was acknowledged before this command began. To use it: {PROGRAM} restore "
-        f"{restore}{dropped}"
+        f"in {backup.seconds} s\n"
+        f"cluster {escape(backup.cluster)} up to entry {backup.index} of term {backup.term}, from node "
+        f"{escape(backup.node)} at {escape(backup.address)}\n"
+        "It contains every write that was acknowledged before this command started. To restore it: "
+        f"{PROGRAM} restore {restore}{dropped}"
     )

@@ -46,7 +46,7 @@ _OF_PERIOD = dict.fromkeys(money_list.HEAD, ())
 _OPTIONAL = ("name", "account", "serial")
 _PERIOD = re.compile(r"[0-9]{4}-(W[0-9]{2}|[0-9]{2}(-[0-9]{2})?)(\.[0-9]{1,9})?")
 _PLAIN = re.compile(r"[0-9]{1,50}(\.[0-9]{1,36})?")
-_CURE = "take the file as `payout` wrote it"
+_CURE = "use the file as `payout` wrote it"
 # What spreadsheets make of a name: a number, a time, a date or #NAME?. No other name becomes one like w-1.
 _MADE_BY_SPREADSHEETS = re.compile(r"[\d#+.-]|[^\W\d]{3,4}\.?[- ]\d\d?\Z")
 _NUMBER = re.compile(r"[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?", re.ASCII)  # which it would write another way
@@ -93,7 +93,7 @@ def _read(path: Path, name: str, known: Collection[str], more: Known) -> PaidLis
     if "period" in table.columns:
         return _period_list(table, name, more)
     if not (name or told):
-        raise PaidListError(f"does not tell the payout's name: say --paid NAME={path}")
+        raise PaidListError(f"does not contain the payout's name: use --paid NAME={path}")
     payout = _payout(name, told)
     claims = _claims(table, known)
     _check_names(table.rows[: len(claims)], "follower", known, is_csv=not told)
@@ -169,7 +169,7 @@ def _table(path: Path, content: bytes) -> tuple[str, Table]:
 
 def _check_state(state: str) -> None:
     if state in ("dry run", "undone"):
-        raise PaidListError(f"is of a payout that was not made ({state})")
+        raise PaidListError(f"lists a payout that was not made ({state})")
 
 
 def _claims(table: Table, known: Collection[str]) -> list[tuple[str, int]]:
@@ -187,7 +187,9 @@ def _claims(table: Table, known: Collection[str]) -> list[tuple[str, int]]:
         if is_total and points == sum(each for _, each in found):
             break
         if not _is_name(name):
-            raise PaidListError(f"line {row.line}: {name[:80] or 'nothing'!r} is no follower's name: {_CURE}")
+            raise PaidListError(
+                f"line {row.line}: {name[:80] or 'nothing'!r} is not a valid follower id: {_CURE}"
+            )
         if not 0 < points <= arguments.MAX_ADJUSTMENT:
             raise PaidListError(f"{got} is not from 1 to {arguments.MAX_ADJUSTMENT:,} points: {_CURE}")
         found.append((name, points))
@@ -212,14 +214,14 @@ def _check_names(rows: Sequence[Row], column: str, known: Collection[str], *, is
         line, name = row.line, row.cells[column]
         other = unlisted.get(_in_spreadsheet(name))
         if other is not None:
-            doubt = f"a spreadsheet may have made {name} of {other}"
+            doubt = f"a spreadsheet may have changed {other} to {name}"
         elif name not in known and _MADE_BY_SPREADSHEETS.match(name):
             doubt = f"no {column} {name} is known, and a spreadsheet may have changed the name"
         else:
             continue
         raise PaidListError(f"line {line}: {doubt}: correct it, or write '{name} there if it is right")
     if twice := [name for name, count in listed.items() if count > 1]:
-        raise PaidListError(f"{twice[0]} stands there twice: {_CURE}")
+        raise PaidListError(f"{twice[0]} is listed twice: {_CURE}")
 
 
 def _may_be_altered(row: Row, column: str, *, is_csv: bool) -> bool:
@@ -289,7 +291,7 @@ def _check_period(row: Row, known: Collection[str], *, is_csv: bool) -> None:
     is_first_day = name not in known and name.endswith("-01") and name.count("-") == 2
     if not _PERIOD.fullmatch(name) or (is_first_day and _may_be_altered(row, "period", is_csv=is_csv)):
         raise PaidListError(
-            f"line {row.line}: a spreadsheet may have made {name[:40]!r} of the period's name: write the "
+            f"line {row.line}: a spreadsheet may have changed the period's name to {name[:40]!r}: write the "
             "period after an apostrophe, such as '2026-12, and check the column payout too"
         )
 
@@ -305,7 +307,7 @@ def _same_in_all(rows: Sequence[Row], column: str) -> str:
 def _owner(row: Row) -> str:
     owner = row.cells["owner"].removeprefix("'")
     if not _is_name(owner.removeprefix(UNOWNED)):
-        raise PaidListError(f"line {row.line}: {owner[:80] or 'nothing'!r} is no owner's id: {_CURE}")
+        raise PaidListError(f"line {row.line}: {owner[:80] or 'nothing'!r} is not a valid owner id: {_CURE}")
     return owner
 
 

@@ -167,13 +167,13 @@ def _check_free(directory: Path) -> None:
     try:
         if any(directory.iterdir()):
             raise RestoreError(
-                f"{directory}: is not empty: restore never touches a node's data. Move it away, or set "
-                f"another storage.data_dir. Nothing was changed"
+                f"{directory}: is not empty: restore never overwrites a node's data. Move the directory, or "
+                "change storage.data_dir. Nothing was changed"
             )
     except FileNotFoundError:
         return
     except OSError as error:
-        raise RestoreError(f"{directory}: cannot look into it: {error.strerror}") from error
+        raise RestoreError(f"{directory}: cannot be read: {error.strerror}") from error
 
 
 def _load(file: Path, stage: Stage, advance: Advance) -> LoadedFile:
@@ -184,8 +184,8 @@ def _load(file: Path, stage: Stage, advance: Advance) -> LoadedFile:
         return load_file(file, advance)
     except CorruptFileError as error:
         raise RestoreError(
-            f"{file}: damaged at byte {error.offset}: {error.reason}. Nothing was changed; take another "
-            f"backup, or a snapshot-….snap of a node's directory"
+            f"{file}: damaged at byte {error.offset}: {error.reason}. Nothing was changed; use another "
+            "backup, or a snapshot-….snap file from a node's data directory"
         ) from error
     except OSError as error:
         raise RestoreError(f"{file}: cannot read it: {error.strerror}") from error
@@ -248,7 +248,9 @@ def _check_built(built: dict[int, Path], stage: Stage, advance: Advance) -> None
     for node_id, directory in built.items():
         report = verify(directory, lambda total, n=node_id: stage(f"checking node {n}", total), advance)  # type: ignore[misc]
         if not report.sound:
-            raise RestoreError(f"what was written does not read back, nothing was restored: {report.problem}")
+            raise RestoreError(
+                f"the written data fails verification, so nothing was restored: {report.problem}"
+            )
 
 
 def _move(built: dict[int, Path], targets: dict[int, Path]) -> None:
@@ -265,7 +267,7 @@ def _move(built: dict[int, Path], targets: dict[int, Path]) -> None:
         if not isinstance(error, OSError):
             raise
         raise RestoreError(
-            f"{targets[node_id]}: cannot be made: {error.strerror}. Nothing was restored"
+            f"{targets[node_id]}: cannot be created: {error.strerror}. Nothing was restored"
         ) from error
     Disk().fsync_dir(next(iter(targets.values())).parent)
 
@@ -321,13 +323,14 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
     """For people: what was made, and what to do next."""
     renamed = ""
     if restored.backup_of != restored.cluster:
-        renamed = f" (the backup is of {escape(restored.backup_of)}: the data has the new name now)"
+        renamed = f" (renamed from {escape(restored.backup_of)})"
     file = escape(shlex.quote(str(config)))
     age_s = (datetime.now(UTC) - restored.backup_at).total_seconds()
     lines = [
         f"[bold green]{escape(restored.cluster)}[/bold green]: restored from {escape(restored.file)}, as it "
         f"was after entry {restored.index} of term {restored.term}{renamed}",
-        f"The backup is {duration(str(max(0.0, age_s)))} old: of {restored.backup_at:%Y-%m-%d %H:%M:%S} UTC",
+        f"The backup is {duration(str(max(0.0, age_s)))} old, from {restored.backup_at:%Y-%m-%d %H:%M:%S} "
+        "UTC",
         f"{counted(restored.keys, 'key')}, {counted(restored.followers, 'follower')}; "
         f"cluster id {restored.cluster_id}",
         *(f"node {node.id}: {escape(node.directory)}" for node in restored.nodes),
@@ -335,9 +338,10 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
         *(escape(line) for line in describe_changes(restored.later)),
         "",
         "Next:",
-        "1. Stop what still runs of the old cluster: its nodes are refused by the new ones, but would go on "
-        "serving their own clients.",
-        "2. Move each directory to its node's host, under storage.data_dir; each to one host only.",
+        "1. Stop all nodes of the old cluster. The new nodes reject them, but they would keep serving their "
+        "own clients.",
+        "2. Move each directory to its node's host, under storage.data_dir. Never use a directory on two "
+        "hosts.",
         f"3. {escape(_database_advice(restored, settings.database.name))}",
         "4. Start all nodes:",
         *(f"   {PROGRAM} --id {node.id} --config {file}" for node in restored.nodes),
@@ -345,10 +349,10 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
     if restored.users:
         users = escape(command_line(config, "cli", "ACL", "USERS"))
         lines.append(
-            f"5. The cluster's {restored.users:,} users are as in the backup: a user that was deleted "
-            "since, or got another secret, gets in with the old one, and a newer user is gone. Repeat those "
-            "changes; `audit` lists them. "
-            f"The names:\n   {users}"
+            f"5. The cluster's {restored.users:,} users are as in the backup: deleted users and old "
+            "passwords work again, and newer users are gone. Repeat those changes; `audit` lists them. The "
+            "names:\n"
+            f"   {users}"
         )
     if restored.addresses:
         listing = escape(command_line(config, "cli", "NOTICE", "FOLLOWERS", "0"))
@@ -360,7 +364,7 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
     if restored.leftovers:
         lines += [
             "",
-            f"Left by an earlier restore that was cut short: remove {escape(', '.join(restored.leftovers))}",
+            f"An earlier restore was interrupted: remove {escape(', '.join(restored.leftovers))}",
         ]
     return lines
 
@@ -369,8 +373,11 @@ def _database_advice(restored: Restored, name: str) -> str:
     """What to do about MongoDB before the first start."""
     database = restored.later.database if restored.later else "other"
     if database == "continued":
-        return f"Leave database.name as it is ({name}): the new cluster goes on there."
+        return f"Leave database.name as it is ({name}): the new cluster continues in that database."
     if database == "empty":
         return f"Leave database.name as it is ({name}): the database is empty."
     other = f"{name[:50]}_{restored.cluster_id[:6]}"
-    return f"Set database.name to a new name on every node, such as {other}: {name} is not this cluster's."
+    return (
+        f"Set database.name to a new name on every node, such as {other}: {name} does not belong to this "
+        "cluster."
+    )

@@ -106,7 +106,7 @@ def roll_forward(
         ) from problem
     except InvariantError as problem:
         cure = "set a new database.name, and restore with --paid for each payout since"
-        raise RollForwardError(f"MongoDB's documents contradict themselves: {problem}; {cure}") from problem
+        raise RollForwardError(f"MongoDB's documents are inconsistent: {problem}; {cure}") from problem
     if later is not None or paid:
         machine.applied_index, machine.rules = index, context.rules
     accepted = [each for each in claims if each.accepted]
@@ -168,10 +168,10 @@ def _ask_mongodb(
     """What came later, what becomes of the database, and what is to be feared."""
     machine = loaded.machine
     if loaded.of_prerelease:
-        return None, "other", "what a release older than 0.1.0 wrote to MongoDB is not taken over"
+        return None, "other", "data that a release before 0.1.0 wrote to MongoDB is not recovered"
 
     def pause(seconds: float) -> None:
-        stage("MongoDB was written just now: waiting whether the old cluster still runs", None)
+        stage("MongoDB has recent writes: checking whether the old cluster is still running", None)
         time.sleep(seconds)
 
     try:
@@ -179,7 +179,7 @@ def _ask_mongodb(
     except ConfigurationFormatError as problem:
         raise RollForwardError(f"the backup's configuration cannot be read: {problem}") from problem
     backup = Backup(machine.ledger, machine.applied_index, machine.at_ms, machine.cluster_name, cluster_id)
-    stage("reading from MongoDB what came later", len(machine.ledger.followers.in_order))
+    stage("reading later changes from MongoDB", len(machine.ledger.followers.in_order))
     try:
         later = read_later(settings.database, backup, advance, pause)
     except InUseError as problem:
@@ -225,19 +225,19 @@ def describe_changes(later: RecoveredChanges | None) -> list[str]:
     """What came after the backup."""
     if later is None:
         return [
-            "Nothing that came after the backup was taken over. This is for a drill, or to look at the past: "
-            "payouts and claims made since would be paid again"
+            "No changes after the backup were recovered. Use this cluster only for a drill, or to inspect "
+            "old data: payouts and claims made since would be paid again"
         ]
     lines = []
     if later.known_until is not None:
         lines.append(
-            f"Taken over from MongoDB, which is complete until {later.known_until:%Y-%m-%d %H:%M:%S} UTC: "
+            f"Recovered from MongoDB, which is complete until {later.known_until:%Y-%m-%d %H:%M:%S} UTC: "
             f"{later.earned:,} points earned, {later.joined:,} new followers, {later.claims:,} claims of "
             f"{later.claimed:,} points, {later.adjustments:,} adjustments of {later.adjusted:,}"
         )
     if later.terms:
         lines.append(
-            f"Check, weight or maintenance of {counted(later.terms, 'follower')}: as MongoDB has them"
+            f"Check, weight or maintenance of {counted(later.terms, 'follower')}: recovered from MongoDB"
         )
     if later.secrets_lost:
         lines.append(
@@ -246,7 +246,7 @@ def describe_changes(later: RecoveredChanges | None) -> list[str]:
             + ", ".join(later.secrets_lost)
         )
     for each in later.payouts:
-        state = "" if each.complete else f": it broke off, `payout {each.payout}` goes on"
+        state = "" if each.complete else f": interrupted, `payout {each.payout}` resumes it"
         lines.append(
             f"payout {each.payout}: {each.points:,} points of {counted(each.followers, 'follower')}{state}"
         )
@@ -257,4 +257,4 @@ def describe_changes(later: RecoveredChanges | None) -> list[str]:
         )
     if later.warning is not None:
         lines.append(f"Warning: {to_warning(later)}")
-    return [*lines, "Keys are as the backup has them: what was SET since is lost"]
+    return [*lines, "Keys are as in the backup: later writes are lost"]

@@ -84,7 +84,7 @@ class LoadedFile(NamedTuple):
 
     def told(self) -> str:
         """What it holds, for people."""
-        old = f", of {prerelease.NAME}: `restore` takes it over" if self.of_prerelease else ""
+        old = f", of {prerelease.NAME}: `restore` migrates it" if self.of_prerelease else ""
         return f"up to entry {self.header.index}, term {self.header.term}{old}"
 
 
@@ -116,7 +116,7 @@ class ReadOnlyDisk(Disk):
         return super().lock(path) if self.exists(path) else os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
 
     def _refuse(self, what: object) -> NoReturn:
-        raise PermissionError(f"verify changes nothing, but {what} was to be written")
+        raise PermissionError(f"verify is read-only, but tried to write {what}")
 
 
 def verify(directory: Path, on_total: Advance, advance: Advance) -> DirectoryReport:
@@ -187,14 +187,14 @@ def _data_files(directory: Path) -> list[str]:
     nodes = sorted(name for name in names if name.startswith("node-") and (directory / name).is_dir())
     if identity.NAME not in names and nodes:
         raise StorageError(
-            f"{directory}: holds the directories of several nodes; say which: {', '.join(nodes)}"
+            f"{directory}: contains the directories of several nodes; choose one: {', '.join(nodes)}"
         )
     logs = sorted(name for name in names if segments.first_index_of(name) is not None)
     snapshots = sorted(name for name in names if snapshot_format.index_of(name) is not None)
     small = (identity.NAME, hard_state.NAME)
     found = [name for name in small if name in names] + snapshots + logs
     if not found:
-        raise StorageError(f"{directory}: there is no node's data in this directory")
+        raise StorageError(f"{directory}: this directory contains no node data")
     return found
 
 
@@ -211,7 +211,7 @@ def _start(directory: Path) -> tuple[str | None, list[str], identity.Identity | 
     try:
         path = directory / identity.NAME
         if not Disk().exists(path):
-            raise IdentityError(f"{path}: missing: nobody can tell whose data this is")
+            raise IdentityError(f"{path}: missing, so the node that owns this data is unknown")
         who = identity.decode_identity(path.read_bytes(), path)
         refuse_prerelease(directory, ReadOnlyDisk())
         node = NodeStorage.open(

@@ -38,28 +38,31 @@ def members(typed: str, port: int) -> tuple[Member, ...]:
     """The nodes for HOST[:PORT], with commas or spaces between. port: for clients, where none is named."""
     places = [_place(word) for word in re.split(r"[\s,;]+", typed) if word]
     if not places:
-        raise ValueError("names no host: write them as in 10.0.0.1,10.0.0.2,10.0.0.3")
+        raise ValueError("must list at least one host, as in 10.0.0.1,10.0.0.2,10.0.0.3")
     local = [host for host, _ in places if is_loopback(host)]
     if local and len(local) < len(places):
-        raise ValueError(f"the other machines do not reach {local[0]}: name this machine as they know it")
+        raise ValueError(
+            f"the other machines cannot reach {local[0]}: use a name or address of this machine that they "
+            "can reach"
+        )
     nodes: list[Member] = []
     for number, (host, own) in enumerate(places, 1):
         if not local and own is None and any(each.host == host for each in nodes):
             raise ValueError(
-                f"{host} is named twice. If two nodes are to share a machine, and fail with it, give each a "
-                f"port: {host}:{port},{host}:{port + 1}"
+                f"{host} is listed twice. To run two nodes on one machine, where they fail together, give "
+                f"each a port: {host}:{port},{host}:{port + 1}"
             )
         client = own if own is not None else port + (number - 1 if local else 0)
         if not 1024 + APART <= client <= 65535 - APART:
             raise ValueError(
-                f"wants a port from {1024 + APART} to {65535 - APART}, got {client}: a node also takes the "
+                f"needs a port from {1024 + APART} to {65535 - APART}, got {client}: a node also uses the "
                 f"ports {APART} below and above it"
             )
         for other in nodes:
             if other.host == host and abs(other.client_port - client) in (0, APART, 2 * APART):
                 raise ValueError(
-                    f"nodes {other.id} and {number} would share a port of {host}: each takes its own, and "
-                    f"those {APART} below and above it"
+                    f"nodes {other.id} and {number} would share a port of {host}: each node uses its client "
+                    f"port, and the ports {APART} below and above it"
                 )
         nodes.append(Member(number, host, client - APART, client, client + APART))
     return _checked(nodes=nodes).nodes
@@ -78,10 +81,10 @@ def _place(word: str) -> tuple[str, int | None]:
         numbers = re.fullmatch("[0-9-]+", labels[-1])  # 10.0.0.256, 10.0.0.1-3
         fits = len(host) <= 253 and not numbers and all(re.fullmatch(_LABEL, x) for x in labels)
     if not fits:
-        shown = "a text with @" if "@" in word else repr(word[:80])  # it may hold a password
+        shown = "a value with @" if "@" in word else repr(word[:80])  # it may hold a password
         raise ValueError(
-            f"{shown} is no host: write a name or an address, as in db.example, 10.0.0.1, 10.0.0.1:7201 or "
-            "[fd00::1]:7201"
+            f"{shown} is not a valid host: give a name or an address, as in db.example, 10.0.0.1, "
+            "10.0.0.1:7201 or [fd00::1]:7201"
         )
     return host, None if port is None else int(port)
 
@@ -90,7 +93,7 @@ def cluster_name(typed: str) -> str:
     """The name, if a cluster can have it."""
     name = _checked(name=typed).name
     if name == DEMO_CLUSTER:
-        raise ValueError(f"{name} is the name of the demo: take another one")
+        raise ValueError(f"{name} is the name of the demo: choose another name")
     return name
 
 

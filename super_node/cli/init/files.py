@@ -35,13 +35,13 @@ VIEWER = "viewer"
 _ALL_DEFAULTS = "# Every value below is also the default.\n"
 _BY_INIT = "# `super-node init` has set cluster, database and security; the other values are the defaults.\n"
 _USERS = f"""\
-# Who gets in even while the cluster has no majority: one user a line, as Redis writes them. Keep this file
-# the same on all machines; a node reads it again on SIGHUP and ACL LOAD.
-# Make all other users with `super-node cli ACL SETUSER …`: they count on all nodes at once.
+# Users that can log in even without a quorum: one user per line, in Redis ACL syntax. Keep this file
+# identical on all machines; a node reloads it on SIGHUP and ACL LOAD.
+# Create all other users with `super-node cli ACL SETUSER …`, which applies to all nodes.
 
-# Nobody gets in without a login.
+# Every client must log in.
 user default off
-# May do everything. It has no secret: certs/client-{ADMIN}.pem and its key log it in.
+# Has all permissions, and no password: certs/client-{ADMIN}.pem and its key log it in.
 {operator_user(ADMIN)}
 # May read the dashboard and the pages of services and owners. Its password is in {LOGIN}.
 user {VIEWER} on #{{viewer_hash}} ~* +info +follower|list +follower|info +follower|audit +period|shares
@@ -101,7 +101,7 @@ def check_free(directory: Path, names: Sequence[str]) -> None:
     there = [str(directory / name) for name in names if os.path.lexists(directory / name)]
     if there:
         verb = "is" if len(there) == 1 else "are"
-        raise FileExistsError(f"{', '.join(there)} {verb} there already, and nothing is overwritten")
+        raise FileExistsError(f"{', '.join(there)} {verb} already there, and init never overwrites a file")
 
 
 def check_unused(directory: Path) -> None:
@@ -132,7 +132,7 @@ def write_cluster(directory: Path, settings: Settings, *, machines: bool) -> lis
             (draft / name).touch(mode)
             (draft / name).write_text(text, encoding="utf-8")
         if load_settings(draft / CONFIG, {}) != settings:
-            raise ValueError(f"{shipped_file()} was changed, and init copies it: put the original back")
+            raise ValueError(f"{shipped_file()} was changed, and init copies it: restore the original file")
         for member in nodes:
             certify_node(draft / "certs", settings.cluster.name, member.id, member.host)
             if machines:
@@ -148,7 +148,8 @@ def write_machine(directory: Path, settings: Settings, member: Member) -> None:
     new = not certificate.exists()
     if not new and not is_for_host(certificate, member.host):
         raise ValueError(
-            f"{certificate} has ended, or is not for {member.host}: move it and its key away to get new ones"
+            f"{certificate} has expired, or is not for {member.host}: move it and its key away so that init "
+            "issues new ones"
         )
     with _all_or_none(directory, [folder]) as draft:
         if new:

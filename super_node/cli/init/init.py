@@ -102,7 +102,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Writes the files and says what to type; 0, or 1 with one line on standard error. Raises ConfigError."""
     if options.config != config_file():
-        raise ConfigError("--config", f"does not go with init, which writes {CONFIG} into --dir", "init")
+        raise ConfigError("--config", f"cannot be used with init, which writes {CONFIG} into --dir", "init")
     directory = Path(options.dir)
     if config_file() != Path(CONFIG) and config_file().resolve() != (directory / CONFIG).resolve():
         problem = f"names {config_file()}, which commands would read instead of the new {CONFIG}: unset it"
@@ -114,9 +114,9 @@ def run(options: argparse.Namespace) -> int:
             else:
                 _one_machine(options, directory)
     except FileExistsError as error:
-        cure = "Move it away to get one with the files as they are now"
+        cure = "Move it away to create it again from the current files"
         if options.machine is None:
-            cure = f"`{PROGRAM} init --dir NEW` begins another cluster in a new folder"
+            cure = f"`{PROGRAM} init --dir NEW` creates another cluster in a new folder"
         return failed("init", f"{error}. {cure}")
     except OSError as error:
         return failed(
@@ -142,17 +142,17 @@ def _new_cluster(options: argparse.Namespace, directory: Path) -> None:
         _print_json(directory, settings, nodes, notes, machines=machines)
         return
     where = "this folder" if directory == Path() else directory
-    print(f"Wrote the cluster {settings.cluster.name} into {where}: {', '.join(written)}")
-    print("Keep the folder, and keep it to yourself: certs/ca.key signs the cluster's certificates.")
+    print(f"Wrote the files of the cluster {settings.cluster.name} to {where}: {', '.join(written)}")
+    print("Keep the folder, and keep it private: certs/ca.key signs the cluster's certificates.")
     if directory != Path():
-        print(f"\nType all that follows in that folder:\n  cd {shlex.quote(str(directory.absolute()))}")
+        print(f"\nRun the following commands in that folder:\n  cd {shlex.quote(str(directory.absolute()))}")
     if machines:
         _print_machines(nodes)
     else:
-        print("\nStart the nodes, each in a terminal of its own:")
+        print("\nStart the nodes, each in its own terminal:")
         print(*(f"  {_ANYWHERE} --id {each.id}" for each in nodes), sep="\n")
     print(
-        f"\nThen, here:\n  {_ANYWHERE} status      # says what is still missing\n"
+        f"\nThen, here:\n  {_ANYWHERE} status      # shows what is still missing\n"
         f"  {_ANYWHERE} cli PING    # any command, as the user {ADMIN}"
     )
     for note in notes:
@@ -163,7 +163,7 @@ def _new_cluster(options: argparse.Namespace, directory: Path) -> None:
         f"  {_ANYWHERE} fleet apply {FLEET}\n"
         f"The dashboard is https://{_in_url(nodes[0].host)}:{nodes[0].http_port}/. Log in as {VIEWER}; "
         f"{LOGIN} has the password.\n"
-        "Your browser will warn of the certificate, which is from the cluster's own CA."
+        "Your browser will warn about the certificate, which is from the cluster's own CA."
     )
 
 
@@ -181,11 +181,11 @@ def _answers(options: argparse.Namespace) -> tuple[Settings, bool]:
         uri = _given(_URI_VARIABLE, os.environ[_URI_VARIABLE], database_uri)
     if nodes is None and not options.json and sys.stdin and sys.stdin.isatty() and sys.stdout.isatty():
         print("Which machines run the nodes? Three survive the loss of one: 10.0.0.1, 10.0.0.2, 10.0.0.3")
-        nodes = _asked("Hosts [this machine alone]", lambda typed: members(typed, port))
+        nodes = _asked("Hosts [only this machine]", lambda typed: members(typed, port))
         if nodes is not None:
             name = name or _asked(f"Name of the cluster [{_DEFAULTS.cluster.name}]", cluster_name)
             uri = uri or _asked(
-                "MongoDB that they all reach, as HOST or mongodb://… [none yet]", database_uri
+                "MongoDB server that all nodes can reach, as HOST or mongodb://… [none yet]", database_uri
             )
         print()
     machines = nodes is not None
@@ -215,23 +215,25 @@ def _notes(settings: Settings) -> list[str]:
     notes, count, uri = [], len(settings.cluster.nodes), settings.database.uri
     if count < 3:
         notes.append(
-            f"{'one node does' if count == 1 else 'two nodes do'} not survive the loss of one: three do"
+            f"{'one node does' if count == 1 else 'two nodes do'} not survive the loss of a machine; three "
+            "nodes do"
         )
     elif count % 2 == 0:
-        notes.append(f"{count} nodes survive the loss of no more machines than {count - 1} do")
+        notes.append(f"{count} nodes tolerate no more failures than {count - 1} nodes")
     if database_is_local(settings):
         notes.append(
-            f"database.uri is {redact_uri(uri)}, so each leader would write to a MongoDB of its own.\n"
-            "Followers are paid without one. For `rewards`, name one that all reach in each config.yaml"
+            f"database.uri is {redact_uri(uri)}, so each leader would write to a MongoDB on its own "
+            "machine.\n"
+            "Payouts work without MongoDB. For `rewards`, set database.uri to a shared server in each "
+            "config.yaml"
         )
     if has_secret(uri):
         notes.append(
-            f"config.yaml has all of MongoDB's URI ({redact_uri(uri)}), so only its owner can read it"
+            f"config.yaml contains the complete MongoDB URI ({redact_uri(uri)}), so only its owner can read "
+            "it"
         )
     if "file=" in uri.lower():
-        notes.append(
-            "each machine needs the files that MongoDB's URI names, readable for the user super-node"
-        )
+        notes.append("each machine needs the files that MongoDB's URI names, readable by the user super-node")
     return notes
 
 
@@ -243,7 +245,9 @@ def _print_machines(nodes: tuple[Member, ...]) -> None:
     )
     print("Start each node there, as a service or by hand:", *map(_start_line, nodes), sep="\n  ")
     _print_ports(nodes)
-    print(f"Later, `{PROGRAM} init --machine N` makes the folder for one more machine, or for a lost one.")
+    print(
+        f"Later, `{PROGRAM} init --machine N` creates the folder for an additional or a replacement machine."
+    )
 
 
 def _copy_line(member: Member) -> str:
@@ -296,7 +300,7 @@ def _one_machine(options: argparse.Namespace, directory: Path) -> None:
     config, number = directory / CONFIG, options.machine
     for option in ("hosts", "name", "database", "port"):
         if getattr(options, option) is not None:
-            raise ConfigError(f"--{option}", f"does not go with --machine, which reads {config}", "init")
+            raise ConfigError(f"--{option}", f"cannot be used with --machine, which reads {config}", "init")
     settings = load_settings(config, {})
     if all(each.id != number for each in settings.cluster.nodes):
         raise ConfigError(
@@ -304,13 +308,20 @@ def _one_machine(options: argparse.Namespace, directory: Path) -> None:
         )
     security, member = settings.security, settings.member(number)
     if (security.tls, security.users_file) != (SECURITY.tls, SECURITY.users_file):
-        problem = f"names other files than init does: use `{PROGRAM} certs node {number}`, and copy by hand"
+        problem = (
+            f"uses different file names from init: run `{PROGRAM} certs node {number}`, and copy the files "
+            "by hand"
+        )
         raise ConfigError("security", problem, str(config))
     if len({is_loopback(each.host) for each in settings.cluster.nodes}) > 1:
-        problem = "mixes this machine's own addresses with others: name each machine as the others know it"
+        problem = (
+            "mixes loopback addresses with others: give each machine an address that the others can reach"
+        )
         raise ConfigError("cluster.nodes", problem, str(config))
     if ":" in member.host and settings.cluster.listen == "0.0.0.0":
-        raise ConfigError("cluster.listen", f'wants "::" for an IPv6 host such as {member.host}', str(config))
+        raise ConfigError(
+            "cluster.listen", f'must be "::" for an IPv6 host such as {member.host}', str(config)
+        )
     write_machine(directory, settings, member)
     if options.json:
         _print_json(directory, settings, (member,), [], machines=True)
@@ -323,8 +334,8 @@ def _one_machine(options: argparse.Namespace, directory: Path) -> None:
         f"  {_start_line(member)}\n"
         f"  {_ANYWHERE} cli RAFT ADD {number} {member.host} {ports} AUTO    # beside {config}\n"
         f"Copy config.yaml to the other machines too, so that `status` shows the node there.\n"
-        f"\nFor a machine that takes the place of a lost one:\n"
-        f"  {install_line(number)} --no-start    # it says what to type next; by hand: "
+        f"\nFor a machine that replaces a lost one:\n"
+        f"  {install_line(number)} --no-start    # prints the next step; by hand: "
         f"cd {folder} && super-node replace --id {number}\n"
     )
     _print_ports((member,))

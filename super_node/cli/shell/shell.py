@@ -25,6 +25,7 @@ from super_node.machine import machine  # noqa: F401  # describes the reads and 
 from super_node.remote.cluster import UnavailableError
 from super_node.remote.link import Address, LinkLost, client_address, client_settings
 from super_node.remote.nearest import nearest
+from super_node.runtime.formatting import numbered
 from super_node.runtime.program import PROGRAM
 from super_node.settings import ConfigError, Member, SecuritySettings
 
@@ -55,8 +56,8 @@ class ShellClient:
             ids_by_reason: dict[str, list[str]] = {}
             for each in nodes:
                 ids_by_reason.setdefault(error.failures[client_address(each)], []).append(str(each.id))
-            reasons = (f"node {', '.join(ids)}: {reason}" for reason, ids in ids_by_reason.items())
-            raise ShellError(f"nothing was sent: {'; '.join(reasons)}. `{status}` says more") from error
+            reasons = (f"{numbered('node', ids)}: {reason}" for reason, ids in ids_by_reason.items())
+            raise ShellError(f"nothing was sent: {'; '.join(reasons)}. `{status}` shows details") from error
 
     def close(self) -> None:
         """Close the connection."""
@@ -100,7 +101,9 @@ class ShellClient:
             while name in (b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE"):
                 yield self.session.next_message()
         except LinkLost as error:
-            raise ShellError(f"node {self.session.member.id}: {error}. No more messages come") from error
+            raise ShellError(
+                f"node {self.session.member.id}: {error}. No further messages will arrive"
+            ) from error
 
     def _ask(self, words: Sequence[bytes]) -> Any:
         try:
@@ -156,7 +159,9 @@ def run(options: argparse.Namespace) -> int:
             elif not _say(client, words, options.json):
                 return 1
             if client.in_transaction:
-                raise ShellError("MULTI without EXEC executes nothing: give all its lines on standard input")
+                raise ShellError(
+                    "MULTI without EXEC executes nothing: pass the whole transaction on standard input"
+                )
     except ShellError as error:
         return failed("cli", escape_unprintable(str(error)))
     return 0
@@ -178,8 +183,11 @@ def _command(words: list[str]) -> list[str]:
     for word in words:
         name = word.partition("=")[0]
         if len(name) > 2 and any(option.startswith(name) for option in _OWN_OPTIONS):
-            ways = f"Write the option before it, or `{PROGRAM} cli -- WORDS…` to send it as a word"
-            raise ConfigError(name, f"stands behind the command, so nothing was sent. {ways}", "cli")
+            ways = (
+                f"Put the option before the command, or use `{PROGRAM} cli -- ARGUMENTS…` to send it as an "
+                "argument"
+            )
+            raise ConfigError(name, f"follows the command, so nothing was sent. {ways}", "cli")
     return words
 
 
@@ -206,13 +214,15 @@ def _script(client: ShellClient, as_json: bool) -> None:
         try:
             words = [] if line.startswith(b"#") else split_line(line)
         except ValueError as error:
-            raise ShellError(f"line {number}: {error}. Neither it nor any later one was sent") from None
+            raise ShellError(
+                f"line {number}: {error}. Neither this line nor any later line was sent"
+            ) from None
         try:
             good = not words or _say(client, words, as_json)
         except ShellError as error:
             raise ShellError(f"line {number}: {error}. No later line was sent") from error
         if not good:
-            raise ShellError(f"line {number} has failed. No later line was sent")
+            raise ShellError(f"line {number} failed. No later line was sent")
 
 
 def _prompt(client: ShellClient, as_json: bool) -> int:
@@ -234,7 +244,8 @@ def _prompt(client: ShellClient, as_json: bool) -> int:
                 return 0
             case [b"help" | b"?"]:
                 print(
-                    "REWARD HELP, FOLLOWER HELP, RAFT HELP and ACL HELP list their commands; quit ends this."
+                    "REWARD HELP, FOLLOWER HELP, RAFT HELP and ACL HELP list their commands; quit exits the "
+                    "shell."
                 )
             case [_, *_]:
                 _say(client, words, as_json)

@@ -24,7 +24,10 @@ def split_line(line: bytes) -> list[bytes]:
         if stray:
             raise ValueError(f"the quote {stray.decode()} is not closed")
         if not space and plain is None and line[found.end() : found.end() + 1].strip():
-            raise ValueError("a closing quote wants a space behind it: put the whole word in other quotes")
+            raise ValueError(
+                "a closing quote must be followed by a space: put the whole argument in the other kind of "
+                "quotes"
+            )
         if space:
             words.append([])
         elif double is not None:

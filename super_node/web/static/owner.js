@@ -11,8 +11,8 @@ const EVERY_MS = 10_000;
 const PATIENCE_MS = 15_000; // the node may have to compute the whole fleet's amounts first
 const NEWEST = 3; // statements that are always in view
 const HELD = {
-  "no account": "The payer has no account for you, so your money is carried until it has one.",
-  "below minimum": "The sum is below the minimum for a payment. What stays below it is carried to the next payout.",
+  "no account": "The payer has no account for you, so your money is carried forward until you provide one.",
+  "below minimum": "The sum is below the minimum for a payment. An amount below the minimum is carried to the next payout.",
 };
 
 const id = decodeURIComponent(location.pathname.split("/").pop());
@@ -74,7 +74,7 @@ function drawFigures({ period, pay, points, problem, at }) {
 
 function drawCalculation({ pay, services, page: shown, pages }) {
   byId("calculation").hidden = !services.length && !(pay?.steps.length > 2);
-  show("calculation-title", pay ? "How the amount comes about" : "Points by service");
+  show("calculation-title", pay ? "How the amount is calculated" : "Points by service");
   show("terms", pay && [
     element("p", {}, "Each service earns base × factor × price, rounded down."),
     element("dl", {}, Object.entries(pay.terms).map(([name, text]) => [element("dt", {}, name), element("dd", {}, text)])),
@@ -111,7 +111,7 @@ function drawStatements({ statements, unpaid_periods: unpaid, pay }) {
   show("statements", statements.slice(0, NEWEST).map(item));
   show("earlier-statements", statements.slice(NEWEST).map(item));
   show("unpaid", unpaid.length ? `Ended, and waiting for a payout: ${unpaid.join(", ")}.`
-    : !statements.length && "None yet. Each payout of a period brings one.");
+    : !statements.length && "None yet. Each payout of a period adds one.");
 }
 
 /** Returns "1,234.50 EUR" for "1234.50". An amount is never a Number, which would lose digits. */

@@ -128,7 +128,7 @@ def test_a_node_that_never_takes_one_is_an_error(node: SnapshotNode, file: Path)
     write_snapshot(node.store, node.data.machine)
     node.data("SET", "a", "b")
     node.before = lambda words: "OK" if words == ("RAFT", "SNAPSHOT") else ...
-    with pytest.raises(BackupError, match=r"node 1 at .* newest snapshot is of entry \d+, wanted"):
+    with pytest.raises(BackupError, match=r"node 1 at .* newest snapshot ends at entry \d+, but"):
         take(file, node.address)
     assert names_beside(file) == []
 
@@ -173,7 +173,7 @@ def test_a_node_that_was_started_again_in_the_middle(node: SnapshotNode, file: P
         take(file, node.address)
         assert load(file).digest() == node.data.machine.digest()
     else:
-        with pytest.raises(BackupError, match="started again in the middle"):
+        with pytest.raises(BackupError, match="restarted during the backup"):
             take(file, node.address)
         assert names_beside(file) == []
 
@@ -188,7 +188,7 @@ def test_a_node_that_stays_away_is_an_error(node: SnapshotNode, file: Path) -> N
         return ...
 
     node.on_read(die)
-    with pytest.raises(BackupError, match=rf"node 1 at .*: broke off at byte {PIECE_BYTES} of"):
+    with pytest.raises(BackupError, match=rf"node 1 at .*: the transfer failed at byte {PIECE_BYTES} of"):
         take(file, node.address)
     assert names_beside(file) == []
 
@@ -212,13 +212,13 @@ def test_damage_on_the_way_is_never_kept(node: SnapshotNode, file: Path) -> None
 def test_a_snapshot_shorter_than_it_says_is_an_error(node: SnapshotNode, file: Path) -> None:
     large(node)
     node.on_read(lambda _number, offset: Encoded(b"$0\r\n\r\n") if offset else ...)
-    with pytest.raises(BackupError, match=rf"ends at byte {PIECE_BYTES}, it said"):
+    with pytest.raises(BackupError, match=rf"ends at byte {PIECE_BYTES}, but it announced"):
         take(file, node.address)
 
 
 def test_an_existing_file_is_kept_unless_forced(node: SnapshotNode, file: Path) -> None:
     file.write_bytes(b"precious")
-    with pytest.raises(BackupError, match=r"today\.snap: exists; --force"):
+    with pytest.raises(BackupError, match=r"today\.snap: already exists; use --force"):
         take(file, node.address)
     assert file.read_bytes() == b"precious"
     assert node.asked == []
@@ -254,7 +254,7 @@ def test_the_first_node_that_can_read_is_asked(cluster: FakeCluster, tmp_path: P
     nodes[1].before = lambda words: FakeError("CLUSTERDOWN no leader") if words == ("DBSIZE",) else ...
     assert take(file, *(node.address for node in nodes)).node == "3"
     nodes[2].before = nodes[1].before
-    with pytest.raises(BackupError, match=r"no node answers a read: .*refused.*CLUSTERDOWN.*CLUSTERDOWN"):
+    with pytest.raises(BackupError, match=r"no node can serve a read: .*refused.*CLUSTERDOWN.*CLUSTERDOWN"):
         take(file, *(node.address for node in nodes), force=True)
 
 
@@ -277,7 +277,7 @@ def test_the_command(
     assert super_node.main(["backup", str(file), "--config", str(config)]) == 1
     captured = capsys.readouterr()
     assert captured.out == ""
-    assert "exists; --force" in captured.err
+    assert "exists; use --force" in captured.err
     host, port = leader.address
     again = ["backup", str(file), "--config", str(config), "--connect", f"{host}:{port}", "--force"]
     assert super_node.main(again) == 0

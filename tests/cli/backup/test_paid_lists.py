@@ -76,14 +76,14 @@ def test_what_may_mean_something_else_is_refused_by_its_line(keep: Keep, row: st
 
 def test_a_name_that_is_also_how_a_spreadsheet_writes_another_one_is_refused(keep: Keep) -> None:
     known = (*KNOWN, "42")
-    with pytest.raises(PaidListError, match=r"line 2: .* made 42 of 0042"):
+    with pytest.raises(PaidListError, match=r"line 2: .* changed 0042 to 42"):
         read_paid_list(keep("follower,points\n42,5\n"), known)
     both = read_paid_list(keep("follower,points\n42,5\n0042,6\n"), known)
     assert both.claims == [("42", 5), ("0042", 6)]
 
 
 def test_a_newcomer_is_not_taken_for_a_follower_that_differs_in_case(keep: Keep) -> None:
-    with pytest.raises(PaidListError, match=r"line 2: .* made Bob of bob"):
+    with pytest.raises(PaidListError, match=r"line 2: .* changed bob to Bob"):
         read_paid_list(keep("follower,points\nBob,5\n"), ("bob",))
     both = read_paid_list(keep("follower,points\nBob,5\nbob,6\n"), ("bob",))
     assert both.claims == [("Bob", 5), ("bob", 6)]
@@ -120,7 +120,7 @@ def test_other_columns_only_cause_a_warning(keep: Keep, caplog: pytest.LogCaptur
 
 def test_a_name_that_became_a_number_in_an_xlsx_file_is_refused(tmp_path: Path) -> None:
     write_xlsx(tmp_path / "b", "x", ("follower", "points"), [(42, 5)], [("payout", "x")])
-    with pytest.raises(PaidListError, match="made 42 of 0042"):
+    with pytest.raises(PaidListError, match="changed 0042 to 42"):
         read_paid_list(str(tmp_path / "b"), KNOWN)
 
 
@@ -136,7 +136,7 @@ def test_who_got_as_much_as_all_others_is_no_sum(keep: Keep) -> None:
 
 
 def test_nobody_is_listed_twice(keep: Keep) -> None:
-    with pytest.raises(PaidListError, match="w-1 stands there twice"):
+    with pytest.raises(PaidListError, match="w-1 is listed twice"):
         read_paid_list(keep(CLEAN + "w-1,5\n"), KNOWN)
 
 
@@ -168,7 +168,7 @@ def test_another_file_is_refused(keep: Keep, content: str | bytes) -> None:
 
 def test_what_is_missing_is_said(keep: Keep, tmp_path: Path) -> None:
     path = keep(CLEAN).partition("=")[2]
-    with pytest.raises(PaidListError, match="does not tell the payout's name: say --paid NAME="):
+    with pytest.raises(PaidListError, match="does not contain the payout's name: use --paid NAME="):
         read_paid_list(path, KNOWN)
     with pytest.raises(PaidListError, match="cannot be read"):
         read_paid_list(f"x={tmp_path / 'nothing'}", KNOWN)

@@ -239,12 +239,12 @@ def test_amounts_stay_exact(tmp_path: Path, currency: str, amount: str) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "problem"),
     [
-        ("2026-11", "Nov-26", "line 2: .* of the period's name"),
-        ("2026-11", "2026-11-01", "line 2: .* of the period's name"),
+        ("2026-11", "Nov-26", "line 2: .* changed the period's name"),
+        ("2026-11", "2026-11-01", "line 2: .* changed the period's name"),
         ("2026-11,ann", "2026-12,ann", "line 3: .* same period"),
-        ("0042", "42", "line 2: .* made 42 of 0042"),
-        (",ann,", ",a n,", "line 3: .* is no owner's id"),
-        (",ann,", ",0042,", "0042 stands there twice"),
+        ("0042", "42", "line 2: .* changed 0042 to 42"),
+        (",ann,", ",a n,", "line 3: .* is not a valid owner id"),
+        (",ann,", ",0042,", "0042 is listed twice"),
         ("1000.10", "1E+03", "line 3: the amount .* is not a number"),
         ("1000.10", "-1", "line 3: the amount .* out of range"),
         ("1000.10", "1000.105", "line 2: .* more than the 2 decimals"),

@@ -242,7 +242,7 @@ def test_a_node_that_was_started_meanwhile_is_not_replaced(
         (directory / "identity.json").write_text("mine")
 
     monkeypatch.setattr(super_node.cli.backup.restore, "_check_built", check_built)
-    with pytest.raises(RestoreError, match="node-2: cannot be made"):
+    with pytest.raises(RestoreError, match="node-2: cannot be created"):
         run(file, settings)
     assert tree(Path(settings.storage.data_dir)) == {"node-2": b"/", "node-2/identity.json": b"mine"}
 
@@ -274,7 +274,7 @@ def test_what_does_not_read_back_is_not_restored(
         path.write_bytes(content)
 
     monkeypatch.setattr(super_node.cli.backup.restore, "_build", build_and_damage)
-    with pytest.raises(RestoreError, match="does not read back"):
+    with pytest.raises(RestoreError, match="fails verification"):
         run(file, settings)
     assert left_in(settings) == []
 
@@ -346,7 +346,7 @@ def test_the_command(
     (tmp_path / "data" / ".restore-1234").mkdir(parents=True)
     assert super_node.main(["restore", str(file), "--config", str(config)]) == 0
     shown = capsys.readouterr().out
-    for words in ("the backup is of old", "node 2: ", "database.name", "Left by an earlier"):
+    for words in ("renamed from old", "node 2: ", "database.name", "An earlier restore"):
         assert words in shown
     assert f"super_node.py --id 3 --config {config}" in " ".join(shown.split())
     assert super_node.main(["restore", str(file), "--config", str(config)]) == 1

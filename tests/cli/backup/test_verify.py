@@ -55,7 +55,7 @@ def verify(directory: Path, capsys: pytest.CaptureFixture[str]) -> Verify:
     def run(code: int) -> dict[str, Any]:
         before = contents(directory)
         assert super_node.main(["verify", str(directory), "--json"]) == code
-        assert contents(directory) == before, "verify changes nothing"
+        assert contents(directory) == before, "verify is read-only"
         found: dict[str, Any] = json.loads(capsys.readouterr().out)
         return found
 
@@ -178,7 +178,7 @@ def test_a_running_node_is_left_alone(directory: Path, capsys: pytest.CaptureFix
     assert super_node.main(["verify", str(directory), "--json"]) == 0
 
 
-@pytest.mark.parametrize(("where", "words"), [("nothing", "cannot read"), ("", "say which: node-1")])
+@pytest.mark.parametrize(("where", "words"), [("nothing", "cannot read"), ("", "choose one: node-1")])
 def test_a_wrong_directory_is_told(
     where: str, words: str, directory: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -189,4 +189,4 @@ def test_a_wrong_directory_is_told(
 def test_a_directory_of_something_else_is_told(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "letter.txt").write_text("hello")
     assert super_node.main(["verify", str(tmp_path)]) == 1
-    assert "no node's data" in capsys.readouterr().err
+    assert "no node data" in capsys.readouterr().err

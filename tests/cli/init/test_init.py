@@ -170,14 +170,14 @@ def test_hosts_as_people_type_them(typed: str, meant: str) -> None:
 @pytest.mark.parametrize(
     ("option", "typed", "says"),
     [
-        ("--hosts", " , ", "names no host"),
-        ("--hosts", "a,b,A", "a is named twice"),
+        ("--hosts", " , ", "at least one host"),
+        ("--hosts", "a,b,A", "a is listed twice"),
         ("--hosts", "a:7201,a:7301", "would share a port"),
-        ("--hosts", "127.0.1.1,b,c", "do not reach 127.0.1.1"),
-        ("--hosts", "a:22", "wants a port"),
+        ("--hosts", "127.0.1.1,b,c", "cannot reach 127.0.1.1"),
+        ("--hosts", "a:22", "needs a port"),
         ("--hosts", "0.0.0.0", "at which the other nodes can reach"),
         *(
-            ("--hosts", odd, "is no host")
+            ("--hosts", odd, "is not a valid host")
             for odd in ("10.0.0.256", "10.0.0.1-3", "u:hunter2@a", "http://a", "a:", "fe80::1%x", "ä")
         ),
         ("--name", "my cluster", "letters"),
@@ -224,7 +224,7 @@ def test_at_a_terminal_it_asks_until_an_answer_fits(init: Init, monkeypatch: pyt
     for stream in (sys.stdin, sys.stdout):
         monkeypatch.setattr(stream, "isatty", lambda: True)
     code, told = init()
-    assert (code, "named twice" in told, answers) == (0, True, [])
+    assert (code, "listed twice" in told, answers) == (0, True, [])
     assert (written().cluster.name, written().database.uri) == ("super-node", "mongodb://db:27018")
 
 

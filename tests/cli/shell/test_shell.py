@@ -147,7 +147,7 @@ def test_messages_are_printed_until_the_node_is_lost(bench: Bench) -> None:
 
     bench.reply = publish
     code, printed, errors = bench.cli("PSUBSCRIBE", "*")
-    assert (code, printed, "No more messages" in errors) == (
+    assert (code, printed, "No further messages" in errors) == (
         1,
         "psubscribe * 1\npmessage * turns 7 9\n",
         True,

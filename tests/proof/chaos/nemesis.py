@@ -48,13 +48,13 @@ NEEDS = {"eio": "strace", "hang": "strace", "full": "mount"}
 EXPECTED = {
     "eio": (
         "fatal in thread",
-        "stopped by a fatal fault",
+        "stopped by a fatal error",
         "thread .* failed",
         "fsync failed",
         "preparer failed",
         "cannot start: .*Errno 5",
     ),
-    "hang": ("fatal in thread", "stopped by a fatal fault"),
+    "hang": ("fatal in thread", "stopped by a fatal error"),
     "full": ("waiting for space", "disk is full", "the disk of .* is full", "[Nn]o space"),
     "rot": ("cannot start: ", "damaged", "data directory", "refuses this node", "replace --id"),
     "grow": ("refuses this node", "not a member"),

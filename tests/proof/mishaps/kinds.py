@@ -393,7 +393,7 @@ def foreign_certificate(cluster: Machines, scene: Scene) -> None:
     remove(f"node-{node}.*")
     make_certificate(cluster.certs, f"node-{node}", node_name("former-name", node))
     _refuses_to_start(cluster, node)
-    files, command = cluster.said(r"former-name.*move (\S+) away, type `([^`]+)`", node).groups()
+    files, command = cluster.said(r"former-name.*move (\S+) away, run `([^`]+)`", node).groups()
     remove(files)
     cluster.type_in(node, command)
     cluster.start(node)

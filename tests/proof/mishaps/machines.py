@@ -187,7 +187,7 @@ class Machines(ChaosCluster):
 
     def replace_as_told(self, node: int) -> None:
         """Stop the node, type the command that its log names, and do what that prints."""
-        command = self.said("then type `([^`]+)`", node)[1]
+        command = self.said("then (?:type|run) `([^`]+)`", node)[1]
         self.shut_down(node)
         printed = self.type_in(node, command)
         assert f"super_node.py --id {node}" in printed, f"`{command}` does not say what to start: {printed}"

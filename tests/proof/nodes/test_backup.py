@@ -237,7 +237,7 @@ def test_an_old_member_cannot_mix_into_a_cluster_that_was_founded_anew(old: Clus
     old.kill(1, 2)
     old.start(1, 3)
     old.ready(1, 3)
-    eventually(lambda: "are of different clusters" in old.log_of(3), "it is refused", 15)
+    eventually(lambda: "belong to different clusters" in old.log_of(3), "it is refused", 15)
 
 
 def test_emptied_nodes_found_no_cluster_beside_an_old_member_and_ask_for_a_restore(old: Cluster) -> None:

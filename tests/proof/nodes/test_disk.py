@@ -21,7 +21,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.process
 
-ENDS = ["fatal in thread", "stopped by a fatal fault", "Traceback", "Error", "is the disk ill"]
+ENDS = ["fatal in thread", "stopped by a fatal error", "Traceback", "Error", "check the disk"]
 
 
 SLACK_S = 0.8  # for a busy machine

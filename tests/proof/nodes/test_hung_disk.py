@@ -17,7 +17,7 @@ from tests.support.waiting import eventually
 pytestmark = pytest.mark.process
 
 
-ENDS = ["fatal in thread", "stopped by a fatal fault", "Traceback", "Error", "is the disk ill"]
+ENDS = ["fatal in thread", "stopped by a fatal error", "Traceback", "Error", "check the disk"]
 
 ELECTION_S = 1.5  # the longest election timeout; a busy machine must ask its questions before the node ends
 

@@ -93,7 +93,7 @@ def test_each_message_comes_once_whatever_is_killed(tmp_path: Path) -> None:
         assert hook.text("/ops").count(f"Node {leader} is unreachable") == 2
         assert "quorum" not in hook.text("/ops"), "a failover is no trouble"
         assert notify.start("trial", "--test", "w-1").wait(30) == 0
-        assert "trial" in mails.got[-1].title and "hears of w-1" in hook.text(f"/{SECRET}")
+        assert "test" in mails.got[-1].title and "notifications for w-1" in hook.text(f"/{SECRET}")
 
         assert cluster.protection is not None
         monitor = LoginSettings(user="monitor", secret=cluster.protection.secret)

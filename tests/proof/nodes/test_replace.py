@@ -98,7 +98,7 @@ def test_a_damaged_node_says_what_to_type_and_that_brings_it_back(
     assert cluster.exit_code(victim, 90) == 1
     told = cluster.log_of(victim)
     assert f"{path}: damaged at byte" in told
-    advice = re.findall(r"type `(.*)`: the other nodes give this one everything again", told)[-1]
+    advice = re.findall(r"run `(.*)`, which rebuilds this node", told)[-1]
     assert advice == command(cluster.config, victim)
     cluster.execute(cluster.leader(), "DEL", "counter:0", "counter:1")
     with Load(cluster, threads=2) as load:
@@ -208,12 +208,12 @@ def test_it_refuses_before_it_changes_anything(cluster: Cluster, tmp_path: Path)
     cluster.kill(victim)
     me = cluster.addresses[victim]
     assert "restore" in refusal(nodes=[me]), "nobody else is known"
-    assert "is of cluster" in refusal(name="another")
+    assert "belongs to cluster" in refusal(name="another")
     taken = {**me, "raft_port": cluster.addresses[leader]["raft_port"]}
     assert "port" in refusal(nodes=[taken, cluster.addresses[other]]), "the address of another member"
     cluster.kill(other)
     eventually(lambda: cluster.info(leader)["role"] != "leader", "a leader without a quorum")
-    assert f"cannot do without node {victim}" in refusal()
+    assert f"no quorum without node {victim}" in refusal()
     cluster.start(victim, other)
     cluster.ready(victim, other)
     assert cluster.data(victim).is_dir()

@@ -34,7 +34,7 @@ def test_a_failing_system_call_ends_the_node_and_loses_nothing(
     inject, says = FAULTS[fault]
     ends = [
         "fatal in thread",
-        "stopped by a fatal fault",
+        "stopped by a fatal error",
         "Traceback",
         "Error",
         says,

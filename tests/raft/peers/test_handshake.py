@@ -70,7 +70,7 @@ def one(net: SimpleNamespace) -> Any:
 
 REFUSALS = [
     ("cluster", hello_frame(cluster="other"), "'other'.*'test'"),
-    ("target", hello_frame(to_id=3), "looks for node 3, this is node 1"),
+    ("target", hello_frame(to_id=3), "expects node 3, but this is node 1"),
     ("sender", hello_frame(from_id=9), "node 9"),
     ("sender", hello_frame(from_id=1), "node 1"),
     ("version", hello_frame(protocol=9), f"version 9, the node it dialed speaks {PROTOCOL_VERSION}"),

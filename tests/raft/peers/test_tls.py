@@ -160,7 +160,7 @@ def test_plain_text_to_a_node_with_tls_hears_what_to_set(one: Any, caplog: Any) 
     with pytest.raises(HandshakeError, match=r"security\.tls") as caught:
         dial_raw(one.address, 2, 1)
     assert caught.value.cause == "plain"
-    eventually(lambda: "speaks without TLS" in caplog.text)
+    eventually(lambda: "connects without TLS" in caplog.text)
 
 
 def test_tls_to_a_node_without_says_what_to_set_on_both_sides(
@@ -169,7 +169,7 @@ def test_tls_to_a_node_without_says_what_to_set_on_both_sides(
     ports = {1: free_port(), 2: free_port()}
     net.make(1, ports, certificates=authority.node(1))
     net.make(2, ports)
-    eventually(lambda: "the dialer speaks TLS, this node does not" in caplog.text)
+    eventually(lambda: "the dialer uses TLS, but this node does not" in caplog.text)
     eventually(lambda: "if it runs without TLS, set security.tls" in caplog.text)
 
 

@@ -118,7 +118,7 @@ def test_every_cut_and_every_flipped_byte_of_the_only_snapshot_is_refused() -> N
             assert snapshot_path(9).name in str(caught.value)
             assert disk.file(snapshot_path(9)) == damaged, "a damaged file is left as it is"
     disk.put(snapshot_path(9), content + b"\0")
-    with pytest.raises(CorruptSnapshotError, match="behind the end"):
+    with pytest.raises(CorruptSnapshotError, match="after the end"):
         open_snapshots(disk)
     disk.put(snapshot_path(9), content)
     check_snapshot(open_snapshots(disk), 9)
@@ -471,7 +471,7 @@ def test_every_damaged_byte_and_every_early_end_is_refused_before_the_rename() -
         (raw(9, term=2), "term 2"),
         (version_2(raw(9)), "version 2"),
         (b"GET / HTTP/1.1\r\n", "wrong magic"),
-        (raw(9) + b"x", "behind the end"),
+        (raw(9) + b"x", "after the end"),
         (b"SNSNAPSH" + b"\xff" * 100, "impossible lengths"),
     ],
 )

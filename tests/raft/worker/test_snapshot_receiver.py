@@ -330,7 +330,7 @@ def test_a_full_disk_is_waited_for(skip: int, caplog: pytest.LogCaptureFixture) 
         assert follower.disk.open_files == []
         assert follower.wanted(2, source.chunk(0), now + DISK_FULL_PAUSE_MS - 1) == 0
         now += DISK_FULL_PAUSE_MS
-    assert caplog.text.count("free some on this disk") == 1
+    assert caplog.text.count("free some space on this disk") == 1
     follower.disk.faults.remove(fault)
     assert follower.wanted(2, source.chunk(0), now - 1) == 0, "the space that there is now is left to the log"
     install(follower, source, now)

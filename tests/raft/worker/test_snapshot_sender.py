@@ -146,7 +146,7 @@ def test_an_offset_that_is_not_there_is_dropped(
 ) -> None:
     sending.pulled_to(CHUNK)
     assert sending.pull(wanted) == []
-    assert f"wants byte {wanted}" in caplog.text
+    assert f"requests byte {wanted}" in caplog.text
 
 
 def test_a_peer_that_takes_nothing_is_asked_slowly(sending: Sending) -> None:

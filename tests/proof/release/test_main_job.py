@@ -76,17 +76,19 @@ def test_from_a_sheet_to_a_payment_file(tmp_path: Path, install: Callable[[Envir
     new = Environment(tmp_path)
     program = install(new)
 
-    def ask(*words: str) -> Any:
-        """Return a command's JSON, or None while it fails."""
-        done = new.run(*program, *words, "--json")
-        return json.loads(done.stdout) if done.returncode == 0 else None
+    def ask(command: str, *words: str) -> Any:
+        return json.loads(new.says(*program, command, "--json", *words))
+
+    def closed_periods() -> list[str]:
+        return [each["period"] for each in ask("payouts")["unpaid_periods"] if each["state"] == "closed"]
 
     port = free_client_port()
     hosts = ",".join(f"127.0.0.{n}:{port}" for n in (1, 2, 3))
     new.says(*program, "init", "--hosts", hosts, "--database", absent_mongodb())
     for config in new.folder.rglob("config.yaml"):
         config.write_text(yaml.safe_dump(yaml.safe_load(config.read_text()) | SETTINGS))
-    new.variables |= zone_with_midnight(tmp_path, int(time.time()) + PERIOD_S)
+    midnight_s = int(time.time()) + PERIOD_S
+    new.variables |= zone_with_midnight(tmp_path, midnight_s)
 
     with service() as working, ExitStack() as running:
         nodes = {
@@ -99,10 +101,9 @@ def test_from_a_sheet_to_a_payment_file(tmp_path: Path, install: Callable[[Envir
         eventually(lambda: ask("cli", "REWARD", "BALANCE", "light"), "a reward")
 
         nodes[eventually(lambda: ask("status"), "a leader")["leader"]].kill()
-        (period,) = eventually(
-            lambda: (ask("payouts") or {}).get("unpaid_periods"), "a closed period", 3 * PERIOD_S
-        )
-        payout = ("payout", "first", "--period", period["period"])
+        time.sleep(max(0, midnight_s - time.time()))
+        (period,) = eventually(closed_periods, "a closed period")
+        payout = ("payout", "first", "--period", period)
         new.says(*program, *payout, "--sepa", "first.xml")
         new.says(*program, *payout, "--sepa", "again.xml")
 

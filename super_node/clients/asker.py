@@ -6,6 +6,7 @@ through clients/dispatch.py like any client's, and it counts toward limits.max_c
 
 from __future__ import annotations
 
+import select
 import socket
 import time
 from collections.abc import Callable, Sequence
@@ -76,13 +77,15 @@ class UserAsker:
 
     def _exchange(self, commands: Sequence[Sequence[str]]) -> list[Any]:
         reader = hiredis.Reader(encoding="utf-8", errors="replace", replyError=Error)  # type: ignore[arg-type]
+        unsent = memoryview(b"".join(encode_reply([*each], 2) for each in commands))  # arrays of strings
         replies: list[Any] = []
         try:
             sock = self._connected()
-            sock.sendall(b"".join(encode_reply([*each], 2) for each in commands))  # arrays of strings
             while len(replies) < len(commands):
                 if (reply := reader.gets()) is not False:
                     replies.append(reply)
+                elif unsent and not _must_read_first(sock):
+                    unsent = unsent[sock.send(unsent) :]
                 elif data := sock.recv(_READ_BYTES):
                     reader.feed(data)
                 else:
@@ -102,6 +105,17 @@ class UserAsker:
             self._sock.settimeout(_REPLY_TIMEOUT_S)
             self._serve(theirs)
         return self._sock
+
+
+def _must_read_first(sock: socket.socket) -> bool:
+    """Wait until the socket has replies or takes more commands, and return whether it has replies.
+
+    The port stops reading while its replies are unread, so sending a large batch in one go would deadlock."""
+    poll = select.poll()
+    poll.register(sock, select.POLLIN | select.POLLOUT)
+    if not (ready := poll.poll(_REPLY_TIMEOUT_S * 1000)):
+        raise TimeoutError
+    return bool(ready[0][1] & select.POLLIN)
 
 
 AskerFor = Callable[[User, str, float], UserAsker]  # see ClientServer.asker_for

@@ -126,3 +126,9 @@ def test_a_page_cannot_write_without_a_user(
     form = api.ask(json_page, words)._replace(writes=writes)
     monkeypatch.setattr(Site, "answer", lambda *_: form)
     assert (get(node.web)[0], node.backend.logged) == (403, [])
+
+
+def test_a_pipeline_may_be_larger_than_the_socket_buffers(node: Node) -> None:
+    value = "v" * 10_000
+    with node.asker("tina") as asker:
+        assert asker.ask_all([("SET", "key", value), ("GET", "key")] * 200) == ["OK", value] * 200

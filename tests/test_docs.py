@@ -62,7 +62,6 @@ def test_the_table_of_folders_has_the_layers_in_their_order() -> None:
     table = prose(ROOT / "docs/internals/architecture.md").split("## Packages")[1].split("\n#")[0]
     places = re.findall(r"`(.*?)`", " ".join(re.findall(r"(?m)^\| (`.*?) \|", table)))
     modules = [re.sub(r"/$|(/__init__)?\.py$", "", each).replace("/", ".") for each in places]
-    modules.remove("super_node")  # above all layers
     height = {name: height for height, names in enumerate(LAYERS) for name in names}
     assert sorted(modules) == sorted(height)
     assert modules == sorted(modules, key=lambda name: -height[name])

@@ -93,7 +93,7 @@ def _node(options: argparse.Namespace, settings: Settings) -> str:
         give_to_node(file, settings)
     wrote = f"Wrote {path} and {key}. Copy both and {ca} to the machine of node {number}"
     if settings.security.tls.cert:
-        return f"{wrote}, and make them readable for the node's user."
+        return f"{wrote}, and make them readable by the node's user."
     return (
         f"{wrote}.\n"
         f"In config.yaml, the same for all nodes:\n"

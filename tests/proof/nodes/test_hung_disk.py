@@ -24,11 +24,12 @@ ELECTION_S = 1.5  # the longest election timeout; a busy machine must ask its qu
 SLACK_S = 0.8  # for a busy machine
 
 
-# A node's fdatasync hangs once the directory has a file named after its process. strace could delay the call,
-# but it stops the node at every other system call too, which takes seconds on a busy machine.
+# The log's fdatasync hangs once the directory has a file named after the node's process. strace could delay
+# the call, but it stops the node at every other system call too, which takes seconds on a busy machine.
 HANGS = """
 def fdatasync(fd, real=os.fdatasync):
-    if os.path.exists(os.path.join({directory!r}, str(os.getpid()))):
+    is_log = os.readlink(f"/proc/self/fd/{{fd}}").endswith(".seg")
+    if is_log and os.path.exists(os.path.join({directory!r}, str(os.getpid()))):
         print("it hangs", flush=True)
         time.sleep(60)
     real(fd)

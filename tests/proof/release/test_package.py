@@ -157,7 +157,7 @@ assert RaftNode is super_node.RaftNode and raft.core.core is super_node.raft.cor
 def test_elsewhere_an_old_name_is_missing_and_says_what_to_import(installed: Environment) -> None:
     for old, new in (("web.server", "web"), ("settings", "settings"), ("meter", "status.meter")):
         last_line = installed.run("python", "-c", f"import {old}").stderr.splitlines()[-1]
-        assert last_line.startswith("ModuleNotFoundError") and f"super_node.{new} " in last_line
+        assert last_line.startswith("ModuleNotFoundError") and last_line.endswith(f" super_node.{new}")
     assert installed.python("import importlib.util as u; print(u.find_spec('settings'))") == "None\n"
     assert installed.python("import sys; print('super_node' in sys.modules)") == "False\n"
 

@@ -1,4 +1,4 @@
-"""What every test may use: tools that pip does not bring, and a real redis-server."""
+"""What every test may use: tools that pip does not bring, a real redis-server and a MongoDB."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ import pytest
 from tests.support.ports import free_port
 
 if TYPE_CHECKING:
+    from super_node.demo.mongodb import EmbeddedServer
     from tests.machine.machine_support import RealRedis
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -148,6 +149,15 @@ def _storage_log() -> Iterator[None]:
 def _require_tool() -> Callable[[str], str]:
     """require_tool(name) for tests that cannot import conftest."""
     return require_tool
+
+
+@pytest.fixture(scope="session")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedServer]:
+    """One MongoDB for all tests that do not harm it, or the demo's stand-in where none is installed."""
+    from super_node.demo.mongodb import EmbeddedServer
+
+    with EmbeddedServer(tmp_path_factory.mktemp("mongo"), port=free_port()) as running:
+        yield running
 
 
 @pytest.fixture(scope="session")

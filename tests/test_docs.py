@@ -50,6 +50,7 @@ def test_links_lead_to_files_and_headings(page: Path) -> None:
 def test_named_files_are_there(page: Path) -> None:
     named = {each.rstrip(".") for each in PATH.findall(page.read_text(encoding="utf-8"))}
     literal = {each for each in named if each.islower()}  # capitals stand for any name: crashes-TARGET
+    literal.discard(".ci/logs")  # exists after a failed run
     assert {each for each in literal if not (ROOT / each).exists() and not (PACKAGE / each).exists()} == set()
 
 

@@ -48,7 +48,6 @@ from super_node.status import NodeStatus
 from super_node.web import pages
 from super_node.web.computations import WorkerAsker
 from super_node.web.metric_table import METRICS, PREFIX
-from tests.database.conftest import server  # noqa: F401 - fixture
 from tests.ledger.ledger_driver import Driver
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
@@ -211,7 +210,7 @@ class Comparison:
 
 
 @pytest.fixture(scope="module")
-def nodes(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Nodes]:  # noqa: F811
+def nodes(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Nodes]:
     made = Nodes(
         tmp_path_factory.mktemp("reference"),
         2,
@@ -319,7 +318,7 @@ def add_upgraded_follower(comparison: Comparison) -> None:
     comparison.add("days", "", documents.row_document(DayRow.of(follower, 1))[1], BSON_TYPES)
 
 
-def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes, server: Any) -> None:  # noqa: F811
+def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes, server: Any) -> None:
     comparison, rounds = Comparison(), count()
     responses = {
         path: http_api.response_fields(operation["responses"]["200"])

@@ -1,4 +1,4 @@
-"""Fixtures of the database tests: a MongoDB for the session, the demo's stand-in where none is installed."""
+"""Fixtures of the database tests: a client, a database and a server of the test's own."""
 
 from __future__ import annotations
 
@@ -13,13 +13,6 @@ from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
 from tests.database.database_support import Projectors
 from tests.support.ports import free_port
-
-
-@pytest.fixture(scope="session")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedServer]:
-    """One server for all tests that do not harm it."""
-    with EmbeddedServer(tmp_path_factory.mktemp("mongo"), port=free_port()) as running:
-        yield running
 
 
 @pytest.fixture

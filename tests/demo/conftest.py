@@ -1,3 +1,3 @@
 """The MongoDB servers of the database tests."""
 
-from tests.database.conftest import own_server, server  # noqa: F401 - fixtures
+from tests.database.conftest import own_server  # noqa: F401 - fixture

@@ -14,6 +14,8 @@ from super_node.machine.machine import Machine
 from super_node.runtime.rules import NEWEST
 from tests.support.policy import START_MS, members_json, policy_json
 
+_DIGESTER = Machine("test")  # every read takes two digests, and a new machine costs more than a digest
+
 
 def execute(ledger: Ledger, words: list[bytes], context: Context) -> Reply:
     """As the machine does it."""
@@ -135,7 +137,8 @@ class Driver:
         return machine
 
     def digest(self) -> str:
-        return self.machine().digest()
+        _DIGESTER.ledger, _DIGESTER.rules = self.ledger, self.rules
+        return _DIGESTER.digest()
 
     def events(self, channel: str | None = None) -> list[Any]:
         taken = self.ledger.events.take()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable, Iterator
 from queue import Queue
 from typing import Any
@@ -12,7 +13,7 @@ from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 from super_node.web.server import HttpServer
 from tests.conftest import require_tool
-from tests.database.conftest import client, name, server  # noqa: F401 - fixtures
+from tests.database.conftest import client, name  # noqa: F401 - fixtures
 from tests.web.web_support import status
 
 Serve = Callable[..., HttpServer]
@@ -46,7 +47,9 @@ def serve(fatal: Queue[BaseException]) -> Iterator[Serve]:
 def browser() -> Iterator[Browser]:
     expect.set_options(timeout=30_000)  # on a busy machine, a page may give up a request and ask again
     with sync_playwright() as playwright:
-        chromium = playwright.chromium.launch(executable_path=require_tool("chromium"), args=FLAGS)
+        # The full browser spends ten times as long on each new page, for a window that nobody sees.
+        program = shutil.which("chromium-headless-shell") or require_tool("chromium")
+        chromium = playwright.chromium.launch(executable_path=program, args=FLAGS)
         yield chromium
         chromium.close()
 

@@ -15,7 +15,7 @@ import pytest
 import super_node
 from super_node.cli.payouts.rewards import since
 from super_node.database.report import DAY
-from tests.database.conftest import client, name, server  # noqa: F401 - fixtures
+from tests.database.conftest import client, name  # noqa: F401 - fixtures
 from tests.database.test_report import TODAY, Story
 from tests.support.fake_nodes import fake_cluster
 from tests.support.ports import absent_mongodb, free_port

@@ -26,7 +26,7 @@ from super_node.pay.plan import Plan
 from super_node.pay.reading import Period
 from super_node.pay.record import PeriodInfo, encode, sha256_of, verify
 from super_node.settings import DatabaseSettings, settings_from
-from tests.database.conftest import client, name, server  # noqa: F401 - fixtures
+from tests.database.conftest import client, name  # noqa: F401 - fixtures
 from tests.database.test_report import Story
 from tests.pay.payments import IBAN
 from tests.pay.test_statement import text_of

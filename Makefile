@@ -40,8 +40,9 @@ $(BIN)/python -m pytest -m "$(2) and not alone" $(3) -n $(1) --dist loadfile --n
 endef
 
 # Many tests wait for real nodes, so there are more workers than cores.
-test: setup  ## everything that a change can break
-	$(call pytest,6,not proof,--ignore tests/proof --ignore tests/released)
+EXAMPLES ?= quick
+test: setup  ## everything that a change can break; EXAMPLES=same tries four times as many generated inputs
+	$(call pytest,6,not proof,--ignore tests/proof --ignore tests/released --hypothesis-profile $(EXAMPLES))
 
 test-released: setup  ## the data and the interfaces of every release still work
 	$(BIN)/python -m pytest -n 2 tests/released
@@ -68,7 +69,8 @@ proof: release proof-clusters libraries proof-search  ## the long evidence: pack
 proof-clusters: setup installed  ## real clusters under faults, upgrades, installed nodes
 	$(call pytest,3,proof,--ignore tests/proof/release --ignore tests/proof/libraries)
 
-proof-search: setup  ## 1,000 simulated schedules and the exhaustive search
+proof-search: setup  ## all generated inputs, 1,000 simulated schedules and the exhaustive search
+	$(MAKE) test EXAMPLES=same
 	$(BIN)/python -m tests.proof.model --jobs 2 --seconds 60
 	$(BIN)/python -m tests.proof.simulation --seeds 1000
 

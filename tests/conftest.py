@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 import hypothesis
 import pytest
 
+from tests.support.examples import QUICK
 from tests.support.ports import free_port
 
 if TYPE_CHECKING:
@@ -37,6 +38,7 @@ hypothesis.settings.register_profile(
     "random", deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
 )
 hypothesis.settings.register_profile("same", hypothesis.settings.get_profile("random"), derandomize=True)
+hypothesis.settings.register_profile("quick", hypothesis.settings.get_profile("same"), max_examples=QUICK)
 hypothesis.settings.load_profile("same")
 # A script's `make test &` ignores SIGINT, and so would all that a test starts and interrupts: children
 # inherit that a signal is ignored, but not a handler.
@@ -88,8 +90,9 @@ def pytest_collection() -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Mark tests/proof. Start with the files that wait for processes, so that short tests come last."""
+    proofs = {path for path in {item.path for item in items} if path.is_relative_to(ROOT / "tests/proof")}
     for item in items:
-        if item.path.is_relative_to(ROOT / "tests/proof"):
+        if item.path in proofs:
             item.add_marker("proof")
     waiting = {item.path for item in items if any(map(item.get_closest_marker, ("process", "needs_tool")))}
     items.sort(key=lambda item: item.path not in waiting)

@@ -32,6 +32,7 @@ from super_node.commands import (
 )
 from super_node.machine.strings import KeyValue
 from tests.machine.machine_support import RealRedis
+from tests.support.examples import examples
 from tests.support.nodes import Nodes, through
 
 CONTRACT = (
@@ -286,7 +287,7 @@ TEXTS = st.lists(st.sampled_from(b"ab-]^[\\*?"), min_size=1, max_size=4).map(byt
 PATTERNS = st.lists(st.sampled_from(b"ab-]^[\\*?[]**a"), min_size=1, max_size=9).map(bytes)
 
 
-@settings(max_examples=100, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(max_examples=examples(100), suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(PATTERNS, st.sets(TEXTS, min_size=1, max_size=12))
 def test_matches_are_those_of_redis(real_redis: RealRedis, pattern: bytes, words: set[bytes]) -> None:
     real_redis("FLUSHALL")

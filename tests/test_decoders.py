@@ -9,6 +9,7 @@ import pytest
 
 from tests.proof.fuzz.registry import TARGETS
 from tests.proof.fuzz.target import Feed, FuzzFailure, Target, check
+from tests.support.examples import examples
 
 CRASHES = Path(__file__).resolve().parent / "proof/fuzz"
 
@@ -25,7 +26,7 @@ def test_valid_inputs_old_finds_noise_and_mutations(target: Target) -> None:
         for size in (0, 1, 2, 3, 8, 40, 1000, target.max_bytes):
             for noise in (bytes(size), b"\xff" * size, *(rng.randbytes(size) for _ in range(4))):
                 target.execute(noise)
-        for n in range(target.suite_inputs):
+        for n in range(examples(target.suite_inputs)):
             (target.execute if n % 50 else target.execute_measured)(target.mutated(rng.choice(seeds), rng))
 
 

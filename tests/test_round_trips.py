@@ -23,8 +23,11 @@ from super_node.raft.core.configuration import (
     encode_configuration,
 )
 from tests.proof.fuzz.machine_targets import VOCABULARY
+from tests.support.examples import examples
 
-FAST = settings(max_examples=80, derandomize=True, database=None, suppress_health_check=list(HealthCheck))
+FAST = settings(
+    max_examples=examples(80), derandomize=True, database=None, suppress_health_check=list(HealthCheck)
+)
 natural = st.integers(0, 2**64 - 1)
 text = st.text(st.characters(codec="utf-8"), max_size=20)
 words = st.binary(max_size=20) | st.sampled_from(VOCABULARY)

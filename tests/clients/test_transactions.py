@@ -18,6 +18,7 @@ from super_node.clients import handler, transactions
 from super_node.commands import Error
 from tests.clients.clients_support import DEADLINE_S, Backend, Harness, Wire, resp
 from tests.machine.machine_support import RealRedis
+from tests.support.examples import examples
 from tests.support.waiting import eventually
 
 ABORTED = b"-EXECABORT Transaction discarded because of previous errors.\r\n"
@@ -348,7 +349,7 @@ SAID = st.one_of(
 )  # fmt: skip
 
 
-@settings(max_examples=150, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(max_examples=examples(150), suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.sampled_from(["2", "3"]), st.lists(st.tuples(st.sampled_from([0, 0, 0, 1]), SAID), max_size=40))
 def test_transactions_are_those_of_redis(
     harness: Harness, real_redis: RealRedis, protocol: str, script: list[tuple[int, list[str]]]

@@ -35,6 +35,7 @@ from super_node.settings import DatabaseSettings
 from tests.ledger.findings_support import allow_maintenance, check, close, findings, last
 from tests.ledger.ledger_driver import execute
 from tests.ledger.test_properties import Run, administration, steps
+from tests.support.examples import examples
 from tests.support.ports import free_port
 
 
@@ -112,7 +113,9 @@ def pay(ledger: Ledger, name: str, context: Context, followers: set[str]) -> Any
     return answer, {who: each for who, each in sums(ledger).items() if who in followers}
 
 
-few = settings(max_examples=30, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+few = settings(
+    max_examples=examples(30), deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
+)
 names = st.integers(0, 5)
 payouts = st.one_of(
     st.tuples(st.just("REWARD START"), names, st.integers(1, 20), st.sampled_from(["all", "outside"]), names),

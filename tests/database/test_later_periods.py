@@ -23,6 +23,7 @@ from tests.fleet.test_calendar import configure
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.periods_support import TIMES, TOTALS, finish, page, pay, shares, states
 from tests.ledger.test_periods import enroll, refused, steps, take, turns
+from tests.support.examples import examples
 
 
 def restore(lost: Projected, backup: Backup) -> Driver:
@@ -118,7 +119,7 @@ def test_half_of_a_new_plan_leaves_the_periods_in_order(server: EmbeddedServer, 
     assert [each["period"] for each in restored.json("PERIOD LIST")["periods"]] == ["2026-12", "2026-12-05"]
 
 
-@settings(few, max_examples=10)
+@settings(few, max_examples=examples(10))
 @given(st.lists(steps, max_size=8), st.lists(steps, min_size=10, max_size=20))
 def test_the_restored_periods_are_as_the_lost_ones_were(
     server: EmbeddedServer, client: Any, before: list[tuple[Any, ...]], after: list[tuple[Any, ...]]
@@ -141,7 +142,7 @@ def test_the_restored_periods_are_as_the_lost_ones_were(
             assert shares(restored, n) == shares(book, n)
 
 
-@settings(few, max_examples=10)
+@settings(few, max_examples=examples(10))
 @given(
     st.lists(steps, max_size=8),
     st.lists(steps, min_size=6, max_size=14),

@@ -20,9 +20,10 @@ from super_node.ledger.state import InvariantError
 from super_node.runtime.rules import Rules
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_snapshot import restored
+from tests.support.examples import examples
 
 SECRET = "hunter2"
-fuzz = settings(max_examples=200, deadline=None)
+fuzz = settings(max_examples=examples(200), deadline=None)
 
 
 def parse(line: str) -> Check:

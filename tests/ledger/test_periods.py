@@ -29,6 +29,7 @@ from tests.ledger.periods_support import (
     states,
 )
 from tests.ledger.test_snapshot import restored
+from tests.support.examples import examples
 
 
 def figures(book: Driver, period: int, *fields: str) -> list[tuple[Any, ...]]:
@@ -410,7 +411,7 @@ def paid(book: Driver, period: int) -> list[dict[str, Any]]:
     return shares(book, period) if f"of {period}" in book.ledger.payouts else []
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(st.lists(steps, min_size=12, max_size=30))
 def test_the_shares_add_up_and_no_point_is_claimed_twice(sequence: list[tuple[Any, ...]]) -> None:
     book = Driver()

@@ -16,6 +16,7 @@ from super_node.machine.machine import Machine
 from super_node.runtime.rules import NEWEST, Rules
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_properties import MEMBERS, Run
+from tests.support.examples import examples
 
 WHOLE = 4  # the last rules without pieces
 FLEET = [f"w{number}" for number in range(12)]  # enough to excuse each other
@@ -90,7 +91,7 @@ def outcomes(ledger: Ledger) -> list[Any]:
     return [msgspec.structs.replace(row, applied_index=0) for row in rows]
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=examples(60), deadline=None)
 @given(rounds)
 def test_pieces_give_what_one_entry_gives(played: list[tuple[int, set[str], list[Step]]]) -> None:
     whole, cut = fleet(), fleet()
@@ -105,7 +106,7 @@ def test_pieces_give_what_one_entry_gives(played: list[tuple[int, set[str], list
 
 
 @pytest.mark.timeout(300)
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 @given(rounds, between, answering, between)
 def test_a_command_between_pieces_stands_before_or_after_the_whole(
     played: list[tuple[int, set[str], list[Step]]],

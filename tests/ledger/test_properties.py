@@ -12,6 +12,7 @@ from super_node.ledger.outbox import IntervalRow
 from super_node.ledger.points.claims import Adjustment, Claim
 from super_node.runtime.rules import NEWEST
 from tests.ledger.ledger_driver import Driver
+from tests.support.examples import examples
 from tests.support.policy import POLICY, START_MS, members_json, policy_json
 
 OUTSIDE = ["a", "b", "c", "d"]
@@ -58,7 +59,7 @@ administration = st.one_of(
     st.tuples(st.just("FLEET ANNOUNCE"), _groups, st.just("+60"), st.just("5m"), st.just("x")),
     st.tuples(st.just("FLEET CANCEL"), _groups),
 )
-few = settings(max_examples=120)
+few = settings(max_examples=examples(120))
 
 
 class Run:
@@ -253,7 +254,7 @@ heads = st.sampled_from(
 ).map(lambda name: name.split(b" "))
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(st.lists(st.tuples(heads | st.lists(words, max_size=2), st.lists(words, max_size=5)), max_size=12))
 def test_any_words_give_a_reply_and_an_error_is_one_line(
     commands: list[tuple[list[bytes], list[bytes]]],
@@ -271,7 +272,7 @@ def test_any_words_give_a_reply_and_an_error_is_one_line(
         book.ledger.pull(3)
 
 
-@settings(max_examples=100)
+@settings(max_examples=examples(100))
 @given(st.lists(steps, min_size=5, max_size=40), heads, st.lists(words, max_size=5))
 def test_an_error_changes_nothing_but_spam_and_overclaims(
     sequence: list[tuple[Any, ...]], head: list[bytes], rest: list[bytes]

@@ -19,6 +19,7 @@ from super_node.runtime.rules import NEWEST, Rules
 from tests.ledger.findings_support import allow_maintenance, check, close, judge, last
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_properties import EVERYONE, Run, administration, steps
+from tests.support.examples import examples
 
 COOLDOWN_MS = 600_000
 
@@ -464,7 +465,7 @@ more_steps = st.one_of(
 )
 
 
-@settings(max_examples=80)
+@settings(max_examples=examples(80))
 @given(st.lists(steps | more_steps | administration, max_size=60))
 def test_the_four_times_add_up_to_the_enrolled_time(sequence: list[tuple[Any, ...]]) -> None:
     run, enrolled_ms = Run(), dict.fromkeys(EVERYONE, 0)

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 
 from super_node.commands import Reply
 from tests.machine.machine_support import Driver, RealRedis
+from tests.support.examples import examples
 
 # Times lie far apart and far from now, so that no clock decides: seconds are exact, milliseconds are compared
 # with a tolerance, and the driver's clock is the real one.
@@ -134,7 +135,7 @@ def apart(words: list[str], place: int) -> list[str]:
     return words
 
 
-@settings(max_examples=150, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(max_examples=examples(150), suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.lists(COMMANDS, min_size=1, max_size=25))
 def test_replies_are_those_of_redis(real_redis: RealRedis, sequence: list[list[str]]) -> None:
     real_redis("FLUSHALL")

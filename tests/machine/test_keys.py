@@ -15,6 +15,7 @@ from super_node.machine.keys import ExpiryTimes, KeyIndex
 from super_node.machine.machine import Machine
 from super_node.machine.strings import KeyValue
 from tests.machine.machine_support import Driver
+from tests.support.examples import examples
 from tests.support.policy import START_MS
 
 
@@ -294,7 +295,7 @@ def test_a_leader_and_a_restored_node_agree_with_the_others_on_what_expires_toge
 ACTIONS = st.sampled_from(["set", "drop", "due", "next", "clear"])
 
 
-@settings(max_examples=100)
+@settings(max_examples=examples(100))
 @given(st.lists(st.tuples(ACTIONS, st.integers(0, 5), st.integers(0, 60))))
 def test_the_queue_agrees_with_a_plain_dict(steps: list[tuple[str, int, int]]) -> None:
     times, plain, now = ExpiryTimes(), dict[bytes, int](), 0

@@ -16,6 +16,7 @@ from super_node.machine.machine import Machine
 from super_node.machine.script_table import KNOWN, TABLE, sha_of
 from super_node.runtime.rules import NEWEST
 from tests.machine.machine_support import Driver, as_bytes
+from tests.support.examples import examples
 
 RELEASE = sha_of(Lock.LUA_RELEASE_SCRIPT.encode())
 # Of each version's rows, so that none comes or goes once nodes run it.
@@ -149,7 +150,7 @@ WORDS = st.sampled_from(
 CALLS = st.tuples(st.sampled_from(sorted(KNOWN)), st.integers(0, 3), st.lists(WORDS, min_size=3, max_size=6))
 
 
-@settings(max_examples=200)
+@settings(max_examples=examples(200))
 @given(st.lists(st.tuples(WORDS, WORDS), max_size=4), st.lists(CALLS, max_size=20))
 def test_no_words_stop_a_node_or_spoil_a_snapshot(values: list[Any], calls: list[Any]) -> None:
     """Under ONCE, so that the answers are part of the state."""

@@ -28,6 +28,7 @@ from super_node.machine.sessions import (
     fingerprint,
 )
 from tests.machine.machine_support import Driver
+from tests.support.examples import examples
 from tests.support.policy import START_MS
 
 EXPIRED = "ERR session expired"
@@ -48,7 +49,7 @@ SAID = st.sampled_from(
 )  # fmt: skip
 
 
-@settings(max_examples=200)
+@settings(max_examples=examples(200))
 @given(
     st.lists(SAID, min_size=1, max_size=12),
     st.lists(st.tuples(st.integers(0, 11), st.integers(0, 1), st.integers(1, 3)), max_size=60),
@@ -74,7 +75,7 @@ def test_any_interleaving_of_retries_gives_the_first_answer(
     assert once.machine.kv.values == plain.machine.kv.values
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(st.randoms(use_true_random=False), st.integers(1, 3 * KEPT))
 def test_at_most_one_execution_in_any_order_beyond_the_window_too(
     shuffle: random.Random, highest: int
@@ -235,7 +236,7 @@ def copy_of(sessions: SessionTable, limits: Limits) -> SessionTable:
     return twin.sessions
 
 
-@settings(max_examples=100)
+@settings(max_examples=examples(100))
 @given(
     st.lists(st.tuples(st.sampled_from("abcdef"), st.integers(1, 100), st.integers(0, HOUR)), max_size=150)
 )
@@ -372,7 +373,7 @@ CHANGES = st.one_of(
 )
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(
     st.lists(st.tuples(CHANGES, st.integers(0, 1500)), max_size=12),
     st.integers(0, 12),

@@ -17,6 +17,7 @@ from super_node.raft.worker.forwarding import may_be_logged
 from super_node.security.rights import mark_of
 from super_node.security.users import User, checked_rule, hash_of, permitted
 from tests.machine.machine_support import Driver, RealRedis
+from tests.support.examples import examples
 
 ONE, TWO = "a-secret-of-some-length", "another-secret-of-length"
 RULES = [
@@ -34,7 +35,7 @@ def run() -> Driver:
     return driver
 
 
-@settings(max_examples=100, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(max_examples=examples(100), suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.lists(st.lists(st.sampled_from(RULES), max_size=4), min_size=1, max_size=5))
 def test_a_user_is_changed_as_in_redis(real_redis: RealRedis, calls: list[list[str]]) -> None:
     run = Driver()

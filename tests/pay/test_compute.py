@@ -19,6 +19,7 @@ from super_node.pay.money import to_money, trimmed
 from super_node.pay.plan import Plan, Step
 from super_node.pay.record import PeriodInfo, encode, sha256_of, verify
 from tests.pay.figures import DAY_MS, MONTH_MS, plan, share, with_accounts
+from tests.support.examples import examples
 
 PAYEES = with_accounts("ann", "bob", "cat")
 
@@ -232,7 +233,7 @@ def model(case: Case) -> dict[Share, Fraction]:
     return amounts
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(cases)
 def test_the_result_is_that_of_a_model_with_fractions(case: Case) -> None:
     result, exact, unit = compute(*case), model(case), Fraction(1, 10**case.plan.decimals)

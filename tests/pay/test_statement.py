@@ -18,6 +18,7 @@ from super_node.pay.plan import Plan, Step
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Change, Downtime, Payout, Renderer, Statement
 from tests.pay.payments import IBAN
+from tests.support.examples import examples
 
 HOUR_MS = 3_600_000
 PERIOD = PeriodInfo("2026-12", 1_796_079_600_000, 1_798_758_000_000, "Europe/Berlin", 744 * HOUR_MS)
@@ -130,7 +131,7 @@ def moments(spans: Any) -> list[int]:
     return [at for each in spans for at in range(each[0], each[1])]
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 @given(_SPANS, _SPANS, _SPANS, st.integers(0, 40))
 def test_stored_outages_fill_in_what_the_ledger_lacks(
     stored: Any, excused: Any, owned: Any, kept_from: int

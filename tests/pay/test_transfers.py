@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.transfers import Order, identifier, parts
 from tests.pay.payments import ADDRESS, BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN, TOKEN, payment
+from tests.support.examples import examples
 
 ORDER = Order("December", "2026-12", "EUR", BEGUN_AT_MS, date(2027, 1, 4), SETTINGS)
 LATIN = re.compile(r"[A-Za-z0-9/?:().,'+ -]+")
@@ -71,7 +72,7 @@ def test_names_are_transliterated(name: str, written: str) -> None:
     assert sepa.latin(name, 70) == written
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 @given(st.text() | st.text("/ aä"))
 def test_any_text_fits_the_character_set(text: str) -> None:
     written = sepa.latin(text, 9)

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from super_node.clients.resp import read_commands
 from super_node.runtime.sockets import SHORT_BYTES, Buffer, receive, receive_bytes, send
 from tests.clients.clients_support import resp
+from tests.support.examples import examples
 
 Pair = tuple[socket.socket, socket.socket]
 
@@ -153,7 +154,7 @@ def test_ordinary_commands_are_all_taken(commands: list[list[bytes]]) -> None:
         assert read_commands(data, 99, 1024) == (commands, len(data))
 
 
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(
     COMMANDS, ODD.map(b"\r\n".join) | ODD.map(b"".join), st.integers(0, 99), st.integers(1, 6), st.booleans()
 )

@@ -18,6 +18,7 @@ from openpyxl import Workbook
 
 from super_node.tables.numbers import number_reader
 from super_node.tables.reader import Limits, Table, TableError, parse_table, protect, read_table
+from tests.support.examples import examples
 from tests.support.workbooks import text_cell, text_row, workbook_parts, zipped
 
 COLUMNS = {"name": (), "url": ("link",), "weight": ("size",)}
@@ -138,7 +139,7 @@ def test_an_apostrophe_is_removed_only_where_it_protects() -> None:
     assert names == ["0042", "=1+1", "'s-Hertogenbosch"]
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 @given(st.text("'\"=+-,; 01ae\né", min_size=1, max_size=8).filter(lambda text: text == text.strip()))
 def test_a_protected_cell_is_read_as_it_was(text: str) -> None:
     file = io.StringIO()

@@ -26,10 +26,11 @@ from super_node.security.tls import node_name
 from super_node.settings import SecuritySettings, TlsSettings, load_settings
 from tests.support.certificates import Authority
 from tests.support.cluster import ROOT, Cluster
+from tests.support.examples import examples
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
-FEW = how(max_examples=10, derandomize=True, database=None, suppress_health_check=list(HealthCheck))
+FEW = how(max_examples=examples(10), derandomize=True, database=None, suppress_health_check=list(HealthCheck))
 
 
 @pytest.fixture(scope="module")
@@ -160,7 +161,7 @@ def test_the_description_is_true(node: RaftNode) -> None:
                 case.call_and_validate(base_url=address)
 
             answers()
-    assert asked > 60
+    assert asked > examples(60)
 
 
 @pytest.mark.needs_tool("curl")

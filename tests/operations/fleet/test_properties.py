@@ -15,6 +15,7 @@ from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetError, read_fleet_table, validate
 from super_node.tables.reader import Row, Table
 from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, LocalCluster
+from tests.support.examples import examples
 
 _PIECES = [
     *"aA0 ,;:'\"=+-@#$\\{}é\u00a0\u200b\u200d\u2028\ufffd\uffff東😀",
@@ -68,7 +69,7 @@ def _read(content: bytes, suffix: str) -> Table:
     return read_fleet_table(content, f"fleet{suffix}")
 
 
-@settings(max_examples=50)
+@settings(max_examples=examples(50))
 @given(st.tuples(OWNER_FIELDS, OWNER_FIELDS, OWNER_FIELDS), st.lists(COMMANDS, max_size=10))
 def test_an_export_applies_without_a_change(owners: tuple[list[str], ...], commands: list[list[str]]) -> None:
     cluster = LocalCluster()
@@ -117,7 +118,7 @@ def _sharing_a_url(*names: str) -> tuple[Table, bool]:
     return _table([{"name": name, "url": HOST} for name in names]), True
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @example([_sharing_a_url("a", "b"), _sharing_a_url("c")])
 @example([_sharing_a_url("a"), _sharing_a_url("b", "c")])
 @given(st.lists(st.tuples(SHEETS, st.booleans()), min_size=2, max_size=3))
@@ -155,7 +156,7 @@ CELLS = (
 )
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(st.lists(st.sampled_from(_SYNTAX), max_size=12).map("".join), st.sampled_from([".csv", ".yaml"]))
 def test_any_file_is_read_or_refused(text: str, suffix: str) -> None:
     with contextlib.suppress(SheetError):
@@ -163,7 +164,7 @@ def test_any_file_is_read_or_refused(text: str, suffix: str) -> None:
         assert len(validate(table, {}).entries) == len(table.rows)
 
 
-@settings(max_examples=100)
+@settings(max_examples=examples(100))
 @given(st.lists(st.dictionaries(st.sampled_from([*COLUMNS]), CELLS, max_size=3), max_size=3), CELLS)
 def test_any_cells_are_refused_or_accepted_by_the_ledger(rows: list[dict[str, Any]], url: str) -> None:
     table = _table([{"name": f"n{at}", "url": url if at else HOST} | row for at, row in enumerate(rows)])

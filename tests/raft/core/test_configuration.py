@@ -27,6 +27,7 @@ from super_node.raft.core.messages import (
 )
 from super_node.raft.core.state import Role
 from tests.raft.core.lab import Lab, ask_vote, leader_alone, server
+from tests.support.examples import examples
 
 
 def configurations() -> st.SearchStrategy[Configuration]:
@@ -46,14 +47,14 @@ def configurations() -> st.SearchStrategy[Configuration]:
 
 
 @given(st.binary(max_size=200))
-@settings(max_examples=500)
+@settings(max_examples=examples(500))
 def test_garbage_gives_a_format_error_and_nothing_else(data: bytes) -> None:
     with contextlib.suppress(ConfigurationFormatError):
         decode_configuration(data)
 
 
 @given(configurations(), st.data())
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 def test_a_damaged_configuration_gives_a_format_error_or_another_sane_one(
     configuration: Configuration, data: st.DataObject
 ) -> None:

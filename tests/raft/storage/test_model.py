@@ -13,6 +13,7 @@ from super_node.raft.core.messages import Entry
 from super_node.raft.storage.errors import DiskFullError
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import make_disk, make_entries, open_store, read_log
+from tests.support.examples import examples
 
 
 class LogMachine(RuleBasedStateMachine):
@@ -151,4 +152,4 @@ class LogMachine(RuleBasedStateMachine):
 
 
 TestLogAgainstAList = LogMachine.TestCase
-TestLogAgainstAList.settings = settings(max_examples=50, stateful_step_count=40)
+TestLogAgainstAList.settings = settings(max_examples=examples(50), stateful_step_count=40)

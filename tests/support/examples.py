@@ -1,0 +1,10 @@
+"""How many generated inputs a test tries: all in `make proof` and plain pytest, a quarter in `make test`."""
+
+from hypothesis import settings
+
+ALL, QUICK = 100, 25  # `max_examples` of the profiles in tests/conftest.py
+
+
+def examples(number: int) -> int:
+    """Return the current profile's share of `number`."""
+    return -(-number * settings().max_examples // ALL)

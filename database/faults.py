@@ -36,15 +36,15 @@ PASSING = frozenset(
 )
 _LOGIN = "correct user, password and authSource in database.uri"
 _WRITE_CONCERN = "correct w in database.uri: its replica set has no such members"
-_INDEX = "drop the index that somebody has made there"
+_INDEX = "drop the index that was added to the collection"
 _CURES = {
     **dict.fromkeys((11, 18, 334, 8000), _LOGIN),
     13: "give the user of database.uri the role readWrite on the database",
     **dict.fromkeys((79, 100), _WRITE_CONCERN),
     **dict.fromkeys((67, 85, 86, DUPLICATE_KEY), _INDEX),
-    121: "take the validator off the collection",
-    371: "somebody has blocked all writes there: allow them again",
-    14031: "its disk is full: free space there",
+    121: "remove the collection's validator",
+    371: "writes are blocked on that server: allow them again",
+    14031: "its disk is full: free space on it",
 }
 
 
@@ -75,8 +75,10 @@ def fault_of(problem: Exception, client: MongoClient[dict[str, Any]] | None = No
     if code == _NO_MAJORITY:
         return Fault("away", f"has no majority: {reason}", f"start its missing members; {WAITING}")
     if code in PASSING or any(getattr(problem, "has_error_label", _no)(label) for label in _LABELS):
-        return Fault("away", f"broke off: {reason}", f"nothing to do, it is tried again; {WAITING}")
-    return Fault("refused", f"refuses: {reason}", _CURES.get(code, "MongoDB's log may tell more"))
+        return Fault(
+            "away", f"broke off: {reason}", f"there is nothing to do, because it is retried; {WAITING}"
+        )
+    return Fault("refused", f"refuses: {reason}", _CURES.get(code, "see MongoDB's log for details"))
 
 
 def brief(problem: Exception) -> str:

@@ -354,8 +354,8 @@ class Projector:
         self._report(
             "foreign",
             f"MongoDB at {self._address}: database {self._database_name} holds the ledger of another or an "
-            f"earlier cluster: {problem} – the projection stands still; set "
-            "database.name to a new name on every node, or give the old data up (mongosh: "
+            f"earlier cluster: {problem}. Writes to MongoDB are paused; set "
+            "database.name to a new name on every node, or delete the old data (mongosh: "
             f"db.getSiblingDB({self._database_name!r}).dropDatabase())",
         )
         return self._back_off()

@@ -157,7 +157,7 @@ def _width(value: Cell) -> int:
 def _rows(rows: Iterable[Sequence[Cell]]) -> Iterator[str]:
     for count, row in enumerate(rows, 1):
         if count > MOST_ROWS:
-            raise TooManyRowsError(f"a spreadsheet has room for {MOST_ROWS:,} rows only: take --csv")
+            raise TooManyRowsError(f"a spreadsheet holds at most {MOST_ROWS:,} rows: use --csv")
         yield f"<row>{''.join(map(_cell, row))}</row>"
 
 

@@ -239,7 +239,7 @@ def _told_about_health(event: Event) -> tuple[str, list[str]]:
     name, why, advice = as_text(event.text or event.about), as_text(_reason(event)), _advice(event)
     if split_reason(event.of)[0] in (Saw.CERTIFICATE_ENDS, Saw.BAD_CERTIFICATE):
         advice = "Install a new certificate. The service counts as down until then, even if it responds."
-    waits = "After a long outage, it has to wait before it earns points again. Its page shows until when."
+    waits = "After a long outage, it has to wait before it earns points again. Its page shows how long."
     suspended = waits if event.state == BANNED else ""
     match event.kind:
         case watch.DOWN:
@@ -260,7 +260,7 @@ def _told_about_health(event: Event) -> tuple[str, list[str]]:
             return f"{name} is up, and has stopped flapping", [since, suspended]
     left = counted(event.number, "day") if event.number else "less than a day"
     return f"the certificate of {name} expires soon: renew it within {left}", [
-        "The service is up. Without a new certificate, it will then count as down, which costs points."
+        "The service is up. Once the certificate expires, the service counts as down, which costs points."
     ]
 
 
@@ -307,7 +307,7 @@ def _told_to_operator(event: Event) -> tuple[str, list[str]]:
                 "Check whether the services and the nodes can reach each other.",
             ]
         case notices.COUNTED:
-            return f"downtime costs points again since interval {event.number}", [
+            return f"downtime costs points again, starting with interval {event.number}", [
                 "The services are up again, or have been down for too long to be excused."
             ]
         case notices.UNMEASURED:

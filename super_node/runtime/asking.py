@@ -76,7 +76,7 @@ def ask_json(cluster: Asker, kind: type[_Decoded], *words: str) -> _Decoded:
     try:
         return msgspec.json.decode(answer, type=kind)
     except (msgspec.MsgspecError, TypeError) as problem:
-        raise ClusterError(f"no answer to {' '.join(words[:2])}: {str(answer)[:100]!r}") from problem
+        raise ClusterError(f"invalid reply to {' '.join(words[:2])}: {str(answer)[:100]!r}") from problem
 
 
 def ask_pages(cluster: Asker, kind: type[_Page], *words: str, options: Sequence[str] = ()) -> Iterator[_Page]:

@@ -305,7 +305,7 @@ def _check_target(file: Path, force: bool) -> None:
     try:
         exists = Disk().exists(file)
     except OSError as error:
-        raise BackupError(f"{file}: cannot tell whether it exists: {error.strerror}") from error
+        raise BackupError(f"{file}: cannot check whether it exists: {error.strerror}") from error
     if exists and not force:
         raise BackupError(
             f"{file}: already exists; use --force to overwrite it, or --dir DIR to write a new file each time"

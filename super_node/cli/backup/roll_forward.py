@@ -237,7 +237,7 @@ def describe_changes(later: RecoveredChanges | None) -> list[str]:
         )
     if later.terms:
         lines.append(
-            f"Check, weight or maintenance of {counted(later.terms, 'follower')}: recovered from MongoDB"
+            f"Recovered from MongoDB: checks, weights or maintenance of {counted(later.terms, 'follower')}"
         )
     if later.secrets_lost:
         lines.append(

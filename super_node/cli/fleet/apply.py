@@ -58,7 +58,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="OWNER",
-        help="allow this owner the same account or e-mail address as a follower's former owner (repeatable)",
+        help="let this owner share an account or e-mail address with a follower's former owner (repeatable)",
     )
     add_json(parser)
 

@@ -23,7 +23,8 @@ from typing import NamedTuple
 
 import hiredis
 
-from super_node.remote.link import TRY_AGAIN, Address
+from super_node.remote.link import Address
+from super_node.runtime.asking import TRY_AGAIN
 
 _JOINING_AT_ONCE = 2000
 _TICK_S = 0.005  # how long it gathers what is to be sent

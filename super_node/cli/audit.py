@@ -14,8 +14,9 @@ from super_node.cli.options import Between, add_config, add_json
 from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.ledger.enrollment.audit import MAX_AUDIT_ENTRIES
 from super_node.operations.fleet.roster import RETRY_S, NotFoundError, Roster, read_roster
-from super_node.remote.cluster import ClusterClient, ClusterError, OldRulesError, UnavailableError, connect
+from super_node.remote.cluster import ClusterClient, ClusterError, UnavailableError, connect
 from super_node.remote.link import client_settings
+from super_node.runtime.asking import OldRulesError
 from super_node.runtime.formatting import counted, utc_minute
 
 _HEAD = ("time", "user", "action", "about", "old", "new")

@@ -26,7 +26,8 @@ from super_node.operations.fleet.apply import apply_sheet
 from super_node.operations.fleet.sheet import read_sheet
 from super_node.pay.compute import PlanError
 from super_node.remote.cluster import ClusterClient, ClusterError
-from super_node.remote.link import TRY_AGAIN, Address, Link, LinkLost, client_address, error_text, fields
+from super_node.remote.link import Address, Link, LinkLost, client_address, error_text, fields
+from super_node.runtime.asking import TRY_AGAIN
 from super_node.settings import ConfigError, Settings
 
 HEALTHY, BAD_LINK, ONE_PLACE = "web-healthy", "web-bad-link", "web-one-place"

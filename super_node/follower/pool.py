@@ -20,16 +20,8 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from super_node.remote.link import (
-    OPEN,
-    REPLY_TIMEOUT_S,
-    TRY_AGAIN,
-    Address,
-    Link,
-    LinkLost,
-    error_text,
-    login_options,
-)
+from super_node.remote.link import OPEN, REPLY_TIMEOUT_S, Address, Link, LinkLost, error_text, login_options
+from super_node.runtime.asking import TRY_AGAIN
 from super_node.settings import ConfigError, SecuritySettings
 
 LATE_S = 0.05  # after an interval should be open, its followers begin to answer: it opens a little late

@@ -36,7 +36,8 @@ from super_node.notify.mail import Account
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
 from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
 from super_node.notify.messages import Event, FollowerState, Sums
-from super_node.remote.cluster import ClusterError, NoPermissionError
+from super_node.remote.cluster import ClusterError
+from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.formatting import counted, numbered
 from super_node.runtime.program import PROGRAM
 from super_node.settings import NotifySettings

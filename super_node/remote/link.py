@@ -23,9 +23,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from super_node.remote.tls_problems import client_files, shown_at, tls_problem, wrong_certificate
-from super_node.runtime.asking import TRY_AGAIN as TRY_AGAIN
 from super_node.runtime.asking import fields as fields
-from super_node.runtime.asking import is_unknown_command as is_unknown_command
 from super_node.runtime.program import PROGRAM
 from super_node.security.pem import for_openssl
 from super_node.settings import ConfigError, Member, SecuritySettings, Settings, load_settings

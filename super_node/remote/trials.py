@@ -7,8 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, as_seen
-from super_node.remote.link import Link, LinkLost, client_address, error_text, is_unknown_command
+from super_node.remote.link import Link, LinkLost, client_address, error_text
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
+from super_node.runtime.asking import is_unknown_command
 from super_node.settings import SecuritySettings, Settings
 
 REPLY_TIMEOUT_S = 50.0  # a node replies within LIMIT_S of fleet/trials.py plus the longest WITHIN

@@ -10,7 +10,7 @@ from super_node.ledger.measurement.uptime import reason_of
 from super_node.ledger.money.payments import Page, Sums
 from super_node.ledger.notification import watch
 from super_node.notify import messages
-from super_node.remote.cluster import NoPermissionError
+from super_node.runtime.asking import NoPermissionError
 from super_node.settings import NotifySettings
 from tests.ledger import periods_support
 from tests.ledger.findings_support import check, close, judge

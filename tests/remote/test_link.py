@@ -9,7 +9,8 @@ from unittest.mock import Mock
 import pytest
 
 from super_node.raft.worker.requests import UNKNOWN_COMMAND
-from super_node.remote.link import Failure, Link, LinkLost, error_text, is_unknown_command
+from super_node.remote.link import Failure, Link, LinkLost, error_text
+from super_node.runtime.asking import is_unknown_command
 from tests.support.fake_nodes import FakeError, fake_cluster
 from tests.support.waiting import eventually
 

@@ -42,7 +42,6 @@ from super_node.remote.cluster import ClusterClient, TryNextNode, UnavailableErr
 from super_node.remote.link import (
     OPEN,
     REPLY_TIMEOUT_S,
-    TRY_AGAIN,
     Address,
     Link,
     LinkLost,
@@ -52,6 +51,7 @@ from super_node.remote.link import (
     whole_number,
 )
 from super_node.remote.reports import parse_info
+from super_node.runtime.asking import TRY_AGAIN
 from super_node.runtime.program import PROGRAM
 from super_node.settings import SecuritySettings
 

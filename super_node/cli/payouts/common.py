@@ -9,7 +9,8 @@ from typing import Any
 from super_node.cli.output import printable
 from super_node.database.documents import to_date
 from super_node.operations.payouts.runs import Run
-from super_node.remote.cluster import ClusterError, OldRulesError, UnavailableError
+from super_node.remote.cluster import ClusterError, UnavailableError
+from super_node.runtime.asking import OldRulesError
 from super_node.settings import Settings, read_yaml
 
 RETRY_S = 30.0  # for each command

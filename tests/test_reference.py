@@ -59,6 +59,7 @@ def test_the_page_is_current(name: str) -> None:
     assert is_current, f"docs/reference/{name} is stale: run `make reference`"
 
 
+@pytest.mark.proof
 def test_the_pages_do_not_depend_on_the_environment(tmp_path: Path) -> None:
     program = "import json; from docs.generate.pages import *; print(json.dumps([*map(text_of, PAGES)]))"
     variables = {"SUPER_NODE_CONFIG": "other.yaml", "SUPER_NODE_REWARDS__REWARD": "7", "COLUMNS": "30"}

@@ -215,6 +215,7 @@ def test_it_shows_each_owner_with_its_pay_so_far(demo: RunningDemo) -> None:
         assert page.status == 200
 
 
+@pytest.mark.proof
 def test_mongosh_shows_the_same(demo: RunningDemo, require_tool: Callable[[str], str]) -> None:
     mongosh = require_tool("mongosh")
     need_server()

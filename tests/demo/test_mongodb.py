@@ -261,6 +261,7 @@ def test_a_mongodb_that_refuses_the_demo_is_told_with_what_to_set(
     assert "hunter2" not in told
 
 
+@pytest.mark.proof
 def test_the_printed_line_asks_for_the_password_and_works(
     guarded: EmbeddedServer, tmp_path: Path, require_tool: Callable[[str], str]
 ) -> None:

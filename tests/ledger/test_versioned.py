@@ -139,11 +139,13 @@ def add_fields(directory: Path, *structs: type) -> None:
         file.write_text(file.read_text().replace(source, changed))
 
 
+@pytest.mark.proof
 def test_a_new_field_takes_one_line_and_leaves_older_versions_alone(tmp_path: Path) -> None:
     add_fields(tmp_path, FollowerRow, Check, PayoutRow, Notice, DayRow)
     assert output(tmp_path) == output(ROOT) + "added\n"
 
 
+@pytest.mark.proof
 def test_a_field_that_would_change_packed_bytes_is_reported(tmp_path: Path) -> None:
     add_fields(tmp_path, FollowerRow, Why)
     assert "['Why " in output(tmp_path)

@@ -140,6 +140,7 @@ def test_the_state_of_newer_rules_is_refused_naming_both_versions() -> None:
         Machine.load("test", run.machine.dump())
 
 
+@pytest.mark.proof
 def test_a_stream_cut_at_every_byte_is_refused() -> None:
     stream = b"".join(busy(30).machine.dump())
     for end in range(len(stream)):
@@ -164,6 +165,7 @@ def test_frames_missing_doubled_or_swapped_are_refused() -> None:
                     Machine.load("test", [*frames[:n], *some, *frames[n + len(some[1:]) + 1 :]])
 
 
+@pytest.mark.proof
 def test_every_flipped_byte_is_refused() -> None:
     stream = b"".join(busy(20).machine.dump())
     for at in range(len(stream)):

@@ -201,6 +201,7 @@ def test_a_leader_killed_in_mid_interval_excuses_the_silent(tmp_path: Path) -> N
         check_balances(cluster)
 
 
+@pytest.mark.proof
 def test_without_a_quorum_nobody_is_punished(tmp_path: Path) -> None:
     """Rule 3: the cluster had no quorum in the interval. Both followers of the leader stop for a while."""
     with running(tmp_path, rewards={**REWARDS, "interval_ms": 1500, "ban_threshold": 50}) as cluster:

@@ -24,6 +24,7 @@ def get(cluster: Cluster, node: int, path: str) -> tuple[int, bytes]:
         return error.code, error.read()
 
 
+@pytest.mark.proof
 def test_health_follows_the_quorum(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path)
     try:

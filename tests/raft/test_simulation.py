@@ -7,11 +7,10 @@ import logging
 import pytest
 
 from tests.proof.simulation.schedule import Schedule, command_of, execute
+from tests.support.examples import examples
 
-SCHEDULES = 5
 
-
-@pytest.mark.parametrize("seed", range(SCHEDULES))
+@pytest.mark.parametrize("seed", range(examples(8)))
 def test_safety_under_faults_and_progress_after_them(seed: int) -> None:
     logging.disable()  # the storage tells of each torn tail, full disk and damaged file: there are thousands
     try:

@@ -26,11 +26,10 @@ from super_node.security.tls import node_name
 from super_node.settings import SecuritySettings, TlsSettings, load_settings
 from tests.support.certificates import Authority
 from tests.support.cluster import ROOT, Cluster
-from tests.support.examples import examples
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
-FEW = how(max_examples=examples(10), derandomize=True, database=None, suppress_health_check=list(HealthCheck))
+FEW = how(max_examples=10, derandomize=True, database=None, suppress_health_check=list(HealthCheck))
 
 
 @pytest.fixture(scope="module")
@@ -143,6 +142,7 @@ def test_a_checked_follower_is_as_described(node: RaftNode) -> None:
         through(node, ("FOLLOWER", "LEAVE", "web"))
 
 
+@pytest.mark.proof
 def test_the_description_is_true(node: RaftNode) -> None:
     """schemathesis asks what the description allows, and what it does not."""
     address = f"http://{node.member.host}:{node.member.http_port}/api/v1"
@@ -161,7 +161,7 @@ def test_the_description_is_true(node: RaftNode) -> None:
                 case.call_and_validate(base_url=address)
 
             answers()
-    assert asked > examples(60)
+    assert asked > 60
 
 
 @pytest.mark.needs_tool("curl")

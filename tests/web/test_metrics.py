@@ -154,6 +154,7 @@ def test_rates_are_taken_only_of_what_one_process_counts_from_zero(name: str) ->
 
 
 @pytest.mark.needs_tool("promtool")
+@pytest.mark.proof
 def test_each_alert_fires_when_it_should() -> None:
     rules, cases = (MONITORING / name for name in ("alerts.yml", "alerts_test.yml"))
     assert set(re.findall(r"alert: (\w+)", rules.read_text())) == set(

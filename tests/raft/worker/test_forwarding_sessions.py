@@ -15,6 +15,7 @@ from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.worker.forwarding import MAX_JOINED_BYTES, RETRY_MS, SESSIONS
 from super_node.raft.worker.requests import NOT_LEADER, NOT_TAKEN, UNKNOWN_COMMAND
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on
+from tests.support.examples import examples
 
 INCR = [b"INCR", b"n"]
 
@@ -365,7 +366,7 @@ class Peers:
         assert len(self.machine.sessions) <= 2 * SESSIONS < KEPT
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", range(examples(30)))
 def test_no_command_runs_twice_whatever_happens_to_leaders_and_answers(seed: int) -> None:
     peers = Peers(seed)
     peers.run()

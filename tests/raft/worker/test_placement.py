@@ -252,6 +252,7 @@ def seconds_until_it_leads_again(bench: Bench) -> int:
     return next(s for s in range(4000) if transfer_within(1, bench, FAR, {3: Standing(1, 160)}))
 
 
+@pytest.mark.proof
 def test_a_preferred_node_waits_longer_after_each_failure() -> None:
     bench, first_s = following(), BACKOFF_MS / 1000
     waits = [seconds_until_it_leads_again(bench) for _ in range(3)]

@@ -161,6 +161,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedServer]
 
     with EmbeddedServer(tmp_path_factory.mktemp("mongo"), port=free_port()) as running:
         yield running
+        running.kill()  # a clean shutdown would write out every test's database
 
 
 @pytest.fixture(scope="session")

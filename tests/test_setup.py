@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import subprocess
 import sys
 import tomllib
@@ -10,7 +9,7 @@ import tomllib
 import pytest
 
 from setup import COMPILED
-from tests.raft.core.test_tidy import FOLDERS, PACKAGE, ROOT, SOURCES, name_of, parse
+from tests.raft.core.test_tidy import PACKAGE, ROOT, SOURCES
 
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 RELEASED_IMPORTS = (
@@ -50,29 +49,10 @@ def test_every_folder_with_modules_is_a_package() -> None:
     assert {path.parent for path in SOURCES if not path.with_name("__init__.py").exists()} == set()
 
 
-def test_the_program_imports_its_modules_by_their_one_name() -> None:
-    """In a checkout `from raft import …` would work too, but not in every installation."""
-    for path in SOURCES:
-        for node in ast.walk(parse(path)):
-            imported = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
-            imported += [str(node.module)] if isinstance(node, ast.ImportFrom) else []
-            assert not {each.split(".")[0] for each in imported} & {*FOLDERS, "commands"}, name_of(path)
-
-
 @pytest.mark.parametrize("program", RELEASED_IMPORTS)
 def test_released_imports_work_in_a_checkout_and_load_nothing_twice(program: str) -> None:
     script = f"import os, sys, super_node\n{program}\n{LOADED_ONCE}"
     subprocess.run([sys.executable, "-c", script], cwd=ROOT, check=True)
-
-
-def test_messages_name_the_program_as_it_was_typed() -> None:
-    for path in SOURCES:
-        name, tree = name_of(path), parse(path)
-        docstrings = {node.value for node in ast.walk(tree) if isinstance(node, ast.Expr)}
-        texts = [node for node in ast.walk(tree) if isinstance(node, ast.Constant) and node not in docstrings]
-        assert not [text.value for text in texts if "super_node.py " in str(text.value)], (
-            f"{name}: use PROGRAM"
-        )
 
 
 def test_the_build_uses_the_locked_versions() -> None:

@@ -262,6 +262,7 @@ def test_status_says_when_the_users_files_differ(
     eventually(lambda: "users_file" not in notes(), "no such note any more")
 
 
+@pytest.mark.proof
 def test_replace(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
     cluster.kill(3, sig=signal.SIGTERM)
     shutil.rmtree(cluster.data(3))

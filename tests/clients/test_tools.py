@@ -104,6 +104,7 @@ def test_redis_cli_explains_commands(harness: Harness) -> None:
 
 @needs_benchmark
 @pytest.mark.parametrize("extra", [(), ("-P", "16"), ("-3",)], ids=["plain", "pipelined", "RESP3"])
+@pytest.mark.proof
 def test_redis_benchmark(harness: Harness, extra: tuple[str, ...]) -> None:
     out = run(
         *("redis-benchmark", "-p", str(harness.server.port), "-t", "set,get,incr,ping,mset"),

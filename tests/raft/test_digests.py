@@ -68,6 +68,7 @@ def load_on(nodes: list[RaftNode]) -> Iterator[list[int]]:
             thread.join(20)
 
 
+@pytest.mark.proof
 def test_healthy_nodes_agree_again_and_again_under_load(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:

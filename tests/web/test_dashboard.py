@@ -506,6 +506,7 @@ def test_services_that_are_being_tested_do_not_look_dead(
     expect(page.locator("#intervals title")).to_contain_text("Excused: maintenance, a ban, or")
 
 
+@pytest.mark.proof
 def test_follows_a_failover_and_finds_a_follower(page: Page, tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         leader = cluster.leader()

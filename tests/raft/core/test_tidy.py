@@ -149,14 +149,14 @@ def part_of(module: str) -> str:
     return ".".join(parts[: 2 if parts[0] == "raft" else 1])
 
 
-@pytest.mark.parametrize("path", SOURCES, ids=name_of)
-def test_imports_run_one_way(path: Path) -> None:
+def test_imports_run_one_way() -> None:
     layer = {name: height for height, names in enumerate(LAYERS) for name in names}
-    own = part_of(name_of(path))
-    for module, _ in imports(parse(path)):
-        other = part_of(module)
-        if other != own and other in layer:
-            assert layer[other] < layer[own], f"{name_of(path)} imports {module}"
+    for path in SOURCES:
+        own = part_of(name_of(path))
+        for module, _ in imports(parse(path)):
+            other = part_of(module)
+            if other != own and other in layer:
+                assert layer[other] < layer[own], f"{name_of(path)} imports {module}"
 
 
 PROCESS_STATE = {
@@ -193,12 +193,29 @@ def test_the_worker_knows_only_the_state_machine_and_the_clients() -> None:
     assert used & APPLICATION == {"machine", "clients"}
 
 
-@pytest.mark.parametrize("path", SOURCES, ids=name_of)
-def test_every_module_and_public_class_says_what_it_is_for(path: Path) -> None:
-    tree = parse(path)
-    if not tree.body:
-        return
-    assert ast.get_docstring(tree), f"{name_of(path)} has no docstring"
-    for node in tree.body:
-        if isinstance(node, ast.ClassDef) and not node.name.startswith("_"):
-            assert ast.get_docstring(node), f"{name_of(path)}.{node.name} has no docstring"
+def test_every_module_and_public_class_says_what_it_is_for() -> None:
+    for path in SOURCES:
+        tree = parse(path)
+        assert not tree.body or ast.get_docstring(tree), f"{name_of(path)} has no docstring"
+        for node in tree.body:
+            if isinstance(node, ast.ClassDef) and not node.name.startswith("_"):
+                assert ast.get_docstring(node), f"{name_of(path)}.{node.name} has no docstring"
+
+
+def test_the_program_imports_its_modules_by_their_one_name() -> None:
+    """In a checkout `from raft import …` would work too, but not in every installation."""
+    for path in SOURCES:
+        for node in ast.walk(parse(path)):
+            imported = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
+            imported += [str(node.module)] if isinstance(node, ast.ImportFrom) else []
+            assert not {each.split(".")[0] for each in imported} & {*FOLDERS, "commands"}, name_of(path)
+
+
+def test_messages_name_the_program_as_it_was_typed() -> None:
+    for path in SOURCES:
+        name, tree = name_of(path), parse(path)
+        docstrings = {node.value for node in ast.walk(tree) if isinstance(node, ast.Expr)}
+        texts = [node for node in ast.walk(tree) if isinstance(node, ast.Constant) and node not in docstrings]
+        assert not [text.value for text in texts if "super_node.py " in str(text.value)], (
+            f"{name}: use PROGRAM"
+        )

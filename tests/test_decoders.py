@@ -24,7 +24,7 @@ def test_valid_inputs_old_finds_noise_and_mutations(target: Target) -> None:
             if path.suffix != ".txt":
                 target.execute(path.read_bytes())
         for size in (0, 1, 2, 3, 8, 40, 1000, target.max_bytes):
-            for noise in (bytes(size), b"\xff" * size, *(rng.randbytes(size) for _ in range(4))):
+            for noise in (bytes(size), b"\xff" * size, *(rng.randbytes(size) for _ in range(examples(4)))):
                 target.execute(noise)
         for n in range(examples(target.suite_inputs)):
             (target.execute if n % 50 else target.execute_measured)(target.mutated(rng.choice(seeds), rng))

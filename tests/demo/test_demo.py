@@ -33,7 +33,7 @@ from tests.support.ports import DEMOS
 from tests.support.waiting import eventually
 
 MARK = "TEST_OF_THE_DEMO"  # in the environment of the demo and so of every process that it starts
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.proof]
 
 
 class RunningDemo:
@@ -215,7 +215,6 @@ def test_it_shows_each_owner_with_its_pay_so_far(demo: RunningDemo) -> None:
         assert page.status == 200
 
 
-@pytest.mark.proof
 def test_mongosh_shows_the_same(demo: RunningDemo, require_tool: Callable[[str], str]) -> None:
     mongosh = require_tool("mongosh")
     need_server()
@@ -286,7 +285,6 @@ def test_it_goes_on_when_the_leader_is_killed(demo: RunningDemo) -> None:
     eventually(lambda: ask_node(member, OPEN).problem is None, "the node that was killed", 30)
 
 
-@pytest.mark.proof
 def test_a_secure_demo_in_a_terminal(
     tmp_path: Path, require_tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -44,6 +44,7 @@ def alive(pid: int) -> bool:
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
 
 
+@pytest.mark.proof
 def test_what_was_acknowledged_survives_kill_9_and_a_restart(own_server: EmbeddedServer) -> None:
     own_server.start()
     # With w=majority a mongod that stands alone answers before its journal has the write.

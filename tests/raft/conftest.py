@@ -11,20 +11,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.support.ports import free_port
-
 if TYPE_CHECKING:
-    from super_node.demo.mongodb import EmbeddedServer
     from tests.support.cluster import Cluster
-
-
-@pytest.fixture(scope="module")
-def mongodb(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedServer]:
-    """Where the calm cluster writes what it has paid."""
-    from super_node.demo.mongodb import EmbeddedServer
-
-    with EmbeddedServer(tmp_path_factory.mktemp("calm-mongodb"), port=free_port()) as server:
-        yield server
 
 
 @pytest.fixture(scope="module")
@@ -37,9 +25,9 @@ def calm(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureReques
     from tests.support.ledger import check_balances
 
     raft = {"election_timeout_ms": [2000, 4000]}
-    database = {"name": "calm"}
+    database = {"name": request.path.stem}
     with suppress(NoServerError):  # only the tests that read MongoDB need one
-        database["uri"] = request.getfixturevalue("mongodb").uri
+        database["uri"] = request.getfixturevalue("server").uri
     with running(tmp_path_factory.mktemp("calm"), raft=raft, rewards=REWARDS, database=database) as cluster:
         cluster.leader()
         yield cluster

@@ -336,6 +336,7 @@ def test_a_transfer_that_cannot_be_is_refused_and_changes_nothing(calm: Cluster)
     assert calm.leader() == leader
 
 
+@pytest.mark.proof
 def test_a_backup_becomes_another_cluster_and_every_snapshot_is_sound(calm: Cluster, tmp_path: Path) -> None:
     """A snapshot of each node, a backup of the cluster, and a new cluster of one node from it."""
 
@@ -362,9 +363,9 @@ def test_a_backup_becomes_another_cluster_and_every_snapshot_is_sound(calm: Clus
         new.stop()
 
 
-def test_mongodb_holds_what_the_ledger_says(calm: Cluster, mongodb: EmbeddedServer) -> None:
-    with new_client(mongodb.uri) as client:
-        stored = client["calm"]["rewards"]
+def test_mongodb_holds_what_the_ledger_says(calm: Cluster, server: EmbeddedServer) -> None:
+    with new_client(server.uri) as client:
+        stored = client[Path(__file__).stem]["rewards"]
 
         def same() -> bool:
             found = {each["_id"]: each["amount"] for each in stored.find()}

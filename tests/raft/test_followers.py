@@ -160,6 +160,7 @@ def test_a_follower_that_left_has_no_turns(calm: Cluster) -> None:
     assert refusal(calm, 1, "FOLLOWER", "REPORT", "leaver", number + 2, "x").startswith("NOFOLLOWER ")
 
 
+@pytest.mark.proof
 def test_a_leader_killed_in_mid_interval_excuses_the_silent(tmp_path: Path) -> None:
     """Rule 3: nobody pays for an interval in which the leader changed; who answered in it is paid."""
     rewards = {**REWARDS, "interval_ms": 2000, "ban_threshold": 10}

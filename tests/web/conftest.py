@@ -18,6 +18,9 @@ from tests.web.web_support import status
 
 Serve = Callable[..., HttpServer]
 FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-background-networking"]
+NO_ADDRESS_BAR = (
+    "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup"  # two thirds of a new page's cost
+)
 
 
 @pytest.fixture
@@ -47,9 +50,11 @@ def serve(fatal: Queue[BaseException]) -> Iterator[Serve]:
 def browser() -> Iterator[Browser]:
     expect.set_options(timeout=30_000)  # on a busy machine, a page may give up a request and ask again
     with sync_playwright() as playwright:
-        # The full browser spends ten times as long on each new page, for a window that nobody sees.
-        program = shutil.which("chromium-headless-shell") or require_tool("chromium")
-        chromium = playwright.chromium.launch(executable_path=program, args=FLAGS)
+        if shell := shutil.which("chromium-headless-shell"):  # the fastest, because it builds no window
+            chromium = playwright.chromium.launch(executable_path=shell, args=FLAGS)
+        else:
+            flags = [*FLAGS, NO_ADDRESS_BAR]
+            chromium = playwright.chromium.launch(executable_path=require_tool("chromium"), args=flags)
         yield chromium
         chromium.close()
 

@@ -42,7 +42,7 @@ endef
 # Many tests wait for real nodes, so there are more workers than cores.
 EXAMPLES ?= quick
 test: setup  ## everything that a change can break; EXAMPLES=same tries four times as many generated inputs
-	$(call pytest,5,not proof,--ignore tests/proof --ignore tests/released --hypothesis-profile $(EXAMPLES))
+	$(call pytest,6,not proof,--ignore tests/proof --ignore tests/released --hypothesis-profile $(EXAMPLES))
 
 test-released: setup  ## the data and the interfaces of every release still work
 	$(BIN)/python -m pytest -n 2 tests/released

@@ -1,6 +1,6 @@
 """The cluster for tests that only talk to one.
 
-The fixtures import what they need, because each mutant of the core starts pytest again and uses neither.
+The fixture imports what it needs, because each mutant of the core starts pytest again and does not use it.
 """
 
 from __future__ import annotations

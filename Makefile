@@ -39,8 +39,8 @@ $(BIN)/python -m pytest -m "$(2) and alone" $(3)
 $(BIN)/python -m pytest -m "$(2) and not alone" $(3) -n $(1) --dist loadfile --no-loadscope-reorder
 endef
 
-# Many tests wait for real nodes, so there are more workers than cores.
 EXAMPLES ?= quick
+# Many tests wait for real nodes, so there are more workers than cores.
 test: setup  ## everything that a change can break; EXAMPLES=same tries four times as many generated inputs
 	$(call pytest,6,not proof,--ignore tests/proof --ignore tests/released --hypothesis-profile $(EXAMPLES))
 

@@ -11,10 +11,10 @@ import pytest
 
 from super_node.runtime.program import VERSION
 from tests.proof.release.environment import Environment, built
+from tests.released.test_imports import LOADED_ONCE, RELEASED_IMPORTS
 from tests.support.cluster import ROOT
 from tests.support.ports import DEMOS, absent_mongodb, free_ports
 from tests.support.waiting import eventually
-from tests.test_setup import LOADED_ONCE, RELEASED_IMPORTS
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 

@@ -169,9 +169,9 @@ class Notifier:
         now = self._clock()
         try:
             self._read(now)
-            self.problem, state = None, "this instance of notify is active"
+            self.problem, state = None, "this notify sends the notices"
         except LeaseLost:
-            self.problem, state = None, "another instance of notify is active: this one stands by"
+            self.problem, state = None, "another notify sends the notices: this one stands by"
             self._queues, self._failures = {}, {}
         except ClusterError as error:
             self.problem = str(error)

@@ -68,7 +68,7 @@ def test_each_message_comes_once_whatever_is_killed(tmp_path: Path) -> None:
             f"(mail server);mailto://{mails.at}?from=cluster@example.org\n"
         )
         first = notify.start("first")
-        eventually(lambda: "this instance of notify is active" in notify.log("first"))
+        eventually(lambda: "this notify sends the notices" in notify.log("first"))
         second = notify.start("second")
         eventually(lambda: "stands by" in notify.log("second"))
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -20,13 +19,7 @@ from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.settings import Settings
 from tests.cli.backup.backup_support import FilledMachine, write_snapshot
 from tests.cli.backup.test_restore import config_of, opened, settings_of
-from tests.support.ports import absent_mongodb, free_port
-
-
-@pytest.fixture(name="server", scope="module")
-def _server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedServer]:
-    with EmbeddedServer(tmp_path_factory.mktemp("mongo"), port=free_port()) as running:
-        yield running
+from tests.support.ports import absent_mongodb
 
 
 class Lost:

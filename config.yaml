@@ -131,12 +131,34 @@ payouts:
   # A service is flagged and earns nothing if less than this percentage of its enrolled time was measured as up or
   # down. Maintenance does not count as measured.
   min_measured_percent: 50
+  # A budget of its own for the services of a group, with a `pool`, a `rate` or both, and optionally `steps`:
+  # `{gold: {pool: 3000}, relays: {rate: 25}}`. The `pool` and `rate` above then pay all other services.
+  budgets: null
+  # The most that one owner earns in a period. The excess stays with you.
+  cap: null
+  # Whether a second user must approve each payout before it is exported or marked as paid.
+  approval: false
   # For SEPA files: the holder of the account that pays.
   payer_name: null
   # For SEPA files: the IBAN of the account that pays.
   payer_iban: null
   # For SEPA files: the BIC of the payer's bank. Set it if the bank requires it.
   payer_bic: null
+  # For SEPA files: the payer's organisation id. Set it if the bank requires it, as Spanish banks do.
+  payer_id: null
+  # For SEPA files: the street of the payer's postal address. A transfer from or to a bank outside the EEA requires the
+  # address.
+  payer_street: null
+  # For SEPA files: the building number of the payer's address.
+  payer_building: null
+  # For SEPA files: the postcode of the payer's address.
+  payer_postcode: null
+  # For SEPA files: the town of the payer's address. An address requires a town and a country.
+  payer_town: null
+  # For SEPA files: the country of the payer's address, as an ISO 3166 code such as `DE`.
+  payer_country: null
+  # For PayPal files: whether amounts have a decimal comma, which PayPal requires from senders in some countries.
+  paypal_decimal_comma: false
   # For Safe files: the contract address of an ERC-20 token that is worth one unit of `currency`. Nothing is converted.
   # `native` sends the chain's own coin, so it requires that coin as the currency, such as `ETH`. To pay USD on a chain
   # whose coin is a dollar, name the coin: `native:xDAI`.

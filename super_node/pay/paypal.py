@@ -7,8 +7,7 @@ import io
 from collections.abc import Sequence
 
 from super_node.ledger.enrollment.owner_commands import MAIL
-from super_node.ledger.money.payments import Payment
-from super_node.pay.transfers import Order, identifier
+from super_node.pay.transfers import Order, Transfer, identifier
 from super_node.settings import PayoutSettings
 
 ACCOUNT = MAIL
@@ -35,14 +34,14 @@ def wrong_unit(_settings: PayoutSettings, currency: str) -> str:
     return "" if currency in _DECIMALS else f"PayPal does not pay in {currency} (payouts.currency)"
 
 
-def why_not(payment: Payment) -> str:
+def why_not(payment: Transfer) -> str:
     """Reject an address that a spreadsheet would evaluate. With an escape it would be another address."""
     if payment.account.startswith(("=", "+", "-")):
         return f"the address begins with {payment.account[0]}, which a spreadsheet reads as a formula"
     return ""
 
 
-def encode(order: Order, _part: int, payments: Sequence[Payment]) -> bytes:
+def encode(order: Order, _part: int, payments: Sequence[Transfer]) -> bytes:
     """Return the CSV file, which has no header. A payout's name is too short to exceed the note's limit."""
     text = io.StringIO()
     writer = csv.writer(text, lineterminator="\n")

@@ -10,9 +10,8 @@ from collections.abc import Sequence
 from decimal import Decimal
 
 from super_node.ledger.enrollment.owner_commands import ETHEREUM
-from super_node.ledger.money.payments import Payment
 from super_node.pay.money import display
-from super_node.pay.transfers import Order, total_of
+from super_node.pay.transfers import Order, Transfer, total_of
 from super_node.runtime.rules import Rules
 from super_node.settings import PayoutSettings, iso_currency
 
@@ -77,12 +76,12 @@ def takes_any_unit(rules: int) -> bool:
     return rules < Rules.PAYOUT_RULES
 
 
-def payable(payments: Sequence[Payment]) -> list[Payment]:
+def payable(payments: Sequence[Transfer]) -> list[Transfer]:
     """Return the payments that belong in a Safe file."""
     return [each for each in payments if Decimal(each.amount) and ACCOUNT.fullmatch(each.account)]
 
 
-def unit_warning(order: Order, file: str, payments: Sequence[Payment]) -> str:
+def unit_warning(order: Order, file: str, payments: Sequence[Transfer]) -> str:
     """Return the warning for a file that has these payments in a wrong unit; "" if the unit may be right."""
     currency, total = order.currency, total_of(payments)
     if not payments or not (sent := _other_unit(order.settings, currency)):
@@ -112,12 +111,12 @@ def _unit(symbol: str) -> str:
     return next((unit for part, unit in _UNITS.items() if part in symbol.upper()), symbol.upper())
 
 
-def why_not(_payment: Payment) -> str:
+def why_not(_payment: Transfer) -> str:
     """Return "": the format takes every address and amount."""
     return ""
 
 
-def encode(order: Order, _part: int, payments: Sequence[Payment]) -> bytes:
+def encode(order: Order, _part: int, payments: Sequence[Transfer]) -> bytes:
     """Return the CSV file. It has no final newline, which the app would count as a row.
 
     The column `id` is for the number of an NFT, so it stays empty."""

@@ -17,8 +17,7 @@ from xml.etree.ElementTree import Element, SubElement, indent, tostring
 from anyascii import anyascii
 
 from super_node.ledger.enrollment.owner_commands import IBAN
-from super_node.ledger.money.payments import Payment
-from super_node.pay.transfers import Order, identifier
+from super_node.pay.transfers import Order, Transfer, identifier
 from super_node.settings import PayoutSettings
 
 ACCOUNT = IBAN
@@ -45,7 +44,7 @@ def latin(text: str, length: int) -> str:
     return text if any(map(str.isalnum, text)) else ""
 
 
-def recipient(payment: Payment) -> str:
+def recipient(payment: Transfer) -> str:
     """Return the owner's name as the file has it; "" if nothing is left of the name."""
     return latin(payment.name, _NAME_LENGTH)
 
@@ -75,7 +74,7 @@ def wrong_unit(_settings: PayoutSettings, currency: str) -> str:
     return f"SEPA transfers are in EUR, and the payout is in {currency} (payouts.currency)"
 
 
-def why_not(payment: Payment) -> str:
+def why_not(payment: Transfer) -> str:
     """Return why the scheme cannot carry a payment to an IBAN; "" if it can."""
     if payment.account[:2] not in _IN_EEA:
         return f"the IBAN's country, {payment.account[:2]}, is not in SEPA"
@@ -84,13 +83,13 @@ def why_not(payment: Payment) -> str:
     return ""
 
 
-def outside_eea(order: Order, payments: Sequence[Payment]) -> list[Payment]:
+def outside_eea(order: Order, payments: Sequence[Transfer]) -> list[Transfer]:
     """Return the payments that require the payer's address, because either bank is outside the EEA."""
     payer_inside = _IN_EEA[compact(order.settings.payer_iban)[:2]]
     return [each for each in payments if not (payer_inside and _IN_EEA[each.account[:2]])]
 
 
-def encode(order: Order, part: int, payments: Sequence[Payment]) -> bytes:
+def encode(order: Order, part: int, payments: Sequence[Transfer]) -> bytes:
     """Return the XML file."""
     file_id = identifier(_ID_LENGTH, order.payout, part)
     payer, bic = latin(order.settings.payer_name or "", _NAME_LENGTH), compact(order.settings.payer_bic)

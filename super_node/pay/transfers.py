@@ -9,10 +9,22 @@ from datetime import date
 from decimal import MAX_PREC, Decimal, localcontext
 from typing import NamedTuple, Protocol
 
-from super_node.ledger.money.payments import Payment
+import msgspec
+
+from super_node.ledger.enrollment.owners import Address
 from super_node.settings import PayoutSettings
 
 _HASH_DIGITS = 16
+
+
+class Transfer(msgspec.Struct, frozen=True, gc=False):
+    """One row of a payment file. name: of the account's holder."""
+
+    owner: str
+    name: str
+    account: str
+    amount: str
+    address: Address | None = None
 
 
 class Order(NamedTuple):
@@ -45,10 +57,10 @@ class Format(Protocol):
     def wrong_unit(self, settings: PayoutSettings, currency: str, /) -> str:
         """Return why the file's amounts would be in another unit than the currency; "" if they would not."""
 
-    def why_not(self, payment: Payment, /) -> str:
+    def why_not(self, payment: Transfer, /) -> str:
         """Return why the format cannot carry a payment to its kind of account; "" if it can."""
 
-    def encode(self, order: Order, part: int, payments: Sequence[Payment], /) -> bytes:
+    def encode(self, order: Order, part: int, payments: Sequence[Transfer], /) -> bytes:
         """Return the content of one file. Parts are numbered from 1."""
 
 
@@ -62,12 +74,12 @@ def identifier(length: int, payout: str, detail: str | int) -> str:
     return f"{readable[: length - _HASH_DIGITS - 1].rstrip('-')}-{digest}"
 
 
-def total_of(payments: Sequence[Payment]) -> str:
+def total_of(payments: Sequence[Transfer]) -> str:
     """Return the exact sum of the amounts."""
     with localcontext(prec=MAX_PREC):
         return f"{sum(Decimal(each.amount) for each in payments) or Decimal(0):f}"
 
 
-def parts(form: Format, payments: Sequence[Payment]) -> list[Sequence[Payment]]:
+def parts(form: Format, payments: Sequence[Transfer]) -> list[Sequence[Transfer]]:
     """Split the payments at the format's row limit."""
     return [payments[begin : begin + form.MAX_ROWS] for begin in range(0, len(payments), form.MAX_ROWS)]

@@ -49,6 +49,13 @@ class Rules(IntEnum):
     PAYOUT_RULES = 10  # a period's payout records its rules version, which decides on its Safe file
     PASTED_ACCOUNTS = 10  # an IBAN may have typographic spaces, and an Ethereum address the prefix eth:
 
+    BOOKS = 10  # the books of money, replicated pay plans, and each period's groups and excused time
+
+    PAYEE_DETAILS = 10  # an owner has an account holder and a postal address
+
+    LARGE_WEIGHTS = 10  # a weight may be as large as a stake
+    OWN_POINTS = 10  # an owner's login cannot claim the points of a former owner
+
     FORGOTTEN_PLUS = 10  # FOLLOWER AWAY explains a start of 3600 that was meant as +3600
     REPEATED_BANS = 10  # a ban's notice says whether the follower was already banned in the same outage
     CHECKS_OF_8 = 10  # FOLLOWER CHECK accepts all that version 8 does: a repeated option, an empty TEXT

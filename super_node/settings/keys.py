@@ -63,6 +63,10 @@ Bic = Annotated[
     str,
     Meta(pattern=r"^[A-Za-z0-9]{8}([A-Za-z0-9]{3})?\Z", description="a BIC of 8 or 11 letters and digits"),
 ]
+Group = Annotated[str, Meta(pattern=r"^.{1,256}\Z", description="the name of a group")]
+Text = Annotated[str, Meta(pattern=r"^.{1,140}\Z", description="a text of up to 140 characters")]
+PayerId = Annotated[str, Meta(pattern=r"^[ -~]{1,35}\Z", description="an id of up to 35 ASCII characters")]
+Country = Annotated[str, Meta(pattern=r"^[A-Za-z]{2}\Z", description="a country code such as DE")]
 Token = Annotated[
     str,
     Meta(
@@ -182,6 +186,14 @@ class RewardSettings(Section, frozen=True):
     away_notice_s: Annotated[int, Meta(ge=0, le=30 * 86_400)] = 0
 
 
+class BudgetSettings(Section, frozen=True):
+    """One group's budget in `payouts.budgets`. Without steps, it has those of the plan."""
+
+    pool: Amount | None = None
+    rate: Amount | None = None
+    steps: dict[Uptime, Factor] | None = None
+
+
 class PayoutSettings(Section, frozen=True):
     """`payouts`: the pay periods and the pay plan."""
 
@@ -200,6 +212,16 @@ class PayoutSettings(Section, frozen=True):
     payer_iban: Iban | None = None
     payer_bic: Bic | None = None
     token: Token | None = None
+    budgets: dict[Group, BudgetSettings] | None = None
+    cap: Amount | None = None
+    approval: bool = False
+    payer_id: PayerId | None = None
+    payer_street: Text | None = None
+    payer_building: Text | None = None
+    payer_postcode: Text | None = None
+    payer_town: Text | None = None
+    payer_country: Country | None = None
+    paypal_decimal_comma: bool = False
 
 
 class CheckSettings(Section, frozen=True):

@@ -23,12 +23,14 @@ from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.followers import Follower, FollowerRow
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import FormerOwner, Terms, Window
-from super_node.ledger.field_types import Long, Spans, Time
+from super_node.ledger.field_types import Long, Spans, Time, Wide, wide
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, Outage, Timesheet, Totals, Untimed
-from super_node.ledger.money.payments import Moment, Page, PageRow, Signed, Unsigned
+from super_node.ledger.money.journal import Transaction
+from super_node.ledger.money.plans import PlanChange
+from super_node.ledger.money.payments import Huge, Moment, Page, PageRow, Signed, Unsigned
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import Cut, FiguresRow, Part
 from super_node.ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, OutageRow, Row
@@ -85,6 +87,11 @@ def to_data(data: bytes | None) -> str | Binary | None:
         return Binary(data)
 
 
+def _to_wide(number: int | str) -> Int64 | str:
+    stored = wide(int(number))
+    return stored if isinstance(stored, str) else Int64(stored)
+
+
 # What becomes of a field, by its type. All others stay as they are.
 _TO_BSON: dict[Any, Callable[[Any], Any]] = {
     Time: to_date,
@@ -92,6 +99,8 @@ _TO_BSON: dict[Any, Callable[[Any], Any]] = {
     Long: Int64,
     Unsigned: Int64,
     Signed: Int64,
+    Huge: _to_wide,
+    Wide: _to_wide,
     Moment: to_date,
     bytes | None: to_data,
     bytes: msgspec.json.decode,  # the values of an audit entry
@@ -198,6 +207,10 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
         return "paid_claims", _document({"node": row.node, "claim": row.id}, PaidClaim, row)
     if isinstance(row, PayoutRecord | Period | FiguresRow | PageRow):
         return _pay_document(row)
+    if isinstance(row, PlanChange):
+        return "plans", _document(row.serial, PlanChange, row)
+    if isinstance(row, Transaction):
+        return "journal", _transaction_document(row)
     if isinstance(row, Adjustment):
         return "adjustments", _document({"node": row.node, "adjust": row.id}, AdjustmentRow, row)
     if isinstance(row, Terms):
@@ -234,6 +247,13 @@ def _pay_document(row: PayoutRecord | Period | FiguresRow | PageRow) -> tuple[st
     parts = [_named(Part, each) for each in row.figures.parts]
     totals = {"gained_before": Int64(row.figures.gained_before), "cut": _named(Cut, row.cut)}
     return "shares", {"_id": key, **key, "parts": parts, **totals, **index}
+
+
+def _transaction_document(row: Transaction) -> Document:
+    entries = [msgspec.to_builtins(msgspec.structs.asdict(each)) for each in row.entries()]
+    times = {"at": to_date(row.at), "date": to_date(row.date)}
+    numbers = {"serial": Int64(row.serial), "applied_index": Int64(row.applied_index)}
+    return {"_id": numbers["serial"], **msgspec.to_builtins(row.head()), **times, **numbers, "entries": entries}
 
 
 def _check_document(check: Check) -> Document:
@@ -291,6 +311,8 @@ COLLECTIONS = (
     "shares",
     "payments",
     "payouts",
+    "plans",
+    "journal",
     "terms",
     "owners",
     "windows",

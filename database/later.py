@@ -26,6 +26,8 @@ from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet, Totals
+from super_node.ledger.money.journal import Entry, PaymentFile, Transaction, pack
+from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.payments import Page, PageRow, Sums
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import Cut, Figures, FiguresRow, Part
@@ -55,7 +57,7 @@ _OF_OUTCOMES = ("applied_index", "interval", "outcome", "delta", "amount", "clos
 
 _READ_WHOLE = (
     *("rewards", "adjustments", "payouts", "bans", "outages", "claims", "terms", "paid_claims", "owners"),
-    *("windows", "corrections", "periods", "shares", "payments"),
+    *("windows", "corrections", "periods", "shares", "payments", "plans", "journal"),
 )
 
 _Row = TypeVar("_Row", bound=msgspec.Struct)
@@ -224,7 +226,7 @@ def _read(
 
 
 def _records(found: dict[str, list[Document]]) -> dict[str, Any]:
-    """Return the later paid claims, owners, windows, corrections, periods and audit entries, by field."""
+    """Return the later paid claims, owners, windows, corrections, periods, books and audit entries, by field."""
     encode = msgspec.json.encode
     return {
         "paid_claims": [_row(PaidClaim, each) for each in found["paid_claims"]],
@@ -234,6 +236,8 @@ def _records(found: dict[str, list[Document]]) -> dict[str, Any]:
         "periods": [_row(Period, each) for each in found["periods"]],
         "figures": [_figures(each) for each in found["shares"]],
         "pay_pages": [_page(each) for each in found["payments"]],
+        "plans": [_row(PlanChange, each) for each in found["plans"]],
+        "journal": [_transaction(each) for each in found["journal"]],
         "audit": [
             _row(AuditEntry, each, old=encode(plain(each["old"])), new=encode(plain(each["new"])))
             for each in found["audit"]
@@ -330,8 +334,16 @@ def _figures(document: Document) -> FiguresRow:
 
 
 def _page(document: Document) -> PageRow:
-    page = msgspec.convert({name: plain(document[name]) for name in Page.__struct_fields__}, Page)
-    return _row(PageRow, document, content=page.pack())
+    tables = {name: plain(document[name]) for name in Page.__struct_fields__}
+    for line in tables["lines"]:
+        line["weight_ms"] = int(line["weight_ms"])
+    return _row(PageRow, document, content=msgspec.convert(tables, Page).pack())
+
+
+def _transaction(document: Document) -> Transaction:
+    rows = [[each[name] for name in Entry.__struct_fields__] for each in document["entries"]]
+    file = msgspec.convert(document["file"], PaymentFile | None)
+    return _row(Transaction, document, file=file, content=pack(msgspec.convert(rows, list[Entry])))
 
 
 def _terms(document: Document) -> Terms:

@@ -49,8 +49,9 @@ from super_node.ledger.money.tally import FiguresRow
 from super_node.ledger.outbox import DayRow, IntervalRow, OutageRow, Row
 
 _Row = TypeVar("_Row")
-# After the other collections, so a restore finds all shares of a closed period and all pages of a payout.
-_WRITTEN_LAST = {"shares": 1, "periods": 2, "payments": 3, "payouts": 4}
+# After the other collections, so a restore finds all shares of a closed period, all pages of a payout, and the
+# payout of each transaction.
+_WRITTEN_LAST = {"shares": 1, "periods": 2, "payments": 3, "payouts": 4, "journal": 5}
 
 
 class RefusedDocumentError(Exception):

@@ -63,6 +63,7 @@ from super_node.raft.core.reads import lease_until_ms
 from super_node.raft.core.state import Role
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.messages import (
+    Configured,
     Delivered,
     DigestReport,
     Forward,
@@ -463,7 +464,7 @@ class RaftNode:
                 self.parts.relay.on_published(sender, message)
             elif isinstance(message, Delivered):
                 self.parts.relay.on_delivered(sender, message, self.now)
-            elif isinstance(message, Found):
+            elif isinstance(message, Found | Configured):
                 self.fleet.message(sender, message)
             else:
                 self._receive_for_core(sender, message)

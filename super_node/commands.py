@@ -127,6 +127,7 @@ class Command(NamedTuple):
     subscribed: bool
     rules: Rules
     calls: Callable[[Words], tuple[Words, Words]] | None
+    granted_with: str
 
     @property
     def container(self) -> bytes | None:
@@ -191,6 +192,7 @@ def command(
     subscribed: bool = False,
     rules: Rules = Rules.FIRST,
     calls: Callable[[Words], tuple[Words, Words]] | None = None,
+    granted_with: str = "",
 ) -> Callable[[_Function], _Function]:
     """Describes the command that the function below carries out.
 
@@ -218,6 +220,8 @@ def command(
     stops at a log entry that it does not know.
     calls(words): the names of the commands that a script carries out, and its keys. A user needs the right to
     these, in the place of `reach`.
+    granted_with: an older command, such as "period|page", whose name in an ACL rule also stands for this one.
+    A role from an older release then stays sufficient for its work.
     """
     name = " ".join(
         [word for word in use.split()[:2] if word.strip("~").isalpha() and word.isupper()]
@@ -232,6 +236,7 @@ def command(
             Command(
                 name, use, kind, function, on, fewest, most, keys, reach, admin, group, help, slow,
                 bulk or slow is not False, check, nested, alone, quick, at_once, subscribed, rules, calls,
+                granted_with,
             )
         )  # fmt: skip
         return function
@@ -292,7 +297,7 @@ def lookup(words: Words) -> Command | Error:
     return found if found.fewest <= len(words) <= found.most else wrong_use(found)
 
 
-_NOT_IN_REDIS = (b"FOLLOWER", b"REWARD", b"INTERVAL", b"NOTICE", b"RAFT", b"FLEET", b"OWNER")
+_NOT_IN_REDIS = (b"FOLLOWER", b"REWARD", b"INTERVAL", b"NOTICE", b"RAFT", b"FLEET", b"OWNER", b"MONEY", b"PLAN")
 
 
 def unwrapped(words: Words) -> Words:

@@ -112,5 +112,14 @@ class Found(msgspec.Struct, frozen=True, array_like=True, tag="fo"):
     findings: dict[str, bytes]
 
 
-NodeMessage: TypeAlias = Ping | Pong | Forward | ForwardReply | DigestReport | Published | Delivered | Found
+class Configured(msgspec.Struct, frozen=True, array_like=True, tag="cf", gc=False):
+    """For the leader: the pay plan in the sender's config.yaml, as JSON (fleet/plan_files.py). Only once
+    version 10 of the rules is in force."""
+
+    file: bytes
+
+
+NodeMessage: TypeAlias = (
+    Ping | Pong | Forward | ForwardReply | DigestReport | Published | Delivered | Found | Configured
+)
 PeerMessage: TypeAlias = Message | NodeMessage

@@ -30,7 +30,7 @@ from super_node.runtime.sockets import end_with_parent, try_port
 from super_node.security.pem import UnfitFileError
 from super_node.security.quiet_log import QuietLog
 from super_node.security.users import UsersError
-from super_node.settings import ConfigError, Settings, ambiguities, load_settings, meant_path
+from super_node.settings import ConfigError, Settings, load_settings, meant_path
 
 # A full collection looks at every object of the state, and holds up all threads. The state has no cycles;
 # those that come up are young, and found by the smaller ones.
@@ -73,9 +73,6 @@ def run(options: argparse.Namespace) -> int:
         check_address(settings, node_id, source)
     configure_logging(settings.logging.level, settings.logging.format, f"node-{node_id}")
     log.info("super node %s, %s", VERSION, how_it_runs())
-    for each in ambiguities(settings.payouts):
-        effect = "Until then, `payout` refuses the plan and the owners' pages show no amounts"
-        log.warning("%s: %s: %s. %s", source, each.key, each.problem, effect)
     gc.set_threshold(*COLLECTOR)
     signals = NodeSignals()
     if options.die_with_parent is not None:

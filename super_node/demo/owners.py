@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from super_node.operations.fleet.roster import read_roster
 from super_node.pay.money import display
-from super_node.pay.plan import plan_of
+from super_node.operations.plans import choose_plan
 from super_node.pay.reading import list_periods
 from super_node.pay.settlement import Settlement
 from super_node.remote.cluster import ClusterClient
@@ -16,10 +16,12 @@ _OWNER = ("carla-rossi", "NAME", "Carla Rossi", "ACCOUNT", "carla@example.org")
 def pay_so_far(cluster: ClusterClient, settings: Settings, dashboard: str) -> str:
     """Return a line for each owner, with its page. Raises ClusterError, ConfigError and PlanError."""
     _give_owner(cluster)
-    period, plan = list_periods(cluster)[0], plan_of(settings.payouts)
+    period = list_periods(cluster)[0]
+    settlement = Settlement(cluster, period)
+    plan = choose_plan(settlement.period_plan, settings.payouts, None).plan
     lines = [
         f"  {each.name:<14} {display(each.earned, plan.currency):>12}  {dashboard}o/{each.owner}"
-        for each in Settlement(cluster, period).compute(plan).payments
+        for each in settlement.compute(plan).payments
         if each.owner
     ]
     return "\n".join([f"the owners' pay for {period.name}, if the period ended now", "", *lines, ""])

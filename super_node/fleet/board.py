@@ -6,6 +6,7 @@ import time
 
 from super_node.clients.request import Request
 from super_node.commands import NODE, OK, command
+from super_node.ledger.money.plans import read_plan
 from super_node.ledger.views.board import Board, Row, Summary, rows_of
 from super_node.machine.machine import Machine
 
@@ -47,7 +48,9 @@ class BoardScan:
             return True
         unstored = ledger.outbox.records
         since = unstored[0].interval.closed_at if unstored else None
-        self.latest = Board(at_ms, period, self._rows, self._summary, since, time.monotonic(), self._cpu_s)
+        change = ledger.plans.at(at_ms)
+        plan = read_plan(change.plan) if change else None
+        self.latest = Board(at_ms, period, self._rows, self._summary, since, time.monotonic(), self._cpu_s, plan)
         self._begin()
         asked, self._asked = self._asked, []
         for request in asked:

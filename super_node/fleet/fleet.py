@@ -8,12 +8,13 @@ from super_node.checks.rounds import Tester
 from super_node.fleet.board import BoardScan
 from super_node.fleet.health_checks import HealthChecks
 from super_node.fleet.intervals import IntervalKeeper
+from super_node.fleet.plan_files import PlanFiles
 from super_node.fleet.projector_feed import ProjectorFeed
 from super_node.fleet.summary import LedgerSummary
 from super_node.fleet.trials import Trials
 from super_node.raft.core.configuration import Server
 from super_node.raft.core.state import Role
-from super_node.raft.peers.messages import Found
+from super_node.raft.peers.messages import Configured, Found
 from super_node.raft.worker.parts import Parts
 from super_node.settings import Settings
 
@@ -32,7 +33,8 @@ class Fleet:
         self._parts = parts
         self._state = parts.core.state
         self.health_checks = HealthChecks(parts, tester, ping)
-        self.intervals = IntervalKeeper(settings, parts, self.health_checks, ping)
+        self._plan_files = PlanFiles(settings.payouts, parts)
+        self.intervals = IntervalKeeper(settings, parts, self.health_checks, self._plan_files, ping)
         self.feed = ProjectorFeed(parts.network.poller.wake)
         self._summary = LedgerSummary(parts.machine)
         parts.router.takers[LedgerSummary] = self._summary.take
@@ -53,9 +55,12 @@ class Fleet:
         """Record a configuration that was committed while this node leads."""
         self.intervals.members_changed(members)
 
-    def message(self, sender: int, message: Found) -> None:
+    def message(self, sender: int, message: Found | Configured) -> None:
         """Handle a peer's message. Raises ProtocolViolation."""
-        self.health_checks.on_found(sender, message)
+        if isinstance(message, Found):
+            self.health_checks.on_found(sender, message)
+        else:
+            self._plan_files.receive(sender, message)
 
     def disconnected(self, peer: int) -> None:
         """Note that messages in flight to the peer may be lost."""
@@ -92,6 +97,8 @@ class Fleet:
         committed entries have been applied."""
         self.health_checks.advance(now, at_ms)
         self._trials.advance(now)
+        if now >= self._plan_files.due_ms:
+            self._plan_files.compare(now)
         return self._summary.advance() | self.board.advance()
 
     def next_deadline(self, now: float, at_ms: int) -> float:

@@ -20,6 +20,7 @@ import msgspec
 
 from super_node.fleet.calendar import due_plan
 from super_node.fleet.health_checks import HealthChecks
+from super_node.fleet.plan_files import PlanFiles
 from super_node.fleet.weekly import due_repeats
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.terms import AwayRules
@@ -48,7 +49,7 @@ class IntervalKeeper:
     """Owned by the worker. ping(member): sends a ping at once."""
 
     def __init__(
-        self, settings: Settings, parts: Parts, health_checks: HealthChecks, ping: Callable[[int], None]
+        self, settings: Settings, parts: Parts, health_checks: HealthChecks, plan_files: PlanFiles, ping: Callable[[int], None]
     ) -> None:
         self._state = parts.core.state
         self._machine = parts.machine
@@ -56,6 +57,7 @@ class IntervalKeeper:
         self._network = parts.network
         self._pings = parts.pings
         self._health_checks = health_checks
+        self._plan_files = plan_files
         self._ping = ping
         self._rng = parts.rng
         self._policy = policy(settings)
@@ -77,6 +79,7 @@ class IntervalKeeper:
         self._flush(now, at_ms)
         self._opened_ms, self._due_ms, self._planned_in = now, None, None
         self._members = self._proposed_members = members
+        self._plan_files.begin_leadership()
 
     def members_changed(self, members: Iterable[Server]) -> None:
         """Note the members, learners included, of a committed configuration. The next advance() proposes the
@@ -113,6 +116,8 @@ class IntervalKeeper:
             self._proposals.add_system([b"~MEMBERS", self._members])
             self._proposed_members = self._members
             proposed = True
+        if self._plan_files.waiting or self._machine.ledger.books.queue:
+            proposed |= self._propose_money()
         if self._due_ms is None:
             self._due_ms = now + self._left_ms(at_ms)
             self._hold_until_ms = self._due_ms + min(MAX_HOLD_MS, self._policy.interval_ms)
@@ -152,6 +157,13 @@ class IntervalKeeper:
             return False
         self._proposals.add_system(plan)
         return True
+
+    def _propose_money(self) -> bool:
+        """Propose the members' pay plans, and the next piece of work on the books."""
+        commands = self._plan_files.take_commands() + [[b"MONEY", b"BOOK"]] * bool(self._machine.ledger.books.queue)
+        for each in commands:
+            self._proposals.add_system(each)
+        return bool(commands)
 
     def _flush(self, now: float, at_ms: int) -> None:
         self._proposals.flush(now, at_ms)
@@ -224,6 +236,7 @@ class IntervalKeeper:
             self._due_ms is None
             or self._members != self._proposed_members
             or self._machine.ledger.intervals.unfinished
+            or self._machine.ledger.books.queue
             or due_closing(self._machine.ledger, at_ms)
         ):
             return now

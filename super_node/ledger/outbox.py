@@ -6,8 +6,8 @@ here. Of its terms only the latest wait.
 
 When full, the outbox drops the oldest outcomes, and does not take new days, bans, outages, shares, audit
 entries and refused claims. All of these are counted. Totals stay right: a day without a row counts for the
-next one. Accepted claims and their marks as paid, adjustments, payouts, periods, owners, windows and
-corrections are always kept.
+next one. Accepted claims and their marks as paid, adjustments, payouts, periods, plans, the books, owners,
+windows and corrections are always kept.
 """
 
 from __future__ import annotations
@@ -29,7 +29,9 @@ from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Outage, Timesheet, Totals
 from super_node.ledger.measurement.why import Why
+from super_node.ledger.money.journal import Transaction
 from super_node.ledger.money.payments import PageRow
+from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import FiguresRow
 from super_node.ledger.points.claims import Adjustment, Claim, OwnClaim, PaidClaim, PayoutClaim, PayoutRecord
@@ -136,7 +138,8 @@ class DayRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="day"):
         )
 
 
-_AlwaysKept = PayoutRecord | PaidClaim | Adjustment | Owner | Window | CorrectionRow | Period | PageRow
+_OfMoney = PayoutRecord | Period | PageRow | PlanChange | Transaction
+_AlwaysKept = _OfMoney | PaidClaim | Adjustment | Owner | Window | CorrectionRow
 Row = Claim | PayoutClaim | OwnClaim | _AlwaysKept | BanRow | DayRow | OutageRow | AuditEntry | FiguresRow
 
 

@@ -49,7 +49,10 @@ from super_node.ledger.measurement.uptime import (
     Untimed,
 )
 from super_node.ledger.measurement.why import Trail
+from super_node.ledger.money.books import Books, CheckedPage
+from super_node.ledger.money.journal import Transaction
 from super_node.ledger.money.payments import PageRow
+from super_node.ledger.money.plans import PlanChange, PlanFile, Plans
 from super_node.ledger.money.periods import Period, Periods
 from super_node.ledger.money.tally import FiguresRow, Tally, counted_until
 from super_node.ledger.notification.notices import Lease, Notice, Notices
@@ -130,9 +133,15 @@ REPLICATED: dict[str, Any] = {
     "periods.in_order": list[Period],
     "periods.swept": Annotated[int, Rules.PERIODS],
     "pay_pages": dict[str, PageRow],
+    "plans.changes": list[PlanChange],
+    "plans.files": dict[str, PlanFile],
+    "books.journal": list[Transaction],
+    "books.queue": list[str],
+    "books.checked": dict[int, CheckedPage],
 }
 
 MAX_DAYS_AT_ONCE = 31  # rows of one follower after a long gap; earlier time counts for the first of them
+_ROWS_A_TRANSACTION = 10  # what a transaction of the books counts for when MongoDB is written anew
 MIN_GAP_MS = 1000  # a shorter delay between intervals is no gap; nor is a tenth of an interval
 
 OUTBOX_FULL = "outbox full: MongoDB was away too long, and will lack some outcomes, days or bans"
@@ -172,6 +181,10 @@ class Context(msgspec.Struct, frozen=True, gc=False):
     rules: int
     actor: Actor = UNNAMED
 
+    def by(self, user: str) -> Context:
+        """Return the same entry as the work of another user."""
+        return msgspec.structs.replace(self, actor=Actor(user))
+
     def whole(self, raw: bytes, name: str, low: int = LEAST, high: int = MOST) -> int:
         """Return an integer argument that people type, as this version reads it. Raises RefusedError."""
         return (whole if self.rules >= Rules.TYPED_ARGUMENTS else integer)(raw, name, low, high)
@@ -197,6 +210,8 @@ class Ledger:
         self.payout_records: dict[str, PayoutRecord] = {}  # likewise, since Rules.PAYOUT_RECORDS
         self.periods = Periods()
         self.pay_pages: dict[str, PageRow] = {}  # by claims.key(page, payout), for ever
+        self.plans = Plans()
+        self.books = Books()
         self.terms = AllTerms()
         self.owners: dict[str, Owner] = {}  # by id, for ever
         self.audit_trail = AuditTrail()
@@ -459,13 +474,13 @@ class Ledger:
         if follower.kind == MEMBER:
             return
         tally = Tally.of(follower, self.periods)
-        figures = tally.cut_at(at_ms, period, follower, timesheet, self.terms.of(follower.id))
+        figures = tally.cut_at(at_ms, period, follower, timesheet, self.terms.of(follower.id), context.rules)
         if at_ms == period.until:
             tally.cut.gained = figures.gained()
         if figures.parts:
             self._keep_tally(follower, context, tally, [period])
 
-    def _cut_running(self, follower: Follower, context: Context) -> None:
+    def cut_running(self, follower: Follower, context: Context) -> None:
         """Cut at the follower's latest counted moment, so that its terms so far apply up to there."""
         periods = self.periods
         if periods.ending(counted_until(follower, self.timesheet_of(follower)), context.at_ms):
@@ -481,7 +496,7 @@ class Ledger:
         tally, periods = Tally.of(follower, self.periods), self.periods
         if spans[0][0] >= tally.cut.at:
             return
-        changed = tally.excuse(spans, periods.overlapping(spans), self.terms.of(follower.id))
+        changed = tally.excuse(spans, periods.overlapping(spans), self.terms.of(follower.id), context.rules)
         self._keep_tally(follower, context, tally, changed)
         for period in changed:
             if period.closed_at is not None and period.corrected_at != context.at_ms:
@@ -512,8 +527,9 @@ class Ledger:
         before = self.terms.of(follower.id)
         if any(getattr(before, field) != value for field, value in changes.items()):
             terms = msgspec.structs.replace(before, node=follower.id, applied_index=context.index, **changes)
-            if self.periods.in_order and (terms.owner, terms.weight) != (before.owner, before.weight):
-                self._cut_running(follower, context)
+            regrouped = terms.group != before.group and context.rules >= Rules.BOOKS
+            if self.periods.in_order and (regrouped or (terms.owner, terms.weight) != (before.owner, before.weight)):
+                self.cut_running(follower, context)
             self.terms.put(terms)
             self.outbox.add_terms(terms)
 
@@ -560,6 +576,7 @@ class Ledger:
             latest = audit[
                 -end : len(audit) - min(begin, len(audit))
             ]  # from the end: the oldest may be dropped
+            most = max(len(in_order), len(claims), len(audit), _ROWS_A_TRANSACTION * len(self.books.journal))
             return ProjectionBatch(
                 outbox.projected_index,
                 some,
@@ -567,8 +584,9 @@ class Ledger:
                     *(() if begin else self._seldom_rows()),
                     *self.own_claims.with_marks(claims[begin:end]),
                     *latest,
+                    *self.books.journal[begin // _ROWS_A_TRANSACTION : end // _ROWS_A_TRANSACTION],
                 ),
-                next_ordinal=end if end < max(len(in_order), len(claims), len(audit)) else None,
+                next_ordinal=end if end < most else None,
             )
         if outbox.lag() == 0:
             return None
@@ -585,10 +603,10 @@ class Ledger:
 
     def _seldom_rows(self) -> Sequence[Row | Terms]:
         """Each follower's last refused claim, which must come before an accepted one with its id; payouts,
-        adjustments, terms, owners, windows, periods and payments."""
+        adjustments, terms, owners, windows, periods, plans and payments."""
         kept = self.refused_claims, self.payout_records, self.adjustments, self.terms.latest
         tables = *kept, self.owners, self.terms.windows, self.pay_pages
-        return [*self.periods.in_order, *(row for rows in tables for row in rows.values())]
+        return [*self.periods.in_order, *self.plans.changes, *(row for rows in tables for row in rows.values())]
 
     def restored(self) -> None:
         """Everything REPLICATED has been read from a snapshot: make the rest. Raises InvariantError."""
@@ -596,6 +614,7 @@ class Ledger:
         self.terms.restored()
         self.own_claims.restored(self.claims.in_order)
         self.periods.restored()
+        self.books.restored()
         self.intervals.coming, self.intervals.silent_and_gone = self.intervals.derived(self.followers)
         self.outbox.restored(self.followers.in_order)
         self.check()
@@ -622,6 +641,8 @@ class Ledger:
                 raise InvariantError(f"payout {name} got to {payout.done} of {payout.total} followers")
         if counts != self.followers.counts:
             raise InvariantError(f"states are counted as {self.followers.counts} but are {counts}")
+        if contradiction := self.books.contradiction():
+            raise InvariantError(contradiction)
         self._check_intervals()
         self._check_outbox()
 

@@ -81,6 +81,7 @@ def _struct_at(struct: type[msgspec.Struct], rules: int) -> type[msgspec.Struct]
         kw_only=True,
         array_like=config.array_like,
         omit_defaults=config.omit_defaults,
+        forbid_unknown_fields=config.forbid_unknown_fields,
         tag=config.tag,
         tag_field=config.tag_field,
         gc=False,
@@ -95,6 +96,11 @@ def downgrade(value: Any, rules: int) -> Any:
     Raises InvariantError if such a field is set: a node that loaded the result would differ from this one."""
     if (needed := rules_needed(value)) > rules:
         raise InvariantError(f"{value!r:.200} uses a field of rules version {needed} under version {rules}")
+    return without_newer(value, rules)
+
+
+def without_newer(value: Any, rules: int) -> Any:
+    """Return a value without the fields that are newer than `rules`, even if they are set."""
     return _convert(value, partial(type_at, rules=rules))
 
 

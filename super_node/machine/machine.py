@@ -36,7 +36,7 @@ from super_node.commands import (
 )
 from super_node.ledger.enrollment import audit_commands, owner_commands, roster, services  # noqa: F401
 from super_node.ledger.measurement import away, correction_commands  # noqa: F401
-from super_node.ledger.money import period_payouts  # noqa: F401
+from super_node.ledger.money import book_queries, booking, period_payouts, plan_commands  # noqa: F401
 from super_node.ledger.notification import notice_commands  # noqa: F401
 from super_node.ledger.points import own_claims, payouts, rewards  # noqa: F401
 from super_node.ledger.state import UNNAMED, Actor, Context, Ledger
@@ -53,7 +53,7 @@ from super_node.machine.sessions import (
 )
 from super_node.machine.strings import LONGEST_VALUE, KeyValue
 from super_node.machine.users import CHANGED, UserTable, audited_change
-from super_node.runtime.rules import FIRST, NEWEST, OtherReleaseError, Rules
+from super_node.runtime.rules import FIRST, NEWEST, OtherReleaseError, Rules, Rules
 from super_node.security.rights import mark_of
 
 # What carries out a command, its fewest and its most words, and whether it writes.
@@ -140,14 +140,15 @@ class Machine:
                 if not writes:
                     self._reads[spelling] = row
 
-    def _context(self) -> Context:
+    def context(self) -> Context:
+        """Return what the ledger knows of the entry that is being applied."""
         return Context(self.applied_index, self.applied_term, self.kv.at_ms, self.rules, self._actor)
 
     def _with_ledger(self, found: Command, words: Words) -> Reply:
         self.ledger.events.worked_on += 1
         if self._actor is not UNNAMED and self._actor.owner and found.reach is Reach.FOLLOWER:
             owner_commands.require_own(self.ledger, self._actor.owner, words[2])
-        reply: Reply = found.function(self.ledger, self._context(), words)
+        reply: Reply = found.function(self.ledger, self.context(), words)
         return reply
 
     def _with_users(self, found: Command, words: Words) -> Reply:
@@ -157,7 +158,7 @@ class Machine:
         reply: Reply = found.function(self.users, words)
         for name, line in before.items():
             if line != lines.get(name):
-                self.ledger.audit(self._context(), "user", *audited_change(name, line, lines.get(name)))
+                self.ledger.audit(self.context(), "user", *audited_change(name, line, lines.get(name)))
         return reply
 
     def run_as(self, words: Words, *, logged: bool) -> Reply:
@@ -434,7 +435,9 @@ def raise_rules(machine: Machine, words: Words) -> Reply:
             f"on, this release knows 1 to {machine.newest_rules}. Nothing was changed: install the release "
             "that the other nodes run"
         )
-    machine.rules = max(machine.rules, version)
+    before, machine.rules = machine.rules, max(machine.rules, version)
+    if before < Rules.BOOKS <= version:
+        booking.catch_up(machine.ledger, machine.context())
     return OK
 
 

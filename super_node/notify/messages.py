@@ -23,7 +23,9 @@ from super_node.runtime.program import PROGRAM
 DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how many
 IN_FULL, LISTED = 10, 200  # different events of one message that get advice; events in all
 Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
-OF_OWNER = (notices.ACCOUNT, notices.EMAIL)  # `about` is an owner's name, and `address` the recipient
+# In these, `about` is an owner's name, and `address` the recipient.
+OF_OWNER = (notices.ACCOUNT, notices.EMAIL, notices.RETURNED, notices.SENT)
+_SENT = "The money has been sent. If it does not arrive, contact the fleet's operator."
 _FOR_TITLE = (*OF_OWNER, watch.DOWN, watch.FLAPPING, notices.BAN)  # the most urgent first
 _ALARMING = (
     *_FOR_TITLE,
@@ -217,7 +219,7 @@ def _told(event: Event) -> tuple[str, list[str]]:
             ]
         case notices.PAID:
             what = f"payout {text} has paid {points} for {name}"
-            return what, ["The money has been sent. If it does not arrive, contact the fleet's operator."]
+            return what, [_SENT]
         case notices.UNDONE:
             what = f"payout {text} was undone, which returns {points} to {name}"
             return what, ["A later payout will pay them."]
@@ -268,6 +270,8 @@ def _told_about_payment(event: Event, payment: Payment) -> tuple[str, list[str]]
     payout = f"payout {as_text(event.about)}"
     payee = as_text(payment.name or payment.payee.removeprefix(UNOWNED))
     money, period = f"{payment.amount} {as_text(payment.currency)}", f"Period: {event.text}."
+    if event.text == notices.NO_PERIOD:
+        period = "It pays your balance."
     if payment.follower:
         earned = f"{as_text(payment.follower)} has earned {money}"
         if event.kind == notices.PAYOUT:
@@ -278,8 +282,7 @@ def _told_about_payment(event: Event, payment: Payment) -> tuple[str, list[str]]
     if event.kind == notices.UNDONE:
         return f"{payout} of {money} to {payee} was canceled", [period, "A later payout can replace it."]
     if event.kind == notices.PAID:
-        sent = "The money has been sent. If it does not arrive, contact the fleet's operator."
-        return f"{payout} has paid {money} to {payee}", [period, sent]
+        return f"{payout} has paid {money} to {payee}", [period, _SENT]
     lines = [period, "You will be notified when the money is sent." * (not is_zero(payment.amount))]
     if not is_zero(payment.carried):
         why = (
@@ -292,6 +295,15 @@ def _told_about_payment(event: Event, payment: Payment) -> tuple[str, list[str]]
 
 def _told_about_owner(event: Event) -> tuple[str, list[str]]:
     name, change = as_text(event.about), " ".join(map(as_text, event.text.split()))
+    if event.kind in (notices.SENT, notices.RETURNED):
+        amount, currency, payout = event.text.split(" ", 2)
+        money = f"{amount} {as_text(currency)}"
+        if event.kind == notices.SENT:
+            return f"payout {as_text(payout)} has paid {money} to {name}", [_SENT]
+        return f"the payment of {money} to {name} did not arrive", [
+            f"It was part of payout {as_text(payout)}. You are owed the amount again, and a later payout pays it.",
+            "If your account has changed, tell the fleet's operator now.",
+        ]
     advice = "If you did not ask for this change, contact the fleet's operator now, before the next payout."
     if event.kind == notices.ACCOUNT:
         return f"the payment account of {name} was changed", [f"It was changed {change}.", advice]

@@ -6,15 +6,17 @@ pay.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from fractions import Fraction
 from typing import NamedTuple
 
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.payments import Line, Payment
-from super_node.pay.compute import FACTOR_DECIMALS, Result, base_of
+from super_node.ledger.money.plans import Budget
+from super_node.pay.compute import FACTOR_DECIMALS, Result, base_of, charged
 from super_node.pay.money import display, to_money, to_units, trimmed
 from super_node.pay.plan import Plan, thresholds
+from super_node.runtime.formatting import duration
 
 _DIGITS = 10  # of a figure that is not money: enough to recompute an amount to the cent
 
@@ -41,40 +43,79 @@ class Calculation:
     """Explains the result of a period whose calendar length is `length_ms`."""
 
     def __init__(self, plan: Plan, length_ms: int, result: Result) -> None:
-        self._plan, self._length_ms = plan, length_ms
+        self._plan, self._length_ms, self._budgets = plan, length_ms, plan.by_group()
         self._thresholds = thresholds(plan)
         # A weight of 1 for the whole period is a base of 1, which a rate pays exactly once.
         self._base_unit = length_ms if plan.basis == "time" else 1
-        self._price, why_price = self._pricing(self._score(result.lines), result.totals.back_pay)
+        scores, back_pay = self._scores(result.lines), charged(plan, result.back_pay)
+        self._prices = {
+            group: self._pricing(each, scores[group], to_money(back_pay[group], plan.decimals))
+            for group, each in self._budgets.items()
+        }
+
+    def terms(self, lines: Iterable[Line]) -> Terms:
+        """Explain the terms for an owner's lines. With several budgets, each text names its group."""
         base = "the period's points, not below zero, less those that were already claimed."
-        if plan.basis == "time":
-            base = f"weight × time enrolled ÷ the whole period's {seconds(length_ms)}."
-        factor = "the uptime."
-        if plan.steps:
-            steps = (f"{step.factor} from {step.uptime_percent}%" for step in reversed(plan.steps))
-            factor = f"{', '.join(steps)} uptime{', otherwise 0' * (plan.steps[0].uptime_percent != '0')}."
-        self.terms = Terms(base, factor, why_price)
+        if self._plan.basis == "time":
+            base = f"weight × time enrolled ÷ the whole period's {seconds(self._length_ms)}."
+        groups = sorted({line.group for line in lines}) or [""]
+        titles = {each: f"group {each}: " if each else "other services: " * (len(groups) > 1) for each in groups}
+        factor = " ".join(title + _steps_in_words(self._budgets[each]) for each, title in titles.items())
+        return Terms(base, factor, " ".join(title + self._prices[each][1] for each, title in titles.items()))
 
     def of(self, line: Line) -> Explained:
         """Explain what one service has earned."""
         base = number(base_of(self._plan, line), self._base_unit)
         factor = number(to_units(line.factor, FACTOR_DECIMALS), 10**FACTOR_DECIMALS)
-        product = f"{base} × {factor} × {self._price}"
+        product = f"{base} × {factor} × {self._prices[line.group][0]}"
         return Explained(base, self._why_base(line), factor, self._why_factor(line), product)
+
+    def why_less(self, line: Line) -> str:
+        """Return in plain words why a service has earned less than it could; "" if it has not. The sentence
+        follows the service's name."""
+        plan, factor, reasons = self._plan, Fraction(line.factor), []
+        if line.flagged:
+            return "earned nothing, because too little of its time could be measured."
+        if self._budgets[line.group].pool == "0":
+            return "earned nothing, because the plan has no budget for its group."
+        if factor < 1 and line.enrolled_ms:
+            steps = self._budgets[line.group].steps
+            missed = next((each.uptime_percent for each in steps if Fraction(each.factor) > factor), None)
+            reasons.append(
+                f"it was down for {_length(line.down_ms)}, so its uptime was {self.uptime(line)}"
+                + f", below the {missed}% that the plan requires for {'more' if factor else 'any pay'}" * bool(missed)
+                if line.down_ms and (missed or not steps)
+                else f"the plan counts it {line.factor} times"
+            )
+        if plan.basis == "time" and line.enrolled_ms < self._length_ms:
+            reasons.append(f"it was yours and enrolled for only {_length(line.enrolled_ms)} of the period")
+        if plan.basis == "points" and line.payable_points < line.points:
+            reasons.append(f"{line.points - line.payable_points:,} of its points were already claimed")
+        return f"earned {'less' if factor else 'nothing'}, because {', and '.join(reasons)}." if reasons else ""
+
+    def capped(self, payment: Payment, lines: Iterable[Line]) -> str:
+        """Return how much of an owner's lines is above the plan's cap."""
+        decimals = self._plan.decimals
+        of_lines = sum(to_units(line.amount, decimals) for line in lines)
+        return to_money(max(0, of_lines - to_units(payment.earned, decimals)), decimals)
 
     def uptime(self, line: Line) -> str:
         """Return a line's uptime with its unit."""
         shown = percent(line.up_ms, line.down_ms, steps=self._thresholds)
         return "–" if shown is None else f"{shown:.2f}%"
 
-    def sums(self, payment: Payment, lines: Iterable[Line]) -> list[tuple[str, str]]:
+    def sums(self, payment: Payment, lines: Sequence[Line]) -> list[tuple[str, str]]:
         """Return the steps from an owner's lines to its amount: a text and an amount each."""
         decimals = self._plan.decimals
         of_lines = sum(to_units(line.amount, decimals) for line in lines)
-        fractions = to_money(to_units(payment.earned, decimals) - of_lines, decimals)
+        fractions = to_money(max(0, to_units(payment.earned, decimals) - of_lines), decimals)
+        credited = sum(to_units(each, decimals) for each in (payment.earned, payment.back_pay))
+        withheld = to_money(min(credited, to_units(payment.debt, decimals)), decimals)
         steps = (
             ("+ Fractions that were rounded off above, added up", fractions),
+            ("− Above the most that one owner earns in a period", self.capped(payment, lines)),
             ("+ Back pay", payment.back_pay),
+            ("− Withheld for your negative balance", withheld),
             ("+ Carried from earlier payouts", payment.carried_in),
             (f"− Carried to the next payout ({payment.held})", payment.carried),
         )
@@ -84,29 +125,30 @@ class Calculation:
             ("Amount", payment.amount),
         ]
 
-    def _score(self, lines: Iterable[Line]) -> Fraction:
-        scores = (base_of(self._plan, line) * to_units(line.factor, FACTOR_DECIMALS) for line in lines)
-        return Fraction(sum(scores), self._base_unit * 10**FACTOR_DECIMALS)
+    def _scores(self, lines: Iterable[Line]) -> dict[str, Fraction]:
+        sums = dict.fromkeys(self._budgets, 0)
+        for line in lines:
+            sums[line.group] += base_of(self._plan, line) * to_units(line.factor, FACTOR_DECIMALS)
+        return {group: Fraction(each, self._base_unit * 10**FACTOR_DECIMALS) for group, each in sums.items()}
 
-    def _pricing(self, all_scores: Fraction, back_pay: str) -> tuple[str, str]:
+    def _pricing(self, budget: Budget, all_scores: Fraction, back_pay: str) -> tuple[str, str]:
         """Return the price of a base of 1 at a factor of 1, and how it comes about."""
-        plan = self._plan
-        rate = f"the rate of {self._money(plan.rate or '0')}"
-        if plan.pool is None:
-            return display(plan.rate or "0"), f"{rate}."
-        pool, left = f"the pool of {self._money(plan.pool)}", Fraction(plan.pool) - Fraction(back_pay)
+        rate = f"the rate of {self._money(budget.rate or '0')}"
+        if budget.pool is None:
+            return display(budget.rate or "0"), f"{rate}."
+        pool, left = f"the pool of {self._money(budget.pool)}", Fraction(budget.pool) - Fraction(back_pay)
         if Fraction(back_pay):
             pool = f"({pool} − {self._money(back_pay)} of back pay for earlier periods)"
-        if plan.rate is not None and Fraction(plan.rate) * all_scores <= left:
-            return display(plan.rate), f"{rate}, which {pool} covers."
+        if budget.rate is not None and Fraction(budget.rate) * all_scores <= left:
+            return display(budget.rate), f"{rate}, which {pool} covers."
         if not all_scores:
             return "0", f"0, because no service qualified for a share of {pool}."
         price = number(*(left / all_scores).as_integer_ratio())
         text = (
             f"{pool} ÷ {number(*all_scores.as_integer_ratio())}, the sum of base × factor of all "
-            f"owners' services = {price} {plan.currency}."
+            f"owners' services = {price} {self._plan.currency}."
         )
-        return price, text if plan.rate is None else f"{text} The pool does not cover {rate}."
+        return price, text if budget.rate is None else f"{text} The pool does not cover {rate}."
 
     def _why_base(self, line: Line) -> str:
         if self._plan.basis == "points":
@@ -118,28 +160,41 @@ class Calculation:
         return f"{weight} × {seconds(line.enrolled_ms)} ÷ {seconds(self._length_ms)}"
 
     def _why_factor(self, line: Line) -> str:
-        plan, measured = self._plan, line.up_ms + line.down_ms
+        steps, measured = self._budgets[line.group].steps, line.up_ms + line.down_ms
         if not line.enrolled_ms:
             return "no time to measure"
-        if not measured:
+        if not measured + line.excused_ms:
             return "flagged: none of its time was measured"
         if line.flagged:
-            share = percent(measured, line.enrolled_ms - measured)
+            share = percent(measured + line.excused_ms, line.enrolled_ms - measured - line.excused_ms)
             return (
                 f"flagged: only {share:.2f}% of its time was measured, "
-                f"and {plan.min_measured_percent}% is required"
+                f"and {self._plan.min_measured_percent}% is required"
             )
+        if not measured:
+            return "all of its downtime was excused"
         quotient, uptime = f"{seconds(line.up_ms)} ÷ {seconds(measured)}", self.uptime(line)
-        for step in (each.uptime_percent for each in reversed(plan.steps)):
+        for step in (each.uptime_percent for each in reversed(steps)):
             if Fraction(100 * line.up_ms, measured) >= Fraction(step):
                 if Fraction(uptime.removesuffix("%")) < Fraction(step):  # the step has more decimals
                     uptime = f"{number(100 * line.up_ms, measured, len(step.partition('.')[2]))}%"
                 return f"{quotient} = {uptime}, reaches the step at {step}%"
-        below = f", below the step at {plan.steps[0].uptime_percent}%" if plan.steps else ""
+        below = f", below the step at {steps[0].uptime_percent}%" if steps else ""
         return f"{quotient} = {uptime}{below}"
 
     def _money(self, amount: str) -> str:
         return f"{display(amount)}\u00a0{self._plan.currency}"
+
+
+def _steps_in_words(budget: Budget) -> str:
+    if not budget.steps:
+        return "the uptime."
+    steps = (f"{step.factor} from {step.uptime_percent}%" for step in reversed(budget.steps))
+    return f"{', '.join(steps)} uptime{', otherwise 0' * (budget.steps[0].uptime_percent != '0')}."
+
+
+def _length(ms: int) -> str:
+    return duration(str(ms // 1000)) if ms >= 1000 else "less than a second"
 
 
 def number(dividend: int, divisor: int, decimals: int | None = None) -> str:

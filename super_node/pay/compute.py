@@ -1,7 +1,7 @@
 """Computes what each owner is paid for a period. All arithmetic is in integers, and rounds down.
 
-A share's score is its base times its factor, and every unit of score has the same price. The price is the
-plan's rate, or the pool divided by all scores, whichever is lower.
+A share's score is its base times its factor. Within a budget, every unit of score has the same price: the
+budget's rate, or its pool divided by all of its scores, whichever is lower.
 
 `verify` recomputes old records with this module, so a change of any result needs a new version in record.py.
 """
@@ -10,21 +10,23 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from fractions import Fraction
+from math import lcm
 from operator import attrgetter
 from typing import Literal
 
 import msgspec
 
 from super_node.ledger.money.payments import UNOWNED, BackPay, Line, Money, Payment, Share, Sums
+from super_node.ledger.money.plans import Budget, Plan
 from super_node.pay.money import display, to_money, to_units, trimmed
-from super_node.pay.plan import Plan
 
 FACTOR_DECIMALS = 18
 _ONE = 10**18  # the factor 1
 
-_times = attrgetter("up_ms", "down_ms", "maintenance_ms", "unmeasured_ms")
+_CORRECTED = "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "excused_ms"
+_times = attrgetter(*_CORRECTED[:4])
 
 
 class PlanError(Exception):
@@ -32,13 +34,14 @@ class PlanError(Exception):
 
 
 class Payee(msgspec.Struct, frozen=True, gc=False):
-    """An owner as a payout sees it. carried_in: what earlier payouts have held back."""
+    """An owner as a payout sees it. carried_in, debt: its balance, if that is above or below zero."""
 
     owner: str
     name: str
     account: str = ""
     account_changed_at: int | None = None
     carried_in: Money = "0"
+    debt: Money = "0"
 
 
 class Result(msgspec.Struct, frozen=True):
@@ -64,7 +67,7 @@ def compute(
     owed: Counter[str] = Counter()
     for each in corrections:
         owed[payee_of(each)] += _units(each.amount, plan, f"the back pay of {each.follower}")
-    lines, earned = _lines(plan, length_ms, shares, owed.total())
+    lines, earned, by_rate = _lines(plan, length_ms, shares, charged(plan, corrections))
     carried_in = {
         owner: units
         for owner, payee in payees.items()
@@ -75,7 +78,8 @@ def compute(
     for owner in sorted({**earned, **owed, **carried_in}):
         payee = payees.get(owner) or Payee(owner, owner)
         parts = earned.get(owner, 0), owed.get(owner, 0), carried_in.get(owner, 0)
-        due = sum(parts)
+        debt = 0 if payee.debt == "0" else _units(payee.debt, plan, f"the debt of {owner}")
+        due = max(0, sum(parts) - debt)
         held = _why_held(due, payee.account, minimum)
         paid = 0 if held else due
         total, carried = total + paid, carried + due - paid
@@ -91,10 +95,11 @@ def compute(
                 amount=to_money(paid, decimals),
                 carried=to_money(due - paid, decimals),
                 held=held,
+                debt=to_money(debt, decimals) if debt else "0",
             )
         )
     spent = sum(earned.values()) + owed.total()
-    budget = spent if plan.pool is None else _units(plan.pool, plan, "the pool")
+    budget = _budget(plan, spent, by_rate, corrections)
     totals = Sums(
         currency=plan.currency,
         budget=to_money(budget, decimals),
@@ -107,52 +112,74 @@ def compute(
     return Result(lines, corrections, payments, totals)
 
 
+def _budget(plan: Plan, spent: int, by_rate: int, back_pay: Sequence[BackPay]) -> int:
+    """Return Sums.budget. by_rate: what the budgets without a pool cost."""
+    pools = {group: each.pool for group, each in plan.by_group().items() if each.pool is not None}
+    if not pools:
+        return spent
+    from_pools = sum(units for group, units in charged(plan, back_pay).items() if group in pools)
+    from_elsewhere = sum(to_units(each.amount, plan.decimals) for each in back_pay) - from_pools
+    return sum(_units(each, plan, "the pool") for each in pools.values()) + by_rate + from_elsewhere
+
+
+def charged(plan: Plan, back_pay: Iterable[BackPay]) -> Counter[str]:
+    """Return the back pay that each budget of the plan covers."""
+    found: Counter[str] = Counter()
+    for each in back_pay:
+        units = to_units(each.amount, plan.decimals) - to_units(each.from_unspent, plan.decimals)
+        if units < 0:
+            raise PlanError(f"the back pay of {each.follower} is less than its part from_unspent")
+        found[each.group] += units
+    return found
+
+
 def back_pay_of(
     period_name: str,
     plan: Plan,
     length_ms: int,
-    totals: Sums,
-    lines_as_paid: Iterable[Line],
+    as_paid: Result,
     shares_now: Iterable[Share],
     earlier_back_pay: Iterable[BackPay],
 ) -> list[BackPay]:
     """Return what corrected times add to the lines of a paid period, under the plan that it was paid with.
 
-    Only the four times are taken from `shares_now`. Nothing is taken back from any line. Excused time is
-    not measured time, but it does not make a line flagged."""
+    Only the times are taken from `shares_now`. Nothing is taken back from any line."""
     now = {(share.follower, share.owner): share for share in shares_now}
     for (follower, _), share in [*now.items()]:  # a line without an owner is now its first owner's share
         if (follower, "") not in now or now[follower, ""].owner:
             now[follower, ""] = share
     shares: list[Share] = []
     paid: dict[tuple[str, str], int] = {}  # only of the corrected lines
-    for line in (each for each in lines_as_paid if not each.flagged):
+    for line in (each for each in as_paid.lines if not each.flagged):
         key = line.follower, line.owner
-        if (times := _times(now.get(key, line))) != _times(line):
+        share = now.get(key, line)
+        if _times(share) != _times(line):
             paid[key] = to_units(line.amount, plan.decimals)
-        up, down, maintenance, unmeasured = times
-        shares.append(
-            msgspec.structs.replace(
-                line, up_ms=up, down_ms=down, maintenance_ms=maintenance, unmeasured_ms=unmeasured
-            )
-        )
+        shares.append(msgspec.structs.replace(line, **{name: getattr(share, name) for name in _CORRECTED}))
     if not paid:
         return []
-    for each in earlier_back_pay:
-        if each.period == period_name and (each.follower, each.owner) in paid:
+    credited = Counter({each.owner: to_units(each.earned, plan.decimals) for each in as_paid.payments})
+    for each in (each for each in earlier_back_pay if each.period == period_name):
+        credited[payee_of(each)] += to_units(each.amount, plan.decimals)
+        if (each.follower, each.owner) in paid:
             paid[each.follower, each.owner] += to_units(each.amount, plan.decimals)
     found, plan = [], msgspec.structs.replace(plan, min_measured_percent=0)
-    for line in _lines(plan, length_ms, shares, to_units(totals.back_pay, plan.decimals))[0]:
+    for line in _lines(plan, length_ms, shares, charged(plan, as_paid.back_pay))[0]:
         before = paid.get((line.follower, line.owner))
-        if before is not None and (more := to_units(line.amount, plan.decimals) - before) > 0:
+        more = 0 if before is None else to_units(line.amount, plan.decimals) - before
+        if plan.cap:
+            more = min(more, to_units(plan.cap, plan.decimals) - credited[line.payee])
+        if before is not None and more > 0:
+            credited[line.payee] += more
             found.append(
                 BackPay(
                     period=period_name,
                     follower=line.follower,
                     owner=line.owner,
                     paid=to_money(before, plan.decimals),
-                    due=line.amount,
+                    due=to_money(before + more, plan.decimals),
                     amount=to_money(more, plan.decimals),
+                    group=line.group,
                 )
             )
     return found
@@ -173,19 +200,27 @@ def _back_pay_order(back_pay: BackPay) -> tuple[str, ...]:
 
 
 def _lines(
-    plan: Plan, length_ms: int, shares: Iterable[Share], back_pay: int
-) -> tuple[list[Line], dict[str, int]]:
-    """Return the sorted lines, and what each payee has earned."""
-    ordered = sorted(shares, key=attrgetter("payee", "follower"))
+    plan: Plan, length_ms: int, shares: Iterable[Share], back_pay: Mapping[str, int]
+) -> tuple[list[Line], dict[str, int], int]:
+    """Return the sorted lines, what each payee has earned, and what the budgets without a pool cost."""
+    ordered, budgets = sorted(shares, key=attrgetter("payee", "follower")), plan.by_group()
     if len({(share.payee, share.follower) for share in ordered}) < len(ordered):
         raise PlanError("a follower has two shares with the same owner")
-    factors = _factors(plan, ordered)
+    groups = [share.group if share.group in budgets else "" for share in ordered]
+    factor_of = {group: _factor(plan, budget) for group, budget in budgets.items()}
+    factors = [factor_of[group](share) for share, group in zip(ordered, groups, strict=True)]
     scores = [base_of(plan, share) * (factor or 0) for share, factor in zip(ordered, factors, strict=True)]
-    price, per = _price(plan, length_ms, sum(scores), back_pay).as_integer_ratio()
+    sums = dict.fromkeys(budgets, 0)
+    for group, score in zip(groups, scores, strict=True):
+        sums[group] += score
+    exact = {group: _price(plan, each, length_ms, sums[group], back_pay.get(group, 0)) for group, each in budgets.items()}
+    per = lcm(*(each.denominator for each in exact.values()))
+    prices = {group: int(each * per) for group, each in exact.items()}
     lines = []
     by_payee: Counter[str] = Counter()
-    for share, factor, score in zip(ordered, factors, scores, strict=True):
-        by_payee[share.payee] += score
+    for share, group, factor, score in zip(ordered, groups, factors, scores, strict=True):
+        value = score * prices[group]
+        by_payee[share.payee] += value
         lines.append(
             Line(
                 follower=share.follower,
@@ -197,47 +232,57 @@ def _lines(
                 unmeasured_ms=share.unmeasured_ms,
                 points=share.points,
                 payable_points=share.payable_points,
+                excused_ms=share.excused_ms,
+                group=group,
                 factor=trimmed(to_money(factor or 0, FACTOR_DECIMALS)),
                 flagged=factor is None,
-                amount=to_money(score * price // per, plan.decimals),
+                amount=to_money(value // per, plan.decimals),
             )
         )
-    return lines, {payee: score * price // per for payee, score in by_payee.items()}
+    earned = {payee: value // per for payee, value in by_payee.items()}
+    if plan.cap:
+        cap = _units(plan.cap, plan, "the cap")
+        earned = {payee: min(units, cap) for payee, units in earned.items()}
+    by_rate = sum(sums[group] * prices[group] for group, each in budgets.items() if each.pool is None)
+    return lines, earned, -(-by_rate // per)
 
 
-def _factors(plan: Plan, shares: Sequence[Share]) -> list[int | None]:
-    """Return each share's factor in units of 10^-18, or None if the share is flagged."""
+def _factor(plan: Plan, budget: Budget) -> Callable[[Share], int | None]:
+    """Return a function that gives a share's factor in units of 10^-18, or None if the share is flagged.
+
+    Excused time was measured, so an excuse never flags a share. It leaves the uptime of the other time."""
     # A step has at most 18 decimals, so an uptime that is rounded down to 18 decimals of a percent reaches
     # the same steps as the exact uptime.
-    starts = [to_units(step.uptime_percent, FACTOR_DECIMALS) for step in plan.steps]
-    of_steps = [0, *(to_units(step.factor, FACTOR_DECIMALS) for step in plan.steps)]
+    starts = [to_units(step.uptime_percent, FACTOR_DECIMALS) for step in budget.steps]
+    of_steps = [0, *(to_units(step.factor, FACTOR_DECIMALS) for step in budget.steps)]
 
     def factor(share: Share) -> int | None:
-        measured, enrolled = share.up_ms + share.down_ms, share.enrolled_ms
+        counted, enrolled = share.up_ms + share.down_ms, share.enrolled_ms
+        measured = counted + share.excused_ms
         if enrolled == 0:
             return _ONE if plan.basis == "points" else 0
         if measured == 0 or 100 * measured < plan.min_measured_percent * enrolled:
             return None
-        if not starts:
-            return _ONE * share.up_ms // measured
-        return of_steps[bisect_right(starts, 100 * _ONE * share.up_ms // measured)]
+        up, counted = (share.up_ms, counted) if counted else (1, 1)
+        return of_steps[bisect_right(starts, 100 * _ONE * up // counted)] if starts else _ONE * up // counted
 
-    return [factor(share) for share in shares]
+    return factor
 
 
-def _price(plan: Plan, length_ms: int, all_scores: int, back_pay: int) -> Fraction:
+def _price(plan: Plan, budget: Budget, length_ms: int, all_scores: int, back_pay: int) -> Fraction:
     """Return what one unit of score earns, in the currency's smallest unit."""
     prices: list[Fraction] = []
-    if plan.rate is not None:
+    if budget.rate is not None:
         per = _ONE * (length_ms if plan.basis == "time" else 1)
-        prices.append(Fraction(plan.rate) * 10**plan.decimals / per)
-    if plan.pool is not None:
-        left = _units(plan.pool, plan, "the pool") - back_pay
+        prices.append(Fraction(budget.rate) * 10**plan.decimals / per)
+    if budget.pool is not None:
+        left = _units(budget.pool, plan, "the pool") - back_pay
         if left < 0:
             owed = display(to_money(back_pay, plan.decimals), plan.currency)
+            fix = f"raise the budget of group {budget.group} with `plan set`" if budget.group else "give a larger pool with --pool"
             raise PlanError(
                 f"the back pay for earlier periods, {owed}, exceeds the pool of "
-                f"{display(plan.pool, plan.currency)}: give a larger pool with --pool"
+                f"{display(budget.pool, plan.currency)}: {fix}"
             )
         prices.append(Fraction(left, all_scores or 1))
     if not prices:

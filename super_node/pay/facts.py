@@ -12,7 +12,8 @@ from typing import Protocol, TypeVar
 import msgspec
 
 from super_node.ledger.money.payments import BackPay, Line, Share
-from super_node.pay import history
+from super_node.pay import history, record
+from super_node.pay.movements import read_movements
 from super_node.pay.compute import Result
 from super_node.pay.history import Entry, History, Span
 from super_node.pay.plan import Plan
@@ -83,9 +84,10 @@ class Facts:
         self.payments = {each.owner: each for each in result.payments}
         self.changes_from = known_from if known_from > period.begins_at else 0
         names |= self._past.names_then()
-        self.renderer = Renderer(
-            Payout(payer, name, period, plan, result, sha256, complete_at is None, names, self.changes_from)
-        )
+        self._movements = read_movements(cluster, period.name, plan.currency)
+        self.anonymous = record.anonymous(name, period, plan, result)
+        figures = period, plan, result, sha256, complete_at is None
+        self.renderer = Renderer(Payout(payer, name, *figures, names, self.anonymous, self.changes_from))
 
     def lacking(self) -> list[Line]:
         """Return the lines whose outages do not add up to their downtime."""
@@ -112,6 +114,7 @@ class Facts:
             self._back_pay.get(owner, ()),
             self._outages.get(owner, {}),
             self._changes.get(owner, ()),
+            self._movements.get(owner, ()),
         )
 
 

@@ -1,48 +1,46 @@
-"""The pay plan: the rules by which a period's figures become money, as a payout freezes them."""
+"""Makes a pay plan of the settings, and puts it into words. ledger/money/plans.py has its fields."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from decimal import Decimal
 from fractions import Fraction
-from typing import Annotated, Literal
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET
 from msgspec.structs import replace
 
-from super_node.ledger.money.payments import Money, Text
+from super_node.ledger.money.plans import MAX_PLAN_BYTES, Budget, PlanFile
+from super_node.ledger.money.plans import Plan as Plan
+from super_node.ledger.money.plans import Step as Step
 from super_node.pay.money import display, to_money, to_units
-from super_node.settings import ConfigError, PayoutSettings, ambiguities, exact_amount, iso_currency, steps_of
-
-
-class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """From this uptime on, a service earns this factor."""
-
-    uptime_percent: Money
-    factor: Money
-
-
-class Plan(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A complete pay plan. It has a pool, a rate or both. Plans with the same rules are equal.
-
-    `pool` and `minimum` have all of the currency's decimals. `rate` may have more, and like the steps has no
-    trailing zeros. `steps` are in ascending order; without steps, the factor is the uptime."""
-
-    currency: Text
-    decimals: Annotated[int, Meta(ge=0, le=36)]
-    basis: Literal["time", "points"] = "time"
-    steps: tuple[Step, ...] = ()
-    pool: Money | None = None
-    rate: Money | None = None
-    minimum: Money = "0"
-    min_measured_percent: Annotated[int, Meta(ge=0, le=100)] = 50
+from super_node.settings import (
+    ConfigError,
+    PayoutSettings,
+    ambiguities,
+    budgets_of,
+    exact_amount,
+    iso_currency,
+    steps_of,
+)
 
 
 def thresholds(plan: Plan | PayoutSettings) -> tuple[Fraction, ...]:
-    """Return the steps' uptimes in percent, for ledger.uptime.percent. The settings may be incomplete."""
+    """Return all steps' uptimes in percent, for ledger.uptime.percent. The settings may be incomplete."""
     if isinstance(plan, Plan):
-        return tuple(Fraction(step.uptime_percent) for step in plan.steps)
-    return tuple(Fraction(uptime) for uptime, _ in steps_of(plan))
+        uptimes = [step.uptime_percent for each in plan.by_group().values() for step in each.steps]
+    else:
+        uptimes = [uptime for uptime, _ in steps_of(plan)]
+    return tuple(sorted(set(map(Fraction, uptimes))))
+
+
+def file_of(payouts: PayoutSettings) -> PlanFile:
+    """Return what the settings say about pay. Without amounts they have no plan. Raises ConfigError."""
+    has_amounts = (payouts.pool, payouts.rate, payouts.budgets) != (None, None, None)
+    plan = msgspec.json.encode(plan_of(payouts)) if has_amounts else b""
+    if len(plan) > MAX_PLAN_BYTES:
+        raise ConfigError("payouts", f"is too large: a plan has up to {MAX_PLAN_BYTES:,} bytes as JSON")
+    return PlanFile(payouts.period, plan.decode(), payouts.approval)
 
 
 def plan_of(payouts: PayoutSettings, pool: str | None = None) -> Plan:
@@ -55,59 +53,78 @@ def plan_of(payouts: PayoutSettings, pool: str | None = None) -> Plan:
             "payouts.currency",
             f"is missing: to pay a period, add a plan below `payouts:`, such as `currency: EUR`{more}",
         )
-    currency, decimals = _currency(payouts.currency, payouts.decimals)
-    if errors := [*ambiguities(payouts if pool is None else replace(payouts, pool=None))]:
-        raise ConfigError.of_all(errors)
-
-    def money(typed: str, key: str, source: str = "settings") -> str:
-        try:
-            number = exact_amount(typed, payouts)
-        except ValueError as problem:
-            raise ConfigError(key, f"{typed!r} {problem}", source) from None
-        try:
-            return to_money(to_units(number, decimals), decimals)
-        except ValueError as problem:
-            raise ConfigError(
-                key, f"{problem}: round it to the smallest unit of {currency}", source
-            ) from None
-
+    currency, decimals = currency_of(payouts.currency, payouts.decimals)
     if pool is not None:
-        pool = money(pool, "--pool", source="")
-    elif payouts.pool is not None:
-        pool = money(payouts.pool, "payouts.pool")
-    elif payouts.rate is None:
+        payouts = replace(payouts, pool=None)
+    if errors := [*ambiguities(payouts)]:
+        raise ConfigError.of_all(errors)
+    if (pool, payouts.pool, payouts.rate, payouts.budgets) == (None, None, None, None):
         raise ConfigError(
             "payouts.pool",
             "is missing: add `pool`, the amount to share in each period, or `rate`, the amount for each unit "
             "of weight or each point; or give --pool",
         )
-    return Plan(
+
+    def money(typed: str, key: str) -> str:
+        return typed_amount(typed, currency, decimals, key, "settings")
+
+    def budget(group: str, key: str, its: PayoutSettings, steps: tuple[Step, ...]) -> Budget:
+        if group and its.pool is None and its.rate is None:
+            raise ConfigError(key, "has no amount: add `pool`, `rate` or both")
+        rate = its.rate and exact_amount(its.rate, its, is_rate=True)
+        own_steps = tuple(Step(*step) for step in steps_of(its))
+        return Budget(group, its.pool and money(its.pool, f"{key}.pool"), rate, own_steps or steps)
+
+    others = budget("", "payouts", payouts, ())
+    plan = Plan(
         currency=currency,
         decimals=decimals,
         basis=payouts.basis,
-        steps=tuple(Step(*step) for step in steps_of(payouts)),
-        pool=pool,
-        rate=payouts.rate and exact_amount(payouts.rate, payouts, is_rate=True),
+        steps=others.steps,
+        pool=others.pool,
+        rate=others.rate,
         minimum=money(payouts.minimum, "payouts.minimum"),
         min_measured_percent=payouts.min_measured_percent,
+        budgets=tuple(budget(*each, others.steps) for each in budgets_of(payouts)) or UNSET,
+        cap=UNSET if payouts.cap is None else money(payouts.cap, "payouts.cap"),
     )
+    return with_pool(plan, pool)
+
+
+def with_pool(plan: Plan, pool: str | None) -> Plan:
+    """Return the plan with the option --pool, if that is given. Raises ConfigError."""
+    return plan if pool is None else replace(plan, pool=typed_amount(pool, plan.currency, plan.decimals, "--pool"))
+
+
+def typed_amount(typed: str, currency: str, decimals: int, key: str, source: str = "") -> str:
+    """Return an amount as people type it, with all of the currency's decimals. Raises ConfigError."""
+    try:
+        number = exact_amount(typed, PayoutSettings(currency=currency, decimals=decimals))
+    except ValueError as problem:
+        raise ConfigError(key, f"{typed!r} {problem}", source) from None
+    try:
+        return to_money(to_units(number, decimals), decimals)
+    except ValueError as problem:
+        raise ConfigError(key, f"{problem}: round it to the smallest unit of {currency}", source) from None
 
 
 def in_words(plan: Plan, period: str) -> str:
     """Return the plan as sentences, so that the payer sees how it was read. period: month, week or day."""
-    by_time = plan.basis == "time"
-    pool = display(plan.pool or "0", plan.currency)
-    if plan.rate is None:
-        money = f"A pool of {pool} a {period} is shared by {'weight and time' if by_time else 'points'}."
+    budgets = plan.by_group()
+    others, sentences = budgets.pop(""), []
+    for group, budget in budgets.items():
+        sentences += [f"Group {group}: {_money_in_words(plan, budget, period)}", _factor_in_words(budget.steps)]
+    if budgets and plan.pool is None and plan.rate is None:
+        sentences.append("Other services earn nothing.")
     else:
-        rate = display(plan.rate, plan.currency)
-        money = f"Each unit of weight earns {rate} a {period}" if by_time else f"Each point earns {rate}"
-        money += "." if plan.pool is None else f", up to {pool} a {period} for all services together."
-    sentences = [money, _factor_in_words(plan)]
+        money = "Other services: " * bool(budgets) + _money_in_words(plan, others, period)
+        sentences += [money, _factor_in_words(plan.steps)]
     if plan.min_measured_percent:
         sentences.append(
             f"It earns nothing if less than {plan.min_measured_percent}% of its time was measured."
         )
+    if plan.cap:
+        sentences.append(f"An owner earns at most {display(plan.cap, plan.currency)} a {period}.")
     if Decimal(plan.minimum):
         sentences.append(
             f"An amount below {display(plan.minimum, plan.currency)} is carried to the next payout."
@@ -115,18 +132,27 @@ def in_words(plan: Plan, period: str) -> str:
     return " ".join(sentences)
 
 
-def _factor_in_words(plan: Plan) -> str:
-    if not plan.steps:
+def _money_in_words(plan: Plan, budget: Budget, period: str) -> str:
+    by_time, pool = plan.basis == "time", display(budget.pool or "0", plan.currency)
+    if budget.rate is None:
+        return f"A pool of {pool} a {period} is shared by {'weight and time' if by_time else 'points'}."
+    rate = display(budget.rate, plan.currency)
+    money = f"Each unit of weight earns {rate} a {period}" if by_time else f"Each point earns {rate}"
+    return money + ("." if budget.pool is None else f", up to {pool} a {period} for all services together.")
+
+
+def _factor_in_words(steps: Sequence[Step]) -> str:
+    if not steps:
         return "A service counts in proportion to its uptime."
-    steps = (
+    factors = (
         f"{'in full' if step.factor == '1' else f'{step.factor} times'} from {step.uptime_percent}% uptime"
-        for step in reversed(plan.steps)
+        for step in reversed(steps)
     )
-    below = "" if plan.steps[0].uptime_percent == "0" else ", and not at all below that"
-    return f"A service counts {', '.join(steps)}{below}."
+    below = "" if steps[0].uptime_percent == "0" else ", and not at all below that"
+    return f"A service counts {', '.join(factors)}{below}."
 
 
-def _currency(name: str, decimals: int | None) -> tuple[str, int]:
+def currency_of(name: str, decimals: int | None) -> tuple[str, int]:
     """Return the currency's name and decimals. Configured decimals win, as a token may have an ISO code."""
     if known := iso_currency(name):
         name, decimals = known[0], known[1] if decimals is None else decimals

@@ -8,10 +8,12 @@ from typing import Any
 import msgspec
 
 from super_node.ledger.money.payments import Page, Share, Sums
+from super_node.ledger.money.periods import unit_of
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
 from super_node.runtime.asking import Asker, ClusterError, Paged, ask_json, ask_pages, fields
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
 
 
@@ -27,6 +29,11 @@ class Period(msgspec.Struct, frozen=True):
     corrected_at: int | None
     payout: str | None
 
+    @classmethod
+    def unknown(cls, name: str, payout: str | None) -> Period:
+        """Return a stand-in for a period that the ledger does not have."""
+        return cls(name, 0, 0, "UTC", 0, "expired", None, payout)
+
     @property
     def info(self) -> PeriodInfo:
         """The fields that a payout's record has."""
@@ -35,7 +42,7 @@ class Period(msgspec.Struct, frozen=True):
     @property
     def kind(self) -> str:
         """The period's unit, as payouts.period names it: month, week or day."""
-        return "week" if "W" in self.name else "day" if self.name.count("-") == 2 else "month"
+        return unit_of(self.name)
 
     @property
     def is_partial(self) -> bool:
@@ -79,6 +86,11 @@ class Payout(msgspec.Struct):
     pages: int = 0
     totals: str | None = None  # JSON
     rules: int = 0
+
+    @property
+    def pays_money(self) -> bool:
+        """Whether it pays a period or what is owed, rather than points."""
+        return bool(self.period or self.plan)
 
     @property
     def state(self) -> str:
@@ -130,10 +142,11 @@ def list_periods(cluster: Asker) -> list[Period]:
     return ask_json(cluster, _Periods, "PERIOD", "LIST").periods
 
 
-def read_shares(cluster: Asker, period: str, progress: Progress = quiet) -> list[Share]:
-    """Return a period's shares in the followers' join order."""
+def read_shares(cluster: Asker, period: str, progress: Progress = quiet, *, full: bool = False) -> list[Share]:
+    """Return a period's shares in the followers' join order. full: with groups and excused time, which
+    requires the books."""
     shares: list[Share] = []
-    for page in ask_pages(cluster, _Shares, "PERIOD", "SHARES", period):
+    for page in ask_pages(cluster, _Shares, "PERIOD", "SHARES", period, options=["FULL"] * full):
         shares += page.shares
         progress(f"reading period {period}", page.total if page.cursor is None else page.cursor, page.total)
     return shares
@@ -152,7 +165,7 @@ def read_names(cluster: Asker) -> dict[str, str]:
 
 def read_page(cluster: Asker, payout: Payout, number: int) -> Page:
     """Return a page of a payout's recorded result. The payments are on the last pages."""
-    return ask_json(cluster, Page, "PERIOD", "PAGE", payout.name, str(number))
+    return ask_json(cluster, Page, "PERIOD", "PAGE", payout.name, str(number), *["FULL"] * (payout.rules >= Rules.BOOKS))
 
 
 def list_payouts(cluster: Asker, *name: str) -> list[Payout]:

@@ -1,10 +1,11 @@
 """The record of a period's payout: one JSON file with the plan, the inputs and the results.
 
-The file has no accounts, names or addresses, so it can be published. `Record` lists its fields. `encode`
-always gives the same bytes for the same payout, and the log holds their SHA-256. `verify` recomputes the
-results and encodes the record again, so a file that was only reformatted keeps its hash.
+The file has ids, but no accounts or addresses. `Record` lists its fields. `encode` always gives the same bytes
+for the same payout, and the log holds their SHA-256. `verify` recomputes the results and encodes the record
+again, so a file that was only reformatted keeps its hash. `anonymous` makes the record for the owners.
 
-Every later release must verify a record of version 1 and give it the same hash.
+Every later release must verify a record of version 1 or 2 and give it the same hash. A record has version 2
+only if it uses budgets, a cap, excused time, a debt, or an earlier period's unspent budget.
 """
 
 from __future__ import annotations
@@ -12,23 +13,25 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from fractions import Fraction
 from itertools import chain, islice
-from typing import Annotated, Any
+from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
 from msgspec import Meta
+from msgspec.structs import replace
 
-from super_node.ledger.money.payments import BackPay, Money, Share, Sums, Text, Unsigned
+from super_node.ledger.money.payments import UNOWNED, BackPay, Line, Money, Share, Sums, Text, Unsigned
 from super_node.pay.compute import Payee, PlanError, Result, compute
 from super_node.pay.plan import Plan
 
 FORMAT = "super-node payout record"
-VERSION = 1
+VERSIONS = 1, 2
 MOST_DIFFERENCES = 10
 NOT_A_RECORD = "is not the record of a payout: give the JSON file that comes with the statements"
 
+_Row = TypeVar("_Row", Line, BackPay)
 _ROW_KEYS = ("period", "follower", "owner", "uptime_percent")  # the fields that identify a row in a list
 
 
@@ -36,7 +39,7 @@ class NotARecordError(Exception):
     """The file is not a record that this release can read. The message can follow the file's name."""
 
 
-class _Part(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
+class _Part(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, omit_defaults=True):
     """The base of the file's objects."""
 
 
@@ -56,6 +59,7 @@ class _Payee(_Part, frozen=True):
     owner: str
     has_account: bool
     carried_in: Money
+    debt: Money = "0"
 
 
 class _Inputs(_Part, frozen=True):
@@ -114,6 +118,37 @@ def encode(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) -> 
     return _encoded(_record(payout_name, period, plan, result))
 
 
+class Anonymous(NamedTuple):
+    """A record with numbers in place of all ids. owners: the number of each owner, by id."""
+
+    content: bytes
+    sha256: str
+    owners: dict[str, str]
+
+
+def anonymous(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) -> Anonymous:
+    """Return the record for the owners. The numbers follow the amounts, so they tell nothing about an id."""
+    by_amount = sorted(result.payments, key=lambda each: [*map(Fraction, (each.earned, each.amount, each.carried))])
+    owners = _numbered("owner", (each.owner for each in by_amount if not each.owner.startswith(UNOWNED)))
+    lines = sorted(result.lines, key=lambda each: (owners.get(each.owner, ""), each.weight_ms, each.up_ms))
+    unowned = (each.owner.removeprefix(UNOWNED) for each in by_amount if each.owner not in owners)
+    services = _numbered("service", chain((each.follower for each in chain(lines, result.back_pay)), unowned))
+    payees = {}
+    for each in result.payments:
+        owner = owners.get(each.owner) or UNOWNED + services[each.owner.removeprefix(UNOWNED)]
+        payees[owner] = Payee(owner, "", each.account, None, each.carried_in, each.debt)
+
+    def renamed(rows: Iterable[_Row]) -> list[_Row]:
+        return [replace(it, follower=services[it.follower], owner=owners.get(it.owner, "")) for it in rows]
+
+    content = encode(payout_name, period, plan, compute(plan, period.length_ms, renamed(lines), payees, renamed(result.back_pay)))
+    return Anonymous(content, sha256_of(content), owners)
+
+
+def _numbered(kind: str, ids: Iterable[str]) -> dict[str, str]:
+    return {each: f"{kind}-{number:04}" for number, each in enumerate(dict.fromkeys(ids), 1)}
+
+
 def sha256_of(data: bytes) -> str:
     """Return the hash of what `encode` gave, as the log holds it."""
     return hashlib.sha256(data).hexdigest()
@@ -127,7 +162,7 @@ def verify(data: bytes) -> Verdict:
     try:
         found = msgspec.convert(tree, Record)
         payees = {
-            each.owner: Payee(each.owner, "", "account" if each.has_account else "", None, each.carried_in)
+            each.owner: Payee(each.owner, "", "account" if each.has_account else "", None, each.carried_in, each.debt)
             for each in found.inputs.payees
         }
         inputs = found.inputs
@@ -145,7 +180,7 @@ def verify(data: bytes) -> Verdict:
 def _record(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) -> Record:
     inputs = _Inputs(
         [Share(**{name: getattr(line, name) for name in Share.__struct_fields__}) for line in result.lines],
-        [_Payee(each.owner, bool(each.account), each.carried_in) for each in result.payments],
+        [_Payee(each.owner, bool(each.account), each.carried_in, each.debt) for each in result.payments],
         list(result.back_pay),
     )
     results = _Results(
@@ -159,7 +194,13 @@ def _record(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) ->
         [_Line(line.follower, line.owner, line.factor, line.flagged, line.amount) for line in result.lines],
     )
     inputs_sha256 = sha256_of(msgspec.json.encode((payout_name, period, plan, inputs)))
-    return Record(FORMAT, VERSION, payout_name, period, plan, inputs_sha256, results, inputs)
+    is_newer = (
+        bool(plan.budgets or plan.cap)
+        or any(each.excused_ms for each in result.lines)
+        or any(each.debt != "0" for each in result.payments)
+        or any(each.from_unspent != "0" for each in result.back_pay)
+    )
+    return Record(FORMAT, VERSIONS[is_newer], payout_name, period, plan, inputs_sha256, results, inputs)
 
 
 def _encoded(record: Record) -> bytes:
@@ -186,9 +227,9 @@ def _parse(data: bytes) -> tuple[dict[str, Any], list[str]]:
         tree = None
     if not isinstance(tree, dict) or tree.get("format") != FORMAT:
         raise NotARecordError(NOT_A_RECORD)
-    if tree.get("version") != VERSION:
+    if tree.get("version") not in VERSIONS:
         raise NotARecordError(
-            f"has format version {_shown(tree.get('version'))}, but this release reads version {VERSION}: "
+            f"has format version {_shown(tree.get('version'))}, but this release reads versions 1 and 2: "
             "verify it with a newer release"
         )
     return tree, repeated

@@ -1,17 +1,21 @@
-"""Computes what a period pays from the cluster's figures, with carried amounts and back pay.
+"""Computes what a period pays from the cluster's figures, with the owners' balances and back pay.
 
 `super-node payout` and the owner's page both get their amounts here. Nothing in the cluster changes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
 
-import msgspec
+from msgspec.structs import replace
 
+from super_node.ledger.money.journal import MOST_DECIMALS, exact
 from super_node.ledger.money.payments import UNOWNED, BackPay, Share, Sums
-from super_node.pay.compute import Payee, PlanError, Result, back_pay_of, compute
-from super_node.pay.money import to_money, to_units
+from super_node.pay.books import PeriodPlan, read_balances, read_period_plan
+from super_node.pay.compute import Payee, Result, back_pay_of, charged, compute
+from super_node.pay.money import display, to_money, to_units
 from super_node.pay.plan import Plan
 from super_node.pay.reading import (
     Payout,
@@ -25,7 +29,10 @@ from super_node.pay.reading import (
     totals_of,
 )
 from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, quiet
+
+_MOST_NAMED = 5  # owners in a warning
 
 
 class Settlement:
@@ -35,6 +42,11 @@ class Settlement:
         self._cluster, self.period, self._progress = cluster, period, progress
         self._results: dict[str, Result] = {}
         self.warnings: list[str] = []
+
+    @cached_property
+    def period_plan(self) -> PeriodPlan | None:
+        """What the cluster has of the period's plan; None while it has no books."""
+        return read_period_plan(self._cluster, self.period.name)
 
     def recorded(self, payout: Payout) -> Result:
         """Return the result of a complete payout."""
@@ -55,71 +67,145 @@ class Settlement:
     def compute(self, plan: Plan) -> Result:
         """Return what the period pays under a plan, as the cluster is now. Nothing changes.
 
-        For a period that already has a payout, only the payouts before that one count."""
-        periods = {each.name: each for each in list_periods(self._cluster)}
-        live = [each for each in list_payouts(self._cluster) if each.period and each.undone is None]
-        own = next((at for at, each in enumerate(live) if each.period == self.period.name), -1)
-        earlier = [(each, totals) for each in live[own + 1 :] if (totals := totals_of(each))]
-        same = [each for each, totals in earlier if totals.currency == plan.currency]
-        self.warnings = list(_other_currencies(earlier, periods, plan))
-        shares = read_shares(self._cluster, self.period.name, self._progress)
-        back_pay = list(self._back_pay(same, periods))
-        return compute(plan, self.period.length_ms, shares, self._payees(plan, same[:1], shares), back_pay)
+        For a period that already has a payout, only what came before that payout counts."""
+        self.warnings = []
+        own, earlier = self._payouts()
+        shares, back_pay = self.shares(), self.back_pay(plan, earlier)
+        payees = self._payees(plan, self._balances(plan, own, earlier, shares))
+        result = compute(plan, self.period.length_ms, shares, payees, back_pay)
+        if charged(plan, back_pay).total():
+            self.warnings += _cost_of_back_pay(plan, result, compute(plan, self.period.length_ms, shares, payees))
+        return result
 
-    def _payees(self, plan: Plan, previous: Sequence[Payout], shares: Sequence[Share]) -> dict[str, Payee]:
-        """Return the owners, with what the previous payout has carried for them."""
-        payments = [each for payout in previous for each in self.recorded(payout).payments]
-        first_owners = {
-            UNOWNED + each.follower: each.payee for each in shares
-        }  # the latest owner comes first
-        carried: dict[str, int] = {}
-        for payment in payments:
-            payee = first_owners.get(payment.owner, payment.owner)
-            try:
-                carried[payee] = carried.get(payee, 0) + to_units(payment.carried, plan.decimals)
-            except ValueError as problem:
-                raise PlanError(
-                    f"the amount carried for {payee} does not fit payouts.decimals: {problem}"
-                ) from None
-        payees = {each: Payee(each, each) for each in carried}
+    def shares(self, period: str = "") -> list[Share]:
+        """Return the shares of this period, or of another."""
+        full = self.period_plan is not None
+        return read_shares(self._cluster, period or self.period.name, self._progress, full=full)
+
+    def earlier_payouts(self) -> list[tuple[Payout, Sums]]:
+        """Return the complete payouts of periods before this period's own, newest first."""
+        return self._payouts()[1]
+
+    def _payouts(self) -> tuple[Payout | None, list[tuple[Payout, Sums]]]:
+        live = [each for each in list_payouts(self._cluster) if each.period and each.undone is None]
+        at = next((at for at, each in enumerate(live) if each.period == self.period.name), -1)
+        own = live[at] if at >= 0 and live[at].totals else None
+        return own, [(each, totals) for each in live[at + 1 :] if (totals := totals_of(each))]
+
+    def _balances(
+        self, plan: Plan, own: Payout | None, earlier: Sequence[tuple[Payout, Sums]], shares: Sequence[Share]
+    ) -> Counter[str]:
+        """Return what each payee is owed before this payout, in the units of journal.exact."""
+        owed: Counter[str] = Counter()
+        if own is not None:
+            paid = self.recorded(own)
+            for row in paid.payments if paid.totals.currency == plan.currency else ():
+                owed[row.owner] = exact(row.carried_in) - exact(row.debt)
+        elif self.period_plan is not None:
+            others: Counter[str] = Counter()
+            for each in read_balances(self._cluster, "OWED"):
+                if each.currency == plan.currency:
+                    owed[each.owner] = exact(each.owed)
+                elif exact(each.owed) > 0:
+                    others[each.currency] += 1
+            self.warnings += (
+                f"what is owed to {counted(count, 'owner')} waits for a payout in {currency}: "
+                f"`payout NAME --owed --currency {currency}` pays it"
+                for currency, count in others.items()
+            )
+        elif previous := next((each for each, totals in earlier if totals.currency == plan.currency), None):
+            # Until all nodes are upgraded there are no books, and the previous payout has the balances.
+            first_owners = {UNOWNED + each.follower: each.payee for each in shares}  # the latest comes first
+            for row in self.recorded(previous).payments:
+                owed[first_owners.get(row.owner, row.owner)] += exact(row.carried)
+        return owed
+
+    def _payees(self, plan: Plan, owed: Counter[str]) -> dict[str, Payee]:
+        """Return the owners with their balances. What is finer than the plan's decimals stays in the books."""
+        payees = {each: Payee(each, each) for each in owed}
         for owner in read_owners(self._cluster):
             is_recent = (owner.account_changed_at or 0) >= self.period.begins_at
             changed_at = owner.account_changed_at if is_recent else None
             payees[owner.id] = Payee(owner.id, owner.name, owner.account, changed_at)
-        for payee, units in carried.items():
-            payees[payee] = msgspec.structs.replace(payees[payee], carried_in=to_money(units, plan.decimals))
+        for payee, balance in owed.items():
+            if units := balance // 10 ** (MOST_DECIMALS - plan.decimals):
+                field = "carried_in" if units > 0 else "debt"
+                payees[payee] = replace(payees[payee], **{field: to_money(abs(units), plan.decimals)})
         return payees
 
-    def _back_pay(self, earlier: Sequence[Payout], periods: dict[str, Period]) -> Iterator[BackPay]:
-        """Yield the back pay for corrections since the latest of the earlier payouts, which come newest
+    def back_pay(self, plan: Plan, payouts: Sequence[tuple[Payout, Sums]]) -> list[BackPay]:
+        """Return the back pay for corrections since the latest of the earlier payouts, which come newest
         first."""
+        periods = {each.name: each for each in list_periods(self._cluster)}
+        self.warnings += _other_currencies(payouts, periods, plan)
+        earlier, found = [each for each, totals in payouts if totals.currency == plan.currency], []
         for at, payout in enumerate(earlier):
             period = periods.get(payout.period)
             if period is None or (period.corrected_at or 0) < (earlier[0].begun_at or 0):
                 continue
             if period.state == "expired" or not all(each.sha256 for each in earlier[: at + 1]):
                 self.warnings.append(
-                    f"period {period.name} was corrected, but it has expired or was restored: no back pay"
+                    f"period {period.name} was corrected, but it has expired or was restored: no back pay; "
+                    "`money adjust` can credit the difference"
                 )
                 continue
-            paid = self.recorded(payout)
-            yield from back_pay_of(
-                *(period.name, frozen_plan(payout), period.length_ms, paid.totals, paid.lines),
-                read_shares(self._cluster, period.name, self._progress),
-                [each for later in earlier[:at] for each in self.recorded(later).back_pay],
-            )
+            paid, its_plan = self.recorded(payout), frozen_plan(payout)
+            before = [it for later in earlier[:at] for it in self.recorded(later).back_pay if it.period == period.name]
+            rows = back_pay_of(period.name, its_plan, period.length_ms, paid, self.shares(period.name), before)
+            unspent = exact(paid.totals.remainder) - sum(exact(each.from_unspent) for each in before)
+            if self.period_plan is not None and self.period_plan.plan is not None:
+                rows = [*_funded(rows, its_plan, unspent)]
+            budgets = plan.by_group()
+            found += [each if each.group in budgets else replace(each, group="") for each in rows]
+        return [_within_decimals(each, plan.decimals) for each in found]
+
+
+def _funded(back_pay: Iterable[BackPay], plan: Plan, unspent: int) -> Iterator[BackPay]:
+    """Charge the back pay to what its own period has left unspent. A budget without a pool covers all."""
+    budgets, unspent = plan.by_group(), max(0, unspent) // 10 ** (MOST_DECIMALS - plan.decimals)
+    for each in back_pay:
+        units = to_units(each.amount, plan.decimals)
+        if budgets[each.group].pool is not None:
+            units = min(units, unspent)
+            unspent -= units
+        yield replace(each, from_unspent=to_money(units, plan.decimals)) if units else each
+
+
+def _within_decimals(back_pay: BackPay, decimals: int) -> BackPay:
+    """Round the back pay down if the plan has fewer decimals than that of its period."""
+    unit = 10 ** (MOST_DECIMALS - decimals)
+    if not (exact(back_pay.amount) % unit or exact(back_pay.from_unspent) % unit):
+        return back_pay
+    paid, amount, from_unspent = (exact(each) // unit for each in (back_pay.paid, back_pay.amount, back_pay.from_unspent))
+    rounded = {"paid": paid, "due": paid + amount, "amount": amount, "from_unspent": from_unspent}
+    return replace(back_pay, **{name: to_money(units, decimals) for name, units in rounded.items()})
+
+
+def _cost_of_back_pay(plan: Plan, result: Result, without: Result) -> list[str]:
+    """Return a warning with what the owners earn less because the back pay comes from this period's pool."""
+    earned = {each.owner: to_units(each.earned, plan.decimals) for each in result.payments}
+    losses = Counter[str]()
+    for each in without.payments:
+        losses[each.name] += to_units(each.earned, plan.decimals) - earned[each.owner]
+    if not (losses := +losses):
+        return []
+    named = [f"{name} {display(to_money(units, plan.decimals))}" for name, units in losses.most_common(_MOST_NAMED)]
+    total = display(to_money(losses.total(), plan.decimals), plan.currency)
+    return [
+        f"back pay that its own period does not cover costs the owners {total} of this period's pool: "
+        f"{', '.join(named)}{', …' * (len(losses) > _MOST_NAMED)}. A larger pool avoids that"
+    ]
 
 
 def _other_currencies(
     earlier: Sequence[tuple[Payout, Sums]], periods: dict[str, Period], plan: Plan
 ) -> Iterator[str]:
-    """Yield a warning for each carried amount and correction that only another currency can pay."""
+    """Yield a warning for each correction that only another currency can pay."""
     latest: dict[str, Payout] = {}
     for payout, totals in earlier:
         currency, period = totals.currency, periods.get(payout.period)
         if currency == plan.currency:
             continue
-        if latest.setdefault(currency, payout) is payout and totals.carried.strip("0."):
-            yield f"{totals.carried} carried by payout {payout.name} waits for a payout in {currency}"
+        latest.setdefault(currency, payout)
         if period and (period.corrected_at or 0) >= (latest[currency].begun_at or 0):
             yield f"the correction to period {period.name} waits for a payout in {currency}"

@@ -12,15 +12,17 @@ from html import escape
 from typing import NamedTuple
 
 from super_node.ledger.enrollment.owner_commands import abbreviated
+from super_node.ledger.money.journal import as_decimal, exact
 from super_node.ledger.money.payments import LAST_MS, BackPay, Line, Payment
 from super_node.pay.calculation import Calculation, number, seconds
 from super_node.pay.compute import Result
 from super_node.pay.money import display
 from super_node.pay.plan import Plan
-from super_node.pay.record import PeriodInfo
+from super_node.pay.record import Anonymous, PeriodInfo
 from super_node.runtime.zones import zone_named
 
 RECORD_FILE, PREVIEW_FILE = "payout.json", "preview.json"
+ANONYMOUS_FILE = "anonymous.json"
 
 STYLE = """
 @page { size: A4; margin: 16mm }
@@ -75,6 +77,14 @@ class Change(NamedTuple):
     span: tuple[int, int] | None = None
 
 
+class Movement(NamedTuple):
+    """A change of an owner's balance since the previous payout. units: as journal.exact has them."""
+
+    at: int
+    text: str
+    units: int
+
+
 class Statement(NamedTuple):
     """The facts about one owner. outages: by follower."""
 
@@ -83,6 +93,7 @@ class Statement(NamedTuple):
     back_pay: Sequence[BackPay]
     outages: Mapping[str, Sequence[Downtime]]
     changes: Sequence[Change]
+    movements: Sequence[Movement] = ()
 
     def unlisted_ms(self, line: Line) -> int:
         """Return how much of a line's downtime is not among the outages."""
@@ -102,6 +113,7 @@ class Payout(NamedTuple):
     sha256: str
     is_preview: bool
     names: Mapping[str, str]
+    anonymous: Anonymous
     changes_from: int = 0
 
 
@@ -117,12 +129,6 @@ class Renderer:
         self._payout, self._plan, self._period = payout, payout.plan, payout.period
         self._zone = zone_named(payout.period.zone)
         self._calculation = Calculation(payout.plan, payout.period.length_ms, payout.result)
-        terms = self._calculation.terms._asdict().items()
-        self._rules = (
-            "<p>Each service earns base × factor × price, rounded down.</p>\n<dl>"
-            + "".join(f"<dt>{name.title()}</dt><dd>{escape(text, quote=False)}</dd>" for name, text in terms)
-            + "</dl>"
-        )
 
     def render(self, statement: Statement) -> str:
         """Return the whole page."""
@@ -135,6 +141,8 @@ class Renderer:
             f"<style>{STYLE}</style>",
             f"<h1>{kind} for <bdi>{escape(payment.name)}</bdi></h1>",
             self._summary(payment),
+            self._balance(statement),
+            self._why_less(statement),
             self._services(statement.lines),
             "<h2>Calculation</h2>",
             self._earnings(statement.lines),
@@ -142,7 +150,7 @@ class Renderer:
             self._sums(statement),
             self._outages(statement),
             self._changes(statement.changes),
-            self._footer(),
+            self._footer(payment.owner),
         )
         return "\n".join(filter(None, parts)) + "\n</html>\n"
 
@@ -172,6 +180,26 @@ class Renderer:
             + "".join(f"<dt>{name}</dt><dd>{escape(text)}</dd>" for name, text in facts.items())
             + f'</dl>\n<p class="amount">Amount <strong>{self._money(payment.amount)}</strong> {why}</p>'
         )
+
+    def _balance(self, statement: Statement) -> str:
+        payment, movements = statement.payment, statement.movements
+        before = exact(payment.carried_in) - exact(payment.debt)
+        earned, paid = exact(payment.earned) + exact(payment.back_pay), exact(payment.amount)
+        rows = [
+            ("Opening balance", before - sum(each.units for each in movements)),
+            *((f"{escape(each.text)} <small>{self._time(each.at)}</small>", each.units) for each in movements),
+            ("Earned" + ", with back pay" * bool(statement.back_pay), earned),
+            ("Paid with this payout", -paid),
+            ("Closing balance", before + earned - paid),
+        ]
+        return self._sums_table((text, as_decimal(units, self._plan.decimals)) for text, units in rows)
+
+    def _why_less(self, statement: Statement) -> str:
+        reasons = ((line.follower, self._calculation.why_less(line)) for line in statement.lines)
+        sentences = [f"<bdi>{self._name(follower)}</bdi> {why}" for follower, why in reasons if why]
+        if self._plan.cap and exact(self._calculation.capped(statement.payment, statement.lines)):
+            sentences.append(f"One owner earns at most {self._money(self._plan.cap)} in a period.")
+        return "\n".join(f"<p>{each}</p>" for each in sentences)
 
     def _services(self, lines: Sequence[Line]) -> str:
         if not lines:
@@ -213,7 +241,12 @@ class Renderer:
                     f"{self._money(line.amount)} <small>{product}</small>",
                 )
             )
-        return f"{self._rules}\n{_table('figures', ('Service', 'Base', 'Factor', 'Earned'), rows)}"
+        terms = self._calculation.terms(lines)._asdict().items()
+        rules = "".join(f"<dt>{name.title()}</dt><dd>{escape(text, quote=False)}</dd>" for name, text in terms)
+        return (
+            f"<p>Each service earns base × factor × price, rounded down.</p>\n<dl>{rules}</dl>\n"
+            + _table("figures", ("Service", "Base", "Factor", "Earned"), rows)
+        )
 
     def _back_pay(self, back_pay: Sequence[BackPay]) -> str:
         if not back_pay:
@@ -233,7 +266,9 @@ class Renderer:
         )
 
     def _sums(self, statement: Statement) -> str:
-        rows = self._calculation.sums(statement.payment, statement.lines)
+        return self._sums_table(self._calculation.sums(statement.payment, statement.lines))
+
+    def _sums_table(self, rows: Iterable[tuple[str, str]]) -> str:
         cells = "".join(f"<tr><td>{name}</td><td>{self._money(amount)}</td></tr>\n" for name, amount in rows)
         return f'<table class="sums">\n{cells}</table>'
 
@@ -269,25 +304,23 @@ class Renderer:
             html += f"\n<p>Changes before {self._time(self._payout.changes_from)} were not available.</p>"
         return f"<h2>Changes and corrections</h2>\n{html}"
 
-    def _footer(self) -> str:
-        is_preview = self._payout.is_preview
-        file = PREVIEW_FILE if is_preview else RECORD_FILE
-        log = (
-            "A dry run is not recorded in the cluster's log."
-            if is_preview
-            else "The cluster's log has it too."
-        )
+    def _footer(self, owner: str) -> str:
+        payout = self._payout
+        log = f"The cluster's log has the hash of the payer's own record: <code>{payout.sha256}</code>"
         return (
-            f"<footer><h2>How to verify</h2>\n<p>Ask the payer for the file <code>{file}</code>, and run "
-            f"this command. It recomputes every amount offline, and compares the file's hash. {log}</p>\n"
-            f"<p><code>super-node verify {file} --sha256 {self._payout.sha256}</code></p></footer>"
+            f"<footer><h2>How to verify</h2>\n<p>Ask the payer for the file <code>{ANONYMOUS_FILE}</code>, in "
+            f"which you are <code>{payout.anonymous.owners.get(owner, 'not listed')}</code>, and run this "
+            "command. It recomputes every amount offline, and compares the file's hash, which is the same on "
+            f"all statements.</p>\n<p><code>super-node verify {ANONYMOUS_FILE} --sha256 "
+            f"{payout.anonymous.sha256}</code></p>\n"
+            f"<p><small>{'A dry run is not recorded in the log.' if payout.is_preview else log}</small></p></footer>"
         )
 
     def _name(self, follower: str) -> str:
         return escape(self._payout.names.get(follower, follower))
 
     def _money(self, amount: str) -> str:
-        return f"{display(amount)}\u00a0{escape(self._plan.currency)}"
+        return f"{display(amount).replace('-', '−')}\u00a0{escape(self._plan.currency)}"
 
     def _time(self, at_ms: int) -> str:
         moment = datetime.fromtimestamp(min(at_ms, LAST_MS) // 1000, self._zone)

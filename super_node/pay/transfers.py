@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import re
 from collections.abc import Sequence
 from datetime import date
@@ -12,9 +11,9 @@ from typing import NamedTuple, Protocol
 import msgspec
 
 from super_node.ledger.enrollment.owners import Address
+from super_node.ledger.money.journal import identifier as identifier
 from super_node.settings import PayoutSettings
 
-_HASH_DIGITS = 16
 
 
 class Transfer(msgspec.Struct, frozen=True, gc=False):
@@ -40,7 +39,7 @@ class Order(NamedTuple):
     @property
     def note(self) -> str:
         """The text for the recipient. It begins with a letter, so no spreadsheet takes it for a formula."""
-        if self.payout == self.period:
+        if self.period in ("", self.payout):
             return f"Payout {self.payout}"
         return f"Payout {self.payout} for {self.period}"
 
@@ -62,16 +61,6 @@ class Format(Protocol):
 
     def encode(self, order: Order, part: int, payments: Sequence[Transfer], /) -> bytes:
         """Return the content of one file. Parts are numbered from 1."""
-
-
-def identifier(length: int, payout: str, detail: str | int) -> str:
-    """Return the id of a payout's file (detail: the part) or payment (detail: the owner).
-
-    It has only letters, digits and hyphens. The start of the name makes it readable. The hash keeps ids apart
-    if names differ only in case, in dropped characters or after the cut."""
-    digest = hashlib.sha256(ascii((payout, detail)).encode()).hexdigest()[:_HASH_DIGITS].upper()
-    readable = "-".join(re.findall("[A-Za-z0-9]+", payout)) or "payout"
-    return f"{readable[: length - _HASH_DIGITS - 1].rstrip('-')}-{digest}"
 
 
 def total_of(payments: Sequence[Transfer]) -> str:

@@ -301,7 +301,7 @@ def _may_say(rules: Sequence[str], each: Command) -> bool:
     belongs_to = {f"@{category}" for category in _categories(each)}
     for rule in reversed(rules):
         gives, what = rule[0] == "+", rule[1:]
-        if what in (name, "@all"):
+        if what in (name, "@all") or (what and what == each.granted_with):
             return gives
         for_admins = gives and each.admin and what not in ("@admin", "@dangerous")
         if (what == container or what in belongs_to) and not for_admins:

@@ -7,7 +7,7 @@ file or the variable, the key, what it wants and what it got. No value that may 
 A key's type decides what its value means, and not YAML: 07101 is the port 7101, 1.10 the version "1.10".
 """
 
-from super_node.settings.amounts import ambiguities, exact_amount, iso_currency, steps_of
+from super_node.settings.amounts import ambiguities, budgets_of, exact_amount, iso_currency, steps_of
 from super_node.settings.conflicts import is_loopback, is_loopback_uri
 from super_node.settings.files import (
     NOT_UTF_8,
@@ -81,6 +81,7 @@ __all__ = [
     "Version",
     "WebSettings",
     "ambiguities",
+    "budgets_of",
     "decode_text",
     "exact_amount",
     "is_loopback",

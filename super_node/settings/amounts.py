@@ -11,12 +11,12 @@ from collections.abc import Iterator
 from contextlib import suppress
 from decimal import Decimal
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from super_node.runtime.numbers import has_two_readings, parse_decimal, parse_number
 from super_node.settings.keys import ConfigError, PayoutSettings
 
-_AMOUNTS = ("pool", "rate", "minimum")
+_AMOUNTS = ("pool", "rate", "minimum", "cap")
 _DIGITS = r"(?P<number>[-+0-9.,'’_ ]*[0-9])"
 _SYMBOL = r"[A-Za-z0-9._-]{0,15}"
 _WITH_CURRENCY = (
@@ -76,6 +76,13 @@ def read_factor(typed: str) -> str:
     return _shifted(number, -2) if has_sign else number
 
 
+def budgets_of(payouts: PayoutSettings) -> Iterator[tuple[str, str, PayoutSettings]]:
+    """Yield each group that has a budget, the budget's key, and a plan with that budget's amounts and steps."""
+    for group, budget in sorted((payouts.budgets or {}).items()):
+        alone = replace(payouts, budgets=None, minimum="0", cap=None, **asdict(budget))
+        yield group, f"payouts.budgets[{group}]", alone
+
+
 def steps_of(payouts: PayoutSettings) -> list[tuple[str, str]]:
     """Return each step's uptime in percent and its factor as plain digits, in ascending order."""
     steps = ((uptime.removesuffix("%"), factor) for uptime, factor in (payouts.steps or {}).items())
@@ -92,14 +99,16 @@ def with_exact_amounts(payouts: PayoutSettings) -> PayoutSettings:
     return replace(payouts, **exact)
 
 
-def ambiguities(payouts: PayoutSettings) -> Iterator[ConfigError]:
+def ambiguities(payouts: PayoutSettings, key: str = "payouts") -> Iterator[ConfigError]:
     """Yield an error for each amount without one reading, and for steps that may be meant as fractions."""
+    for _, its_key, budget in budgets_of(payouts):
+        yield from ambiguities(budget, its_key)
     for name in _AMOUNTS:
         if (typed := getattr(payouts, name)) is not None:
             try:
                 exact_amount(typed, payouts, is_rate=name == "rate")
             except ValueError as problem:
-                yield ConfigError(f"payouts.{name}", f"{typed!r} {problem}")
+                yield ConfigError(f"{key}.{name}", f"{typed!r} {problem}")
     steps = steps_of(payouts)
     if (
         steps
@@ -111,7 +120,7 @@ def ambiguities(payouts: PayoutSettings) -> Iterator[ConfigError]:
             for places in (2, 0)
         )
         yield ConfigError(
-            "payouts.steps", f"the uptimes can be read in two ways: type {{{fractions}}} or {{{percents}}}"
+            f"{key}.steps", f"the uptimes can be read in two ways: type {{{fractions}}} or {{{percents}}}"
         )
 
 

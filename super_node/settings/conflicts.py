@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.zones import zone_named
-from super_node.settings.amounts import steps_of
-from super_node.settings.keys import A_NETWORK, PUBLIC, ConfigError, Settings, redact_uri
+from super_node.settings.amounts import budgets_of, steps_of
+from super_node.settings.keys import PayoutSettings, A_NETWORK, PUBLIC, ConfigError, Settings, redact_uri
 
 _MAKE_CERTS = (
     f"`{PROGRAM} init` creates the files of a new cluster. For an existing cluster, `{PROGRAM} certs init`, "
@@ -31,7 +31,9 @@ def conflicts(settings: Settings, wrong: Sequence[str], check_security: bool) ->
         yield from _check_timing(settings)
     yield from _check_networks(settings)
     yield from _check_zone(settings)
-    yield from _check_steps(settings)
+    yield from _check_steps(settings.payouts, "payouts.steps")
+    for _, key, budget in budgets_of(settings.payouts):
+        yield from _check_steps(budget, f"{key}.steps")
     yield from _check_web_url(settings)
     if check_security and not any(key.startswith("security") for key in wrong):
         yield from _check_security(settings)
@@ -124,10 +126,9 @@ def _check_zone(settings: Settings) -> Iterator[ConfigError]:
         yield ConfigError("payouts.timezone", str(problem))
 
 
-def _check_steps(settings: Settings) -> Iterator[ConfigError]:
+def _check_steps(payouts: PayoutSettings, key: str) -> Iterator[ConfigError]:
     """Steps map percentages to factors, and more uptime never earns less."""
-    key = "payouts.steps"
-    steps = steps_of(settings.payouts)
+    steps = steps_of(payouts)
     for uptime, factor in steps:
         if Decimal(uptime) > 100:
             yield ConfigError(key, f"uptimes must be percentages from 0 to 100, got {uptime}")

@@ -56,9 +56,10 @@ def load_settings(
     return _checked(tree, reading, check_security)
 
 
-def settings_from(tree: Mapping[str, Any], *, check_security: bool = True) -> Settings:
-    """Checks a mapping shaped as config.yaml; what it leaves out has its default. Raises ConfigError."""
-    return _checked(tree, Reading("settings", Path()), check_security)
+def settings_from(tree: Mapping[str, Any], *, check_security: bool = True, source: str = "settings") -> Settings:
+    """Checks a mapping shaped as config.yaml; what it leaves out has its default. Raises ConfigError, which
+    names `source`."""
+    return _checked(tree, Reading(source, Path()), check_security)
 
 
 def _checked(tree: Mapping[str, Any], reading: Reading, check_security: bool) -> Settings:

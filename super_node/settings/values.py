@@ -281,6 +281,8 @@ def _wanted(kind: inspect.Type, key: str) -> str:
             return f"a list of at most {most} items, each written as `- ` and {_wanted(kind.item_type, key)}"
         case inspect.VarTupleType():
             return f"a list of one or more items, each written as `- ` and {_wanted(kind.item_type, key)}"
+        case inspect.DictType(value_type=inspect.StructType()):
+            return "one or more groups in braces, each with its budget, such as {gold: {pool: 3000}}"
         case inspect.DictType():
             return "one or more pairs of numbers in braces, such as {90: 0.5, 99: 1}"
         case inspect.StructType():

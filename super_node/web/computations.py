@@ -17,6 +17,7 @@ from typing import Any, Generic, TypeVar
 
 from super_node.clients.request import BUSY, Request
 from super_node.commands import Error, RefusedError
+from super_node.runtime.asking import OldRulesError, is_unknown_command
 from super_node.web import api
 from super_node.web.boards import MIN_FRESH_S, REST
 from super_node.web.pages import Later, Page, decoded, refusal
@@ -30,6 +31,10 @@ _TOO_MANY = "BUSY this node has computed too many other pages: try again in a fe
 
 _Result = TypeVar("_Result")
 log = logging.getLogger(__name__)
+
+
+class _TooOldError(RefusedError, OldRulesError):
+    """A refusal that the readers in pay/ can do without, as they do on a client's connection."""
 
 
 class WorkerAsker:
@@ -49,6 +54,8 @@ class WorkerAsker:
             reply = decoded(replies.get(timeout=_REPLY_S)[0])
         except Empty:
             raise RefusedError(api.LATE) from None
+        if isinstance(reply, Error) and is_unknown_command(reply.removeprefix("ERR ")):
+            raise _TooOldError(reply)
         if isinstance(reply, Error):
             raise RefusedError(reply)
         return reply

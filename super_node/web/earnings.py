@@ -1,4 +1,4 @@
-"""What /api/v1/owners/OWNER shows: the running period so far, and the owner's part of the latest payouts.
+"""What /api/v1/owners/OWNER shows: the running period so far, the ended ones, and the latest payouts.
 
 One owner's amount depends on all services, so one computation serves all owners.
 """
@@ -21,11 +21,14 @@ import msgspec
 from super_node.ledger.measurement.uptime import Totals
 from super_node.ledger.money.payments import Line, Payment, Share
 from super_node.ledger.views.board import Board
+from super_node.ledger.money.journal import PAID
+from super_node.ledger.money.plans import read_plan
+from super_node.pay.books import Balance, PaymentState, read_period_plan
 from super_node.pay.calculation import Calculation
 from super_node.pay.compute import PlanError
 from super_node.pay.facts import by_owner
 from super_node.pay.money import to_money
-from super_node.pay.plan import Plan, plan_of, thresholds
+from super_node.pay.plan import Plan, file_of, thresholds
 from super_node.pay.reading import (
     Payout,
     Period,
@@ -64,9 +67,18 @@ class _Past(msgspec.Struct, frozen=True):
     paid: dict[str, _Paid]
 
 
+class _Ended(msgspec.Struct, frozen=True):
+    """A closed period without a payout. earned: by owner. inputs: what it was computed from."""
+
+    period: str
+    plan: Plan
+    earned: dict[str, str]
+    inputs: object
+
+
 def has_statements(payout: Payout) -> bool:
     """Return whether the ledger has the recorded result of a period's payout that is still in force."""
-    return bool(payout.sha256 and payout.totals) and payout.undone is None
+    return bool(payout.period and payout.sha256 and payout.totals) and payout.undone is None
 
 
 class Earnings:
@@ -82,7 +94,8 @@ class Earnings:
         periods = list_periods(cluster)
         self.period = next((each for each in periods if each.state == "running"), None)
         recent = takewhile(lambda each: each.payout is None, periods)
-        self._unpaid = [each.name for each in recent if each.state in ("closing", "closed")][:MOST_UNPAID]
+        self.unpaid = [each for each in recent if each.state in ("closing", "closed")][:MOST_UNPAID]
+        self.ended: list[_Ended] = []
         self.problem: str | None = None
         self._shares: dict[str, Sequence[Share]] = {}
         self._payments: dict[str, Payment] = {}
@@ -100,8 +113,9 @@ class Earnings:
         """Read the period's times and points, without money."""
         self._shares = {**by_owner(sorted(read_shares(cluster, period.name), key=lambda each: each.follower))}
 
-    def shown(self, owner: str, page: int) -> dict[str, Any]:
-        """Return one owner's figures, with one page of its services."""
+    def shown(self, owner: str, page: int, balances: Sequence[Balance], payments: Sequence[PaymentState]) -> dict[str, Any]:
+        """Return one owner's figures, with one page of its services. balances, payments: the owner's."""
+        states = {each.payout: each for each in payments}
         shares, period = self._shares.get(owner, ()), self.period
         pages = max(1, -(-len(shares) // PAGE))
         page = min(page, pages)
@@ -121,8 +135,13 @@ class Earnings:
             "page": page,
             "pages": pages,
             "services": [self._service(each) for each in shares[(page - 1) * PAGE : page * PAGE]],
-            "unpaid_periods": self._unpaid if self._pay else [],
-            "statements": [_statement(each, owner) for each in self._past if owner in each.paid],
+            "unpaid_periods": [each.name for each in self.unpaid] if self._pay or self.ended else [],
+            "ended": [
+                {"period": it.period, "currency": it.plan.currency, "earned": it.earned.get(owner, to_money(0, it.plan.decimals))}
+                for it in self.ended
+            ],
+            "balances": [{name: getattr(it, name) for name in Balance.__struct_fields__[1:]} for it in balances],
+            "statements": [_statement(each, owner, states.get(each.payout.name)) for each in self._past if owner in each.paid],
         }
 
     def _pay_of(self, owner: str, shares: Sequence[Share]) -> dict[str, Any] | None:
@@ -133,7 +152,8 @@ class Earnings:
         payment = self._payments.get(owner) or Payment(
             owner=owner, name=owner, account="", account_changed_at=None, held="", **nothing
         )
-        steps = calculation.sums(payment, (each for each in shares if isinstance(each, Line)))
+        lines = [each for each in shares if isinstance(each, Line)]
+        steps = calculation.sums(payment, lines)
         return {
             "provisional": True,
             "currency": plan.currency,
@@ -141,7 +161,7 @@ class Earnings:
             "rate": plan.rate,
             **{name: getattr(payment, name) for name in _SUMS},
             "held": payment.held or None,
-            "terms": calculation.terms._asdict(),
+            "terms": calculation.terms(lines)._asdict(),
             "steps": [{"text": text, "amount": amount} for text, amount in steps],
         }
 
@@ -154,21 +174,25 @@ class Earnings:
 
 
 class EarningsReader:
-    """Reads Earnings under the node's pay plan, on one thread at a time."""
+    """Reads Earnings, on one thread at a time. A period without a plan gets that of the node's settings."""
 
     def __init__(self, cluster: Asker, settings: PayoutSettings) -> None:
         self._cluster, self._settings = cluster, settings
         self._past: list[_Past] = []
+        self._ended: list[_Ended] = []
         self._logged = ""
 
     def read(self, board: Board) -> Earnings:
         """Return the figures as they are now. The board has the services' names."""
-        earnings = Earnings(self._cluster, board, self._read_past(), thresholds(self._settings))
+        earnings = Earnings(self._cluster, board, self._read_past(), thresholds(board.plan or self._settings))
         if (period := earnings.period) is None:
             return earnings
+        owners = hash(tuple(row.owner for row in board.rows))  # a first owner also gets the ended periods
+        ended = (self._read_ended(each, owners) for each in earnings.unpaid if each.state == "closed")
+        earnings.ended = self._ended = [*filter(None, ended)]
         try:
-            if self._plan is not None:
-                earnings.read_pay(self._cluster, period, self._plan)
+            if (plan := self._plan_of(period)) is not None:
+                earnings.read_pay(self._cluster, period, plan)
                 return earnings
         except (ConfigError, PlanError, ClusterError) as problem:
             earnings.problem = _PROBLEM
@@ -178,11 +202,27 @@ class EarningsReader:
         earnings.read_points(self._cluster, period)
         return earnings
 
+    def _read_ended(self, period: Period, owners: int) -> _Ended | None:
+        """A closed period seldom changes, so it is computed again only if its inputs have changed."""
+        try:
+            if (plan := self._plan_of(period)) is None:
+                return None
+            inputs = period, plan, owners, list_periods(self._cluster)[1:]
+            if known := next((each for each in self._ended if each.inputs == inputs), None):
+                return known
+            payments = Settlement(self._cluster, period).compute(plan).payments
+        except (ConfigError, PlanError, ClusterError):  # the period's dry run shows why
+            return None
+        return _Ended(period.name, plan, {each.owner: each.earned for each in payments}, inputs)
+
+    def _plan_of(self, period: Period) -> Plan | None:
+        planned = read_period_plan(self._cluster, period.name)
+        return (planned and planned.plan) or self._configured
+
     @cached_property
-    def _plan(self) -> Plan | None:
+    def _configured(self) -> Plan | None:
         """None if the settings have no amount: the payer then gives --pool, or pays points."""
-        settings = self._settings
-        return None if settings.pool is None and settings.rate is None else plan_of(settings)
+        return read_plan(file_of(self._settings).plan)
 
     def _read_past(self) -> list[_Past]:
         """A recorded result never changes, so each is read once."""
@@ -211,13 +251,15 @@ def _figures(shares: Sequence[Share], steps: Sequence[Fraction]) -> dict[str, An
     return {**Totals(**times).shown(steps=steps), "points": sum(each.points for each in shares)}
 
 
-def _statement(past: _Past, owner: str) -> dict[str, Any]:
+def _statement(past: _Past, owner: str, payment: PaymentState | None) -> dict[str, Any]:
     payout = past.payout
+    paid_at = payout.paid_at if payment is None else payment.at if payment.state == PAID else None
     return {
         "payout": payout.name,
         "period": payout.period,
         "currency": past.currency,
         **msgspec.structs.asdict(past.paid[owner]),
-        "paid_at": payout.paid_at,
+        "state": payment and payment.state,
+        "paid_at": paid_at,
         "url": f"/o/{owner}/{quote(payout.name, safe='')}",
     }

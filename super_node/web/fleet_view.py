@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.views.board import RETIRED, Board, Row, Summary
+from super_node.pay.plan import thresholds
 from super_node.status import NodeStatus
 from super_node.web.boards import Boards
 from super_node.web.overview import cluster_troubles, is_measuring
@@ -80,7 +81,7 @@ class Query(NamedTuple):
 
 
 class FleetView:
-    """Owned by the HTTP thread. steps: the pay plan's thresholds of uptime."""
+    """Owned by the HTTP thread. steps: the thresholds of uptime in config.yaml, for a period without a plan."""
 
     def __init__(
         self, boards: Boards, status: Callable[[], NodeStatus], steps: tuple[Fraction, ...] = ()
@@ -120,7 +121,7 @@ class FleetView:
             "cluster_troubles": [] if for_owner else troubles,
             "period": period and {"name": period.name, "from": period.begins_at, "until": period.until},
             "owners": [] if for_owner else scope.owners,
-            **self._result(scope, query, self._steps),
+            **self._result(scope, query, thresholds(board.plan) if board.plan else self._steps),
         }
         return json_page(shown)
 

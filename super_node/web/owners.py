@@ -19,6 +19,8 @@ from super_node.commands import Error, RefusedError
 from super_node.database.report import Records
 from super_node.ledger import arguments
 from super_node.ledger.state import OWNER
+from super_node.pay.books import Balances, Payments
+from super_node.runtime.asking import is_unknown_command
 from super_node.pay.reading import Owner, Owners, as_payout
 from super_node.settings import PayoutSettings
 from super_node.web import api
@@ -107,9 +109,20 @@ class OwnerPages:
         )
 
     def _figures(self, page: int, owner: Owner) -> Page | Later:
-        return self._with_earnings(
-            lambda earnings: json_page({"id": owner.id, "name": owner.name, **earnings.shown(owner.id, page)})
-        )
+        """The books are read for each request. Until all nodes are upgraded, the cluster has none."""
+
+        def replied(replies: list[Any]) -> Page | Later:
+            errors = [each for each in replies if isinstance(each, Error)]
+            if errors and not is_unknown_command(errors[0].removeprefix("ERR ")):
+                return refusal(errors[0])
+            balances = [] if errors else msgspec.json.decode(replies[0], type=Balances).balances
+            payments = [] if errors else msgspec.json.decode(replies[1], type=Payments).payments
+            head = {"id": owner.id, "name": owner.name}
+            return self._with_earnings(lambda read: json_page(head | read.shown(owner.id, page, balances, payments)))
+
+        own = [b"0", b"OWNER", owner.id.encode()]
+        commands = [[b"MONEY", b"BALANCES", *own], [b"MONEY", b"PAYMENTS", *own, b"LATEST"]]
+        return Later(commands, replied, lambda: refusal(api.LATE))
 
     def _statement(self, name: str, owner: Owner) -> Page | Later:
         """The payout is looked up at each request, so the statements of an undone payout are gone at once."""

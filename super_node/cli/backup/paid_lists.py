@@ -4,7 +4,7 @@ The list may since have been saved from a spreadsheet, which tables/ handles, an
 alter names in CSV files: 0042 becomes 42, and 1e5 becomes 1E+05. A name that may have been altered is
 rejected, unless it is prefixed with '. Names in JSON, and text in the xlsx file of `payout`, are not altered.
 
-The list of a period's payout has owners and amounts instead of followers and points.
+The list of a payout of money has owners and amounts instead of followers and points.
 """
 
 from __future__ import annotations
@@ -20,6 +20,8 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.cli.output import printable
+from super_node.clients import accounts
+from super_node.ledger.enrollment.owner_commands import parse_account
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.money.payments import UNOWNED, Payment, Sums
@@ -113,10 +115,10 @@ def _json(text: str) -> tuple[str, Table]:
     except (msgspec.MsgspecError, RecursionError) as problem:
         raise PaidListError(f"is not what `payout NAME --json` prints: {problem}") from problem
     _check_state(told.state)
-    if not told.period:
+    if not told.currency:
         cells = ({"follower": each.follower, "points": str(each.points)} for each in told.claims)
         return told.payout, Table({}, [], [Row(line, each) for line, each in enumerate(cells, 2)])
-    shared = {"payout": told.payout, "period": told.period, "currency": told.currency}
+    shared = {"payout": told.payout, "period": told.period or "", "currency": told.currency}
     shared["serial"] = str(told.serial)
     rows = [
         Row(line, shared | msgspec.structs.asdict(each), protected=money_list.HEAD)
@@ -239,14 +241,15 @@ def _in_spreadsheet(name: str) -> float | str:
 
 def _period_list(table: Table, name: str, known: Known) -> PeriodList:
     rows, is_csv = table.rows, bool(table.separator)
-    if rows and not rows[-1].cells["period"] and _SUM.fullmatch(rows[-1].cells["owner"]):
+    if rows and not (rows[-1].cells["period"] or rows[-1].cells["payout"]) and _SUM.fullmatch(rows[-1].cells["owner"]):
         rows = rows[:-1]
     if not rows:
         raise PaidListError("lists no owner, so nothing was paid: restore without this list")
     for row in rows:
         _check_state(row.cells.get("note", "").partition(",")[0])
         _check_period(row, known.periods, is_csv=is_csv)
-    told, period, currency = (_same_in_all(rows, column) for column in ("payout", "period", "currency"))
+    told, currency = (_same_in_all(rows, column) for column in ("payout", "currency"))
+    period = _same_in_all(rows, "period") if any(row.cells["period"] for row in rows) else ""
     _check_names(rows, "owner", known.owners, is_csv=is_csv)
     amounts, carried = (_amounts(table, rows, column) for column in ("amount", "carried"))
     decimals = _decimals(currency, known.plan, [*amounts, *carried])
@@ -261,7 +264,7 @@ def _period_list(table: Table, name: str, known: Known) -> PeriodList:
                 f"line {row.line}: an amount has more than the {decimals} decimals of {currency}: "
                 f"{_CURE}, or set payouts.currency and payouts.decimals as they were"
             )
-        owner, account = _owner(row), row.cells.get("account", "")[:256]
+        owner, account = _owner(row), _account(row)
         payments.append(
             Payment(
                 owner=owner,
@@ -287,7 +290,8 @@ def _period_list(table: Table, name: str, known: Known) -> PeriodList:
 
 def _check_period(row: Row, known: Collection[str], *, is_csv: bool) -> None:
     """Refuses what a spreadsheet has made of a period's name, such as Dec-26 or 2026-12-01 of 2026-12."""
-    name = row.cells["period"]
+    if not (name := row.cells["period"]):  # a payout of what is owed
+        return
     is_first_day = name not in known and name.endswith("-01") and name.count("-") == 2
     if not _PERIOD.fullmatch(name) or (is_first_day and _may_be_altered(row, "period", is_csv=is_csv)):
         raise PaidListError(
@@ -309,6 +313,17 @@ def _owner(row: Row) -> str:
     if not _is_name(owner.removeprefix(UNOWNED)):
         raise PaidListError(f"line {row.line}: {owner[:80] or 'nothing'!r} is not a valid owner id: {_CURE}")
     return owner
+
+
+def _account(row: Row) -> str:
+    """Return the row's account, which may become the owner's; "" if it is not a valid one."""
+    try:
+        account = parse_account(row.cells.get("account", "").removeprefix("'").encode("utf-8", "replace"))
+        accounts.verify(account)
+    except (RefusedError, ValueError):
+        logger.warning("line %d: the account is invalid, so the owner keeps the one in the backup", row.line)
+        return ""
+    return account
 
 
 def _amounts(table: Table, rows: Sequence[Row], column: str) -> list[Fraction]:

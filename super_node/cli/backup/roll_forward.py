@@ -21,9 +21,11 @@ from super_node.database.later import (
     OtherLedgerError,
     read_later,
 )
+from super_node.ledger.enrollment.services import MAX_WEIGHT_9
+from super_node.ledger.restore.later_books import complete_books
 from super_node.ledger.points.claims import Claim, OwnClaim, Payout, PayoutClaim
 from super_node.ledger.points.payouts import add_from_list
-from super_node.ledger.restore.listed_payouts import PeriodList, add_period_from_list
+from super_node.ledger.restore.listed_payouts import PeriodList, Taken, add_period_from_list
 from super_node.ledger.restore.roll_forward import Later, apply_history, audited_payouts
 from super_node.ledger.state import Actor, Context, InvariantError, Ledger
 from super_node.ledger.versioned import rules_needed
@@ -68,6 +70,8 @@ class RecoveredChanges(msgspec.Struct, frozen=True):
     joined: int = 0
     terms: int = 0  # followers whose check, weight, maintenance, name or owner has changed
     secrets_lost: tuple[str, ...] = ()  # followers that are not probed until FOLLOWER CHECK is repeated
+    accounts: tuple[str, ...] = ()  # owners whose account was taken from a payout's list
+    undone: tuple[str, ...] = ()  # payouts of the backup that a listed payout has replaced
 
 
 def roll_forward(
@@ -88,6 +92,8 @@ def roll_forward(
         rules = max(rules, Rules.OWNERS)
     if later is not None and (later.periods or any(isinstance(each, OwnClaim) for each in later.claims)):
         rules = max(rules, Rules.PERIODS)
+    if later is not None and _has_books(later):
+        rules = max(rules, Rules.BOOKS)
     if later is not None:  # a payout that lacks its document is rebuilt from the audit trail
         rules = max(rules, rules_needed(audited_payouts(later)))
     context = Context(index, machine.applied_term, now_ms, rules, Actor("(restore)"))
@@ -96,7 +102,7 @@ def roll_forward(
         if later is not None:
             apply_history(ledger, later, context)
         context, listed = _add_lists(ledger, context, settings, paid)
-        claims += listed
+        claims += listed.claims
         ledger.check()
     except PaidListError as problem:
         raise RollForwardError(str(problem)) from problem
@@ -127,28 +133,38 @@ def roll_forward(
         joined=after[1] - before[1],
         terms=len(terms),
         secrets_lost=_without_secrets(ledger),
+        accounts=tuple(sorted(set(listed.accounts))),
+        undone=tuple(listed.undone),
     )
+
+
+def _has_books(later: Later) -> bool:
+    """Whether something needs Rules.BOOKS that no versioned field shows."""
+    return bool(later.plans or later.journal) or any(each.weight > MAX_WEIGHT_9 for each in later.terms)
 
 
 def _add_lists(
     ledger: Ledger, context: Context, settings: Settings, paid: Sequence[str]
-) -> tuple[Context, list[Claim]]:
-    """Add the listed payouts. Return the context with the rules that they need, and the new claims."""
+) -> tuple[Context, Taken]:
+    """Add the listed payouts. Return the context with the rules that they need, and what has changed."""
     known = Known(ledger.owners, {each.name for each in ledger.periods.in_order}, settings.payouts)
-    claims: list[Claim] = []
+    taken = Taken([], [], [])
     of_periods = []
     for each in paid:
         listed = read_paid_list(each, ledger.followers.by_id, known)
         if isinstance(listed, PeriodList):
             of_periods.append(listed)
         else:
-            claims += add_from_list(ledger, context, listed.payout, listed.claims)
+            taken.claims.extend(add_from_list(ledger, context, listed.payout, listed.claims))
     if of_periods:
-        context = msgspec.structs.replace(context, rules=max(context.rules, Rules.PERIODS))
-    # The next payout takes the carried amounts from the last one.
-    for listed in sorted(of_periods, key=lambda each: (each.serial, each.period)):
-        claims += add_period_from_list(ledger, context, listed)
-    return context, claims
+        needed = Rules.PERIODS if all(each.period for each in of_periods) else Rules.BOOKS
+        context = msgspec.structs.replace(context, rules=max(context.rules, needed))
+        complete_books(ledger, context)
+    # Each list has the balances after its payout, so the last one must come last.
+    for listed in sorted(of_periods, key=lambda each: (each.serial, not each.period, each.period)):
+        more = add_period_from_list(ledger, context, listed)
+        taken = Taken(taken.claims + more.claims, taken.accounts + more.accounts, taken.undone + more.undone)
+    return context, taken
 
 
 def _without_secrets(ledger: Ledger) -> tuple[str, ...]:
@@ -217,7 +233,9 @@ def to_warning(later: RecoveredChanges) -> str:
         f"{later.warning}. Payouts and claims since the backup that are not named here are unknown and would "
         "be paid again. If there were any, remove the new directories and restore again: with MongoDB and "
         "its data running, or with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
-        "changes of checks, weights and maintenance, and mark own claims that were paid since as paid again"
+        "changes of accounts, checks, weights, maintenance and the plan, and mark own claims that were paid "
+        "since as paid again. A list has the balances as of its payout: repeat only the adjustments and returns "
+        "that came after the last list"
     )
 
 
@@ -250,6 +268,9 @@ def describe_changes(later: RecoveredChanges | None) -> list[str]:
         lines.append(
             f"payout {each.payout}: {each.points:,} points of {counted(each.followers, 'follower')}{state}"
         )
+    lines += [f"payout {each}: undone, because a listed payout has replaced it" for each in later.undone]
+    if later.accounts:
+        lines.append(f"The lists have newer accounts for these owners, which now apply: {', '.join(later.accounts)}")
     if later.known_until is not None and later.warning is None:
         lines.append(
             "If anybody was paid after that time, remove the new directories and restore again "

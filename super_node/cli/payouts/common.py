@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
+from super_node.pay.books import PaymentState
 from super_node.cli.output import printable
 from super_node.database.documents import to_date
 from super_node.operations.payouts.runs import Run
@@ -16,9 +20,28 @@ from super_node.settings import Settings, read_yaml
 RETRY_S = 30.0  # for each command
 
 
+class DeclinedError(Exception):
+    """The user has not confirmed a step."""
+
+
 def warn(text: str) -> None:
     """Print a warning to standard error."""
     print(printable(f"warning: {text}"), file=sys.stderr)
+
+
+def is_terminal() -> bool:
+    """Return whether a person can answer a question."""
+    return bool(sys.stdin and sys.stdin.isatty() and sys.stderr.isatty())
+
+
+def confirm(warnings: Sequence[str], question: str) -> None:
+    """Print the warnings. In a terminal, raise DeclinedError unless the user answers the question with yes."""
+    for each in warnings:
+        warn(each)
+    if is_terminal():
+        print(printable(f"{question} [y/N] "), end="", file=sys.stderr, flush=True)
+        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+            raise DeclinedError
 
 
 def warn_if_empty(config: Path, settings: Settings) -> None:
@@ -54,3 +77,10 @@ def run_as_json(name: str, run: Run, **more: object) -> dict[str, Any]:
         "note": run.note,
         "claimed_before": run.claimed_before,
     }
+
+
+def payment_as_json(payment: PaymentState) -> dict[str, Any]:
+    """Return a payment as --json prints it."""
+    shown = msgspec.structs.asdict(payment)
+    del shown["recipient"], shown["action"]
+    return shown | {"at": to_date(payment.at)}

@@ -28,7 +28,7 @@ from super_node.runtime.formatting import counted
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    """Add --sepa, --safe, --paypal and --execute-on."""
+    """Add --sepa, --safe, --paypal, --execute-on and --reissue."""
     for name, text in (
         ("sepa", "write a SEPA credit transfer (pain.001.001.09) for the owners with an IBAN"),
         ("safe", "write a file for Safe's CSV Airdrop for the owners with an Ethereum address"),
@@ -40,6 +40,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         type=_date,
         metavar="DATE",
         help="the day on which the bank executes the SEPA file (default: the day on which the payout began)",
+    )
+    parser.add_argument(
+        "--reissue",
+        action="store_true",
+        default=None,
+        help="write an exported file with the current payer details and addresses, if the bank has refused "
+        "it; the payments keep their ids",
     )
 
 
@@ -53,7 +60,7 @@ def _date(text: str) -> date:
 def requested(options: argparse.Namespace) -> FileRequest:
     """Return the files that the options ask for."""
     names = {name: str(path) for name in FORMATS if (path := getattr(options, name)) is not None}
-    return FileRequest(names, options.execute_on)
+    return FileRequest(names, options.execute_on, bool(options.reissue))
 
 
 def check_paths(request: FileRequest, payout_name: str, *, new: bool) -> None:
@@ -77,11 +84,16 @@ def check_paths(request: FileRequest, payout_name: str, *, new: bool) -> None:
             )
 
 
-def write(request: FileRequest, files: PaymentFiles) -> None:
-    """Write the files, or none if another file is in the way. Raises PaymentFileError."""
+def check_room(request: FileRequest, files: PaymentFiles) -> None:
+    """Raise PaymentFileError if another file is in the way."""
     for name, first in request.names.items():
         with _errors_of(name, first):
             _refuse_other_files(Path(first), files.contents[name])
+
+
+def write(request: FileRequest, files: PaymentFiles) -> None:
+    """Write the files, or none if another file is in the way. Raises PaymentFileError."""
+    check_room(request, files)
     for name, contents in files.contents.items():
         for file, content in contents.items():
             with _errors_of(name, file):

@@ -1,4 +1,4 @@
-"""`super-node payout NAME`: the options, and the output of a payout of points. For a period, see
+"""`super-node payout NAME`: the options, and the output of a payout of points. For money, see
 period_payout.py."""
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ from super_node.cli.options import (
 )
 from super_node.cli.output import failed, print_json, print_table, printable, step_bar
 from super_node.cli.payouts import payment_files, period_payout
-from super_node.cli.payouts.common import RETRY_S, print_state, run_as_json, warn, warn_if_empty, with_advice
+from super_node.cli.payouts.common import RETRY_S, DeclinedError, confirm, print_state, run_as_json, warn, warn_if_empty, with_advice
 from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.points_payout import pay_points, preview_points
-from super_node.operations.payouts.runs import Run, mark_paid, similar_payouts, undo
+from super_node.operations.payouts.runs import Run, mark_paid, similar_payouts, undo, uploaded_files
 from super_node.operations.payouts.statements import StatementError
 from super_node.pay.compute import PlanError
-from super_node.pay.reading import find_payout
+from super_node.pay.reading import Payout, find_payout
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker, ClusterError
@@ -43,7 +43,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node payout`."""
     parser.description = (
         "With --period, pay a closed period: compute each owner's amount under the pay plan, claim the "
-        "period's points, and write payment files and statements. Without it, claim every follower's "
+        "period's points, and write payment files and statements. With --owed, pay what the books owe. "
+        "Without either, claim every follower's "
         "balance, and print the points. The command is idempotent: with the same NAME it resumes an "
         "interrupted payout or prints the same list again, and never claims points twice."
     )
@@ -65,10 +66,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     instead = parser.add_mutually_exclusive_group()
     instead.add_argument("--dry-run", action="store_true", help="print the list without claiming any points")
     instead.add_argument(
-        "--undo", action="store_true", help="return the claimed points, unless the payout is marked as paid"
+        "--undo", action="store_true", help="cancel the payments and return the claimed points, unless any is paid"
     )
     instead.add_argument(
-        "--paid", action="store_true", help="mark the payout as paid; it can then no longer be undone"
+        "--paid", action="store_true", help="mark the exported payments as paid, or all if no file was written; the payout can then no longer be undone"
+    )
+    instead.add_argument(
+        "--approve", action="store_true", help="recompute the payout that another user has made, and approve its export"
     )
 
 
@@ -81,16 +85,20 @@ def run(options: argparse.Namespace) -> int:
         warn_if_empty(options.config, settings)
         with connect(settings, RETRY_S) as cluster:
             known = find_payout(cluster, name)
-            if not (options.undo or options.paid):
+            if not (options.undo or options.paid or options.approve):
                 _warn_of_similar_names(cluster, name)
-            if options.undo or not ((known and known.period) or (options.period and not options.paid)):
+            _check_fit(options, known)
+            is_money = (known and known.pays_money) or ((options.period or options.owed) and not options.paid)
+            if options.undo or not is_money:
                 if settings.payouts.currency and not (known or options.undo or options.paid):
                     warn(_WITHOUT_PERIOD)
-                _pay_points(cluster, options)
+                _pay_points(cluster, options, known)
             elif options.min != 1:
-                raise _UsageError("--min counts points: for a period, set payouts.minimum in config.yaml")
+                raise _UsageError("--min counts points: for a period, set payouts.minimum in the plan")
             else:
-                period_payout.run(cluster, settings, options, new=known is None)
+                period_payout.run(cluster, settings, options, known)
+    except DeclinedError:
+        return failed("payout", "stopped, because you did not confirm")
     except _UsageError as error:
         failed("payout", error)
         return 2
@@ -106,14 +114,32 @@ class _UsageError(Exception):
 
 
 def _check_options(options: argparse.Namespace) -> None:
-    if (options.undo or options.paid) and (options.min != 1 or options.no_members):
-        raise _UsageError("--undo and --paid apply to the whole payout: omit --min and --no-members")
-    if (options.undo or options.paid) and (given := period_payout.given_options(options)):
-        raise _UsageError(f"--undo and --paid only change the payout's state: omit {given[0]}")
+    changes_state = options.undo or options.paid or options.approve
+    if changes_state and (options.min != 1 or options.no_members):
+        raise _UsageError("--undo, --paid and --approve apply to the whole payout: omit --min and --no-members")
+    if changes_state and (given := period_payout.given_options(options)):
+        raise _UsageError(f"--undo, --paid and --approve only change the payout's state: omit {given[0]}")
+    if options.owed and options.period:
+        raise _UsageError("--owed pays no period: omit --period")
+    if (options.owner or options.currency) and not options.owed:
+        raise _UsageError("--owner and --currency select what --owed pays: add --owed")
+    if options.reissue and not payment_files.requested(options).names:
+        raise _UsageError("--reissue writes a payment file again: add --sepa, --safe or --paypal")
     if options.dry_run and payment_files.requested(options).names:
         raise _UsageError("a dry run writes no payment file, because a bank would execute it: omit --dry-run")
     if options.period is not None and not options.period.strip():
         raise _UsageError("--period is empty: give a period such as 2026-12")
+
+
+def _check_fit(options: argparse.Namespace, known: Payout | None) -> None:
+    """Raise an error if the options do not fit the payout that has this name."""
+    if options.approve and not (known and known.totals):
+        raise ClusterError(f"'{options.name}' is not a complete payout of money: `payouts` lists them")
+    is_owed = known is not None and known.pays_money and not known.period
+    if (is_owed or options.owed) and (options.pool or options.statements):
+        raise _UsageError("a payout of what is owed has no pool and no statements: the next period's statements list it")
+    if known and is_owed and known.state == "broken off" and (options.paid or not (options.owed or options.undo)):
+        raise ClusterError(f"payout '{known.name}' is not complete: repeat its command with --owed, or undo it")
 
 
 def _warn_of_similar_names(cluster: Asker, name: str) -> None:
@@ -125,13 +151,16 @@ def _warn_of_similar_names(cluster: Asker, name: str) -> None:
         )
 
 
-def _pay_points(cluster: Asker, options: argparse.Namespace) -> None:
+def _pay_points(cluster: Asker, options: argparse.Namespace, known: Payout | None) -> None:
     name = options.name
     if given := period_payout.given_options(options):
         raise _UsageError(f"{given[0]} requires a period: add one, such as --period 2026-12")
     kind = "dry run of payout" if options.dry_run else "undone payout" if options.undo else "payout"
     if options.xlsx is not None:
         check_target(options.xlsx, f"{kind} {name}")
+    may_undo = options.undo and known is not None and known.state == "to pay"
+    if uploaded := uploaded_files(cluster, [known] if known and may_undo else []):
+        confirm(uploaded, f"Undo payout {name}?")
     with step_bar() as progress:
         progress(f"payout {name}", 0, 0)
         if options.paid or options.undo:
@@ -141,7 +170,7 @@ def _pay_points(cluster: Asker, options: argparse.Namespace) -> None:
             result = operation(cluster, name, options.min, members=not options.no_members, progress=progress)
     print_state(name, result)
     if options.json:
-        print_json(run_as_json(name, result))
+        print_json(run_as_json(name, result, warnings=uploaded) if uploaded else run_as_json(name, result))
     elif options.csv:
         print_csv(to_csv(_HEAD, result.claims))
     else:

@@ -9,9 +9,11 @@ from typing import Any
 
 from super_node.cli.options import add_config, add_json, command_line
 from super_node.cli.output import failed, print_json, print_table, step_bar
-from super_node.cli.payouts.common import RETRY_S, warn_if_empty, with_advice
+from super_node.cli.payouts.common import RETRY_S, payment_as_json, warn_if_empty, with_advice
 from super_node.database.documents import to_date
 from super_node.operations.payouts.overview import WaitingClaim, mark_claim_paid, read_overview
+from super_node.ledger.money.journal import as_decimal, decimals_of, exact
+from super_node.pay.books import Balance, PaymentState
 from super_node.pay.money import display
 from super_node.pay.reading import Payout, Period, totals_of
 from super_node.remote.cluster import ClusterError, connect
@@ -25,7 +27,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node payouts`."""
     parser.description = (
         "List all payouts, newest first, with the state of each and the next step for unfinished ones. "
-        "Also list the periods that have no payout, and the followers' own claims that wait for payment."
+        "Also list the periods that have no payout, what is still owed, and the followers' own claims that wait for payment."
     )
     add_config(parser)
     add_json(parser)
@@ -41,7 +43,7 @@ def run(options: argparse.Namespace) -> int:
     try:
         with connect(settings, RETRY_S) as cluster, step_bar() as progress:
             paid_at = mark_claim_paid(cluster, *options.paid) if options.paid else None
-            found, unpaid, waiting = read_overview(cluster, progress)
+            found, unpaid, waiting, left_due, owed = read_overview(cluster, progress)
     except ClusterError as error:
         return failed("payouts", with_advice(error))
     if options.json:
@@ -50,6 +52,8 @@ def run(options: argparse.Namespace) -> int:
                 "payouts": [_payout_as_json(each) for each in found],
                 "own_claims": [each._asdict() | {"at": to_date(each.at)} for each in waiting],
                 "unpaid_periods": [_period_as_json(each) for each in unpaid],
+                "payments_left_due": [*map(payment_as_json, left_due)],
+                "balances": owed,
             }
         )
         return 0
@@ -80,6 +84,7 @@ def run(options: argparse.Namespace) -> int:
         if state in states:
             print(next_step)
     _print_periods(found, unpaid, command)
+    _print_open_money(left_due, owed, options.config)
     _print_waiting(waiting, options.config)
     return 0
 
@@ -117,7 +122,7 @@ def _period_as_json(period: Period) -> dict[str, Any]:
 def _print_periods(payouts: Sequence[Payout], unpaid: Sequence[Period], command: str) -> None:
     """Print the amounts and hashes of the payouts of periods, and the periods that have no payout."""
     paid = [
-        (each.name, each.period, display(totals.total, totals.currency), each.sha256)
+        (each.name, each.period or "none", display(totals.total, totals.currency), each.sha256 * bool(each.period))
         for each in payouts
         if each.undone is None and (totals := totals_of(each))
     ]
@@ -133,6 +138,23 @@ def _print_periods(payouts: Sequence[Payout], unpaid: Sequence[Period], command:
         print(f"and {len(older):,} earlier periods, of which {expired:,} have expired: see --json")
     if any(each.state == "closed" for each in unpaid):
         print(f"to pay a closed period: `{command} --period PERIOD`")
+
+
+def _print_open_money(left_due: Sequence[PaymentState], owed: Sequence[Balance], config: Path) -> None:
+    """Print the payments that --paid has not covered, and the sums that are owed."""
+    money = command_line(config, "money", "SUBCOMMAND")
+    if left_due:
+        print()
+        rows = [(it.id, it.payout, it.owner, display(it.amount, it.currency), it.state) for it in left_due]
+        head = ("payment", "payout", "owner", "amount", "state")
+        print_table(head, rows, right={"amount"}, title="not paid, although the payout is marked as paid")
+        print(f"if it was paid by hand: `{money.replace('SUBCOMMAND', 'confirm PAYMENT')}`")
+        print(f"to pay it with a later payout: `{money.replace('SUBCOMMAND', 'return PAYMENT --reason TEXT')}`")
+    for currency in sorted({each.currency for each in owed}):
+        amounts = [each.owed for each in owed if each.currency == currency and exact(each.owed) > 0]
+        if amounts:
+            total = display(as_decimal(sum(map(exact, amounts)), decimals_of(amounts[0])), currency)
+            print(f"\nowed for the next payout: {total} to {counted(len(amounts), 'owner')}; see `{money.replace('SUBCOMMAND', 'balances')}`")
 
 
 def _print_waiting(claims: Sequence[WaitingClaim], config: Path) -> None:

@@ -1,4 +1,4 @@
-"""`super-node payout NAME --period PERIOD`: prints the payout of a period, and writes its files."""
+"""`super-node payout NAME` with --period or --owed: prints a payout of money, and writes its files."""
 
 from __future__ import annotations
 
@@ -14,21 +14,24 @@ import msgspec
 from super_node.cli.options import command_line
 from super_node.cli.output import print_json, print_table, printable, step_bar
 from super_node.cli.payouts import payment_files, statements
-from super_node.cli.payouts.common import print_state, run_as_json, warn
+from super_node.ledger.money.journal import DUE, as_decimal, exact
+from super_node.operations.payouts.owed_payout import pay_owed
+from super_node.operations.payouts.periods import period_name
+from super_node.cli.payouts.common import confirm, is_terminal, payment_as_json, print_state, run_as_json, warn
 from super_node.cli.payouts.rewards import open_records
 from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.payments import Line
-from super_node.operations.payouts import money_list
+from super_node.operations.payouts import exports, money_list, runs
 from super_node.operations.payouts.payment_files import PaymentFileError
-from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
+from super_node.operations.payouts.period_payout import PeriodPayout, pay_period, with_books
 from super_node.operations.payouts.statements import assemble_statements
 from super_node.pay.compute import Result
 from super_node.pay.money import display
 from super_node.pay.plan import Plan, in_words, thresholds
-from super_node.pay.reading import Period
+from super_node.pay.reading import Payout
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted
 from super_node.settings import Settings
@@ -39,10 +42,19 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--period",
         metavar="PERIOD",
-        help="pay money for a closed period, under the plan `payouts` in config.yaml: such as 2026-12, "
+        help="pay money for a closed period, under its pay plan: such as 2026-12, "
         "2026-W52 or 2026-12-24, or `current` with --dry-run",
     )
-    parser.add_argument("--pool", metavar="AMOUNT", help="share this amount instead of payouts.pool")
+    parser.add_argument("--pool", metavar="AMOUNT", help="share this amount instead of the plan's pool")
+    parser.add_argument(
+        "--owed",
+        action="store_true",
+        help="pay all that the books owe, such as returned payments and bonuses, without a period or a minimum",
+    )
+    parser.add_argument(
+        "--owner", action="append", metavar="OWNER", help="with --owed, pay only this owner; may be repeated"
+    )
+    parser.add_argument("--currency", metavar="CODE", help="with --owed, the currency if several are owed")
     payment_files.add_options(parser)
     parser.add_argument(
         "--statements",
@@ -53,58 +65,67 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def given_options(options: argparse.Namespace) -> list[str]:
-    """Return the given options that only the payout of a period takes, --period aside."""
-    names = ("pool", "sepa", "safe", "paypal", "execute_on", "statements")
+    """Return the given options that only a payout of money takes, --period and --owed aside."""
+    names = ("pool", "sepa", "safe", "paypal", "execute_on", "reissue", "statements", "owner", "currency")
     return [f"--{name.replace('_', '-')}" for name in names if getattr(options, name) is not None]
 
 
-def run(cluster: Asker, settings: Settings, options: argparse.Namespace, *, new: bool) -> None:
-    """Check the paths, run the payout, and write its output. new: no payout has this name yet.
+def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: Payout | None) -> None:
+    """Check the paths, run the payout, and write its output. known: the payout that has this name.
 
-    Raises the errors of pay_period, SpreadsheetError and StatementError."""
+    Raises the errors of pay_period, DeclinedError, SpreadsheetError and StatementError."""
     name, request = options.name, payment_files.requested(options)
     kind = "dry run of payout" if options.dry_run else "payout"
-    payment_files.check_paths(request, name, new=new)
+    payment_files.check_paths(request, name, new=known is None)
     if options.xlsx is not None:
         check_target(options.xlsx, f"{kind} {name}")
     if options.statements is not None:
         statements.check(options.statements, name, dry_run=options.dry_run)
-    with step_bar() as progress:
-        payout = pay_period(
-            cluster,
-            settings.payouts,
-            name,
-            options.period,
-            pool=options.pool,
-            files=request,
-            dry_run=options.dry_run,
-            mark_paid=options.paid,
-            progress=progress,
-        )
-    _print(settings, options, kind, payout)
-    warnings = payout.warnings
-    if payout.files and payout.files.unit_warning:
-        _confirm(payout.files.unit_warning)
-        warnings = [*warnings, payout.files.unit_warning]
+    if known is None and options.period and not options.dry_run and is_terminal():
+        undone = runs.undone_payouts(cluster, period_name(options.period))
+        if uploaded := runs.uploaded_files(cluster, undone):
+            confirm(uploaded, "Pay the period again?")
+    payout = _pay(cluster, settings, options, known)
+    _print(options, kind, payout)
+    if options.approve:
+        confirm([], f"Approve {display(payout.result.totals.total, payout.plan.currency)} to these accounts?")
+        with step_bar() as progress:
+            exports.approve(cluster, payout, progress)
+        _print_lines(options, [f"approved payout {name}"])
     written = _write_files(cluster, settings, options, kind, payout)
     if options.json:
+        if options.approve or request.names:
+            payout = with_books(cluster, payout)._replace(warnings=payout.warnings)
         shown = run_as_json(name, payout.run, serial=payout.serial)
-        shown |= {"sha256": payout.recorded and payout.recorded.sha256, "warnings": warnings, **written}
-        print_json(shown | money_list.for_programs(payout.period, payout.plan, payout.result))
+        shown |= {"sha256": payout.recorded and payout.recorded.sha256, "warnings": payout.warnings, **written}
+        shown |= {"needs_approval": bool(payout.books and payout.books.lacks_approval)}
+        shown |= {"payments": [*map(payment_as_json, payout.payments)]}
+        print_json(shown | money_list.for_programs(payout.period, payout.plan, payout.listed))
     elif payout.run.to_pay and not options.csv:
         command = command_line(options.config, "payout", name)
+        if payout.books and payout.books.lacks_approval and not options.approve:
+            print(f"before the export, another user must run: {command} --approve")
         print(f"once the money is sent: {command} --paid\nto cancel the payout: {command} --undo")
 
 
-def _print(settings: Settings, options: argparse.Namespace, kind: str, payout: PeriodPayout) -> None:
-    if options.dry_run:
-        _print_lines(options, [f"plan: {in_words(payout.plan, settings.payouts.period)}"])
+def _pay(cluster: Asker, settings: Settings, options: argparse.Namespace, known: Payout | None) -> PeriodPayout:
+    with step_bar() as progress:
+        given = {"files": payment_files.requested(options), "dry_run": options.dry_run, "mark_paid": options.paid}
+        if options.owed or (known and known.pays_money and not known.period and not options.period):
+            selection = {"owners": options.owner or (), "currency": options.currency}
+            return pay_owed(cluster, settings.payouts, options.name, **selection, **given, progress=progress)
+        return pay_period(cluster, settings.payouts, options.name, options.period, pool=options.pool, **given, progress=progress)
+
+
+def _print(options: argparse.Namespace, kind: str, payout: PeriodPayout) -> None:
+    if options.dry_run and payout.unit:
+        _print_lines(options, [f"plan: {in_words(payout.plan, payout.unit)}"])
     print_state(payout.name, payout.run)
     if options.csv:
-        rows = money_list.rows(payout.name, payout.period, payout.result, payout.serial, typed=False)
+        rows = money_list.rows(payout.name, payout.period, payout.listed, payout.serial, typed=False)
         print_csv(to_csv(money_list.HEAD, rows))
     elif not options.json:
-        _print_list(f"{kind} {payout.name}", payout.period, payout.plan, payout.result)
+        _print_list(f"{kind} {payout.name}", payout)
         print(printable(payout.run.note))
     for warning in payout.warnings:
         warn(warning)
@@ -115,30 +136,29 @@ def _print_lines(options: argparse.Namespace, lines: Iterable[str]) -> None:
         print(printable(line), file=sys.stderr if options.json or options.csv else sys.stdout)
 
 
-def _confirm(warning: str) -> None:
-    """Print the warning. In a terminal, raise PaymentFileError unless the user confirms."""
-    warn(warning)
-    if sys.stdin and sys.stdin.isatty() and sys.stderr.isatty():
-        print("Write this file? [y/N] ", end="", file=sys.stderr, flush=True)
-        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-            raise PaymentFileError("no file was written: correct payouts.token, or omit --safe")
-
-
 def _write_files(
     cluster: Asker, settings: Settings, options: argparse.Namespace, kind: str, payout: PeriodPayout
 ) -> dict[str, Any]:
     """Write the files that the options ask for, and return what --json shows of them."""
-    name, period, result = payout.name, payout.period, payout.result
+    name, period, result = payout.name, payout.period, payout.listed
     shown: dict[str, Any] = {}
     if options.xlsx is not None:
-        notes = [(kind, name), ("state", payout.run.note), ("period", period.span())]
+        notes = [(kind, name), ("state", payout.run.note), ("period", period.span() if period.name else "none")]
         notes += msgspec.structs.asdict(result.totals).items()
         rows = money_list.rows(name, period, result, payout.serial, typed=True)
         write_xlsx(options.xlsx, f"{kind} {name}", money_list.HEAD, rows, notes, private=True)
-    if payout.files:
-        payment_files.write(payment_files.requested(options), payout.files)
-        shown["payment_files"] = payout.files.export
-        _print_lines(options, payment_files.lines(payout.files.export))
+    if (request := payment_files.requested(options)).names:
+        with step_bar() as progress:
+            draft = exports.draft_files(cluster, settings.payouts, payout, request, progress)
+        payment_files.check_room(request, draft.files)
+        if draft.files.risks:
+            confirm(draft.files.risks, "Write this file?")
+            payout.warnings.extend(draft.files.risks)
+        with step_bar() as progress:
+            files = exports.record_files(cluster, settings.payouts, draft, progress)
+        payment_files.write(request, files)
+        shown["payment_files"] = files.export
+        _print_lines(options, payment_files.lines(files.export))
     if options.statements is not None:
         with step_bar() as progress:
             records = partial(open_records, settings, "payout")
@@ -148,8 +168,10 @@ def _write_files(
     return shown
 
 
-def _print_list(title: str, period: Period, plan: Plan, result: Result) -> None:
+def _print_list(title: str, payout: PeriodPayout) -> None:
     """Print each owner's amount, and how the sums add up."""
+    period, plan, result = payout.period, payout.plan, payout.listed
+    states = {each.owner: each.state for each in payout.payments if each.state != DUE or not payout.run.to_pay}
     totals, services = result.totals, dict[str, list[Line]]()
     for line in result.lines:
         services.setdefault(line.payee, []).append(line)
@@ -163,6 +185,7 @@ def _print_list(title: str, period: Period, plan: Plan, result: Result) -> None:
         "amount",
         "carried",
         "account",
+        "state",
         "note",
     )
     table, steps = [], thresholds(plan)
@@ -173,21 +196,22 @@ def _print_list(title: str, period: Period, plan: Plan, result: Result) -> None:
             (
                 *(
                     each.name,
-                    f"{len(lines):,}",
-                    "–" if uptime is None else f"{uptime:.2f}%",
-                    display(each.earned),
+                    *((f"{len(lines):,}", "–" if uptime is None else f"{uptime:.2f}%", display(each.earned)) if period.name else ("", "", "")),
                 ),
                 *(_unless_zero(each.back_pay), _unless_zero(each.carried_in), display(each.amount)),
-                *(_unless_zero(each.carried), each.account, money_list.note_of(each)),
+                *(_unless_zero(each.carried), each.account, states.get(each.owner, ""), money_list.note_of(each)),
             )
         )
-    print_table(head, table, right=head[1:8], title=f"{title}: period {period.name}, {period.span()}")
+    subject = f"period {period.name}, {period.span()}" if period.name else "what is owed"
+    print_table(head, table, right=head[1:8], title=f"{title}: {subject}")
     paid = counted(sum(1 for each in result.payments if _unless_zero(each.amount)), "owner")
     print(f"to pay: {display(totals.total, totals.currency)} to {paid}")
-    print(
-        f"{display(totals.total)} to pay + {display(totals.carried)} carried + {display(totals.remainder)} "
-        f"remainder = {display(totals.budget)} for the period + {display(totals.carried_in)} carried in"
-    )
+    used = {"to pay": totals.total, "carried": totals.carried, "remainder": totals.remainder}
+    if withheld := exact(totals.budget) + exact(totals.carried_in) - sum(map(exact, used.values())):
+        used["withheld"] = as_decimal(withheld, plan.decimals)
+    if period.name:
+        sums = " + ".join(f"{display(amount)} {what}" for what, amount in used.items())
+        print(f"{sums} = {display(totals.budget)} for the period + {display(totals.carried_in)} carried in")
 
 
 def _unless_zero(amount: str) -> str:

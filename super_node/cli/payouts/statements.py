@@ -15,7 +15,7 @@ import msgspec
 from super_node.cli.private_files import check_writable, write_private
 from super_node.operations.payouts.statements import StatementError, Statements, file_names
 from super_node.pay.record import Record
-from super_node.pay.statement import PREVIEW_FILE, RECORD_FILE
+from super_node.pay.statement import ANONYMOUS_FILE, PREVIEW_FILE, RECORD_FILE
 from super_node.runtime.formatting import counted
 
 
@@ -25,11 +25,13 @@ class Written(msgspec.Struct, frozen=True):
     directory: str
     statements: int
     record: str
+    anonymous: str
     warnings: list[str]
 
     def lines(self) -> Iterator[str]:
         """Yield plain lines of text."""
         yield f"wrote {counted(self.statements, 'statement')} to {self.directory}, and {self.record}"
+        yield f"owners who ask for the record get {self.anonymous}, which has no ids"
         yield from (f"warning: {each}" for each in self.warnings)
 
 
@@ -50,11 +52,12 @@ def write(directory: Path, payout_name: str, statements: Statements) -> Written:
     record, count = directory / statements.record_name, 0
     with _errors_of(directory):
         _begin(record, statements.record)
+        write_private(directory / ANONYMOUS_FILE, statements.anonymous)
         for file in statements.files:
             count += 1
             if not (file.is_partial and (directory / file.name).exists()):
                 write_private(directory / file.name, file.content, sync=False)
-    return Written(str(directory), count, str(record), statements.warnings)
+    return Written(str(directory), count, str(record), str(directory / ANONYMOUS_FILE), statements.warnings)
 
 
 def _record_in(path: Path) -> Record | None:

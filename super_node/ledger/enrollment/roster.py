@@ -27,6 +27,7 @@ from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
 from super_node.ledger.measurement.check_types import Check, parse_check
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Timesheet
 from super_node.ledger.measurement.why import Why
+from super_node.ledger.money import booking
 from super_node.ledger.notification.notices import Lease, request_lease
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -88,6 +89,7 @@ def set_follower(ledger: Ledger, context: Context, words: Words) -> Reply:
     ledger.set_terms(follower, context, **changes)
     if ledger.terms.of(follower_id).owner not in ("", before.owner):
         ledger.notices.repeat(context, follower_id, ledger.terms)
+        booking.owner_named(ledger, context, follower_id)
     return OK
 
 

@@ -119,6 +119,8 @@ def _correct(
     if is_down and timesheet.until < end:
         ledger.note_gap(context)
         ledger.count_until(follower, context, end)
+    if context.rules >= Rules.BOOKS and ledger.periods.in_order:
+        ledger.cut_running(follower, context)  # only a part of a period records its excused time
     timesheet = ledger.timesheet_of(follower)
     old = {"down_s": timesheet.down_ms / 1000}
     ended, spans = timesheet.excuse(begin, end)

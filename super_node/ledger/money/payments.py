@@ -1,19 +1,28 @@
-"""The inputs and results of a period's payout. pay/ computes the results, and the ledger only stores them."""
+"""The inputs and results of a payout. pay/ computes the results, and the ledger checks and books them.
+
+A field of Rules.BOOKS is left out of JSON and of stored pages while it has its default. So a result that needs
+none has the same bytes as in 0.9.0, and that release can read it.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import cache
+from operator import attrgetter
 from typing import Annotated, Any, Literal, TypeVar
 
 import msgspec
 from msgspec import Meta
 
-from super_node.ledger.field_types import Long
+from super_node.ledger.field_types import Long, wide
+from super_node.runtime.rules import Rules
 
 LAST_MS = 253_370_764_800_000  # 9999-01-01: Python has no dates after that year
 
 # A decimal string with all of the currency's decimals, such as "12.50". It is exact at any size.
 Money = Annotated[str, Meta(pattern=r"^[0-9]{1,60}(\.[0-9]{1,36})?\Z")]
 Unsigned = Annotated[int, Meta(ge=0, le=2**63 - 1)]
+Huge = Annotated[int, Meta(ge=0)]  # it may exceed 64 bits: see field_types.wide
 Signed = Annotated[int, Meta(ge=-(2**63), le=2**63 - 1)]
 Moment = Annotated[int, Meta(ge=0, le=LAST_MS)] | None
 Text = Annotated[str, Meta(max_length=256)]
@@ -24,18 +33,24 @@ ROWS_A_PAGE = 500
 UNOWNED = "service:"  # with a follower's id, the payee of a follower that has no owner
 
 
-class Share(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknown_fields=True):
+class _Fields(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, omit_defaults=True):
+    """The base of a result's rows."""
+
+
+class Share(_Fields, frozen=True, kw_only=True):
     """A follower's figures for the part of a period in which it had one owner ("": none)."""
 
     follower: Text
     owner: Text
-    weight_ms: Unsigned  # weight × time enrolled
+    weight_ms: Huge  # weight × time enrolled
     up_ms: Unsigned
     down_ms: Unsigned
     maintenance_ms: Unsigned
     unmeasured_ms: Unsigned
     points: Signed  # earned − penalties + adjusted
     payable_points: Unsigned  # the points, not below zero, less those that another claim has taken
+    excused_ms: Annotated[Unsigned, Rules.BOOKS] = 0  # the part of the maintenance that was measured as down
+    group: Annotated[Text, Rules.BOOKS] = ""  # in a result, only a group that has a budget
 
     @property
     def enrolled_ms(self) -> int:
@@ -48,7 +63,7 @@ class Share(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknown_
         return self.owner or UNOWNED + self.follower
 
 
-class Line(Share, frozen=True, gc=False, kw_only=True, forbid_unknown_fields=True):
+class Line(Share, frozen=True, kw_only=True):
     """What a share has earned. flagged: too little of its time was measured, so it earns nothing."""
 
     factor: Money  # a decimal from 0 to 1
@@ -56,7 +71,7 @@ class Line(Share, frozen=True, gc=False, kw_only=True, forbid_unknown_fields=Tru
     amount: Money  # rounded down
 
 
-class BackPay(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknown_fields=True):
+class BackPay(_Fields, frozen=True, kw_only=True):
     """What a correction to a paid period adds to a line of that period. amount = due − paid."""
 
     period: Text
@@ -65,12 +80,15 @@ class BackPay(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknow
     paid: Money  # the line's amount, and earlier back pay
     due: Money  # with the corrected times, under that period's plan
     amount: Money
+    from_unspent: Annotated[Money, Rules.BOOKS] = "0"  # the part that the budget of that period covers
+    group: Annotated[Text, Rules.BOOKS] = ""  # whose budget covers the rest
 
 
-class Payment(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknown_fields=True):
-    """What one owner gets: amount + carried = earned + back_pay + carried_in.
+class Payment(_Fields, frozen=True, kw_only=True):
+    """What one owner gets: amount + carried = earned + back_pay + carried_in − debt, but not below zero.
 
-    earned: the exact sum of its lines, rounded down once. held: why everything is carried."""
+    earned: the exact sum of its lines, rounded down once, up to the plan's cap. carried_in, debt: its balance
+    before the payout, if that is above or below zero. held: why everything is carried."""
 
     owner: Text
     name: Text
@@ -82,13 +100,14 @@ class Payment(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknow
     amount: Money
     carried: Money
     held: Literal["", "no account", "below minimum"]
+    debt: Annotated[Money, Rules.BOOKS] = "0"
 
 
 class Sums(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknown_fields=True):
-    """The sums of a payout: total + carried + remainder = budget + carried_in.
+    """The sums of a payout: total + carried + remainder = budget + carried_in − what repays debts.
 
-    budget: the pool; without a pool, all that is earned and paid back. back_pay is taken from the pool before
-    the rest is shared."""
+    budget: the pools, what is earned without a pool, and the back pay that earlier budgets cover. Other back
+    pay is taken from the pool before the rest is shared."""
 
     currency: Text
     budget: Money
@@ -108,18 +127,46 @@ class Page(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
 
     def pack(self) -> bytes:
         """Return the page as the ledger keeps it, without the names of the fields."""
-        astuple = msgspec.structs.astuple
-        return bytes(memoryview(msgspec.msgpack.encode([list(map(astuple, rows)) for rows in astuple(self)])))
+        tables = _packed(Line, self.lines), _packed(BackPay, self.back_pay), _packed(Payment, self.payments)
+        for row in tables[0]:
+            row[_WEIGHT_MS] = wide(row[_WEIGHT_MS])
+        return bytes(memoryview(msgspec.msgpack.encode(tables)))
 
     @staticmethod
     def unpack(content: bytes) -> Page:
         """Return the page that pack() has made."""
         lines, back_pay, payments = msgspec.msgpack.decode(content)
+        for row in lines:
+            row[_WEIGHT_MS] = int(row[_WEIGHT_MS])
         return Page(_rows(Line, lines), _rows(BackPay, back_pay), _rows(Payment, payments))
+
+    @staticmethod
+    def unpack_payments(content: bytes) -> tuple[Payment, ...]:
+        """Return only the payments of a packed page, which is faster."""
+        return _rows(Payment, _last_table(content)[2])
+
+
+_last_table = msgspec.msgpack.Decoder(tuple[msgspec.Raw, msgspec.Raw, list[list[Any]]]).decode
+_WEIGHT_MS = Line.__struct_fields__.index("weight_ms")
+
+
+@cache
+def _layout(kind: type[msgspec.Struct]) -> tuple[list[str], list[Any]]:
+    """Return the names of a packed row's fields, those with defaults last, and these defaults."""
+    fields = sorted(msgspec.structs.fields(kind), key=lambda each: not each.required)
+    return [each.name for each in fields], [each.default for each in fields if not each.required]
+
+
+def _packed(kind: type[_Row], rows: Sequence[_Row]) -> list[list[Any]]:
+    names, defaults = _layout(kind)
+    required = len(names) - len(defaults)
+    packed = map(list, map(attrgetter(*names), rows))
+    return [each[:required] if each[required:] == defaults else each for each in packed]
 
 
 def _rows(kind: type[_Row], rows: list[list[Any]]) -> tuple[_Row, ...]:
-    return tuple(kind(**dict(zip(kind.__struct_fields__, row, strict=True))) for row in rows)
+    names = _layout(kind)[0]
+    return tuple(kind(**dict(zip(names, row, strict=False))) for row in rows)
 
 
 class PageRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="page"):

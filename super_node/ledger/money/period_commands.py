@@ -174,8 +174,8 @@ def list_periods(ledger: Ledger, context: Context, _words: Words) -> Reply:
 
 
 @_read(
-    "PERIOD SHARES period cursor [OUTAGES]",
-    words=(4, 5),
+    "PERIOD SHARES period cursor [OUTAGES] [FULL]",
+    words=(4, 6),
     reach=Reach.FLEET,
     help="Returns the time and points of the next followers in a period as JSON, by owner",
 )
@@ -183,7 +183,8 @@ def list_shares(ledger: Ledger, context: Context, words: Words) -> Reply:
     """The cursor is a place in join order. The cluster's members are left out."""
     reader = PeriodReader(ledger, readable_period(ledger, context, words[2]))
     cursor, followers = integer(words[3], "cursor", low=0), ledger.followers.in_order
-    with_outages = "outages" in arguments.options(words[4:], (), ("outages",))
+    given = arguments.options(words[4:], (), ("outages", "full"))
+    with_outages, full = "outages" in given, "full" in given
     shares: list[Share] = []
     outages: list[dict[str, Any]] = []
     work, own = 0, context.actor.owner
@@ -192,7 +193,7 @@ def list_shares(ledger: Ledger, context: Context, words: Words) -> Reply:
         if follower.kind != OUTSIDE:
             continue
         figures = reader.figures(follower)
-        shares += [each for each in reader.shares(follower, figures) if own in ("", each.owner)]
+        shares += [each for each in reader.shares(follower, figures, full=full) if own in ("", each.owner)]
         if with_outages:
             found = ((owner, each) for owner, each in reader.outages(follower, figures) if own in ("", owner))
             outages += [{"follower": follower.id, "owner": owner, **each.shown()} for owner, each in found]

@@ -1,5 +1,6 @@
-"""The payout of a period. PERIOD START freezes the plan, and REWARD PAYOUT claims the period's points. The
-client computes the amounts and sends them in pages with PERIOD RECORD. PERIOD COMMIT completes the payout.
+"""A payout of money. PERIOD START freezes the period's plan, and REWARD PAYOUT claims its points. The client
+computes the amounts and sends them in pages with PERIOD RECORD. PERIOD COMMIT completes the payout, and the
+ledger books it. A payout of what is owed begins with MONEY OWED instead, and has no period and no points.
 
 Every later run reads the recorded result with PERIOD PAGE, so it does not depend on later changes.
 """
@@ -11,19 +12,21 @@ from functools import partial
 
 import msgspec
 
-from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
-from super_node.ledger import arguments
+from super_node.commands import MOST, OK, READ, WRITE, RefusedError, Reply, Words, command
+from super_node.ledger import arguments, versioned
 from super_node.ledger.arguments import integer
+from super_node.ledger.money import booking, budget
+from super_node.ledger.money.book_commands import book_of
 from super_node.ledger.money.payments import Page, PageRow, Sums
 from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.periods import Period
+from super_node.ledger.money.plans import MAX_PLAN_BYTES, read_plan
 from super_node.ledger.money.shares import payouts_by_period
 from super_node.ledger.points import payouts
 from super_node.ledger.points.claims import OfPeriod, PayoutRecord, key
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-MAX_PLAN_BYTES = 16_384
 MAX_PAGES = 20_000
 _SHA256 = re.compile(rb"[0-9a-f]{64}")
 
@@ -44,10 +47,48 @@ def start(ledger: Ledger, context: Context, words: Words) -> Reply:
         if period.closed_at is None:
             raise RefusedError(f"ERR period {period.name} is not closed yet")
         _require_unpaid(ledger, period)
-        payouts.begin_payout(
-            ledger, context, name, 1, members=False, run=run, of_period=OfPeriod(period.name, plan)
-        )
+        booking.require_no_unfinished_payout(ledger)
+        plan, pools = _plan_for(ledger, period, plan)
+        _begin(ledger, context, name, run, OfPeriod(period.name, plan))
+        if pools:
+            ledger.audit(context, "payout.pool", *({"name": name, "pool": each} for each in pools))
     return payouts.describe(ledger, context, name)
+
+
+def _plan_for(ledger: Ledger, period: Period, given: str) -> tuple[str, tuple[str | None, ...]]:
+    """Return the period's plan with the given plan's pool, and both pools if they differ. A period without a
+    plan gets the given one."""
+    change = ledger.plans.at(period.begins_at)
+    own, other = read_plan(change.plan) if change else None, read_plan(given)
+    if change is None or own is None:
+        return given, ()
+    if other is None or other.pool in (None, own.pool) or (other.currency, other.decimals) != (own.currency, own.decimals):
+        return change.plan, ()
+    return msgspec.json.encode(msgspec.structs.replace(own, pool=other.pool)).decode(), (own.pool, other.pool)
+
+
+@_admin(
+    "MONEY OWED name plan run",
+    words=5,
+    rules=Rules.BOOKS,
+    granted_with="period|start",
+    help="Begins a payout of what is owed unless the name exists, and returns the payout's state",
+)
+def start_owed(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """Only the plan's currency and decimals count."""
+    name, run = arguments.claim_id(words[2], "payout"), arguments.claim_id(words[4], "run")
+    plan = arguments.line(words[3], "the plan", MAX_PLAN_BYTES)
+    if read_plan(plan) is None:
+        raise RefusedError("ERR invalid plan: the JSON does not have the documented fields")
+    if name not in ledger.payouts:
+        booking.require_no_unfinished_payout(ledger)
+        _begin(ledger, context, name, run, OfPeriod("", plan))
+    return payouts.describe(ledger, context, name)
+
+
+def _begin(ledger: Ledger, context: Context, name: str, run: str, of_period: OfPeriod) -> None:
+    payouts.begin_payout(ledger, context, name, 1, members=False, run=run, of_period=of_period)
+    ledger.books.checked.clear()
 
 
 def _require_unpaid(ledger: Ledger, period: Period) -> None:
@@ -68,15 +109,26 @@ def _require_unpaid(ledger: Ledger, period: Period) -> None:
     help="Stores a page of the result of a period's payout, unless the payout is complete",
 )
 def record_page(ledger: Ledger, context: Context, words: Words) -> Reply:
-    record, sha256 = _of_period(ledger, words[2])[0], _sha256(words[3])
-    number, page = (
-        integer(words[4], "page", low=0, high=MAX_PAGES - 1),
-        arguments.json(words[5], Page, "page"),
-    )
+    (record, of_period), sha256 = _of_period(ledger, words[2]), _sha256(words[3])
+    number = integer(words[4], "page", low=0, high=MAX_PAGES - 1)
+    page = _parse_page(words[5], context.rules)
     if record.complete_at is None:
+        if context.rules >= Rules.BOOKS:
+            booking.require_current(ledger)
+            ledger.books.checked[number] = budget.check_page(ledger, of_period, sha256, page.payments)
         put_page(ledger, PageRow(record.name, number, sha256, page.pack(), context.index))
     ledger.events.worked_on += len(page.lines) + len(page.back_pay) + len(page.payments)
     return OK
+
+
+def _parse_page(raw: bytes, rules: int) -> Page:
+    """Under older rules, refuse all that 0.9.0 refuses."""
+    if rules >= Rules.BOOKS:
+        return arguments.json(raw, Page, "page")
+    page: Page = versioned.upgrade(arguments.json(raw, versioned.type_at(Page, rules), "page"))
+    if any(each.weight_ms > MOST for each in page.lines):
+        raise RefusedError("ERR invalid page: the JSON does not have the documented fields")
+    return page
 
 
 def put_page(ledger: Ledger, row: PageRow) -> None:
@@ -101,10 +153,15 @@ def commit(ledger: Ledger, context: Context, words: Words) -> Reply:
     if record.complete_at is None:
         if ledger.payouts[name].done < ledger.payouts[name].total:
             raise RefusedError(f"ERR payout '{name}' has not claimed all points yet")
-        if not has_pages(ledger, name, sha256, pages):
+        checked = [each for n, each in sorted(ledger.books.checked.items()) if n < pages and each.sha256 == sha256]
+        if not has_pages(ledger, name, sha256, pages) or (context.rules >= Rules.BOOKS and len(checked) < pages):
             raise RefusedError(
                 f"ERR another run has recorded other amounts for payout '{name}': run it again"
             )
+        if context.rules >= Rules.BOOKS:
+            booking.require_current(ledger)
+            budget.check_totals(ledger, of_period, checked, totals)
+            ledger.books.checked.clear()
         of_period = msgspec.structs.replace(of_period, sha256=sha256, pages=pages, totals=totals)
         payouts.complete(ledger, context, msgspec.structs.replace(record, of_period=of_period))
     return payouts.describe(ledger, context, name)
@@ -117,19 +174,25 @@ def has_pages(ledger: Ledger, name: str, sha256: str, pages: int) -> bool:
 
 
 @_admin(
-    "PERIOD PAGE name page",
+    "PERIOD PAGE name page [FULL]",
     kind=READ,
-    words=4,
+    words=(4, 5),
     slow=True,
     nested=False,
     help="Returns a page of the recorded result of a period's payout as JSON",
 )
-def read_page(ledger: Ledger, _context: Context, words: Words) -> Reply:
+def read_page(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """A client of 0.9.0 does not say FULL. It knows no newer field, and would export without an approval."""
     name, number = arguments.claim_id(words[2], "payout"), integer(words[3], "page", low=0)
     record = ledger.payout_records.get(name)
     if record is None or record.of_period is None or number >= record.of_period.pages:
         raise RefusedError(f"ERR payout '{name}' has no recorded page {number}")
-    return msgspec.json.encode(Page.unpack(ledger.pay_pages[key(str(number), name)].content))
+    page = Page.unpack(ledger.pay_pages[key(str(number), name)].content)
+    if arguments.options(words[4:], (), ("full",)):
+        return msgspec.json.encode(page)
+    if ledger.plans.requires_approval(context.at_ms) and record.paid_at is None and record.undone is None:
+        booking.require_approval(ledger, context, book_of(ledger, words[2]))
+    return msgspec.json.encode(versioned.without_newer(page, Rules.PERIODS))
 
 
 def _of_period(ledger: Ledger, raw_name: bytes) -> tuple[PayoutRecord, OfPeriod]:

@@ -7,10 +7,13 @@ evaluates time zone rules, and a boundary holds even if the cluster is down at t
 from __future__ import annotations
 
 from bisect import bisect_right
+from typing import Literal
 
 import msgspec
 
 from super_node.ledger.field_types import Long, Spans, Time
+
+Unit = Literal["month", "week", "day"]
 
 MAX_KEPT, MIN_KEPT = 100, 2  # closed periods whose figures the ledger keeps
 ALL_KEPT = 2_000_000  # periods × followers, within those two bounds
@@ -36,6 +39,11 @@ class Period(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="period
         if self.closed_at is None:
             return "running" if at_ms < self.until else "closing"
         return "expired" if self.expired_at else "closed"
+
+
+def unit_of(period_name: str) -> Unit:
+    """Return a period's unit, as payouts.period names it: month, week or day."""
+    return "week" if "W" in period_name else "day" if period_name.count("-") == 2 else "month"
 
 
 class Periods:

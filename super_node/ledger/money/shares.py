@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Any
 
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.measurement.uptime import Outage
@@ -12,12 +13,14 @@ from super_node.ledger.money.tally import Figures, Part, Tally, counted_until
 from super_node.ledger.points.balances import claim_of
 from super_node.ledger.points.claims import PayoutRecord
 from super_node.ledger.state import Ledger
+from super_node.runtime.rules import NEWEST
 
 
 def payouts_by_period(ledger: Ledger) -> dict[str, PayoutRecord]:
     """Return the payout of each period that has one, oldest payout first. An undone payout does not count."""
     records = ledger.payout_records.values()
-    return {each.of_period.period: each for each in records if each.of_period and each.undone_at is None}
+    live = ((each.of_period.period, each) for each in records if each.of_period and each.undone_at is None)
+    return {period: each for period, each in live if period}
 
 
 class PeriodReader:
@@ -38,7 +41,7 @@ class PeriodReader:
             timesheet = ledger.timesheet_of(follower)
             until = counted_until(follower, timesheet)
             if ledger.periods.number_at(until) == period.number:
-                return tally.cut_at(until, period, follower, timesheet, terms)
+                return tally.cut_at(until, period, follower, timesheet, terms, NEWEST)
         return tally.figures(period, terms)
 
     def payable_points(self, follower: Follower, figures: Figures) -> int:
@@ -57,14 +60,19 @@ class PeriodReader:
         claim = claim_of(self._ledger, follower, name)
         return claim.amount if claim else 0
 
-    def shares(self, follower: Follower, figures: Figures) -> list[Share]:
-        """Return one share for each owner that the follower had, the latest owner first."""
+    def shares(self, follower: Follower, figures: Figures, *, full: bool = False) -> list[Share]:
+        """Return one share for each owner that the follower had, the latest owner first. full: with the
+        fields of Rules.BOOKS."""
         by_owner: dict[str, list[Part]] = {}
         for part in reversed(figures.parts):
             by_owner.setdefault(part.owner, []).append(part)
         shares, left = [], self.payable_points(follower, figures) if by_owner else 0
         for owner, parts in by_owner.items():
-            sums = {name: sum(getattr(each, name) for each in parts) for name in _SUMMED}
+            sums: dict[str, Any] = {name: sum(int(getattr(each, name)) for each in parts) for name in _SUMMED}
+            if full:
+                group = parts[0].group
+                sums["group"] = self._ledger.terms.of(follower.id).group if group is None else group
+                sums["excused_ms"] = sum(each.excused_ms for each in parts)
             payable = min(max(0, sums["points"]), left)
             shares.append(Share(follower=follower.id, owner=owner, payable_points=payable, **sums))
             left -= payable

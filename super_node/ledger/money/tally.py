@@ -8,14 +8,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from typing import Annotated
 
 import msgspec
 
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.terms import Terms
-from super_node.ledger.field_types import Long, Spans, Time
+from super_node.ledger.field_types import Long, Spans, Time, Wide, wide
 from super_node.ledger.measurement.uptime import Timesheet, Totals, overlap_ms
 from super_node.ledger.money.periods import Period, Periods
+from super_node.runtime.rules import Rules
 
 
 class Cut(msgspec.Struct, array_like=True, gc=False):
@@ -42,12 +44,19 @@ class Part(msgspec.Struct, array_like=True, gc=False):
 
     owner: str
     until: Time
-    weight_ms: Long = 0  # weight × time enrolled
+    weight_ms: Wide = 0  # weight × time enrolled
     up_ms: Long = 0
     down_ms: Long = 0
     maintenance_ms: Long = 0
     unmeasured_ms: Long = 0
     points: Long = 0
+    excused_ms: Annotated[Long, Rules.BOOKS] = 0  # the part of the maintenance that was measured as down
+    group: Annotated[str | None, Rules.BOOKS] = None  # the follower's at the part's end; None: not recorded
+
+    def packed(self) -> tuple[object, ...]:
+        """Return the fields for a tally. Under older rules, it must not have those of Rules.BOOKS."""
+        fields = msgspec.structs.astuple(self)
+        return fields if self.excused_ms or self.group is not None else fields[:-2]
 
 
 class Figures(msgspec.Struct, array_like=True, gc=False):
@@ -137,10 +146,10 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
 
     def keep(self, period: Period, figures: Figures) -> None:
         """Store the figures of a period."""
-        self.kept[period.number] = _encode(figures)
+        self.kept[period.number] = _encode((figures.period, figures.gained_before, [each.packed() for each in figures.parts]))
 
     def cut_at(
-        self, at_ms: int, period: Period, follower: Follower, timesheet: Timesheet, terms: Terms
+        self, at_ms: int, period: Period, follower: Follower, timesheet: Timesheet, terms: Terms, rules: int
     ) -> Figures:
         """Add what the follower has gained since the latest cut to a period, and return that period's
         figures. at_ms: the moment up to which the timesheet is counted."""
@@ -155,7 +164,8 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
             figures.parts.append(Part(terms.owner, at_ms))
         part = figures.parts[-1]
         part.until = max(part.until, at_ms)
-        part.weight_ms += terms.weight * enrolled
+        part.weight_ms = wide(int(part.weight_ms) + terms.weight * enrolled)
+        part.group = terms.group if rules >= Rules.BOOKS else None
         part.up_ms += up
         part.down_ms += down
         part.maintenance_ms += maintenance
@@ -165,7 +175,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         self.keep(period, figures)
         return figures
 
-    def excuse(self, spans: Spans, periods: Iterable[Period], terms: Terms) -> list[Period]:
+    def excuse(self, spans: Spans, periods: Iterable[Period], terms: Terms, rules: int) -> list[Period]:
         """Count these spans of downtime as maintenance. Return those of the periods that have changed."""
         excused_ms = overlap_ms(spans, self.cut.at)
         self.cut.down_ms -= excused_ms
@@ -177,6 +187,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
                 excused_ms = min(overlap_ms(spans, part.until) - overlap_ms(spans, begin), part.down_ms)
                 part.down_ms -= excused_ms
                 part.maintenance_ms += excused_ms
+                part.excused_ms += excused_ms if rules >= Rules.BOOKS else 0
                 begin, total_ms = part.until, total_ms + excused_ms
             if total_ms:
                 self.keep(period, figures)

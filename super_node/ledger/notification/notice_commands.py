@@ -191,7 +191,10 @@ def list_payments(ledger: Ledger, _context: Context, words: Words) -> Reply:
         return [0, [], []]
     page = Page.unpack(ledger.pay_pages[key(str(number), payout)].content)
     payments: list[Reply] = []
+    book = ledger.books.payouts.get(payout) if record and record.paid_at is not None else None
     for each in page.payments:
+        if book and book.is_unpaid(each.owner):  # its owner must not read that the money was sent
+            continue
         email = ledger.owners[each.owner].email if each.owner in ledger.owners else ""
         money = [of_period.totals.currency, each.amount, each.carried, each.held]
         payments.append([each.owner, each.name, email, *money])

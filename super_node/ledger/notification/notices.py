@@ -23,6 +23,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     expired    a period  how many periods are kept
     account    an owner's name                                    from and to which account, abbreviated
     email      an owner's name                                    to which address, abbreviated
+    sent       an owner's name                                    amount, currency, payout; likewise `returned`
 """
 
 from __future__ import annotations
@@ -65,6 +66,8 @@ REPEATED_BAN = 2  # in `of`
 WARNING, BAN, BAN_OVER, PARDON = "warning", "ban", "ban over", "pardon"
 PAYOUT, PAID, UNDONE = "payout", "paid", "undone"
 EXCUSED, COUNTED, OUTBOX = "excused", "counted", "outbox"
+NO_PERIOD = "none"  # of a payout that only pays what is owed
+SENT, RETURNED = "sent", "returned"
 EXPIRED = "expired"
 ACCOUNT, EMAIL = "account", "email"
 UNMEASURED, MEASURED = "unmeasured", "measured"

@@ -174,7 +174,7 @@ class PayoutRow(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=
 
 
 class OfPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What the payout of a period has besides its claims. plan: JSON, which only pay/ reads.
+    """What a payout of money has besides its claims. period: "" if it only pays what is owed. plan: JSON.
 
     sha256, pages, totals: of its result, once the payout is complete.
     rules: the version under which the payout began; 0 before Rules.PAYOUT_RULES."""

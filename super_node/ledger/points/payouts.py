@@ -21,6 +21,7 @@ from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, com
 from super_node.ledger import arguments, versioned
 from super_node.ledger.arguments import integer
 from super_node.ledger.enrollment.followers import MEMBER, Follower
+from super_node.ledger.money import booking
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification import notices
 from super_node.ledger.points.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, claim_of, free_id, make_claim
@@ -124,9 +125,10 @@ def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Once, in pieces like the payout, which is over from the first piece on."""
     name, begin = _name(words[2]), integer(words[3], "from", low=0)
     record = _record(ledger, name)
+    booking.before_undo(ledger, record)
     if record.paid_at is not None:
         raise RefusedError(f"ERR payout '{name}' is paid: correct balances with REWARD ADJUST")
-    if record.of_period and record.undone is None:
+    if record.of_period and record.of_period.period and record.undone is None:
         latest = next(reversed(payouts_by_period(ledger).values()))
         if latest is not record:
             raise RefusedError(
@@ -145,6 +147,8 @@ def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
     if record.undone is None or undone > record.undone:
         undone_at = context.at_ms if undone == total else None
         keep(ledger, context, record, undone=undone, undone_at=undone_at)
+        if record.undone is None and record.of_period:
+            booking.payout_changed(ledger, context, name)
         if undone_at is not None and record.complete_at is not None:  # else no owner has heard of it
             ledger.notices.add(context, notices.UNDONE, name, text=_period_of(record))
     return [end, total, _claims(ledger, name, begin, end)]
@@ -162,10 +166,18 @@ def paid(ledger: Ledger, context: Context, words: Words) -> Reply:
     record = _record(ledger, name)
     if record.complete_at is None or record.undone is not None:
         raise RefusedError(f"ERR payout '{name}' {'was undone' if record.complete_at else 'is not complete'}")
+    booking.before_paid(ledger, context, record)
     if record.paid_at is None:
-        keep(ledger, context, record, paid_at=context.at_ms)
-        ledger.notices.add(context, notices.PAID, name, text=_period_of(record))
+        mark_paid(ledger, context, record)
     return OK
+
+
+def mark_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
+    """Record that a payout's money is sent, and notify the owners."""
+    keep(ledger, context, record, paid_at=context.at_ms)
+    ledger.notices.add(context, notices.PAID, record.name, text=_period_of(record))
+    if record.of_period:
+        booking.payout_changed(ledger, context, record.name)
 
 
 @_payout(
@@ -299,7 +311,8 @@ def begin_payout(
             "of_period": of_period,
         }
         keep(ledger, context, PayoutRecord(**fields, begun_at=context.at_ms, applied_index=context.index))
-    payout = ledger.payouts[name] = Payout(len(ledger.followers.in_order), least)
+    claims_points = of_period is None or of_period.period
+    payout = ledger.payouts[name] = Payout(len(ledger.followers.in_order) if claims_points else 0, least)
     return payout
 
 
@@ -343,10 +356,13 @@ def complete(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     """Record that a payout is ready to be paid, and notify the owners."""
     keep(ledger, context, record, complete_at=context.at_ms)
     ledger.notices.add(context, notices.PAYOUT, record.name, text=_period_of(record))
+    if record.of_period:
+        booking.payout_changed(ledger, context, record.name)
 
 
 def _period_of(record: PayoutRecord) -> str:
-    return record.of_period.period if record.of_period else ""
+    """A notice without a period is about points."""
+    return (record.of_period.period or notices.NO_PERIOD) if record.of_period else ""
 
 
 def _claims(ledger: Ledger, name: str, begin: int, end: int) -> list[Reply]:

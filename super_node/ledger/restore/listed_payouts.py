@@ -1,4 +1,4 @@
-"""Adds the payout of a period to a restored ledger, when only the payout's list is left."""
+"""Adds a payout of money to a restored ledger, when only the payout's list is left."""
 
 from __future__ import annotations
 
@@ -8,17 +8,21 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.commands import RefusedError
-from super_node.ledger.money.payments import ROWS_A_PAGE, Page, PageRow, Payment, Sums
+from super_node.ledger.enrollment.owner_commands import set_owner
+from super_node.ledger.money import booking, journal
+from super_node.ledger.money.payments import ROWS_A_PAGE, UNOWNED, Page, PageRow, Payment, Sums
 from super_node.ledger.money.period_payouts import put_page
 from super_node.ledger.money.shares import payouts_by_period
 from super_node.ledger.points import payouts
 from super_node.ledger.points.balances import claim_of
-from super_node.ledger.points.claims import Claim, OfPeriod
+from super_node.ledger.points.claims import Claim, OfPeriod, PayoutRecord
+from super_node.ledger.restore.later_books import complete_books
 from super_node.ledger.state import Context, Ledger
 
 
 class PeriodList(NamedTuple):
-    """What the list of a period's payout tells. plan: JSON, with only the currency and the sum."""
+    """What the list of a payout of money tells. period: "" for a payout of what is owed. plan: JSON, with only
+    the currency and the sum."""
 
     payout: str
     period: str
@@ -28,12 +32,22 @@ class PeriodList(NamedTuple):
     serial: int = 0  # larger for a later payout
 
 
-def add_period_from_list(ledger: Ledger, context: Context, listed: PeriodList) -> list[Claim]:
-    """Record the payout as paid, and return the claims that the ledger lacked. No owner is notified.
+class Taken(NamedTuple):
+    """What a list has changed. claims: those that the ledger lacked. accounts: the owners whose account it has
+    replaced. undone: the payouts that its payout has replaced."""
 
-    The result has only payments, from which the next payout reads the carried amounts, and no hash. Raises
+    claims: list[Claim]
+    accounts: list[str]
+    undone: list[str]
+
+
+def add_period_from_list(ledger: Ledger, context: Context, listed: PeriodList) -> Taken:
+    """Record the payout as paid. No owner is notified of it.
+
+    The result has only payments and no hash. Each listed owner is then owed what the list has carried. Raises
     RefusedError if the ledger contradicts the list."""
     name = listed.payout
+    undone = _undo_replaced(ledger, context, listed)
     _check(ledger, listed)
     if name not in ledger.payouts:
         of_period = OfPeriod(listed.period, listed.plan)
@@ -42,7 +56,8 @@ def add_period_from_list(ledger: Ledger, context: Context, listed: PeriodList) -
     if record.complete_at is not None:
         if record.paid_at is None:
             payouts.keep(ledger, context, record, paid_at=context.at_ms)
-        return []
+            complete_books(ledger, context)
+        return Taken([], [], undone)
     unclaimed = [each for each in ledger.followers.in_order if claim_of(ledger, each, name) is None]
     payouts.claim_until(ledger, context, name, payout, payout.total)
     begins = range(0, len(listed.payments), ROWS_A_PAGE)
@@ -54,7 +69,31 @@ def add_period_from_list(ledger: Ledger, context: Context, listed: PeriodList) -
     of_period = msgspec.structs.replace(record.of_period, sha256="", pages=len(begins), totals=listed.totals)
     now = context.at_ms
     payouts.keep(ledger, context, record, of_period=of_period, complete_at=now, paid_at=now)
-    return [claim for each in unclaimed if (claim := claim_of(ledger, each, name))]
+    _clear_unlisted(ledger, context, listed)
+    complete_books(ledger, context)
+    claims = [claim for each in unclaimed if (claim := claim_of(ledger, each, name))]
+    return Taken(claims, _take_accounts(ledger, context, listed), undone)
+
+
+def _undo_replaced(ledger: Ledger, context: Context, listed: PeriodList) -> list[str]:
+    """A period has one payout, so a later one proves that the backup's was undone, and first all after it."""
+    live = [*payouts_by_period(ledger).items()]
+    at = next((at for at, (period, _) in enumerate(live) if period == listed.period), len(live))
+    replaced = [record for _, record in reversed(live[at:])]
+    if not replaced or replaced[-1].name == listed.payout or listed.payout in ledger.payouts:
+        return []
+    if any(each.paid_at is not None or listed.serial < each.begun_at // 1000 for each in replaced):
+        return []
+    for record in replaced:
+        _undo(ledger, context, record)
+    return [each.name for each in replaced]
+
+
+def _undo(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
+    while record.undone_at is None:
+        payouts.undo(ledger, context, [b"REWARD", b"UNDO", record.name.encode(), b"%d" % (record.undone or 0)])
+        complete_books(ledger, context)
+        record = ledger.payout_records[record.name]
 
 
 def _check(ledger: Ledger, listed: PeriodList) -> None:
@@ -65,5 +104,34 @@ def _check(ledger: Ledger, listed: PeriodList) -> None:
         return
     record = ledger.payout_records.get(name)
     if record is None or record.of_period is None or record.of_period.period != listed.period:
-        raise RefusedError(f"ERR payout '{name}' does not pay period {listed.period}")
+        raise RefusedError(f"ERR payout '{name}' does not pay period {listed.period or 'none'}")
     payouts.check_not_undone(record)
+
+
+def _clear_unlisted(ledger: Ledger, context: Context, listed: PeriodList) -> None:
+    """A period's list has every owner that is owed something, so the others were paid or moved before it."""
+    currency, named = listed.totals.currency, {each.owner for each in listed.payments}
+    balances = ledger.books.balances.get(currency, {}).values() if listed.period else ()
+    decimals = journal.decimals_of(listed.totals.total)
+    entries = [
+        journal.credit(journal.CARRIED, each.owner, journal.CLEARING, -each.owed, decimals)
+        for each in balances
+        if each.owed > 0 and each.owner not in named
+    ]
+    reason = f"the list of payout {listed.payout} has no such balance"
+    for begin in range(0, len(entries), journal.ENTRIES_A_PAGE):
+        some = entries[begin : begin + journal.ENTRIES_A_PAGE]
+        booking.post(ledger, context, journal.MOVE, some, currency=currency, decimals=decimals, reason=reason)
+
+
+def _take_accounts(ledger: Ledger, context: Context, listed: PeriodList) -> list[str]:
+    """The ledger did not know the payout, so its list has the newer accounts."""
+    changed = []
+    for each in listed.payments:
+        owner = ledger.owners.get(each.owner)
+        if each.owner.startswith(UNOWNED) or (owner and each.account in ("", owner.account)):
+            continue
+        words = ["OWNER", "SET", each.owner, "ACCOUNT", each.account]
+        set_owner(ledger, context, [word.encode() for word in words])
+        changed.append(each.owner)
+    return changed

@@ -31,6 +31,8 @@ from super_node.ledger.measurement.correction_commands import new_correction
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
 from super_node.ledger.measurement.uptime import UNKNOWN, Measured, Outage, Timesheet, overlap_ms
+from super_node.ledger.money.journal import Transaction
+from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.payments import PageRow
 from super_node.ledger.money.period_payouts import has_pages
 from super_node.ledger.money.periods import Period
@@ -46,6 +48,7 @@ from super_node.ledger.points.claims import (
     PayoutRecord,
     key,
 )
+from super_node.ledger.restore.later_books import take_books
 from super_node.ledger.state import Context, InvariantError, Ledger
 from super_node.runtime.rules import Rules
 
@@ -78,6 +81,8 @@ class Later(NamedTuple):
     periods: Sequence[Period] = ()
     figures: Sequence[FiguresRow] = ()
     pay_pages: Sequence[PageRow] = ()
+    plans: Sequence[PlanChange] = ()
+    journal: Sequence[Transaction] = ()
 
 
 class _Change(NamedTuple):
@@ -107,6 +112,7 @@ def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     adjustments = sorted(later.adjustments, key=lambda each: each.applied_index)
     ledger.adjustments.update({key(each.node, each.id): each for each in adjustments})
     _take_payouts(ledger, later, context)
+    take_books(ledger, later.plans, later.journal, context)
     _take_notices(ledger, later, context)
     _put_in_order(ledger)
 
@@ -291,7 +297,7 @@ def _correct_again(
     periods = ledger.periods
     older = [each for each in periods.overlapping(row.spans) if indexes.get(each.name, 0) < row.applied_index]
     cut = copy(tally.cut)
-    changed = tally.excuse(row.spans, older, ledger.terms.of(row.node))
+    changed = tally.excuse(row.spans, older, ledger.terms.of(row.node), context.rules)
     if max(indexes.values(), default=0) >= row.applied_index:
         tally.cut = cut
     for period in periods.overlapping(row.spans):
@@ -421,7 +427,8 @@ def _take_payouts(ledger: Ledger, later: Later, context: Context) -> None:
             full = msgspec.structs.replace(full, applied_index=context.index)
             ledger.for_mongodb(full)
         ledger.payout_records[record.name] = full
-        payout = ledger.payouts.setdefault(record.name, Payout(everybody, record.least))
+        total = 0 if result and not result.period else everybody  # a payout of what is owed claims nothing
+        payout = ledger.payouts.setdefault(record.name, Payout(total, record.least))
         upto = [by_id[each.node].ordinal + 1 for each in made if each.node in by_id]
         payout.done = max((payout.done, *(each for each in upto if each <= payout.total)))
         # A follower that had taken a forgotten one's ordinal now has a new one, beyond the payout's total.

@@ -15,6 +15,7 @@ from super_node.ledger.enrollment.followers import ACTIVE, KEPT_OUTCOMES, OUTSID
 from super_node.ledger.enrollment.roster import why_not_up
 from super_node.ledger.enrollment.terms import Away, Terms
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, UP, Timesheet, Totals
+from super_node.ledger.money.plans import Plan
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import period_times
 from super_node.ledger.state import Ledger
@@ -94,6 +95,7 @@ class Board(msgspec.Struct, frozen=True, eq=False):
     unstored_since: int | None = None
     made_s: float = 0.0
     cpu_s: float = 0.0
+    plan: Plan | None = None  # of the running period
 
 
 def rows_of(

@@ -1,9 +1,11 @@
 """Previews, makes, undoes and lists payouts, and assembles their files.
 
     period_payout.py   pays money for a period: start with `pay_period`
+    owed_payout.py     pays what the books owe, without a period
     points_payout.py   claims whole balances, without a period
-    runs.py            what both share, including `undo` and `mark_paid`
-    payment_files.py   the files for a bank or a wallet
+    runs.py            what all three share, including `undo` and `mark_paid`
+    exports.py         approves a payout, and drafts and records its payment files
+    payment_files.py   assigns payments to the files for a bank or a wallet
     statements.py      the owners' statements, and the payout's record
     money_list.py      a period's payout as rows or JSON, and its warnings
     periods.py         finds a period, and reports its figures

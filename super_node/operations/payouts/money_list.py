@@ -12,6 +12,9 @@ import msgspec
 from super_node.database.documents import to_date
 from super_node.database.xlsx import Cell
 from super_node.ledger.measurement.uptime import percent
+from super_node.ledger.money.journal import DUE
+from super_node.pay.books import PaymentState
+from super_node.pay.money import display
 from super_node.ledger.money.payments import UNOWNED, Payment
 from super_node.pay.compute import Result
 from super_node.pay.plan import Plan, thresholds
@@ -31,10 +34,15 @@ def rows(name: str, period: Period, result: Result, serial: int, *, typed: bool)
     for each in result.payments:
         texts = [name, period.name, each.owner, each.name, each.account]
         if not typed:
-            texts = [f"'{text}" if text.startswith(("=", "+", "-", "@")) else text for text in texts]
+            texts = [*map(as_csv_text, texts)]
         amount, carried = (Decimal(money) if typed else money for money in (each.amount, each.carried))
         note = ", ".join(filter(None, ("" if serial else "dry run", note_of(each))))
         yield *texts, amount, result.totals.currency, carried, note, serial
+
+
+def as_csv_text(text: str) -> str:
+    """Return a text with a leading apostrophe if a spreadsheet would evaluate it."""
+    return f"'{text}" if text.startswith(("=", "+", "-", "@")) else text
 
 
 def note_of(payment: Payment) -> str:
@@ -47,7 +55,7 @@ def for_programs(period: Period, plan: Plan, result: Result) -> dict[str, Any]:
     """Return the fields that --period adds to --json."""
     asdict, steps = msgspec.structs.asdict, thresholds(plan)
     return {
-        "period": period.name,
+        "period": period.name or None,
         "from": to_date(period.begins_at or None),
         "until": to_date(period.until or None),
         "timezone": period.zone,
@@ -73,16 +81,23 @@ def warnings(period: Period, plan: Plan, result: Result) -> Iterator[str]:
             f"period {period.name} has only {math.floor(1000 * part) / 10}% of its full length, but the "
             "pool is not reduced; --pool sets another amount"
         )
-    for step in plan.steps:
+    budgets, groups = plan.by_group(), {line.group for line in result.lines}
+    if unused := [group for group in budgets if group and group not in groups]:
+        yield f"no service is in these groups, so their budgets stay unspent: {some(unused)}"
+    if budgets[""].pool == "0" and (outside := [line.follower for line in result.lines if not line.group]):
+        yield f"{counted(len(outside), 'service')} in no group with a budget, and so not paid: {some(outside)}"
+    if debts := [f"{each.name} {display(each.debt)}" for each in result.payments if each.debt != "0"]:
+        yield f"negative balances are withheld from this payout: {some(debts)}"
+    for step in dict.fromkeys(step for each in budgets.values() for step in each.steps):
         if 0 < Decimal(step.uptime_percent) < 1:
             yield f"the step at {step.uptime_percent}% uptime pays a service that is almost always down"
     if flagged := [line for line in result.lines if line.flagged]:
         named = (
-            f"{each.follower} ({100 * (each.up_ms + each.down_ms) // each.enrolled_ms}%)" for each in flagged
+            f"{each.follower} ({100 * (each.up_ms + each.down_ms + each.excused_ms) // each.enrolled_ms}%)" for each in flagged
         )
         yield (
             f"{counted(len(flagged), 'service')} flagged and not paid, because too little time was measured "
-            f"(payouts.min_measured_percent is {plan.min_measured_percent}): {_some([*named])}"
+            f"(payouts.min_measured_percent is {plan.min_measured_percent}): {some([*named])}"
         )
     for each in result.payments:
         if each.account_changed_at and Decimal(each.amount):
@@ -90,14 +105,33 @@ def warnings(period: Period, plan: Plan, result: Result) -> Iterator[str]:
             yield f"the account of {each.name} changed on {when}: confirm {each.account} with the owner"
     held = [each.owner for each in result.payments if each.held == "no account"]
     if unowned := [each.removeprefix(UNOWNED) for each in held if each.startswith(UNOWNED)]:
-        yield f"{counted(len(unowned), 'service')} without an owner; the money is carried: {_some(unowned)}"
+        yield f"{counted(len(unowned), 'service')} without an owner; the money is carried: {some(unowned)}"
     if owners := [each for each in held if not each.startswith(UNOWNED)]:
-        yield f"{counted(len(owners), 'owner')} without an account; the money is carried: {_some(owners)}"
+        yield f"{counted(len(owners), 'owner')} without an account; the money is carried: {some(owners)}"
     if taken := [each.follower for each in result.lines if each.payable_points < each.points]:
         effect = "are not paid again" if plan.basis == "points" else "this payout pays in full all the same"
-        yield f"other claims have taken points of this period, which {effect}: {_some(taken)}"
+        yield f"other claims have taken points of this period, which {effect}: {some(taken)}"
 
 
-def _some(names: Sequence[str]) -> str:
+def payment_warnings(result: Result, payments: Sequence[PaymentState], *, is_paid: bool) -> Iterator[str]:
+    """Yield what has happened to a complete payout's payments that the payer should know."""
+    rows = {each.owner: each for each in result.payments}
+    for each in payments:
+        if each.state == DUE and each.account != rows[each.owner].account:
+            yield (
+                f"the account of {rows[each.owner].name} has changed since the payout was made: confirm "
+                f"{each.account or 'a new account'} with the owner"
+            )
+    waiting = [each for each in payments if is_paid and each.state == DUE]
+    if waiting:
+        named = [f"{rows[it.owner].name} {display(it.amount, it.currency)} ({it.id})" for it in waiting]
+        yield (
+            f"in no payment file, and so still due: {some(named)}. If you have paid one by hand, run `money "
+            "confirm PAYMENT`; to pay it with a later payout, run `money return PAYMENT --reason TEXT`"
+        )
+
+
+def some(names: Sequence[str]) -> str:
+    """Return the first names for a warning, and how many more there are."""
     more = f", and {len(names) - _MOST_NAMED:,} more (see --json)" if len(names) > _MOST_NAMED else ""
     return ", ".join(names[:_MOST_NAMED]) + more

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from super_node.operations.payouts.runs import all_claims, decode_reply
+from super_node.pay.books import Balance, PaymentState, read_balances, read_payments
 from super_node.pay.reading import Payout, Period, list_payouts, list_periods
-from super_node.runtime.asking import Asker, OldRulesError
+from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 
 
@@ -26,6 +27,8 @@ class Overview(NamedTuple):
     payouts: list[Payout]
     unpaid_periods: list[Period]
     own_claims: list[WaitingClaim]
+    left_due: list[PaymentState]  # payments that are not paid although their payout is marked as paid
+    owed: list[Balance]
 
 
 def read_overview(cluster: Asker, progress: Progress = quiet) -> Overview:
@@ -36,12 +39,20 @@ def read_overview(cluster: Asker, progress: Progress = quiet) -> Overview:
         if each.followers is None:  # an older release kept no sums
             points = [n for _, n in all_claims(cluster, "DUE", each.name, progress=progress)]
             each.followers, each.points = len(points), sum(points)
-    return Overview(payouts, _unpaid_periods(cluster), _waiting_claims(cluster, progress))
+    return Overview(payouts, _unpaid_periods(cluster), _waiting_claims(cluster, progress), *_open_money(cluster, payouts))
 
 
 def mark_claim_paid(cluster: Asker, follower: str, claim_id: str) -> int:
     """Mark an own claim as paid. Return when it was first marked, in ms."""
     return decode_reply(cluster.ask("REWARD", "SETTLE", follower, claim_id), int, "SETTLE")
+
+
+def _open_money(cluster: Asker, payouts: list[Payout]) -> tuple[list[PaymentState], list[Balance]]:
+    paid = {each.name for each in payouts if each.paid_at}
+    try:
+        return [each for each in read_payments(cluster, "OPEN") if each.payout in paid], read_balances(cluster, "OWED")
+    except (OldRulesError, NoPermissionError):
+        return [], []
 
 
 def _unpaid_periods(cluster: Asker) -> list[Period]:

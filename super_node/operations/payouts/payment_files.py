@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from pathlib import PurePath
@@ -11,10 +11,9 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.clients import accounts
-from super_node.ledger.money.payments import Payment
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.plan import Plan
-from super_node.pay.transfers import Format, Order, parts, total_of
+from super_node.pay.transfers import Format, Order, Transfer, parts, total_of
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 
@@ -30,6 +29,7 @@ class FileRequest(NamedTuple):
 
     names: Mapping[str, str]  # the file's name for each wanted key of FORMATS; further parts are NAME-2.ext
     execute_on: date | None = None  # for SEPA; by default the day on which the payout began
+    reissue: bool = False  # write an exported file again under the current settings
 
     def order(
         self, payout: str, period: str, currency: str, begun_at_ms: int, settings: PayoutSettings
@@ -74,16 +74,18 @@ class PaymentFiles(NamedTuple):
 
     export: Export
     contents: dict[str, dict[str, bytes]]  # by format and file name
-    unit_warning: str  # unless empty, the user must see it before they get the files
+    risks: list[str]  # warnings that the user must see before they get the files
+    transfers: dict[str, Sequence[Transfer]]  # by format
 
 
-def check(request: FileRequest, settings: PayoutSettings, plan: Plan, *, any_unit: bool = False) -> None:
-    """Raise PaymentFileError if a requested format cannot express the plan. any_unit: as for `assemble`."""
+def check(request: FileRequest, settings: PayoutSettings, plan: Plan, *, any_unit: bool = False, skip: Collection[str] = ()) -> None:
+    """Raise PaymentFileError if a requested format cannot express the plan. any_unit: as for `assemble`.
+    skip: the formats whose files do not depend on these settings."""
     if request.execute_on is not None and "sepa" not in request.names:
         raise PaymentFileError("--execute-on is the date of a SEPA file: add --sepa FILE")
     # Beside other formats, `assemble` leaves out the payments in a wrong unit, and the other owners are paid.
     needs_unit = len(request.names) == 1 and not any_unit
-    for name in request.names:
+    for name in (each for each in request.names if each not in skip):
         try:
             FORMATS[name].check(settings, plan.currency, plan.decimals)
             if needs_unit and (problem := FORMATS[name].wrong_unit(settings, plan.currency)):
@@ -105,48 +107,56 @@ def _check_checksum(name: str, settings: PayoutSettings) -> None:
 
 
 def assemble(
-    request: FileRequest, order: Order, payments: Sequence[Payment], *, any_unit: bool = False
+    request: FileRequest,
+    order: Order,
+    payments: Sequence[Transfer],
+    *,
+    any_unit: bool = False,
+    settled: Mapping[str, tuple[Order, Sequence[Transfer]]] | None = None,
 ) -> PaymentFiles:
-    """Return the requested files, after `check` has passed. any_unit: see safe.takes_any_unit."""
+    """Return the requested files, after `check` has passed. any_unit: see safe.takes_any_unit.
+
+    settled: what the formats have that were exported before. They take none of `payments`."""
+    settled, risks = settled or {}, []
     unfit = {
         name: form.wrong_unit(order.settings, order.currency)
         or ("" if name in request.names else f"its account requires --{name}")
         for name, form in FORMATS.items()
     }
-    unit_warning = ""
+    unfit |= {name: f"the --{name} file was written without it: see `money return`" for name in settled}
     if any_unit and "safe" in request.names:
-        unfit["safe"], unit_warning = (
-            "",
-            safe.unit_warning(order, request.names["safe"], safe.payable(payments)),
-        )
+        unfit["safe"] = ""
+        risks += filter(None, [safe.unit_warning(order, request.names["safe"], safe.payable(payments))])
     taken, left_out = _assign(payments, unfit)
-    export = Export(order.currency, [], left_out, [])
-    contents: dict[str, dict[str, bytes]] = {name: {} for name in request.names}
+    files = PaymentFiles(Export(order.currency, [], left_out, []), {}, risks, {})
     for name, first in request.names.items():
+        its_order, files.transfers[name] = settled.get(name, (order, taken[name]))
         # Scripts expect the file, so a wrong unit gives a file without rows.
-        is_blank = name == "safe" and bool(unfit[name] and safe.payable(payments))
-        for number, part in enumerate([[]] if is_blank else parts(FORMATS[name], taken[name]), 1):
-            file = (
-                first if number == 1 else str(PurePath(first).with_stem(f"{PurePath(first).stem}-{number}"))
-            )
-            contents[name][file] = FORMATS[name].encode(order, number, part)
-            token = order.settings.token if name == "safe" and part else None
-            export.files.append(FileSummary(name, file, len(part), total_of(part), token))
-        if is_blank:
-            export.warnings.append(
-                f"{first} has only its header: correct payouts.token, and repeat the command"
-            )
-        elif not taken[name]:
-            export.warnings.append(f"{first} was not written: no payment fits --{name}")
-    export.warnings.extend(_sepa_warnings(order, taken["sepa"]))
-    return PaymentFiles(export, contents, unit_warning)
+        is_blank = name == "safe" and name not in settled and bool(unfit[name] and safe.payable(payments))
+        _add_files(files, name, first, its_order, is_blank=is_blank)
+    return files
+
+
+def _add_files(files: PaymentFiles, name: str, first: str, order: Order, *, is_blank: bool) -> None:
+    transfers, export, files.contents[name] = files.transfers[name], files.export, {}
+    for number, part in enumerate([[]] if is_blank else parts(FORMATS[name], transfers), 1):
+        file = first if number == 1 else str(PurePath(first).with_stem(f"{PurePath(first).stem}-{number}"))
+        files.contents[name][file] = FORMATS[name].encode(order, number, part)
+        token = order.settings.token if name == "safe" and part else None
+        export.files.append(FileSummary(name, file, len(part), total_of(part), token))
+    if is_blank:
+        export.warnings.append(f"{first} has only its header: correct payouts.token, and repeat the command")
+    elif not transfers:
+        export.warnings.append(f"{first} was not written: no payment fits --{name}")
+    elif name == "sepa":
+        export.warnings.extend(_sepa_warnings(order, transfers))
 
 
 def _assign(
-    payments: Sequence[Payment], unfit: Mapping[str, str]
-) -> tuple[dict[str, list[Payment]], list[LeftOut]]:
+    payments: Sequence[Transfer], unfit: Mapping[str, str]
+) -> tuple[dict[str, list[Transfer]], list[LeftOut]]:
     """Return each format's payments, and the others. unfit: why a format takes none, or ""."""
-    taken: dict[str, list[Payment]] = {name: [] for name in FORMATS}
+    taken: dict[str, list[Transfer]] = {name: [] for name in FORMATS}
     left_out = []
     for each in (each for each in payments if Decimal(each.amount)):
         name = next((name for name, form in FORMATS.items() if form.ACCOUNT.fullmatch(each.account)), None)
@@ -159,12 +169,12 @@ def _assign(
     return taken, left_out
 
 
-def _sepa_warnings(order: Order, payments: Sequence[Payment]) -> Iterator[str]:
+def _sepa_warnings(order: Order, payments: Sequence[Transfer]) -> Iterator[str]:
     if payments and (abroad := sepa.outside_eea(order, payments)):
         yield (
             "a SEPA transfer from or to a bank outside the EEA requires the payer's postal address, and some "
-            "banks also require the recipient's address or BIC. The file has neither, so ask your bank "
-            f"whether it adds them. This concerns: {', '.join(each.owner for each in abroad)}"
+            "banks also require the recipient's. Set payouts.payer_town and the other keys of the address, "
+            f"or ask your bank whether it adds it. This concerns: {', '.join(each.owner for each in abroad)}"
         )
     if nameless := [each.owner for each in payments if not sepa.recipient(each)]:
         yield f"the SEPA file has the id instead of a name without letters or digits: {', '.join(nameless)}"

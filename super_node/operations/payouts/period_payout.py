@@ -1,4 +1,4 @@
-"""Pays a closed period under the pay plan. ledger/money/period_payouts.py describes the commands."""
+"""Pays a closed period under its pay plan. ledger/money/period_payouts.py describes the commands."""
 
 from __future__ import annotations
 
@@ -9,13 +9,15 @@ import msgspec
 
 from super_node.ledger.money.payments import ROWS_A_PAGE, Page
 from super_node.operations.payouts import money_list, payment_files, runs
-from super_node.operations.payouts.payment_files import NO_FILES, FileRequest, PaymentFiles
+from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
 from super_node.operations.payouts.periods import find_period
 from super_node.operations.payouts.runs import Claim, Run
-from super_node.pay import record, safe
+from super_node.operations.plans import choose_plan
+from super_node.pay import record
+from super_node.pay.books import PaymentState, PayoutState, finish_booking, read_payments, read_payout_state
 from super_node.pay.compute import PlanError, Result
-from super_node.pay.plan import Plan, plan_of
-from super_node.pay.reading import Payout, Period, as_payout, find_payout, frozen_plan, list_periods
+from super_node.pay.plan import Plan
+from super_node.pay.reading import Payout, Period, as_payout, find_payout, frozen_plan, list_payouts, list_periods
 from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
@@ -23,7 +25,9 @@ from super_node.settings import ConfigError, PayoutSettings, ambiguities
 
 
 class PeriodPayout(NamedTuple):
-    """The outcome of `pay_period`."""
+    """The outcome of `pay_period` and `pay_owed`. unit: what the plan's amounts are for.
+
+    is_computed: this run has computed the recorded result, so it need not be recomputed before an export."""
 
     name: str
     run: Run
@@ -31,13 +35,26 @@ class PeriodPayout(NamedTuple):
     plan: Plan
     result: Result
     warnings: list[str]
+    unit: str = ""
     recorded: Payout | None = None  # None for a dry run
-    files: PaymentFiles | None = None  # None for a dry run, or if none were requested
+    is_computed: bool = False
+    books: PayoutState | None = None  # None for a dry run, or while the cluster has no books
+    payments: list[PaymentState] = []  # noqa: RUF012  # never changed
 
     @property
     def serial(self) -> int:
         """A number that is larger for a later payout: the Unix time at which it began. 0 for a dry run."""
         return (self.recorded.begun_at or 0) // 1000 if self.recorded else 0
+
+    @property
+    def listed(self) -> Result:
+        """The result with the accounts that the payments go to, which an owner may have replaced since."""
+        accounts = {each.owner: each.account for each in self.payments}
+        rows = [
+            each if accounts.get(each.owner, each.account) == each.account else msgspec.structs.replace(each, account=accounts[each.owner])
+            for each in self.result.payments
+        ]
+        return msgspec.structs.replace(self.result, payments=rows)
 
 
 def pay_period(
@@ -52,71 +69,104 @@ def pay_period(
     mark_paid: bool = False,
     progress: Progress = quiet,
 ) -> PeriodPayout:
-    """Preview, make or resume a payout. For a complete payout, return its recorded amounts and files again.
+    """Preview, make or resume a payout. For a complete payout, return its recorded amounts again.
 
-    period_name: may be omitted for an existing payout. pool: replaces the plan's pool.
-    mark_paid: first record that an existing payout's money is sent.
-    Raises ClusterError, ConfigError, PlanError and PaymentFileError."""
+    period_name: may be omitted for an existing payout. pool: replaces the plan's pool. files: those that will
+    be exported; a payout that they cannot express is not begun. mark_paid: first record that an existing
+    payout's money is sent. Raises ClusterError, ConfigError, PlanError and PaymentFileError."""
     # Refuse every fault that is known before anything is claimed.
     known = find_payout(cluster, name)
     if mark_paid:
         runs.check_period(known, period_name)
     if dry_run:
         period = find_period(cluster, period_name or (known.period if known else ""), progress)
+        return _preview(cluster, settings, name, Settlement(cluster, period, progress), pool, files, known)
+    period = _payable_period(cluster, name, period_name, known, progress)
+    settlement = Settlement(cluster, period, progress)
+    first: _Computed | None = None
+    if known:
+        warnings = [f"{each}. This payout keeps its recorded plan" for each in ambiguities(settings)]
+        payout = runs.mark_as_paid(cluster, name, progress) if mark_paid else known
+        run = runs.standing(payout)
     else:
-        period = _payable_period(cluster, name, period_name, known, progress)
-    resumed = None if dry_run else known
-    plan = frozen_plan(resumed) if resumed else plan_of(settings, pool)
-    any_unit = known is not None and safe.takes_any_unit(known.rules)
-    payment_files.check(files, settings, plan, any_unit=any_unit)
-    wrong_length = [] if resumed else _wrong_length(settings, pool, period, plan)
-    if wrong_length and not dry_run:
-        raise PlanError(wrong_length[0])
-    if mark_paid and not dry_run:
-        cluster.ask("REWARD", "PAID", name)
-        resumed = find_payout(cluster, name)
-
-    # Compute. A dry run ends here, and a plan or a login that fails does so before anything is claimed.
-    settlement, before = Settlement(cluster, period, progress), (known.followers or 0) if known else 0
-    if resumed:
-        payout, run = resumed, runs.standing(resumed)
-    else:
-        result = settlement.compute(plan)
-        if dry_run:
-            run = _dry_run(period)._replace(claims=_claims(result), claimed_before=before)
-            warnings = [*money_list.warnings(period, plan, result), *settlement.warnings, *wrong_length]
-            return PeriodPayout(name, run, period, plan, result, warnings)
+        plan, unit, warnings = choose_plan(settlement.period_plan, settings, pool)
+        payment_files.check(files, settings, plan)
+        if problem := _wrong_length(unit, pool, period, plan):
+            raise PlanError(problem[0])
+        warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, period.name))
+        # A plan or a login that fails does so before anything is claimed.
+        first = _Computed(_inputs(cluster, name), plan, settlement.compute(plan))
         payout, run = runs.start(cluster, "PERIOD", "START", name, period.name, _json(plan))
         if payout.period != period.name:
             raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")
 
-    # Claim the points, compute again now that nobody else can claim them, and record the amounts.
-    note = run.note + runs.PAY_ONCE * (run.state == "continued") + _plan_note(settings, pool, plan)
-    plan = frozen_plan(payout)  # another run may have begun the payout first, under another plan
+    # Claim the points, and record the amounts. Another run may have begun the payout under another plan.
+    plan = frozen_plan(payout)
+    result: Result | None = None
     if not payout.complete_at:
-        runs.all_claims(cluster, "PAYOUT", name, progress=progress)
-        payout = _record(cluster, name, period, plan, settlement.compute(plan), progress)
+        claims = runs.all_claims(cluster, "PAYOUT", name, progress=progress)
+        is_valid = first and (first.inputs, first.plan, dict(_claims(first.result))) == (_inputs(cluster, name), plan, dict(claims))
+        result = first.result if first and is_valid else settlement.compute(plan)
+        sha256 = record.sha256_of(record.encode(name, period.info, plan, result))
+        payout = record_result(cluster, name, sha256, result, progress)
+        result = result if payout.sha256 == sha256 else None  # another run has completed it first
 
-    # Read back, so that every run returns what the ledger has recorded.
-    result = settlement.recorded(payout)
-    warnings = [*money_list.warnings(period, plan, result), *settlement.warnings]
-    if resumed:
-        warnings += (f"{each}. This payout keeps its recorded plan" for each in ambiguities(settings))
+    is_computed, result = result is not None, result or settlement.recorded(payout)
     run = run._replace(
-        note=note,
+        note=run.note + runs.PAY_ONCE * (run.state == "continued") + _plan_note(settlement, settings, pool, plan),
         claims=_claims(result),
-        claimed_before=before,
+        claimed_before=(known.followers or 0) if known else 0,
         to_pay=run.state != "paid",
         repeated=not mark_paid and (run.repeated or period.payout is not None),
     )
+    warnings = [*money_list.warnings(period, plan, result), *settlement.warnings, *warnings]
+    return with_books(cluster, PeriodPayout(name, run, period, plan, result, warnings, "", payout, is_computed))
 
-    # Assemble the payment files.
-    assembled = None
-    if files.names:
-        payment_files.check(files, settings, plan, any_unit=any_unit)
-        order = files.order(name, period.name, plan.currency, payout.begun_at or 0, settings)
-        assembled = payment_files.assemble(files, order, result.payments, any_unit=any_unit)
-    return PeriodPayout(name, run, period, plan, result, warnings, payout, assembled)
+
+class _Computed(NamedTuple):
+    """A result from before the payout began. It still holds if the inputs and the claimed points are the same.
+    The ledger checks the balances and the accounts."""
+
+    inputs: object
+    plan: Plan
+    result: Result
+
+
+def _inputs(cluster: Asker, name: str) -> object:
+    """Return what changes with a correction or with another payout."""
+    corrections = [(each.name, each.corrected_at) for each in list_periods(cluster)]
+    return corrections, [each for each in list_payouts(cluster) if each.name != name]
+
+
+def with_books(cluster: Asker, payout: PeriodPayout) -> PeriodPayout:
+    """Return a complete payout with the states of its payments, and with the warnings about them."""
+    if (books := read_payout_state(cluster, payout.name)) is None:
+        return payout
+    payments = read_payments(cluster, "PAYOUT", payout.name)
+    is_paid = bool(payout.recorded and payout.recorded.paid_at)
+    warnings = [*payout.warnings, *money_list.payment_warnings(payout.result, payments, is_paid=is_paid)]
+    return payout._replace(books=books, payments=payments, warnings=warnings)
+
+
+def _preview(
+    cluster: Asker,
+    settings: PayoutSettings,
+    name: str,
+    settlement: Settlement,
+    pool: str | None,
+    files: FileRequest,
+    known: Payout | None,
+) -> PeriodPayout:
+    """A period that has a payout cannot be paid again, so its dry run shows what the settings' plan would do."""
+    period = settlement.period
+    plan, unit, warnings = choose_plan(settlement.period_plan, settings, pool, prefer_settings=period.payout is not None)
+    payment_files.check(files, settings, plan)
+    result = settlement.compute(plan)
+    run = _dry_run(period)._replace(claims=_claims(result), claimed_before=(known.followers or 0) if known else 0)
+    warnings += _wrong_length(unit, pool, period, plan)
+    warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, period.name))
+    warnings = [*money_list.warnings(period, plan, result), *settlement.warnings, *warnings]
+    return PeriodPayout(name, run, period, plan, result, warnings, unit)
 
 
 def _payable_period(
@@ -125,7 +175,7 @@ def _payable_period(
     """Return the period, unless it is still running, or it or the name belongs to another payout."""
     if known and known.paid_at and not known.sha256 and not typed:
         # Restored from its list, perhaps into a backup that does not have the period.
-        unknown = Period(known.period, 0, 0, "UTC", 0, "expired", None, known.name)
+        unknown = Period.unknown(known.period, known.name)
         return next((each for each in list_periods(cluster) if each.name == known.period), unknown)
     period = find_period(cluster, typed or (known.period if known else ""), progress)
     if known and known.undone is not None:
@@ -143,15 +193,15 @@ def _payable_period(
     return period
 
 
-def _wrong_length(settings: PayoutSettings, pool: str | None, period: Period, plan: Plan) -> list[str]:
+def _wrong_length(unit: str, pool: str | None, period: Period, plan: Plan) -> list[str]:
     """Return the problem if, for example, a day would be paid with a month's pool or rate."""
     has_rate_by_time = plan.rate is not None and plan.basis == "time"
-    if period.kind == settings.period or not (has_rate_by_time or (plan.pool and pool is None)):
+    if period.kind == unit or not (has_rate_by_time or plan.budgets or (plan.pool and pool is None)):
         return []
     problem = (
-        f"period {period.name} is a {period.kind}, but the plan's amounts are for a {settings.period}: "
-        f"pay it with a plan that has `period: {period.kind}`. The nodes take a new payouts.period when they "
-        "restart"
+        f"period {period.name} is a {period.kind}, but the plan's amounts are for a {unit}: give it a plan "
+        f"with `period: {period.kind}`, using `plan set FILE --from {period.name}`. The nodes take a new "
+        "payouts.period when they restart"
     )
     return [problem]
 
@@ -165,23 +215,23 @@ def _dry_run(period: Period) -> Run:
     return runs.DRY_RUN._replace(note=note, repeated=period.payout is not None)
 
 
-def _plan_note(settings: PayoutSettings, pool: str | None, frozen: Plan) -> str:
+def _plan_note(settlement: Settlement, settings: PayoutSettings, pool: str | None, frozen: Plan) -> str:
     try:
-        is_same = plan_of(settings, pool) == frozen
+        is_same = choose_plan(settlement.period_plan, settings, pool).plan == frozen
     except ConfigError:
         is_same = pool is None
     return "" if is_same else ". The plan is that of the first run, not the one given now"
 
 
-def _record(
-    cluster: Asker, name: str, period: Period, plan: Plan, result: Result, progress: Progress
-) -> Payout:
-    """Store the amounts in the ledger, and return the complete payout."""
-    sha256, pages = record.sha256_of(record.encode(name, period.info, plan, result)), list(_pages(result))
+def record_result(cluster: Asker, name: str, sha256: str, result: Result, progress: Progress) -> Payout:
+    """Store the amounts in the ledger, have it book them, and return the complete payout."""
+    pages = list(_pages(result))
     for number, page in enumerate(pages):
         cluster.ask("PERIOD", "RECORD", name, sha256, str(number), _json(page))
         progress("recording the amounts", number + 1, len(pages))
-    return as_payout(cluster.ask("PERIOD", "COMMIT", name, sha256, str(len(pages)), _json(result.totals)))
+    payout = as_payout(cluster.ask("PERIOD", "COMMIT", name, sha256, str(len(pages)), _json(result.totals)))
+    finish_booking(cluster, progress)
+    return payout
 
 
 def _pages(result: Result) -> Iterator[Page]:

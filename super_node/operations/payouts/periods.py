@@ -10,6 +10,7 @@ from typing import Any
 
 from super_node.ledger.measurement.uptime import Totals
 from super_node.ledger.money.payments import Share
+from super_node.pay.books import read_period_plan
 from super_node.pay.plan import thresholds
 from super_node.pay.reading import Period, find_payout, frozen_plan, list_periods, read_shares
 from super_node.runtime.asking import Asker, ClusterError
@@ -64,7 +65,8 @@ def report_period(
     for share in read_shares(cluster, period.name, progress):
         by_follower.setdefault(share.follower, []).append(share)
     payout = find_payout(cluster, period.payout) if period.payout else None
-    steps = thresholds(frozen_plan(payout) if payout else settings)
+    planned = read_period_plan(cluster, period.name)
+    steps = thresholds(frozen_plan(payout) if payout else (planned and planned.plan) or settings)
     return period, [_line(name, by_follower[name], steps) for name in sorted(by_follower)]
 
 

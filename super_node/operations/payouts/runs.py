@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple, TypeVar
 
 import msgspec
 
+from super_node.ledger.money.journal import CANCELLED, DUE, EXPORTED
+from super_node.pay.books import finish_booking, read_payout_state
 from super_node.operations.payouts.periods import period_name
 from super_node.pay.reading import Payout, as_payout, find_payout, list_payouts
 from super_node.runtime.asking import Asker, ClusterError
@@ -36,7 +38,7 @@ DRY_RUN = Run("dry run", None, "dry run, nothing claimed")
 
 
 def start(cluster: Asker, *command: str) -> tuple[Payout, Run]:
-    """Send REWARD START or PERIOD START, which begins a payout unless its name exists."""
+    """Send REWARD START, PERIOD START or MONEY OWED, which begins a payout unless its name exists."""
     token = secrets.token_hex(8)
     payout = as_payout(cluster.ask(*command, token))
     run = standing(payout)
@@ -62,11 +64,45 @@ def undo(cluster: Asker, name: str, period: str | None = None, progress: Progres
     known = find_payout(cluster, name)
     check_period(known, period)
     claims = all_claims(cluster, "UNDO", name, progress=progress)
+    if known and known.pays_money:
+        finish_booking(cluster, progress)
     since_ms = list_payouts(cluster, name)[0].undone_at
     if known and known.state == "undone":
         note = f"undone since {utc_minute(since_ms)}, nothing given back now"
         return Run("undone", since_ms, note, claims, repeated=True)
-    return Run("undone", since_ms, f"undone, {sum_in_words(claims)} given back", claims)
+    money = ", and its payments cancelled" * bool(known and known.totals)
+    return Run("undone", since_ms, f"undone, {sum_in_words(claims)} given back{money}", claims)
+
+
+def undone_payouts(cluster: Asker, period: str) -> list[Payout]:
+    """Return the undone payouts of a period."""
+    return [each for each in list_payouts(cluster) if each.period == period and each.undone is not None]
+
+
+def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
+    """Return a warning for each file of these payouts that a bank may execute although the payout is undone."""
+    warnings = []
+    for payout in payouts:
+        books = read_payout_state(cluster, payout.name) if payout.totals else None
+        if books is None or not books.states[DUE] + books.states[EXPORTED] + books.states[CANCELLED]:
+            continue
+        files = [f"{each.file.name} (written by {each.user} on {utc_minute(each.at)})" for each in books.exports if each.file]
+        if books.is_imported:
+            files.append("any payment file that release 0.9.0 wrote")
+        if files:
+            warnings.append(
+                f"payout {payout.name} has been exported to {', '.join(files)}. If a file was uploaded, a new "
+                "payout pays its owners twice. To pay one owner again, use `money return` and `payout NAME "
+                "--owed` instead; to record a transfer that was made all the same, use `money confirm --reason`"
+            )
+    return warnings
+
+
+def mark_as_paid(cluster: Asker, name: str, progress: Progress) -> Payout:
+    """Mark a payout of money as paid, and return it."""
+    cluster.ask("REWARD", "PAID", name)
+    finish_booking(cluster, progress)
+    return list_payouts(cluster, name)[0]
 
 
 def mark_paid(cluster: Asker, name: str, period: str | None = None, progress: Progress = quiet) -> Run:

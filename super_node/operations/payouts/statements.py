@@ -37,6 +37,7 @@ class Statements(NamedTuple):
 
     record_name: str
     record: bytes
+    anonymous: bytes  # the record for the owners
     files: Iterator[StatementFile]
     warnings: list[str]
 
@@ -68,7 +69,7 @@ def assemble_statements(
             f"the statements lack the changes before {utc_minute(facts.changes_from)}: "
             "see MongoDB's collection audit"
         )
-    return Statements(RECORD_FILE if recorded else PREVIEW_FILE, content, _render(facts, progress), warnings)
+    return Statements(RECORD_FILE if recorded else PREVIEW_FILE, content, facts.anonymous.content, _render(facts, progress), warnings)
 
 
 def _render(facts: Facts, progress: Progress) -> Iterator[StatementFile]:

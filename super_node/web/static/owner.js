@@ -101,23 +101,30 @@ function drawCalculation({ pay, services, page: shown, pages }) {
     element("dd", {}, money(amount, pay.currency)))));
 }
 
-function drawStatements({ statements, unpaid_periods: unpaid, pay }) {
-  const item = ({ payout, period, currency, amount, carried, paid_at: paidAt, url }) => element("li", {},
+function drawStatements({ statements, unpaid_periods: unpaid, ended, balances, pay }) {
+  const item = ({ payout, period, currency, amount, carried, state, paid_at: paidAt, url }) => element("li", {},
     element("span", {}, element("a", { href: url }, period, payout !== period && `: ${payout}`)),
-    element("span", { class: "none" }, isZero(amount) ? "Nothing to pay" : paidAt ? `Paid on ${day(paidAt)}` : "Not paid yet"),
+    element("span", { class: "none" }, isZero(amount) ? "Nothing to pay" : paidAt ? `Paid on ${day(paidAt)}`
+      : state === "returned" ? "Returned, and added to your balance" : "Not paid yet"),
     element("span", {}, money(amount, currency), !isZero(carried) && element("small", {}, `${money(carried, currency)} carried`)));
-  byId("statements-section").hidden = !pay && !statements.length;
+  byId("statements-section").hidden = !pay && !statements.length && !ended.length && !balances.length;
   byId("earlier").hidden = statements.length <= NEWEST;
   show("statements", statements.slice(0, NEWEST).map(item));
   show("earlier-statements", statements.slice(NEWEST).map(item));
-  show("unpaid", unpaid.length ? `Ended, and waiting for a payout: ${unpaid.join(", ")}.`
+  const owed = balances.filter((each) => !isZero(each.owed)).map((each) => money(each.owed, each.currency));
+  show("balance", owed.length > 0 && `Your balance for the next payout: ${owed.join(", ")}.`);
+  const waiting = unpaid.map((period) => {
+    const found = ended.find((each) => each.period === period);
+    return found ? `${period} (${money(found.earned, found.currency)} earned)` : period;
+  });
+  show("unpaid", unpaid.length ? `Ended, and waiting for a payout: ${waiting.join(", ")}.`
     : !statements.length && "None yet. Each payout of a period adds one.");
 }
 
 /** Returns "1,234.50 EUR" for "1234.50". An amount is never a Number, which would lose digits. */
 function money(amount, currency) {
-  const [whole, fraction] = amount.split(".");
-  return `${BigInt(whole).toLocaleString("en")}${fraction ? `.${fraction.replace(/(?<=..)0+$/, "")}` : ""} ${currency}`;
+  const [whole, fraction] = amount.replace("-", "").split(".");
+  return `${amount.startsWith("-") ? "−" : ""}${BigInt(whole).toLocaleString("en")}${fraction ? `.${fraction.replace(/(?<=..)0+$/, "")}` : ""} ${currency}`;
 }
 
 function isZero(amount) {

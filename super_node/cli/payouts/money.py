@@ -1,0 +1,162 @@
+"""`super-node money SUBCOMMAND`: the options, and the subcommands that change the books. For the reports, see
+money_reports.py."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+
+from super_node.cli.options import Between, add_config, add_csv, add_json, add_xlsx, command_line
+from super_node.cli.output import failed, print_json, print_table, printable, step_bar
+from super_node.cli.payouts import money_reports
+from super_node.cli.payouts.common import RETRY_S, payment_as_json, warn, warn_if_empty, with_advice
+from super_node.cli.payouts.spreadsheet import SpreadsheetError
+from super_node.ledger.money.journal import RETURNED, exact
+from super_node.operations import books
+from super_node.operations.reconcile import Reconciliation, reconcile
+from super_node.pay.bank_replies import MOST_BYTES, BankReplyError
+from super_node.pay.money import display
+from super_node.remote.cluster import ClusterError, connect
+from super_node.remote.link import client_settings
+from super_node.runtime.asking import Asker
+from super_node.runtime.formatting import counted
+from super_node.settings import Settings
+
+_Handler = Callable[[Asker, Settings, argparse.Namespace], None]
+_OWNER = "an owner's id or name"
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """Add the subcommands of `super-node money`."""
+    parser.description = "Show what each owner is owed and what became of each payment, and correct both."
+    subcommands = parser.add_subparsers(dest="subcommand", required=True, metavar="SUBCOMMAND")
+
+    def add(name: str, handler: _Handler, text: str) -> argparse.ArgumentParser:
+        added = subcommands.add_parser(name, help=text, description=f"{text[0].upper()}{text[1:]}.")
+        added.set_defaults(handler=handler)
+        add_json(added)
+        add_config(added)
+        return added
+
+    _add_reports(add)
+    adjust = add("adjust", _adjust, "credit a bonus or a deduction, which the next payout includes")
+    adjust.add_argument("owner", metavar="OWNER", help=_OWNER)
+    adjust.add_argument("amount", metavar="AMOUNT", help="such as 25, or -12.50 for a deduction")
+    move = add("move", _move, "move what one owner is owed to another")
+    move.add_argument("source", metavar="FROM", help=f"{_OWNER}, or service:ID for a service without an owner")
+    move.add_argument("target", metavar="TO", help=_OWNER)
+    move.add_argument("--amount", metavar="AMOUNT", help="the part to move (default: all)")
+    for each in (adjust, move):
+        each.add_argument("--reason", required=True, metavar="TEXT", help="why; the owner's statement shows it")
+        each.add_argument("--id", dest="key", required=True, metavar="ID", help="such as a ticket; it applies once, so a retry is safe")
+        each.add_argument("--currency", metavar="CODE", help="a currency of the books (default: that of the plan)")
+    confirm = add("confirm", _settle, "mark one payment as paid")
+    confirm.add_argument("--reason", metavar="TEXT", help="required if the payment is returned or cancelled")
+    returned = add("return", _settle, "mark one payment as returned, so that its amount is owed again")
+    returned.add_argument("--reason", required=True, metavar="TEXT", help="why; the owner's statement shows it")
+    for each in (confirm, returned):
+        each.add_argument("payment", metavar="PAYMENT", help="an id from `money payments`")
+    bank = add("reconcile", _reconcile, "mark payments as paid or returned, as the bank's reply reports them")
+    bank.add_argument("file", type=Path, metavar="FILE", help="a pain.002, camt.053 or camt.054")
+    bank.add_argument("--dry-run", action="store_true", help="show the changes without making them")
+
+
+def _add_reports(add: Callable[[str, _Handler, str], argparse.ArgumentParser]) -> None:
+    balances = add("balances", money_reports.balances, "show what each owner was credited, is owed and was paid")
+    balances.add_argument("--year", type=Between(1970, 9000), metavar="YEAR", help="show the totals of a calendar year")
+    add_csv(balances)
+    add_xlsx(balances)
+    payments = add("payments", money_reports.payments, "list the payments with their ids and states")
+    payments.add_argument("--payout", metavar="NAME", help="only the payments of this payout")
+    payments.add_argument("--open", action="store_true", help="only the payments that are due or exported")
+    entries = add("entries", money_reports.entries, "list the entries of the books, with their users and reasons")
+    for each in (balances, payments, entries):
+        each.add_argument("owner", nargs="?", metavar="OWNER", help=f"{_OWNER} (default: all owners)")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Return 0, or 1 if a request fails. Raises ConfigError."""
+    settings, command = client_settings(options.config), f"money {options.subcommand}"
+    warn_if_empty(options.config, settings)
+    try:
+        with connect(settings, RETRY_S) as cluster:
+            options.handler(cluster, settings, options)
+    except ClusterError as error:
+        return failed(command, printable(with_advice(error)))
+    except BankReplyError as error:
+        return failed(command, printable(f"{options.file}: {error}"))
+    except SpreadsheetError as error:
+        return failed(command, error)
+    return 0
+
+
+def _adjust(cluster: Asker, settings: Settings, options: argparse.Namespace) -> None:
+    given = options.owner, options.amount, options.currency, options.reason, options.key
+    _print_posted(books.adjust(cluster, settings.payouts, *given), "credited", options)
+
+
+def _move(cluster: Asker, settings: Settings, options: argparse.Namespace) -> None:
+    given = options.source, options.target, options.amount, options.currency, options.reason, options.key
+    _print_posted(books.move(cluster, settings.payouts, *given), "moved", options)
+
+
+def _print_posted(posted: books.Posted, verb: str, options: argparse.Namespace) -> None:
+    if options.json:
+        print_json(msgspec.structs.asdict(posted) | {"id": options.key})
+    else:
+        print(printable(f"{options.key}: {verb} {display(posted.amount, posted.currency)} to {posted.owner}"))
+        _print_owed(posted.owner, posted.owed, posted.currency, options)
+
+
+def _settle(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
+    payment, owed = books.settle(cluster, options.payment, is_paid=options.subcommand == "confirm", reason=options.reason)
+    if options.json:
+        print_json(payment_as_json(payment) | {"owed": owed})
+    else:
+        print(f"payment {payment.id} of {display(payment.amount, payment.currency)} to {payment.owner} is {payment.state}")
+        _print_owed(payment.owner, owed, payment.currency, options)
+
+
+def _print_owed(owner: str, owed: str, currency: str, options: argparse.Namespace) -> None:
+    if exact(owed) > 0:
+        command = command_line(options.config, "payout", "NAME", "--owed", "--owner", owner)
+        print(f"{owner} is owed {display(owed, currency)}: the next payout includes it, or `{command}` pays it now")
+    elif exact(owed) < 0:
+        print(f"{owner} has a balance of {display(owed, currency)}, which the next payouts withhold")
+
+
+def _reconcile(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
+    try:
+        with options.file.open("rb") as source:
+            content = source.read(MOST_BYTES + 1)
+    except OSError as error:
+        raise BankReplyError(f"cannot be read: {error.strerror}") from None
+    with step_bar() as progress:
+        found = reconcile(cluster, content, dry_run=options.dry_run, progress=progress)
+    if options.json:
+        unmatched = [msgspec.structs.asdict(each.report) | {"why": each.why} for each in found.unmatched]
+        print_json(msgspec.structs.asdict(found) | {"unmatched": unmatched, "dry_run": options.dry_run})
+    else:
+        _print_reconciliation(found, options)
+    if found.unmatched:
+        warn(f"not matched, and so not recorded: {counted(len(found.unmatched), 'report')} of the bank")
+
+
+def _print_reconciliation(found: Reconciliation, options: argparse.Namespace) -> None:
+    rows = [(it.id, it.owner, display(it.amount, it.currency), it.state, it.reason) for it in found.changes]
+    print_table(("payment", "owner", "amount", "state", "reason"), rows, right={"amount"}, title=f"{options.file}: {found.kind}")
+    others = [
+        (it.outcome, it.date, it.payment_id or it.file_id, it.name or it.account, f"{it.amount} {it.currency}".strip(), it.reason, each.why)
+        for each in found.unmatched
+        for it in [each.report]
+    ]
+    head = ("report", "date", "id", "party", "amount", "reason", "why it is not matched")
+    print_table(head, others, right={"amount"})
+    changed = f"{counted(len(found.changes), 'change')}{' (dry run, not recorded)' * options.dry_run}"
+    print(f"{changed}, {found.known:,} already recorded, {len(found.unmatched):,} not matched, {found.ignored:,} pending or other income")
+    if not options.dry_run and any(each.state == RETURNED for each in found.changes):
+        command = command_line(options.config, "payout", "NAME", "--owed")
+        print(f"returned amounts are owed again: correct the accounts, then run `{command}` or the next payout")

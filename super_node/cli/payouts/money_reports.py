@@ -1,0 +1,81 @@
+"""`super-node money balances`, `payments` and `entries`. Each function raises ClusterError."""
+
+from __future__ import annotations
+
+import argparse
+from decimal import Decimal
+
+from super_node.cli.output import print_json, print_table, step_bar
+from super_node.cli.payouts.common import payment_as_json
+from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
+from super_node.cli.streams import print_csv
+from super_node.database.documents import to_date
+from super_node.database.report import to_csv
+from super_node.ledger.money.journal import as_decimal, decimals_of, exact
+from super_node.operations import books
+from super_node.operations.payouts.money_list import as_csv_text
+from super_node.pay.money import display
+from super_node.runtime.asking import Asker
+from super_node.runtime.formatting import utc_minute
+from super_node.settings import Settings
+
+
+def balances(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
+    """Print each owner's totals. Also raises SpreadsheetError."""
+    title = f"balances of {options.year}" if options.year else "balances"
+    if options.xlsx is not None:
+        check_target(options.xlsx, title)
+    with step_bar() as progress:
+        totals = books.read_totals(cluster, options.owner, options.year, progress)
+    amounts = ("opening", "credited", "paid", "closing") if options.year else ("credited", "owed", "pending", "paid")
+    head = ("owner", "name", "currency", *amounts)
+    rows = [([it.owner, it.name, it.currency], [getattr(it, name) for name in amounts]) for it in totals]
+    if options.json:
+        print_json({"year": options.year, "owners": totals})
+    elif options.csv:
+        print_csv(to_csv(head, ([*map(as_csv_text, texts), *money] for texts, money in rows)))
+    else:
+        sums = [(["total", "", currency], _sums([money for texts, money in rows if texts[2] == currency])) for currency in sorted({it.currency for it in totals})]
+        shown = [[*texts, *map(display, money)] for texts, money in (*rows, *sums)]
+        print_table(head, shown, right=amounts, title=title if rows else f"no {title}")
+    if options.xlsx is not None:
+        write_xlsx(options.xlsx, title, head, ([*texts, *map(Decimal, money)] for texts, money in rows), private=True)
+
+
+def _sums(rows: list[list[str]]) -> list[str]:
+    return [as_decimal(sum(map(exact, column)), min(map(decimals_of, column))) for column in zip(*rows, strict=True)]
+
+
+def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
+    """Print the payments, oldest first."""
+    found = books.list_payments(cluster, options.payout, options.owner, only_open=options.open)
+    if options.json:
+        print_json({"payments": [*map(payment_as_json, found)]})
+        return
+    head = ("payment", "payout", "owner", "account", "amount", "state", "since", "file", "reason")
+    rows = [
+        (it.id, it.payout, it.owner, it.account, display(it.amount, it.currency), it.state, utc_minute(it.at), it.file or "", it.reason)
+        for it in found
+    ]
+    print_table(head, rows, right={"amount"}, title="payments" if rows else "no payments")
+
+
+def entries(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
+    """Print the entries that move money, oldest first."""
+    with step_bar() as progress:
+        found = books.read_entries(cluster, options.owner, progress)
+    if options.json:
+        shown = [
+            {"serial": it.serial, "at": to_date(it.at), "date": to_date(it.date), "user": it.user, "payout": it.payout}
+            | {"currency": it.currency, "reason": it.reason}
+            | {name: getattr(entry, name) for name in ("kind", "owner", "debit", "credit", "amount", "payment")}
+            for it, entry in found
+        ]
+        print_json({"entries": shown})
+        return
+    head = ("time", "owner", "entry", "amount", "from", "to", "payout", "user", "reason")
+    rows = [
+        (utc_minute(it.at), entry.owner, entry.kind, display(entry.amount, it.currency), entry.debit, entry.credit, it.payout, it.user, it.reason)
+        for it, entry in found
+    ]
+    print_table(head, rows, right={"amount"}, title="entries" if rows else "no entries")

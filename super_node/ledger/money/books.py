@@ -1,0 +1,239 @@
+"""The books: each owner's balances and each payment's state, as the journal's transactions have made them.
+
+Only the journal is stored. `Books.apply` derives the rest, in the same way for a new transaction, a loaded
+snapshot and a restore.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+import msgspec
+
+from super_node.ledger.money import journal
+from super_node.ledger.money.journal import (
+    DUE,
+    EXPORTED,
+    HASH_DIGITS,
+    OF_OWNER,
+    OPEN_STATES,
+    Entry,
+    Transaction,
+    exact,
+)
+from super_node.ledger.money.payments import UNOWNED
+
+
+class Balance(msgspec.Struct, gc=False):
+    """An owner's accounts in one currency, in the units of journal.exact. Only `owed` can be negative."""
+
+    owner: str
+    currency: str
+    credited: int = 0
+    owed: int = 0
+    pending: int = 0
+    paid: int = 0
+
+    def apply(self, entry: Entry) -> None:
+        """Move an entry's amount."""
+        units = exact(entry.amount)
+        if entry.debit in OF_OWNER:
+            setattr(self, entry.debit, getattr(self, entry.debit) - units)
+        else:
+            self.credited += units
+        if entry.credit in OF_OWNER:
+            setattr(self, entry.credit, getattr(self, entry.credit) + units)
+        else:
+            self.credited -= units
+
+
+class BookedPayment(msgspec.Struct, gc=False):
+    """One transfer to an owner. changed: the transaction that has set its state. export: the latest one
+    that has it."""
+
+    id: str
+    payout: str
+    owner: str
+    amount: str
+    account: str
+    name: str
+    changed: Transaction
+    state: str = DUE
+    export: Transaction | None = None
+
+
+class PayoutBook:
+    """What the books know of a payout.
+
+    booked: its BOOK transactions, of which an undo has reversed the first `cancelled`. marking: the payments,
+    by owner, that REWARD PAID has still to confirm. prepared: the pages of exports that are not complete, by
+    run. exports: each EXPORT, with the serial numbers of its pages."""
+
+    def __init__(self, opened: Transaction) -> None:
+        self.opened = opened
+        self.payments: dict[str, BookedPayment] = {}  # by owner
+        self.states: Counter[str] = Counter()
+        self.booked: list[Transaction] = []
+        self.cancelled = 0
+        self.marked: Transaction | None = None
+        self.marking: dict[str, BookedPayment] = {}
+        self.undone: Transaction | None = None
+        self.approved: Transaction | None = None
+        self.prepared: dict[str, dict[int, tuple[int, list[Entry]]]] = {}
+        self.exports: list[tuple[Transaction, list[int]]] = []
+
+    @property
+    def is_imported(self) -> bool:
+        """Whether the payout was made without the books: by 0.9.0, or by a restore from its list."""
+        return self.opened.action == journal.IMPORT
+
+    def set_state(self, payment: BookedPayment, state: str, by: Transaction) -> None:
+        """Change the state of one of its payments."""
+        self.states[payment.state] -= 1
+        self.states[state] += 1
+        payment.state, payment.changed = state, by
+        self.marking.pop(payment.owner, None)
+
+    def to_mark(self) -> dict[str, BookedPayment]:
+        """Return what REWARD PAID confirms: the exported payments, or all if no file was written."""
+        state = EXPORTED if self.exports else DUE
+        return {owner: each for owner, each in self.payments.items() if each.state == state}
+
+    def is_unpaid(self, owner: str) -> bool:
+        """Whether an owner has a payment that is neither paid nor being marked as paid."""
+        payment = self.payments.get(owner)
+        return payment is not None and payment.state != journal.PAID and owner not in self.marking
+
+    def complete_export(self, export: Transaction) -> None:
+        """Take over the pages that the export's run has prepared. All other runs have lost."""
+        pages = [page for _, page in sorted(self.prepared[export.key].items())]
+        self.prepared = {}
+        self.exports.append((export, [serial for serial, _ in pages]))
+        for _, entries in pages:
+            for entry in entries:
+                payment = self.payments[entry.owner]
+                payment.account, payment.name, payment.export = entry.account, entry.name, export
+                if payment.state == DUE:
+                    self.set_state(payment, EXPORTED, export)
+
+
+class CheckedPage(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The sums of a recorded page whose payments the ledger has checked. first, last: its owners' ids.
+    drawn_in: the currency of the balances that its payments need; "" if they need none."""
+
+    sha256: str
+    first: str
+    last: str
+    earned: str
+    back_pay: str
+    amount: str
+    drawn_in: str
+
+
+class Books:
+    """journal: all transactions, for ever. queue: the payouts for which ledger/money/booking.py may have work.
+    checked: the pages of the unfinished payout, by number. All else is derived from the journal."""
+
+    def __init__(self) -> None:
+        self.journal: list[Transaction] = []
+        self.queue: list[str] = []
+        self.checked: dict[int, CheckedPage] = {}
+        self.restored()
+
+    def restored(self) -> None:
+        """Derive what a snapshot leaves out."""
+        self.balances: dict[str, dict[str, Balance]] = {}  # by currency and owner
+        self.in_order: list[Balance] = []
+        self.unowned: dict[str, dict[str, Balance]] = {}  # likewise, of services that are owed something
+        self.decimals: dict[str, int] = {}  # by currency, the one of the latest payout last
+        self.payouts: dict[str, PayoutBook] = {}
+        self.payments: list[BookedPayment] = []
+        self._by_hash: dict[str, BookedPayment] = {}
+        self.by_key: dict[str, Transaction] = {}  # ADJUST and MOVE
+        for transaction in self.journal:
+            self.apply(transaction, transaction.entries())
+
+    def owed(self, owner: str, currency: str) -> int:
+        """Return what an owner is owed, in the units of journal.exact."""
+        balance = self.balances.get(currency, {}).get(owner)
+        return balance.owed if balance else 0
+
+    def payment(self, payment_id: str) -> BookedPayment | None:
+        """Return a payment. An id's hash decides, because formats cut its start and banks change its case."""
+        return self._by_hash.get(payment_id[-HASH_DIGITS:].upper())
+
+    def apply(self, transaction: Transaction, entries: Sequence[Entry]) -> None:
+        """Bring the derived state up to date with the journal's next transaction."""
+        action = transaction.action
+        self.decimals.setdefault(transaction.currency, transaction.decimals)
+        if action in (journal.OPEN, journal.IMPORT):
+            self.payouts[transaction.payout] = PayoutBook(transaction)
+            del self.decimals[transaction.currency]
+            self.decimals[transaction.currency] = transaction.decimals
+        elif transaction.payout:
+            _note(self.payouts[transaction.payout], transaction, entries)
+        elif transaction.key:
+            self.by_key[transaction.key] = transaction
+        if action != journal.PREPARE:
+            self._move(transaction, entries)
+
+    def _move(self, transaction: Transaction, entries: Iterable[Entry]) -> None:
+        currency = transaction.currency
+        balances, unowned = self.balances.setdefault(currency, {}), self.unowned.setdefault(currency, {})
+        for entry in entries:
+            balance = balances.get(entry.owner)
+            if balance is None:
+                balance = balances[entry.owner] = Balance(entry.owner, currency)
+                self.in_order.append(balance)
+            balance.apply(entry)
+            if entry.payment:
+                self._change_payment(transaction, entry, balance.owner)
+            elif entry.owner.startswith(UNOWNED):
+                unowned[entry.owner] = balance
+                if not balance.owed:
+                    del unowned[entry.owner]
+
+    def _change_payment(self, transaction: Transaction, entry: Entry, owner: str) -> None:
+        book = self.payouts[transaction.payout]
+        if entry.kind != DUE:
+            book.set_state(book.payments[owner], entry.kind, transaction)
+            return
+        payment = BookedPayment(
+            entry.payment, transaction.payout, owner, entry.amount, entry.account, entry.name, transaction
+        )
+        book.payments[owner] = self._by_hash[payment.id[-HASH_DIGITS:]] = payment
+        book.states[DUE] += 1
+        self.payments.append(payment)
+
+    def contradiction(self) -> str:
+        """Return where the balances and the payments disagree; "" if they agree."""
+        sums: Counter[tuple[str, str, bool]] = Counter()
+        for book in self.payouts.values():
+            for each in book.payments.values():
+                if each.state in (*OPEN_STATES, journal.PAID):
+                    sums[each.owner, book.opened.currency, each.state == journal.PAID] += exact(each.amount)
+        for balance in self.in_order:
+            pending, paid = (sums[balance.owner, balance.currency, is_paid] for is_paid in (False, True))
+            if (balance.pending, balance.paid, balance.credited) != (pending, paid, balance.owed + pending + paid):
+                return f"{balance} disagrees with payments of {pending} pending and {paid} paid"
+        return ""
+
+
+def _note(book: PayoutBook, transaction: Transaction, entries: Sequence[Entry]) -> None:
+    """Note what a transaction means for its payout as a whole."""
+    match transaction.action:
+        case journal.BOOK:
+            book.booked.append(transaction)
+        case journal.MARK:
+            book.marked, book.marking = transaction, book.to_mark()
+        case journal.UNDO:
+            book.undone, book.prepared = transaction, {}
+        case journal.CANCEL:
+            book.cancelled += 1
+        case journal.APPROVE:
+            book.approved = transaction
+        case journal.PREPARE:
+            book.prepared.setdefault(transaction.key, {})[transaction.page] = transaction.serial, [*entries]
+        case journal.EXPORT:
+            book.complete_export(transaction)

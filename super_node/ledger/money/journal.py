@@ -1,0 +1,152 @@
+"""The journal of the books: transactions that are appended and never changed.
+
+An entry moves an amount from its debit account to its credit account. Each owner has three accounts in each
+currency, and the payer has three that take the other side:
+
+    budget ────── earned, back pay ──┐          due              paid
+    adjustments ─ adjustment ────────┼─> owed ───────> pending ───────> paid
+    clearing ──── move, carried ─────┘     ^              │               │
+                                           └─ cancelled ──┴── returned ───┘
+
+What the payer's accounts have given to an owner is `credited`, so credited = owed + pending + paid.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from super_node.ledger.enrollment.owners import Address
+from super_node.ledger.field_types import Long, Time
+
+OWED, PENDING, PAID = OF_OWNER = "owed", "pending", "paid"
+BUDGET, ADJUSTMENTS, CLEARING = "budget", "adjustments", "clearing"
+
+# A payment's states. Each is also the kind of the entry that leads to it.
+DUE, EXPORTED, RETURNED, CANCELLED = "due", "exported", "returned", "cancelled"
+OPEN_STATES = DUE, EXPORTED
+ACCOUNT_OF_STATE = {DUE: PENDING, EXPORTED: PENDING, PAID: PAID, RETURNED: OWED, CANCELLED: OWED}
+# The other kinds of entry. CARRIED takes over a balance from a payout that the books did not check.
+EARNED, BACK_PAY, REVERSED, ADJUSTMENT = "earned", "back pay", "reversed", "adjustment"
+MOVED, CARRIED, PREPARED = "moved", "carried", "prepared"
+
+# What a transaction does. OPEN, IMPORT, MARK and UNDO have no entries: they begin work that ledger/money/
+# booking.py does in the transactions BOOK, SETTLE and CANCEL.
+OPEN, IMPORT, MARK, UNDO = "open", "import", "mark", "undo"
+BOOK, SETTLE, CANCEL = "book", "settle", "cancel"
+APPROVE, PREPARE, EXPORT = "approve", "prepare", "export"
+CONFIRM, RETURN, ADJUST, MOVE = "confirm", "return", "adjust", "move"
+DEBIT, REJECT = "debit", "reject"  # what only a bank's reply tells
+
+ENTRIES_A_PAGE = 500
+MOST_DECIMALS = 36
+ID_LENGTH = 35  # of ISO 20022
+HASH_DIGITS = 16
+
+
+class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """One movement. amount: a decimal above zero. payment: the id of the payment that it changes, if any.
+    account, name, address: the recipient of a payment that is due or prepared."""
+
+    kind: str
+    owner: str
+    debit: str
+    credit: str
+    amount: str
+    payment: str = ""
+    account: str = ""
+    name: str = ""
+    address: Address | None = None
+
+
+class PaymentFile(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
+    """What a payment file depends on, apart from its payments. settings: JSON, which only pay/ reads."""
+
+    format: Annotated[str, Meta(pattern=r"^[a-z0-9]{1,16}\Z")]
+    name: Annotated[str, Meta(max_length=1024)]
+    execute_on: Annotated[str, Meta(pattern=r"^[0-9]{4}-[0-9]{2}-[0-9]{2}\Z")]
+    settings: Annotated[str, Meta(max_length=4096)]
+
+
+class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="transaction", kw_only=True):
+    """Entries that were made together: a document of `journal`.
+
+    date: the moment for which it counts; the end of the period for a period's credits, otherwise `at`.
+    key: the id of ADJUST and MOVE, the run of PREPARE and EXPORT, or what APPROVE has approved."""
+
+    serial: Long
+    at: Time
+    date: Time
+    user: str
+    action: str
+    currency: str
+    decimals: int
+    payout: str = ""
+    page: int = 0
+    key: str = ""
+    reason: str = ""
+    file: PaymentFile | None = None
+    content: bytes  # the packed entries
+    applied_index: Long
+
+    def entries(self) -> list[Entry]:
+        """Return the entries."""
+        return _decode(self.content)
+
+    def head(self) -> dict[str, object]:
+        """Return the fields that replies have besides the entries."""
+        hidden = "content", "applied_index"
+        return {name: getattr(self, name) for name in self.__struct_fields__ if name not in hidden}
+
+
+_decode = msgspec.msgpack.Decoder(list[Entry]).decode
+
+
+def pack(entries: Sequence[Entry]) -> bytes:
+    """Return Transaction.content. The copy has no spare room, unlike the encoder's result."""
+    return bytes(memoryview(msgspec.msgpack.encode(entries)))
+
+
+def exact(amount: str) -> int:
+    """Return a decimal in units of 10^-36. A currency's decimals may change, and its balances must not."""
+    whole, _, fraction = amount.partition(".")
+    return int(whole + fraction.ljust(MOST_DECIMALS, "0"))
+
+
+def as_decimal(units: int, decimals: int) -> str:
+    """Return what exact() has read, with at least this many decimals, and with a sign below zero."""
+    digits = str(abs(units)).zfill(MOST_DECIMALS + 1)
+    fraction = digits[-MOST_DECIMALS:].rstrip("0").ljust(decimals, "0")
+    return f"{'-' * (units < 0)}{digits[:-MOST_DECIMALS]}{'.' * bool(fraction)}{fraction}"
+
+
+def decimals_of(amount: str) -> int:
+    """Return how many decimals an amount is written with."""
+    return len(amount.partition(".")[2])
+
+
+def credit(kind: str, owner: str, source: str, units: int, decimals: int) -> Entry:
+    """Return the entry that gives an owner an amount from an account of the payer, or takes it below zero."""
+    accounts = (source, OWED) if units > 0 else (OWED, source)
+    return Entry(kind, owner, *accounts, as_decimal(abs(units), decimals))
+
+
+def identifier(length: int, payout: str, detail: str | int) -> str:
+    """Return the id of a payout's file (detail: the part) or payment (detail: the owner).
+
+    It has only letters, digits and hyphens. The start of the name makes it readable. The hash keeps ids apart
+    if names differ only in case, in dropped characters or after the cut."""
+    digest = hashlib.sha256(ascii((payout, detail)).encode()).hexdigest()[:HASH_DIGITS].upper()
+    return f"{_readable(length, payout)}-{digest}"
+
+
+@lru_cache(maxsize=8)
+def _readable(length: int, payout: str) -> str:
+    words = "-".join(re.findall("[A-Za-z0-9]+", payout)) or "payout"
+    return words[: length - HASH_DIGITS - 1].rstrip("-")

@@ -1,0 +1,128 @@
+"""Changes and reads the pay plans. A plan comes from PLAN SET, or from the members' config.yaml.
+
+Each member reports what its file says. A file counts once a majority of the members has it, and only if it
+differs from the file that counted before. So neither a new leader nor a restart changes the plan.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+import msgspec
+
+from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.ledger import arguments
+from super_node.ledger.money.periods import Period, unit_of
+from super_node.ledger.money.plans import FROM_COMMAND, FROM_CONFIG, PlanChange, PlanFile, read_plan
+from super_node.ledger.money.shares import payouts_by_period
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
+
+MAX_CHANGES = 10_000  # by PLAN SET
+
+_plan = partial(command, on=Ledger, group="rewards", rules=Rules.BOOKS)
+
+
+@_plan("~PLAN member file_json", WRITE, words=3, group="internal", help="Notes what a member's file says")
+def note_file(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """If the file has a new unit, the plan begins with the first period of that unit."""
+    member, file = arguments.follower_id(words[1]), arguments.json(words[2], PlanFile, "file")
+    plans, members = ledger.plans, ledger.followers.members
+    coming = ledger.periods.in_order[ledger.periods.number_at(context.at_ms) :]
+    if not coming:
+        raise RefusedError("ERR the running period is not planned yet")
+    plans.files[member] = file
+    has_majority = 2 * sum(plans.files.get(each) == file for each in members) > len(members)
+    if has_majority and not _is_same(file, plans.configured):
+        first = next((each for each in coming[:2] if unit_of(each.name) == file.unit), coming[0])
+        _change(ledger, context, first, file, FROM_CONFIG)
+    return OK
+
+
+def _is_same(one: PlanFile, other: PlanFile) -> bool:
+    return one == other or (one.is_empty and other.is_empty)
+
+
+def differing_members(ledger: Ledger) -> list[str]:
+    """Return the members whose file is not the one that counts."""
+    plans, configured = ledger.plans, ledger.plans.configured
+    return [each for each in ledger.followers.members if not _is_same(plans.files.get(each, configured), configured)]
+
+
+@_plan(
+    "PLAN SET period file",
+    WRITE,
+    words=4,
+    admin=True,
+    help="Sets the pay plan from a period on, until a plan that begins later",
+)
+def set_plan(ledger: Ledger, context: Context, words: Words) -> Reply:
+    period, file = _period(ledger, words[2]), arguments.json(words[3], PlanFile, "file")
+    if file.plan and read_plan(file.plan) is None:
+        raise RefusedError("ERR invalid plan: the JSON does not have the documented fields")
+    before = ledger.plans.at(period.begins_at)
+    if before is not None and before.file == file:
+        return OK
+    payouts, until = payouts_by_period(ledger), _next_change(ledger, period)
+    for each in ledger.periods.in_order[period.number :]:
+        if each.name in payouts and (until is None or each.begins_at < until.begins_at):
+            raise RefusedError(
+                f"ERR period {each.name} has the payout '{payouts[each.name].name}': undo it first, or begin "
+                "the plan with a later period"
+            )
+    if len(ledger.plans.changes) >= MAX_CHANGES:
+        raise RefusedError(f"ERR the ledger is full: it holds {MAX_CHANGES} changes of the plan")
+    _change(ledger, context, period, file, FROM_COMMAND)
+    return OK
+
+
+def _change(ledger: Ledger, context: Context, period: Period, file: PlanFile, source: str) -> None:
+    plans, user = ledger.plans, "(config.yaml)" if source == FROM_CONFIG else context.actor.user
+    before = plans.at(period.begins_at)
+    change = PlanChange(
+        *(len(plans.changes) + 1, context.at_ms, user, source, period.name, period.begins_at),
+        *(file.unit, file.plan, file.approval, context.index),
+    )
+    plans.changes.append(change)
+    ledger.for_mongodb(change)
+    old, new = (each and _audited(each) for each in (before, change))
+    ledger.audit(context.by(user), "plan", old, new)
+
+
+def _audited(change: PlanChange) -> dict[str, str | bool | None]:
+    return {"period": change.period, "plan": change.plan or None, "approval": change.approval}
+
+
+def _next_change(ledger: Ledger, period: Period) -> PlanChange | None:
+    later = [each.begins_at for each in ledger.plans.changes if each.begins_at > period.begins_at]
+    return ledger.plans.at(min(later)) if later else None
+
+
+@_plan(
+    "PLAN SHOW period",
+    READ,
+    words=3,
+    reach=Reach.FLEET,
+    nested=False,
+    help="Returns the pay plan of a period as JSON",
+)
+def show_plan(ledger: Ledger, context: Context, words: Words) -> Reply:
+    period = _period(ledger, words[2])
+    change, following = ledger.plans.at(period.begins_at), _next_change(ledger, period)
+    return msgspec.json.encode(
+        {
+            "period": period.name,
+            "change": change and msgspec.structs.asdict(change),
+            "next_period": following and following.period,
+            "approval": ledger.plans.requires_approval(context.at_ms),
+            "configured": ledger.plans.configured,
+            "differing": differing_members(ledger),
+        }
+    )
+
+
+def _period(ledger: Ledger, raw: bytes) -> Period:
+    period = ledger.periods.named(raw.decode("latin-1"))
+    if period is None:
+        raise RefusedError(f"ERR no period '{arguments.shown(raw)}' has begun or is planned: see PERIOD LIST")
+    return period

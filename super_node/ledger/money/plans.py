@@ -1,0 +1,120 @@
+"""The pay plans: the rules by which a period's figures become money, and from when each plan applies."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from super_node.ledger.field_types import Long, Time
+from super_node.ledger.money.payments import Money, Text
+from super_node.ledger.money.periods import Unit
+
+MAX_PLAN_BYTES = 16_384
+FROM_CONFIG, FROM_COMMAND = "config.yaml", "plan set"
+
+
+class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """From this uptime on, a service earns this factor."""
+
+    uptime_percent: Money
+    factor: Money
+
+
+class Budget(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What the services of a group share or earn. The group "" stands for all groups without a budget."""
+
+    group: Text
+    pool: Money | None
+    rate: Money | None
+    steps: tuple[Step, ...]
+
+
+class Plan(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A complete pay plan. It has a pool, a rate or budgets. Plans with the same rules are equal.
+
+    `pool`, `minimum` and `cap` have all of the currency's decimals. `rate` may have more, and like the steps
+    has no trailing zeros. `steps` are in ascending order; without steps, the factor is the uptime.
+    The JSON has `budgets` and `cap` only if they are used, so 0.9.0 can read every other plan."""
+
+    currency: Text
+    decimals: Annotated[int, Meta(ge=0, le=36)]
+    basis: Literal["time", "points"] = "time"
+    steps: tuple[Step, ...] = ()
+    pool: Money | None = None
+    rate: Money | None = None
+    minimum: Money = "0"
+    min_measured_percent: Annotated[int, Meta(ge=0, le=100)] = 50
+    budgets: tuple[Budget, ...] | UnsetType = UNSET
+    cap: Money | UnsetType = UNSET
+
+    def by_group(self) -> dict[str, Budget]:
+        """Return all budgets. If the plan has only those of groups, the other services share nothing."""
+        pool = "0" if self.budgets and self.pool is None and self.rate is None else self.pool
+        return {each.group: each for each in (Budget("", pool, self.rate, self.steps), *(self.budgets or ()))}
+
+
+def read_plan(text: str) -> Plan | None:
+    """Return the plan in a JSON text; None if it is no plan."""
+    try:
+        return msgspec.json.decode(text, type=Plan)
+    except (msgspec.MsgspecError, RecursionError):
+        return None
+
+
+class PlanFile(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
+    """What a section `payouts` says. unit: what its amounts are for. plan: JSON; "" if it has no amounts."""
+
+    unit: Unit = "month"
+    plan: Annotated[str, Meta(max_length=MAX_PLAN_BYTES)] = ""
+    approval: bool = False
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether it says nothing about pay."""
+        return not (self.plan or self.approval)
+
+
+class PlanChange(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="plan"):
+    """A plan and the beginning of its first period: a document of `plans`. source: FROM_CONFIG or
+    FROM_COMMAND. unit, plan, approval: as in PlanFile."""
+
+    serial: int
+    at: Time
+    user: str
+    source: str
+    period: str
+    begins_at: Time = msgspec.field(name="from")
+    unit: Unit
+    plan: str
+    approval: bool
+    applied_index: Long
+
+    @property
+    def file(self) -> PlanFile:
+        """What the change says."""
+        return PlanFile(self.unit, self.plan, self.approval)
+
+
+class Plans:
+    """changes: all of them, oldest first. files: what each member's config.yaml says, by the member's name."""
+
+    def __init__(self) -> None:
+        self.changes: list[PlanChange] = []
+        self.files: dict[str, PlanFile] = {}
+
+    def at(self, at_ms: int) -> PlanChange | None:
+        """Return the change that applies at a moment. A plan lasts until a plan with a later beginning."""
+        begun = (each for each in self.changes if each.begins_at <= at_ms)
+        return max(begun, key=lambda each: (each.begins_at, each.serial), default=None)
+
+    def requires_approval(self, at_ms: int) -> bool:
+        """Whether the plan that is in force requires a second user."""
+        change = self.at(at_ms)
+        return change is not None and change.approval
+
+    @property
+    def configured(self) -> PlanFile:
+        """The latest file that a majority of the members has had."""
+        return next((each.file for each in reversed(self.changes) if each.source == FROM_CONFIG), PlanFile())

@@ -1,0 +1,203 @@
+"""Approves a complete payout, and exports it: `draft_files` assembles the files, and `record_files` records them.
+
+No file may reach the user before it is recorded. A recorded file is assembled again from what the books have of
+it, so it has the same bytes whatever has changed since.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import date
+from typing import NamedTuple
+
+import msgspec
+
+from super_node.ledger.money.book_commands import Recipient
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, PAID, RETURNED, PaymentFile
+from super_node.operations.payouts import money_list, payment_files
+from super_node.operations.payouts.payment_files import FORMATS, FileRequest, LeftOut, PaymentFileError, PaymentFiles
+from super_node.operations.payouts.period_payout import PeriodPayout, with_books
+from super_node.pay import recompute, safe
+from super_node.pay.books import PaymentState, PayoutState, Transaction, read_exported
+from super_node.pay.reading import read_owners
+from super_node.pay.settlement import Settlement
+from super_node.pay.transfers import Order, Transfer
+from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
+from super_node.runtime.formatting import utc_minute
+from super_node.runtime.progress import Progress, quiet
+from super_node.settings import PayoutSettings
+
+# The keys of `payouts` that each format's files depend on.
+_OF_0_9 = {"sepa": ("payer_name", "payer_iban", "payer_bic"), "safe": ("currency", "decimals", "token"), "paypal": ()}
+_NEWER = {
+    "sepa": ("payer_id", "payer_street", "payer_building", "payer_postcode", "payer_town", "payer_country"),
+    "safe": (),
+    "paypal": ("paypal_decimal_comma",),
+}
+
+
+class Draft(NamedTuple):
+    """Payment files that the user may not have yet. unrecorded: those that the books do not have."""
+
+    payout: PeriodPayout
+    request: FileRequest
+    files: PaymentFiles
+    unrecorded: list[PaymentFile]
+
+
+def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -> None:
+    """Approve the amounts and accounts that the user has seen in `payout`. Raises ClusterError and PlanError."""
+    if payout.books is None:
+        raise ClusterError("an approval requires release 0.10.0 on every node: `status` lists them")
+    _recompute(cluster, payout, progress)
+    cluster.ask("MONEY", "APPROVE", payout.name, payout.books.fingerprint)
+
+
+def _recompute(cluster: Asker, payout: PeriodPayout, progress: Progress) -> None:
+    if payout.is_computed or payout.recorded is None or not payout.recorded.sha256:
+        return
+    if wrong := recompute.differences(Settlement(cluster, payout.period, progress), payout.recorded):
+        raise ClusterError(
+            f"the amounts of payout {payout.name} do not follow from the cluster's figures: "
+            f"{'; '.join(wrong[:3])}{'; …' * (len(wrong) > 3)}. Undo the payout, and make it again"
+        )
+
+
+def draft_files(
+    cluster: Asker, settings: PayoutSettings, payout: PeriodPayout, request: FileRequest, progress: Progress = quiet
+) -> Draft:
+    """Assemble the files of a complete payout. Raises ClusterError, PlanError and PaymentFileError."""
+    books, recorded = payout.books, payout.recorded
+    assert recorded is not None
+    order = request.order(payout.name, payout.period.name, payout.plan.currency, recorded.begun_at or 0, settings)
+    if books is None or books.is_imported:
+        return _draft_as_0_9(cluster, payout, request, order, any_unit=safe.takes_any_unit(recorded.rules))
+    latest = {each.file.format: each for each in books.exports if each.file and each.file.format in request.names}
+    repeated = {name: each for name, each in latest.items() if not _is_reissued(request, each)}
+    payment_files.check(request, settings, payout.plan, skip=repeated)
+    settled = {name: (order, _transfers(each for each in payout.payments if _is_in(name, each))) for name in latest}
+    settled |= {name: _as_recorded(cluster, order, each) for name, each in repeated.items()}
+    waiting = [each for each in payout.payments if each.file is None]
+    files = payment_files.assemble(request, order, _transfers(waiting), settled=settled)
+    files.export.left_out.extend(
+        LeftOut(each.owner, each.amount, f"it is {each.state}") for each in waiting if each.recipient is None
+    )
+    unrecorded = [_file(request, order, name) for name, its in files.transfers.items() if its and name not in repeated]
+    if unrecorded and books.lacks_approval:
+        why = "an account has changed since the approval" if books.approved else "the plan requires an approval"
+        raise PaymentFileError(
+            f"no file was written, because {why}: a user other than {books.opened.user} must run `payout NAME "
+            "--approve`; then repeat this command"
+        )
+    if unrecorded and not books.exports:
+        _recompute(cluster, payout, progress)
+    for name, each in latest.items():
+        files.export.warnings.extend(_repeat_warnings(payout, _file(request, order, name), each, is_same=name in repeated))
+    if recorded.paid_at and any(each.format not in latest for each in unrecorded):
+        files.risks.append(
+            f"payout {payout.name} is marked as paid, so its owners may have been paid by hand: upload the file "
+            "only if they have not"
+        )
+    return Draft(payout, request, files, unrecorded)
+
+
+def _is_reissued(request: FileRequest, export: Transaction) -> bool:
+    assert export.file is not None
+    has_new_date = request.execute_on is not None and request.execute_on.isoformat() != export.file.execute_on
+    return request.reissue or (has_new_date and export.file.format == "sepa")
+
+
+def _is_in(form: str, payment: PaymentState) -> bool:
+    return payment.file is not None and bool(FORMATS[form].ACCOUNT.fullmatch(payment.account))
+
+
+def _transfers(payments: Iterable[PaymentState]) -> list[Transfer]:
+    """Return those of the payments that a new file may have."""
+    return [Transfer(it.owner, to.name, to.account, it.amount, to.address) for it in payments if (to := it.recipient)]
+
+
+def _file(request: FileRequest, order: Order, form: str) -> PaymentFile:
+    settings = {key: getattr(order.settings, key) for key in (*_OF_0_9[form], *_NEWER[form])}
+    name = request.names[form].encode(errors="replace").decode()[-1024:]
+    return PaymentFile(form, name, order.execute_on.isoformat(), msgspec.json.encode(settings).decode())
+
+
+def _as_recorded(cluster: Asker, order: Order, export: Transaction) -> tuple[Order, Sequence[Transfer]]:
+    assert export.file is not None
+    try:
+        settings = msgspec.json.decode(export.file.settings, type=PayoutSettings)
+        order = order._replace(settings=settings, execute_on=date.fromisoformat(export.file.execute_on))
+    except (msgspec.MsgspecError, ValueError) as problem:
+        raise PaymentFileError(f"the recorded settings of {export.file.name} are invalid: add --reissue") from problem
+    entries = read_exported(cluster, export)
+    return order, [Transfer(each.owner, each.name, each.account, each.amount, each.address) for each in entries]
+
+
+def _repeat_warnings(payout: PeriodPayout, file: PaymentFile, earlier: Transaction, *, is_same: bool) -> Iterator[str]:
+    assert earlier.file is not None
+    first = f"{earlier.file.name}, which {earlier.user} wrote on {utc_minute(earlier.at)}"
+    yield f"{file.name} {'repeats' if is_same else 'replaces'} {first}: have the bank execute only one of them"
+    if is_same and file.settings != earlier.file.settings:
+        yield f"{file.name} keeps the payer's details of that export: --reissue takes those of config.yaml"
+    changed = [
+        f"{each.owner} ({each.state if each.state in (PAID, RETURNED) else 'account replaced'})"
+        for each in payout.payments
+        if _is_in(file.format, each) and each.recipient is None
+    ]
+    if changed:
+        what = "still has" if is_same else "leaves out"
+        yield f"{file.name} {what} the payments that have changed since: {money_list.some(changed)}"
+
+
+def _draft_as_0_9(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Order, *, any_unit: bool) -> Draft:
+    """The files of a payout that was made without the books may have been uploaded, so they must not change."""
+    defaults = PayoutSettings()
+    newer = {key: getattr(defaults, key) for keys in _NEWER.values() for key in keys}
+    order = order._replace(settings=msgspec.structs.replace(order.settings, **newer))
+    payment_files.check(request, order.settings, payout.plan, any_unit=any_unit)
+    transfers = [Transfer(each.owner, each.name, each.account, each.amount) for each in payout.result.payments]
+    files = payment_files.assemble(request, order, transfers, any_unit=any_unit)
+    accounts = {each.id: each.account for each in read_owners(cluster)}
+    in_files = [each for its in files.transfers.values() for each in its]
+    if replaced := [each.owner for each in in_files if accounts.get(each.owner, each.account) != each.account]:
+        files.risks.append(
+            f"the accounts of these owners were replaced after the payout: {money_list.some(replaced)}. The file "
+            "has the former accounts, as release 0.9.0 wrote it. If it was never uploaded, undo the payout and "
+            "make it again"
+        )
+    if returned := [each.owner for each in payout.payments if each.state == RETURNED]:
+        files.risks.append(f"do not upload a file with these returned payments: {money_list.some(returned)}")
+    known = [msgspec.structs.replace(it.file, name="") for it in (payout.books.exports if payout.books else ()) if it.file]
+    written = [_file(request, order, name) for name, its in files.transfers.items() if its and payout.books]
+    return Draft(payout, request, files, [each for each in written if msgspec.structs.replace(each, name="") not in known])
+
+
+def record_files(cluster: Asker, settings: PayoutSettings, draft: Draft, progress: Progress = quiet) -> PaymentFiles:
+    """Record the drafted files, and return them. Raises ClusterError, PlanError and PaymentFileError."""
+    payout = draft.payout
+    for done, file in enumerate(draft.unrecorded):
+        assert payout.books is not None
+        try:
+            is_first = _export(cluster, payout.books, done, file, draft.files.transfers[file.format], progress)
+        except NoPermissionError:
+            if payout.books.is_imported:  # 0.9.0 has let a user export who may only read
+                break
+            raise
+        if not is_first:  # its file is now the one to repeat
+            request = draft.request._replace(reissue=False)
+            return record_files(cluster, settings, draft_files(cluster, settings, with_books(cluster, payout), request), progress)
+    return draft.files
+
+
+def _export(
+    cluster: Asker, books: PayoutState, done: int, file: PaymentFile, transfers: Sequence[Transfer], progress: Progress
+) -> bool:
+    """Record one file, after `done` others of this run. Return False if another run has recorded one first."""
+    name, run, begins = books.opened.payout, secrets.token_hex(8), range(0, len(transfers), ENTRIES_A_PAGE)
+    for page, begin in enumerate(begins):
+        rows = [Recipient(it.owner, it.account, it.name, it.address) for it in transfers[begin : begin + ENTRIES_A_PAGE]]
+        cluster.ask("MONEY", "PREPARE", name, run, str(page), msgspec.json.encode(rows).decode())
+        progress("recording the export", page + 1, len(begins))
+    numbers = str(len(begins)), str(len(books.exports) + done)
+    return bool(cluster.ask("MONEY", "EXPORT", name, run, *numbers, msgspec.json.encode(file).decode()))

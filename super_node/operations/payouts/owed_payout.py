@@ -1,0 +1,92 @@
+"""Pays what the books owe, without a period: returned payments, bonuses, and the balance of an owner who leaves."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+import msgspec
+
+from super_node.ledger.money.journal import MOST_DECIMALS, exact
+from super_node.operations.books import choose_currency, owner_id
+from super_node.operations.payouts import money_list, payment_files, runs
+from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
+from super_node.operations.payouts.period_payout import PeriodPayout, record_result, with_books
+from super_node.pay.books import read_balances
+from super_node.pay.compute import Payee, Result, compute
+from super_node.pay.money import display, to_money
+from super_node.pay.plan import Plan
+from super_node.pay.reading import Period, find_payout, frozen_plan, read_owners
+from super_node.pay.record import sha256_of
+from super_node.pay.settlement import Settlement
+from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.progress import Progress, quiet
+from super_node.settings import PayoutSettings
+
+_NO_PERIOD = Period.unknown("", None)
+
+
+def pay_owed(
+    cluster: Asker,
+    settings: PayoutSettings,
+    name: str,
+    *,
+    owners: Collection[str] = (),
+    currency: str | None = None,
+    files: FileRequest = NO_FILES,
+    dry_run: bool = False,
+    mark_paid: bool = False,
+    progress: Progress = quiet,
+) -> PeriodPayout:
+    """Preview, make or resume a payout of the whole balances, whatever the plan's minimum.
+
+    owners: ids or names; by default all. currency: may be omitted if money is owed in only one. For the other
+    arguments and the errors, see pay_period."""
+    known = find_payout(cluster, name)
+    if known and (known.period or not known.pays_money or known.undone is not None):
+        raise ClusterError(f"payout '{name}' exists ({known.state}): give --owed a new name, such as '{name}-2'")
+    if known and known.complete_at:
+        payout = runs.mark_as_paid(cluster, name, progress) if mark_paid else known
+        run, plan, warnings = runs.standing(payout), frozen_plan(payout), list[str]()
+    else:
+        plan = frozen_plan(known) if known else _plan(cluster, settings, currency)
+        payment_files.check(files, settings, plan)
+        result, warnings = _owed(cluster, plan, owners)
+        if dry_run:
+            return PeriodPayout(name, runs.DRY_RUN, _NO_PERIOD, plan, result, warnings)
+        if not (result.payments or known):
+            raise ClusterError("; ".join([f"nothing in {plan.currency} can be paid: see `money balances`", *warnings]))
+        payout, run = runs.start(cluster, "MONEY", "OWED", name, msgspec.json.encode(plan).decode())
+        if payout.period or not payout.pays_money:
+            raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")
+        payout = record_result(cluster, name, sha256_of(msgspec.json.encode(result)), result, progress)
+    result = Settlement(cluster, _NO_PERIOD, progress).recorded(payout)
+    run = run._replace(to_pay=run.state != "paid", repeated=run.repeated and not mark_paid)
+    warnings = [*money_list.warnings(_NO_PERIOD, plan, result), *warnings]
+    # The ledger has checked all that can be wrong: no payment is more than a balance.
+    return with_books(cluster, PeriodPayout(name, run, _NO_PERIOD, plan, result, warnings, "", payout, is_computed=True))
+
+
+def _plan(cluster: Asker, settings: PayoutSettings, typed: str | None) -> Plan:
+    owed_in = {each.currency for each in read_balances(cluster, "OWED") if exact(each.owed) > 0}
+    if typed is None and len(owed_in) > 1:
+        raise ClusterError(f"money is owed in {' and '.join(sorted(owed_in))}: choose one with --currency")
+    currency, decimals = choose_currency(cluster, settings, typed or next(iter(owed_in), None))
+    return Plan(currency=currency, decimals=decimals, pool=to_money(0, decimals))
+
+
+def _owed(cluster: Asker, plan: Plan, typed: Collection[str]) -> tuple[Result, list[str]]:
+    """Return the payments, and a warning about the balances that have no account to go to."""
+    owners = {each.id: each for each in read_owners(cluster)}
+    wanted, payees, stuck = {owner_id(owners.values(), each) for each in typed}, {}, []
+    for balance in read_balances(cluster, "OWED"):
+        units = exact(balance.owed) // 10 ** (MOST_DECIMALS - plan.decimals)
+        if balance.currency != plan.currency or units <= 0 or (wanted and balance.owner not in wanted):
+            continue
+        amount, owner = to_money(units, plan.decimals), owners.get(balance.owner)
+        if owner and owner.account:
+            payees[owner.id] = Payee(owner.id, owner.name, owner.account, None, amount)
+        else:
+            stuck.append(f"{balance.owner} ({display(amount)})")
+    advice = "give each an account, or use `money move`"
+    warnings = [f"without an account, and so not paid: {money_list.some(stuck)}; {advice}"] * bool(stuck)
+    return compute(plan, 1, (), payees), warnings

@@ -1,0 +1,137 @@
+"""Chooses the plan for a payout, and changes the cluster's pay plan. All operations raise ClusterError."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+import msgspec
+
+from super_node.ledger.money.periods import unit_of
+from super_node.ledger.money.plans import FROM_COMMAND, PlanFile
+from super_node.operations.payouts.periods import CURRENT, period_name
+from super_node.pay.books import PeriodPlan, read_period_plan
+from super_node.pay.compute import PlanError
+from super_node.pay.plan import Plan, file_of, in_words, plan_of, with_pool
+from super_node.pay.reading import list_periods
+from super_node.pay.settlement import Settlement
+from super_node.runtime.asking import Asker, OldRulesError
+from super_node.runtime.progress import Progress, quiet
+from super_node.settings import ConfigError, PayoutSettings, settings_from
+
+
+class Chosen(NamedTuple):
+    """A payout's plan, and what its amounts are for: a month, a week or a day."""
+
+    plan: Plan
+    unit: str
+    warnings: list[str]
+
+
+def choose_plan(planned: PeriodPlan | None, settings: PayoutSettings, pool: str | None, *, prefer_settings: bool = False) -> Chosen:
+    """Return the period's plan, or that of the settings if the period has none. Raises ConfigError.
+
+    pool: replaces the plan's pool. prefer_settings: take the settings' plan if they have one."""
+    warnings = differing_files(planned) if planned else []
+    if planned is None or planned.change is None or (plan := planned.plan) is None:
+        return Chosen(plan_of(settings, pool), settings.period, warnings)
+    try:
+        own = file_of(settings)
+    except ConfigError as error:
+        own = PlanFile()
+        warnings.append(f"{error}. Period {planned.period} is paid under the cluster's plan")
+    was_replaced = planned.change.source == FROM_COMMAND and own == planned.configured
+    if own.plan and own.plan != planned.change.plan and not was_replaced:
+        if prefer_settings:
+            warnings.append(f"this is the plan of config.yaml; period {planned.period} has another: see `plan show`")
+            return Chosen(plan_of(settings, pool), settings.period, warnings)
+        warnings.append(
+            f"config.yaml has another plan, but period {planned.period} is paid under its own: "
+            f"{in_words(plan, planned.change.unit)} `plan set FILE --from {planned.period}` changes it, and "
+            "previews that with --dry-run"
+        )
+    return Chosen(with_pool(plan, pool), planned.change.unit, warnings)
+
+
+def differing_files(planned: PeriodPlan) -> list[str]:
+    """Return a warning if the nodes' files differ."""
+    warning = (
+        f"`payouts` in config.yaml of {', '.join(planned.differing)} does not count, because a majority of the "
+        "nodes does not have it: make it the same on all nodes"
+    )
+    return [warning] * bool(planned.differing)
+
+
+def find_plan(cluster: Asker, typed: str | None) -> PeriodPlan:
+    """Return the plan of a period, which may be a coming one; by default of the running period."""
+    name = period_name(typed or CURRENT)
+    if name == CURRENT:
+        name = next((each.name for each in list_periods(cluster) if each.state == "running"), name)
+    if (planned := read_period_plan(cluster, name)) is None:
+        raise OldRulesError("the cluster keeps a plan only once all nodes are upgraded; `status` lists them")
+    return planned
+
+
+class Effect(msgspec.Struct, frozen=True):
+    """What an owner earns in a period, by its figures so far. before: None if the period had no usable plan."""
+
+    owner: str
+    name: str
+    before: str | None
+    after: str
+
+
+class PlanUpdate(NamedTuple):
+    """The outcome of `set_plan`. effects: only of a dry run for a period that has begun."""
+
+    before: PeriodPlan
+    file: PlanFile
+    effects: list[Effect]
+    warnings: list[str]
+
+    @property
+    def is_change(self) -> bool:
+        """Whether the period had another plan."""
+        change = self.before.change
+        return change is None or self.file != PlanFile(change.unit, change.plan, change.approval)
+
+
+def set_plan(
+    cluster: Asker, tree: Mapping[str, Any], source: str, typed: str | None = None, *, dry_run: bool = False, progress: Progress = quiet
+) -> PlanUpdate:
+    """Make the section `payouts` of a YAML file the plan from a period on; by default from the running one.
+
+    source: the file's name, for errors. Also raises ConfigError and PlanError."""
+    section = tree.get("payouts")
+    if not isinstance(section, Mapping):
+        raise ConfigError("payouts", "is missing: put the plan below a line `payouts:`", source)
+    settings = settings_from({"payouts": section}, source=source).payouts
+    before, periods = find_plan(cluster, typed), list_periods(cluster)
+    unit = unit_of(before.period)
+    for key, fixed in (("period", unit), ("timezone", periods[0].zone)):
+        if key in section and getattr(settings, key) != fixed:
+            problem = f"must be {fixed}, as period {before.period} is: only the nodes' config.yaml changes the calendar"
+            raise ConfigError(f"payouts.{key}", problem, source)
+    try:
+        plan, file = plan_of(settings), msgspec.structs.replace(file_of(settings), unit=unit)
+    except ConfigError as error:
+        raise ConfigError(error.key, error.problem.removesuffix("; or give --pool"), source) from error
+    update = PlanUpdate(before, file, [], differing_files(before))
+    if before.change and before.change.approval and not file.approval:
+        update.warnings.append(f"{source} lacks `approval: true`, so payouts no longer require a second user")
+    period = next((each for each in periods if each.name == before.period), None)
+    if not dry_run:
+        cluster.ask("PLAN", "SET", before.period, msgspec.json.encode(file).decode())
+    elif period is not None and period.state != "expired":
+        update.effects.extend(_effects(Settlement(cluster, period, progress), before.plan, plan))
+        if period.payout:
+            update.warnings.append(f"period {period.name} has the payout '{period.payout}', so its plan is fixed")
+    return update
+
+
+def _effects(settlement: Settlement, old: Plan | None, new: Plan) -> list[Effect]:
+    try:
+        before = {each.owner: each.earned for each in settlement.compute(old).payments} if old else {}
+    except PlanError:
+        before = {}
+    return [Effect(it.owner, it.name, before.get(it.owner), it.earned) for it in settlement.compute(new).payments]

@@ -1,0 +1,190 @@
+"""Reads the pay plans and the books from the cluster. All functions raise ClusterError."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import cast
+
+import msgspec
+
+from super_node.ledger.money import journal
+from super_node.ledger.money.book_commands import Recipient
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry, PaymentFile
+from super_node.ledger.money.periods import Unit
+from super_node.ledger.money.plans import Plan, PlanFile, read_plan
+from super_node.runtime.asking import Asker, OldRulesError, Paged, ask_json, ask_pages
+from super_node.runtime.progress import Progress, quiet
+
+
+class Change(msgspec.Struct, frozen=True):
+    """Who has set a plan, and when. period: the first one that it applies to."""
+
+    at: int
+    user: str
+    source: str
+    period: str
+    unit: Unit
+    plan: str
+    approval: bool
+
+
+class PeriodPlan(msgspec.Struct, frozen=True):
+    """A reply to PLAN SHOW. approval: whether payouts require one now. configured: the file of a majority of
+    the members. differing: the members with another file."""
+
+    period: str
+    change: Change | None
+    next_period: str | None
+    approval: bool
+    configured: PlanFile
+    differing: list[str]
+
+    @property
+    def plan(self) -> Plan | None:
+        """The period's plan, if it has one."""
+        return read_plan(self.change.plan) if self.change else None
+
+
+class Balance(msgspec.Struct, frozen=True, gc=False):
+    """An owner's balance in one currency: credited = owed + pending + paid."""
+
+    owner: str
+    currency: str
+    credited: str
+    owed: str
+    pending: str
+    paid: str
+
+
+class PaymentState(msgspec.Struct, frozen=True, gc=False):
+    """A payment. at, user, action, reason: of its latest change. file: the one that has it.
+    recipient: as a new file would have it; None if no new file may have the payment."""
+
+    id: str
+    payout: str
+    owner: str
+    account: str
+    amount: str
+    currency: str
+    state: str
+    at: int
+    user: str
+    action: str
+    reason: str
+    file: str | None
+    recipient: Recipient | None
+
+
+class Transaction(msgspec.Struct, frozen=True):
+    """A transaction of the journal. pages: of an export, the serial numbers that have its recipients."""
+
+    serial: int
+    at: int
+    date: int
+    user: str
+    action: str
+    currency: str
+    decimals: int
+    payout: str
+    key: str
+    reason: str
+    file: PaymentFile | None
+    entries: list[Entry] = []
+    pages: list[int] = []
+
+
+class PayoutState(msgspec.Struct, frozen=True):
+    """A reply to MONEY PAYOUT. states: how many payments have each state."""
+
+    opened: Transaction
+    states: dict[str, int]
+    fingerprint: str
+    approved: Transaction | None
+    lacks_approval: bool
+    exports: list[Transaction]
+
+    @property
+    def is_imported(self) -> bool:
+        """Whether the payout was made without the books, so that its earlier exports are not known."""
+        return self.opened.action == journal.IMPORT
+
+
+class Balances(Paged):
+    """A reply to MONEY BALANCES."""
+
+    decimals: dict[str, int]
+    balances: list[Balance]
+
+
+class Payments(Paged):
+    """A reply to MONEY PAYMENTS."""
+
+    payments: list[PaymentState]
+
+
+class _Journal(Paged):
+    transactions: list[Transaction]
+
+
+def read_period_plan(cluster: Asker, period: str) -> PeriodPlan | None:
+    """Return a period's plan; None while the cluster has the rules of 0.9.0, and so neither plans nor books."""
+    try:
+        return ask_json(cluster, PeriodPlan, "PLAN", "SHOW", period)
+    except OldRulesError:
+        return None
+
+
+def read_balances(cluster: Asker, *options: str) -> list[Balance]:
+    """Return the balances that the options of MONEY BALANCES select."""
+    pages = ask_pages(cluster, Balances, "MONEY", "BALANCES", options=options)
+    return [each for page in pages for each in page.balances]
+
+
+def read_currencies(cluster: Asker) -> dict[str, int]:
+    """Return the decimals of each currency in the books. That of the latest payout comes last."""
+    return ask_json(cluster, Balances, "MONEY", "BALANCES", str(2**62)).decimals
+
+
+def read_payments(cluster: Asker, *options: str) -> list[PaymentState]:
+    """Return the payments that the options of MONEY PAYMENTS select, oldest first."""
+    pages = ask_pages(cluster, Payments, "MONEY", "PAYMENTS", options=options)
+    return [each for page in pages for each in page.payments]
+
+
+def find_payments(cluster: Asker, ids: Sequence[str]) -> list[PaymentState]:
+    """Return those of these payments that exist."""
+    parts = (ids[begin : begin + ENTRIES_A_PAGE] for begin in range(0, len(ids), ENTRIES_A_PAGE))
+    return [each for part in parts for each in ask_json(cluster, Payments, "MONEY", "FIND", *part).payments]
+
+
+def read_payout_state(cluster: Asker, name: str) -> PayoutState | None:
+    """Return what the books have of a complete payout; None if they have nothing, or do not exist yet."""
+    try:
+        return ask_json(cluster, cast("type[PayoutState]", PayoutState | None), "MONEY", "PAYOUT", name)
+    except OldRulesError:
+        return None
+
+
+def read_journal(cluster: Asker, after: int = 0, last: int = 2**62, progress: Progress = quiet) -> Iterator[Transaction]:
+    """Yield the transactions after one serial number, up to another."""
+    cursor: int | None = after
+    while cursor is not None:
+        page = ask_json(cluster, _Journal, "MONEY", "JOURNAL", str(cursor), str(last))
+        yield from page.transactions
+        cursor = page.cursor
+        progress("reading the books", cursor or 0, 0)
+
+
+def read_exported(cluster: Asker, export: Transaction) -> list[Entry]:
+    """Return the payments of an export, with their recipients."""
+    pages = (page for serial in export.pages for page in read_journal(cluster, serial - 1, serial))
+    return [entry for page in pages for entry in page.entries]
+
+
+def finish_booking(cluster: Asker, progress: Progress = quiet) -> None:
+    """Have the ledger book what it has begun, which is faster than to wait for the leader."""
+    try:
+        while cluster.ask("MONEY", "BOOK"):
+            progress("booking", 0, 0)
+    except OldRulesError:
+        return

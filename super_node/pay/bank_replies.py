@@ -1,0 +1,526 @@
+"""Reads a bank's reply in ISO 20022: a status report (pain.002), a statement (camt.053) or a notification
+(camt.054). The result has one Report for each transfer, or for a batch whose transfers the bank omits.
+
+    pain.002  OrgnlGrpInfAndSts (the file), OrgnlPmtInfAndSts (a batch) > TxInfAndSts (a transfer)
+    camt      Stmt or Ntfctn (an account) > Ntry (a booking) > NtryDtls (a batch) > TxDtls (a transfer)
+
+Elements are found by their local names, which the versions and the national variants share. The file is not
+validated against a schema, and no element tree is built: only the fields in _FIELDS are kept.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from datetime import date
+from decimal import Decimal
+from itertools import pairwise
+from typing import Literal, NamedTuple
+from xml.parsers import expat
+
+import msgspec
+
+_MB = 1024 * 1024
+MOST_BYTES = 400 * _MB  # a transfer with all details takes up to 4 kB in an indented statement
+_MOST_RECORDS = 1_000_000  # a transfer takes up to three
+_MOST_DEPTH = 64
+_MOST_OUTSIDE = 10_000  # elements of an envelope
+_MOST_TEXT = 500  # characters of a field; no field that is read may have more
+_LINE_BYTES = 200
+
+Outcome = Literal["debited", "rejected", "returned", "duplicate", "pending", "other"]
+
+_MESSAGES = {"CstmrPmtStsRpt": "pain.002", "BkToCstmrStmt": "camt.053", "BkToCstmrDbtCdtNtfctn": "camt.054"}
+_KIND = re.compile(r"\b(pain|camt|pacs)\.[0-9]{3}(\.[0-9]{3}\.[0-9]{2})?")
+_DOWNLOAD = "download the bank's pain.002, camt.053 or camt.054 as XML"
+_NOT_A_REPLY = f"is XML, but not a bank's reply in ISO 20022: {_DOWNLOAD}"
+_OTHER_FORMATS = {
+    b"PK\x03\x04": "is a zip archive or a workbook: if it contains XML files, unpack it and give each file",
+    b"\x1f\x8b": "is compressed with gzip: unpack it",
+    b"%PDF": f"is a PDF file: {_DOWNLOAD}",
+}
+
+_OUTCOMES: dict[str, Outcome] = {
+    "RJCT": "rejected",
+    "CANC": "rejected",
+    "ACSC": "debited",
+    "ACCC": "debited",
+    **dict.fromkeys(("RCVD", "PDNG", "ACTC", "PATC", "ACCP", "ACFC", "ACSP", "ACWC", "ACWP"), "pending"),
+}
+# Some banks name a duplicate only in their text. To take it for a rejection would pay everyone twice.
+_DUPLICATE = re.compile(r"\b(DU0[1-5]|AM05|RF01|DUPL)\b|dupli[ck]at", re.IGNORECASE)
+_RETURN_CODES = {"RRTN", "RPCR", "ARET", "AREV"}  # sub-families of bank transaction codes
+_CHARGE_CODES = {"CHRG", "FEES", "COMM"}
+_REASONS = {
+    "AC01": "incorrect account number",
+    "AC03": "invalid recipient's account number",
+    "AC04": "closed account",
+    "AC06": "blocked account",
+    "AG01": "transfer forbidden on this account",
+    "AG02": "invalid bank operation code",
+    "AM04": "insufficient funds",
+    "AM05": "duplicate payment",
+    "BE01": "name does not match the account",
+    "BE04": "recipient's address is missing or incorrect",
+    "CNOR": "recipient's bank is not reachable",
+    "DT01": "invalid date",
+    "DU01": "duplicate message id",
+    "DU02": "duplicate batch id",
+    "DU03": "duplicate transaction",
+    "DU04": "duplicate end-to-end id",
+    "DU05": "duplicate instruction id",
+    "DUPL": "duplicate payment",
+    "FF01": "invalid file format",
+    "FOCR": "returned after a cancellation request",
+    "MD07": "recipient is deceased",
+    "MS02": "refused by the customer",
+    "MS03": "no reason given by the bank",
+    "RC01": "incorrect bank identifier",
+    "RF01": "reference is not unique",
+    "RR01": "payer's account or id is missing",
+    "RR02": "payer's name or address is missing",
+    "RR03": "recipient's name or address is missing",
+    "RR04": "regulatory reason",
+    "TM01": "received after the cut-off time",
+}
+
+# The elements that become a _Record, by their parent.
+_PARTS = {
+    "CstmrPmtStsRpt": ("OrgnlGrpInfAndSts", "OrgnlPmtInfAndSts"),
+    "OrgnlPmtInfAndSts": ("TxInfAndSts",),
+    "BkToCstmrStmt": ("Stmt",),
+    "BkToCstmrDbtCdtNtfctn": ("Ntfctn",),
+    "Stmt": ("Ntry",),
+    "Ntfctn": ("Ntry",),
+    "Ntry": ("NtryDtls",),
+    "NtryDtls": ("TxDtls",),
+}
+_SUBFAMILY, _INSTRUCTED = "BkTxCd/Domn/Fmly/SubFmlyCd", "AmtDtls/InstdAmt/Amt"
+_BOOKED = ("AmtDtls/TxAmt/Amt", "Amt")
+_RETURN = ("RtrInf/Rsn/Cd", "RtrInf/Rsn/Prtry", "RtrInf/AddtlInf", "RtrInf/OrgnlBkTxCd/Domn/Cd")
+# The paths that are read below a record. Later versions put Pty around a party's name; it is left out here.
+_FIELDS = (
+    *("OrgnlMsgId", "OrgnlPmtInfId", "OrgnlEndToEndId", "OrgnlNbOfTxs", "OrgnlCtrlSum"),
+    *("GrpSts", "PmtInfSts", "TxSts", "NbOfTxsPerSts/DtldSts", "NbOfTxsPerSts/DtldNbOfTxs"),
+    *("StsRsnInf/Rsn/Cd", "StsRsnInf/Rsn/Prtry", "StsRsnInf/AddtlInf"),
+    *("OrgnlTxRef/Amt/InstdAmt", "OrgnlTxRef/Cdtr/Nm", "OrgnlTxRef/CdtrAcct/Id/IBAN"),
+    *("Acct/Id/IBAN", "Acct/Ownr/Nm", "CdtDbtInd", "RvslInd", "Sts/Cd", "BookgDt/Dt", "BookgDt/DtTm"),
+    *("Btch/MsgId", "Btch/PmtInfId", "Btch/NbOfTxs", "Btch/TtlAmt", "AddtlNtryInf", "AddtlTxInf"),
+    *("Refs/MsgId", "Refs/PmtInfId", "Refs/EndToEndId", _SUBFAMILY, _INSTRUCTED, *_BOOKED, *_RETURN),
+    *("RltdPties/Cdtr/Nm", "RltdPties/CdtrAcct/Id/IBAN", "RltdPties/Dbtr/Nm", "RltdPties/DbtrAcct/Id/IBAN"),
+)
+
+
+class BankReplyError(Exception):
+    """The file cannot be read as a bank's reply. The message can follow the file's name."""
+
+
+class Report(msgspec.Struct, frozen=True, kw_only=True):
+    """What the bank reports about one transfer or one batch. A field that the bank omits is empty."""
+
+    outcome: Outcome
+    payment_id: str = ""  # the EndToEndId
+    file_id: str = ""  # the original PmtInfId, or else the original MsgId
+    whole_file: bool = False  # the report is about a file or a batch, and names no payment
+    amount: str = ""  # a plain decimal; the instructed amount if the bank gives it apart from charges
+    currency: str = ""
+    account: str = ""  # the other party's IBAN
+    name: str = ""  # the other party's name
+    reason: str = ""  # one line of at most 200 bytes
+    date: str = ""  # of the booking, as YYYY-MM-DD
+
+
+class BankReply(NamedTuple):
+    """A file's reports, in the file's order. kind: the message and its version, such as camt.053.001.08."""
+
+    kind: str
+    reports: list[Report]
+
+
+def parse(content: bytes) -> BankReply:
+    """Return the reports in a bank's reply. Raises BankReplyError."""
+    if len(content) > MOST_BYTES:
+        raise BankReplyError(f"is larger than {MOST_BYTES // _MB} MB: download a shorter range of dates")
+    for magic, problem in _OTHER_FORMATS.items():
+        if content.startswith(magic):
+            raise BankReplyError(problem)
+    if b"<" not in content[:1000].lstrip(b"\xef\xbb\xbf\xff\xfe\0 \t\r\n")[:1]:
+        what = "MT940 or MT942" if re.search(rb"(?m)^:20:", content[:1000]) else "not XML"
+        raise BankReplyError(f"is {what if content else 'empty'}: {_DOWNLOAD}")
+    return _Reader().read(content)
+
+
+# --- XML ---
+
+
+class _Record(msgspec.Struct, gc=False):
+    """An element of _PARTS or a message: the texts of its fields by path, and the records inside it."""
+
+    tag: str
+    fields: dict[str, list[str]] = {}
+    parts: list[_Record] = []
+
+    def all(self, *paths: str) -> list[str]:
+        return [text for path in paths for text in self.fields.get(path, ())]
+
+    def first(self, *paths: str) -> str:
+        for path in paths:
+            if path in self.fields:
+                return self.fields[path][0]
+        return ""
+
+
+def _steps() -> dict[tuple[str, str], str]:
+    """Return the path of each element on the way to a field, by its parent's path and its own name."""
+    steps = {}
+    for names in (field.split("/") for field in _FIELDS):
+        paths = ["/".join(names[:length]) for length in range(len(names) + 1)]
+        for name, (parent, path) in zip(names, pairwise(paths), strict=True):
+            steps[parent, name] = steps[path, "Pty"] = path
+    return steps
+
+
+_STEPS = _steps()
+
+
+class _Reader:
+    """Collects records from expat's events. Namespace processing is off, because it would copy a namespace,
+    however long, into the name of every element."""
+
+    def __init__(self) -> None:
+        self._kind = ""
+        self._reports: list[Report] = []
+        self._namespaces: dict[str, str] = {}  # by prefix
+        self._records: list[_Record] = []  # that are open
+        self._paths: list[str | None] = []  # of the open elements: "" for a record, None if it is not read
+        self._text = ""
+        self._currency = ""
+        self._record_count = self._outside_count = 0
+
+    def read(self, content: bytes) -> BankReply:
+        parser = expat.ParserCreate(intern=None)
+        parser.buffer_text = True
+        parser.StartDoctypeDeclHandler = _refuse_dtd  # entities can be declared only in a DTD
+        parser.StartElementHandler, parser.EndElementHandler = self._start, self._end
+        parser.CharacterDataHandler = self._characters
+        try:
+            for begin in range(0, len(content), _MB):
+                parser.Parse(content[begin : begin + _MB], False)
+                if parser.CurrentByteIndex < begin - _MB:  # expat rescans an unfinished tag for each chunk
+                    raise BankReplyError(f"has a tag or a comment of more than 1 MB: {_DOWNLOAD}")
+            parser.Parse(b"", True)
+        except expat.ExpatError as error:
+            raise BankReplyError(f"is damaged or incomplete XML ({error}): download it again") from None
+        except (LookupError, ValueError):
+            raise BankReplyError("declares an encoding that is not supported: download it as UTF-8") from None
+        if not self._kind:
+            raise BankReplyError(_NOT_A_REPLY)
+        return BankReply(self._kind, self._reports)
+
+    def _start(self, tag: str, attributes: dict[str, str]) -> None:
+        if len(self._paths) >= _MOST_DEPTH:
+            raise BankReplyError(f"has elements nested more than {_MOST_DEPTH} deep: {_DOWNLOAD}")
+        prefix, _, name = tag.rpartition(":")
+        if not self._records:
+            self._start_outside(prefix, name, attributes)
+        elif (parent := self._paths[-1]) is None:
+            self._paths.append(None)
+        elif not parent and name in _PARTS.get(self._records[-1].tag, ()):
+            self._start_record(name)
+        else:
+            self._paths.append(_STEPS.get((parent, name)))
+            self._text, self._currency = "", attributes.get("Ccy", "")
+
+    def _start_outside(self, prefix: str, name: str, attributes: dict[str, str]) -> None:
+        """Handle an element of an envelope, a Document, or the beginning of a message."""
+        self._outside_count += 1
+        if self._outside_count > _MOST_OUTSIDE:
+            raise BankReplyError(_NOT_A_REPLY)
+        for key, value in attributes.items():
+            if key.partition(":")[0] == "xmlns":
+                self._namespaces[key.partition(":")[2]] = value[:_MOST_TEXT]
+        kind = found[0] if (found := _KIND.search(self._namespaces.get(prefix, ""))) else ""
+        if kind.startswith("pain.001"):
+            raise BankReplyError(f"is a payment file (pain.001), not the bank's reply to it: {_DOWNLOAD}")
+        if kind and not kind.startswith(tuple(_MESSAGES.values())):
+            raise BankReplyError(f"is a {kind} message, which is not supported: {_DOWNLOAD}")
+        if name in _MESSAGES:
+            self._kind = self._kind or kind or _MESSAGES[name]
+            self._start_record(name)
+        else:
+            self._paths.append(None)
+
+    def _start_record(self, name: str) -> None:
+        self._record_count += 1
+        if self._record_count > _MOST_RECORDS:
+            raise BankReplyError(
+                f"has more than {_MOST_RECORDS:,} entries, batches and transfers: "
+                "download a shorter range of dates"
+            )
+        self._records.append(_Record(name))
+        self._paths.append("")
+
+    def _characters(self, text: str) -> None:
+        if self._paths[-1] and len(self._text) < _MOST_TEXT:
+            self._text = (self._text + text).lstrip()[:_MOST_TEXT]
+
+    def _end(self, _tag: str) -> None:
+        path = self._paths.pop()
+        if path and self._text:
+            fields = self._records[-1].fields
+            fields.setdefault(path, []).append(self._text.rstrip())
+            if self._currency:
+                fields.setdefault(f"{path}@Ccy", []).append(self._currency[:_MOST_TEXT])
+            self._text = ""
+        elif path == "":
+            record = self._records.pop()
+            if record.tag == "Ntry":
+                self._reports += _entry_reports(self._records[-1], record)
+            elif record.tag == "CstmrPmtStsRpt":
+                self._reports += _status_reports(record)
+            elif self._records:
+                self._records[-1].parts.append(record)
+
+
+def _refuse_dtd(*_declaration: object) -> None:
+    raise BankReplyError(f"has a DTD (<!DOCTYPE), which no bank's reply has: {_DOWNLOAD}")
+
+
+# --- Fields ---
+
+
+def _line(text: str) -> str:
+    """Return a bank's text as one short line without control characters."""
+    if not text.isprintable():
+        text = "".join(each if each.isprintable() else " " for each in text[:_MOST_TEXT])
+    return " ".join(text.split()).encode()[:_LINE_BYTES].decode(errors="ignore").rstrip()
+
+
+def _reference(record: _Record, *paths: str) -> str:
+    """Return the first of these ids that is not a placeholder."""
+    return next((_line(each) for each in record.all(*paths) if each.upper() != "NOTPROVIDED"), "")
+
+
+def _iban(record: _Record, path: str) -> str:
+    return _line(record.first(path)).replace(" ", "").upper()
+
+
+def _money(record: _Record, *paths: str) -> tuple[str, str] | None:
+    """Return the first of these amounts, and its currency."""
+    for path in paths:
+        if text := record.first(path):
+            if not re.fullmatch(r"\+?([0-9]{1,18}(\.[0-9]{0,18})?|\.[0-9]{1,18})", text):
+                raise BankReplyError(f"has the invalid amount {text[:40]!r}: download it again")
+            return f"{Decimal(text):f}", _line(record.first(f"{path}@Ccy"))
+    return None
+
+
+def _reason(record: _Record, element: str) -> str:
+    """Return the codes with their meanings, and then the bank's own text."""
+    codes = record.all(f"{element}/Rsn/Cd", f"{element}/Rsn/Prtry")
+    named = ", ".join(f"{code} {_REASONS.get(code, '')}".rstrip() for code in dict.fromkeys(codes))
+    return _line(": ".join(filter(None, (named, " ".join(record.all(f"{element}/AddtlInf"))))))
+
+
+def _booking_date(entry: _Record) -> str:
+    try:
+        return date.fromisoformat(entry.first("BookgDt/Dt", "BookgDt/DtTm")[:10]).isoformat()
+    except ValueError:
+        return ""
+
+
+# --- pain.002 ---
+
+
+class _Status(NamedTuple):
+    """The status of a file, a batch or a transfer, completed from the levels that enclose it."""
+
+    code: str = ""
+    reason: str = ""
+    is_duplicate: bool = False
+
+    def of_part(self, record: _Record) -> _Status:
+        code = record.first("GrpSts", "PmtInfSts", "TxSts").upper() or self.code
+        inherits = code == self.code or _OUTCOMES.get(code) == "rejected"
+        reason = _reason(record, "StsRsnInf")
+        texts = record.all("StsRsnInf/Rsn/Cd", "StsRsnInf/Rsn/Prtry", "StsRsnInf/AddtlInf")
+        if any(map(_DUPLICATE.search, texts)):
+            return _Status(code, reason, is_duplicate=True)
+        if inherits and (self.is_duplicate or not reason):
+            reason = self.reason
+        return _Status(code, reason, self.is_duplicate)
+
+    @property
+    def outcome(self) -> Outcome:
+        outcome = _OUTCOMES.get(self.code, "other")
+        return "duplicate" if outcome == "rejected" and self.is_duplicate else outcome
+
+    @property
+    def in_full(self) -> str:
+        return _line(f"status {self.code or 'missing'}: {self.reason}".removesuffix(": "))
+
+    @property
+    def explained(self) -> str:
+        if self.outcome == "other":
+            return self.in_full
+        return self.reason or ("cancelled" if self.code == "CANC" else "")
+
+
+def _status_reports(message: _Record) -> Iterator[Report]:
+    """Yield the reports of a pain.002. If it lists batches, the file's status is reported for each batch."""
+    file = next((each for each in message.parts if each.tag == "OrgnlGrpInfAndSts"), None)
+    if file is None:
+        raise BankReplyError("is a pain.002 that does not name the original file: download it again")
+    file_status, message_id = _Status().of_part(file), _reference(file, "OrgnlMsgId")
+    batches = [each for each in message.parts if each.tag == "OrgnlPmtInfAndSts"]
+    file_counted = _counted_outcomes(file)
+    for batch in batches or [_Record("OrgnlPmtInfAndSts")]:
+        status, file_id = file_status.of_part(batch), _reference(batch, "OrgnlPmtInfId") or message_id
+        listed = [_transfer_status(each, status.of_part(each), file_id) for each in batch.parts]
+        yield from listed
+        counted = _counted_outcomes(batch)
+        if status.code == file_status.code:
+            counted = counted or file_counted
+        totals = batch if batch.first("OrgnlNbOfTxs", "OrgnlCtrlSum") or len(batches) > 1 else file
+        if whole := _batch_status(status, listed, counted, _count(totals.first("OrgnlNbOfTxs"))):
+            amount, _ = _money(totals, "OrgnlCtrlSum") or ("", "")
+            yield Report(outcome=whole[0], file_id=file_id, whole_file=True, amount=amount, reason=whole[1])
+
+
+def _transfer_status(transfer: _Record, status: _Status, file_id: str) -> Report:
+    amount, currency = _money(transfer, "OrgnlTxRef/Amt/InstdAmt") or ("", "")
+    return Report(
+        outcome=status.outcome,
+        payment_id=_reference(transfer, "OrgnlEndToEndId"),
+        file_id=file_id,
+        amount=amount,
+        currency=currency,
+        account=_iban(transfer, "OrgnlTxRef/CdtrAcct/Id/IBAN"),
+        name=_line(transfer.first("OrgnlTxRef/Cdtr/Nm")),
+        reason=status.explained,
+    )
+
+
+def _count(text: str) -> int:
+    return int(text) if re.fullmatch("[0-9]{1,15}", text) else 0
+
+
+def _counted_outcomes(record: _Record) -> Counter[Outcome]:
+    """Return how many transfers of each outcome a file or a batch counts."""
+    counted: Counter[Outcome] = Counter()
+    codes, counts = record.all("NbOfTxsPerSts/DtldSts"), record.all("NbOfTxsPerSts/DtldNbOfTxs")
+    for code, count in zip(codes, counts, strict=False):
+        counted[_OUTCOMES.get(code, "other")] += _count(count)
+    return +counted
+
+
+def _batch_status(
+    status: _Status, listed: list[Report], counted: Counter[Outcome], size: int
+) -> tuple[Outcome, str] | None:
+    """Return the outcome and the reason for a whole batch, or None if only the listed transfers have one.
+
+    Beside a list of transfers, the batch's status may only summarize that list. It then counts for all
+    transfers only if the batch has a reason of its own, or if the bank's counts confirm it.
+    size: the number of transfers in the batch; 0 if the bank omits it."""
+    outcome = _OUTCOMES.get(status.code, "other")
+    found = {"rejected" if each.outcome == "duplicate" else each.outcome for each in listed} | counted.keys()
+    if outcome == "other" or found - {outcome} or 0 < counted.total() < size:
+        return None if listed else ("other", status.in_full)
+    if not listed or status.reason or counted.total() > len(listed):
+        duplicate = next((each for each in listed if each.outcome == "duplicate"), None)
+        return (duplicate.outcome, duplicate.reason) if duplicate else (status.outcome, status.explained)
+    if size <= len(listed) or outcome == "pending":
+        return None
+    return "other", f"status {status.code}, but only {len(listed):,} of {size:,} payments are listed"
+
+
+# --- camt.053 and camt.054 ---
+
+
+def _entry_reports(account: _Record, entry: _Record) -> Iterator[Report]:
+    """Yield a report for each transfer of a booking, and for each batch that lists no transfers."""
+    batches = entry.parts or [_Record("NtryDtls")]
+    direction, booked_on = entry.first("CdtDbtInd"), _booking_date(entry)
+    # A booking can net debits and credits. If none has the booking's direction, their indicators are wrong.
+    is_netted = any(each.first("CdtDbtInd") == direction for batch in batches for each in batch.parts)
+    for batch in batches:
+        batch_id = _reference(batch, "Btch/PmtInfId")
+        message_id = _reference(batch, "Btch/MsgId")
+        for transfer in batch.parts or [_Record("TxDtls")]:
+            own_direction = transfer.first("CdtDbtInd") if is_netted else ""
+            outcome = _entry_outcome(entry, transfer, own_direction or direction)
+            payment_id = _reference(transfer, "Refs/EndToEndId")
+            file_id = _reference(transfer, "Refs/PmtInfId") or batch_id
+            file_id = file_id or _reference(transfer, "Refs/MsgId") or message_id
+            iban, name = _other_party(account, transfer, outcome, own_direction or direction)
+            is_alone = len(batch.parts) <= 1
+            whole_file = is_alone and bool(file_id or batch.fields) and not (payment_id or iban or name)
+            # The totals of the batch and the booking are this report's only if it covers all of them.
+            covers_batch = whole_file or (is_alone and batch.first("Btch/NbOfTxs").lstrip("0") in ("", "1"))
+            covers_entry = covers_batch and len(batches) == 1
+            amount, currency = _amount(
+                transfer, batch if covers_batch else None, entry if covers_entry else None
+            )
+            reason = _reason(transfer, "RtrInf")
+            if outcome == "returned" and not reason:
+                reason = _line(transfer.first("AddtlTxInf") or entry.first("AddtlNtryInf"))
+            yield Report(
+                outcome=outcome,
+                payment_id=payment_id,
+                file_id=file_id,
+                whole_file=whole_file,
+                amount=amount,
+                currency=currency,
+                account=iban,
+                name=name,
+                reason=reason,
+                date=booked_on,
+            )
+
+
+def _entry_outcome(entry: _Record, transfer: _Record, direction: str) -> Outcome:
+    if entry.first("Sts", "Sts/Cd") != "BOOK":
+        return "pending"
+    code = transfer.first(_SUBFAMILY) or entry.first(_SUBFAMILY)
+    if code in _CHARGE_CODES:  # a charge may repeat the references of its transfer
+        return "other"
+    is_reversed = (
+        entry.first("RvslInd") in ("true", "1")
+        or bool(transfer.first(*_RETURN))
+        or not _RETURN_CODES.isdisjoint((code, entry.first(_SUBFAMILY)))
+    )
+    if direction == "CRDT" and is_reversed:
+        return "returned"
+    # A reversing debit takes back a credit, and pays nobody.
+    return "debited" if direction == "DBIT" and not is_reversed else "other"
+
+
+def _amount(transfer: _Record, batch: _Record | None, entry: _Record | None) -> tuple[str, str]:
+    """Return the instructed amount, or else the booked amount, which may include charges or a conversion."""
+    sources = (
+        (transfer, (_INSTRUCTED,)),
+        (entry, (_INSTRUCTED,)),
+        (transfer, _BOOKED),
+        (batch, ("Btch/TtlAmt",)),
+        (entry, _BOOKED),
+    )
+    for record, paths in sources:
+        if record and (money := _money(record, *paths)):
+            return money
+    return "", ""
+
+
+def _other_party(account: _Record, transfer: _Record, outcome: Outcome, direction: str) -> tuple[str, str]:
+    """Return the IBAN and the name of the party that is not the account's owner; empty if that is unclear."""
+    creditor, debtor = (
+        (_iban(transfer, f"RltdPties/{role}Acct/Id/IBAN"), _line(transfer.first(f"RltdPties/{role}/Nm")))
+        for role in ("Cdtr", "Dbtr")
+    )
+    if outcome != "returned":
+        return creditor if direction == "DBIT" else debtor
+    # In a return, some banks keep the roles of the original transfer, and others swap them.
+    own_iban, own_name = _iban(account, "Acct/Id/IBAN"), _line(account.first("Acct/Ownr/Nm"))
+    others = [each for each in (creditor, debtor) if each[0] not in ("", own_iban)]
+    others = others or [each for each in (creditor, debtor) if not each[0] and each[1] not in ("", own_name)]
+    return others[0] if len(others) == 1 else ("", "")

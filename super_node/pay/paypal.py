@@ -47,5 +47,6 @@ def encode(order: Order, _part: int, payments: Sequence[Transfer]) -> bytes:
     writer = csv.writer(text, lineterminator="\n")
     for each in payments:
         reference = identifier(_ID_LENGTH, order.payout, each.owner)
-        writer.writerow((each.account, each.amount, order.currency, reference, order.note, "PAYPAL"))
+        amount = each.amount.replace(".", ",") if order.settings.paypal_decimal_comma else each.amount
+        writer.writerow((each.account, amount, order.currency, reference, order.note, "PAYPAL"))
     return text.getvalue().removesuffix("\n").encode()

@@ -1,7 +1,7 @@
 """A SEPA credit transfer file: ISO 20022 pain.001.001.09, as the EPC's implementation guidelines restrict it.
 
-The file has one batch and no postal addresses. It is written with the standard library, because sepaxml gives
-each export a new message id and time.
+The file has one batch. Postal addresses are optional and structured. It is written with the standard library,
+because sepaxml gives each export a new message id and time.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from xml.etree.ElementTree import Element, SubElement, indent, tostring
 from anyascii import anyascii
 
 from super_node.ledger.enrollment.owner_commands import IBAN
+from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, COUNTRIES, Address
 from super_node.pay.transfers import Order, Transfer, identifier
 from super_node.settings import PayoutSettings
 
@@ -25,6 +26,13 @@ MAX_ROWS = sys.maxsize  # the scheme has no limit
 _NAMESPACE = "urn:iso:std:iso:20022:tech:xsd:pain.001.001.09"
 _MAX_AMOUNT = Decimal("999999999.99")
 _ID_LENGTH, _NAME_LENGTH, _NOTE_LENGTH = 35, 70, 140
+_ADDRESS_TAGS = {
+    "street": "StrtNm",
+    "building": "BldgNb",
+    "postcode": "PstCd",
+    "town": "TwnNm",
+    "country": "Ctry",
+}
 
 # The IBAN prefixes of the scheme's countries (EPC409-09). Territories such as Jersey use their country's.
 _EEA = "AT BE BG CY CZ DE DK EE ES FI FR GR HR HU IE IS IT LI LT LU LV MT NL NO PL PT RO SE SI SK"
@@ -45,7 +53,7 @@ def latin(text: str, length: int) -> str:
 
 
 def recipient(payment: Transfer) -> str:
-    """Return the owner's name as the file has it; "" if nothing is left of the name."""
+    """Return the account holder's name as the file has it; "" if nothing is left of the name."""
     return latin(payment.name, _NAME_LENGTH)
 
 
@@ -65,6 +73,35 @@ def check(settings: PayoutSettings, currency: str, decimals: int) -> None:
         raise ValueError(
             "payouts.payer_bic has no country code as its 5th and 6th characters: correct or remove it"
         )
+    if settings.payer_id and latin(settings.payer_id, _ID_LENGTH) != settings.payer_id:
+        raise ValueError(
+            "payouts.payer_id is not a valid SEPA id: use letters, digits and ? : ( ) . , ' + -, "
+            "and single spaces or slashes only between them"
+        )
+    if address := _payer_address(settings):
+        _check_payer_address(address)
+
+
+def _payer_address(settings: PayoutSettings) -> Address | None:
+    parts = settings.payer_street, settings.payer_building, settings.payer_postcode, settings.payer_town
+    address = Address(*(each or "" for each in (*parts, (settings.payer_country or "").upper())))
+    return None if address == Address() else address
+
+
+def _check_payer_address(address: Address) -> None:
+    if address.lacking:
+        raise ValueError(
+            f"payouts.payer_{address.lacking[0]} is missing: an address requires a town and a country"
+        )
+    if address.country not in COUNTRIES:
+        raise ValueError("payouts.payer_country is not a country: give its ISO 3166 code, such as DE or GB")
+    for part, length in ADDRESS_LENGTHS.items():
+        text = getattr(address, part)
+        if text and not 0 < len(latin(text, sys.maxsize)) <= length:
+            raise ValueError(
+                f"payouts.payer_{part} does not fit a SEPA file: give up to {length} characters, "
+                "counted in Latin letters, with at least one letter or digit"
+            )
 
 
 def wrong_unit(_settings: PayoutSettings, currency: str) -> str:
@@ -84,7 +121,11 @@ def why_not(payment: Transfer) -> str:
 
 
 def outside_eea(order: Order, payments: Sequence[Transfer]) -> list[Transfer]:
-    """Return the payments that require the payer's address, because either bank is outside the EEA."""
+    """Return the payments that lack the payer's address, which is required if either bank is outside the EEA.
+
+    The scheme never requires the recipient's address."""
+    if _payer_address(order.settings):
+        return []
     payer_inside = _IN_EEA[compact(order.settings.payer_iban)[:2]]
     return [each for each in payments if not (payer_inside and _IN_EEA[each.account[:2]])]
 
@@ -97,14 +138,15 @@ def encode(order: Order, part: int, payments: Sequence[Transfer]) -> bytes:
     created = f"{datetime.fromtimestamp(order.begun_at_ms // 1000, UTC):%Y-%m-%dT%H:%M:%SZ}"
     document = Element("Document", xmlns=_NAMESPACE)
     message = SubElement(document, "CstmrCdtTrfInitn")
-    _add(message, "GrpHdr", {"MsgId": file_id, "CreDtTm": created, **sums, "InitgPty/Nm": payer})
+    initiator = _party("InitgPty", payer, None, order.settings.payer_id)
+    _add(message, "GrpHdr", {"MsgId": file_id, "CreDtTm": created, **sums, **initiator})
     fields = {
         "PmtInfId": file_id,
         "PmtMtd": "TRF",
         **sums,
         "PmtTpInf/SvcLvl/Cd": "SEPA",
         "ReqdExctnDt/Dt": order.execute_on.isoformat(),
-        "Dbtr/Nm": payer,
+        **_party("Dbtr", payer, _payer_address(order.settings), order.settings.payer_id),
         "DbtrAcct/Id/IBAN": compact(order.settings.payer_iban),
         f"DbtrAgt/FinInstnId/{'BICFI' if bic else 'Othr/Id'}": bic or "NOTPROVIDED",
         "ChrgBr": "SLEV",
@@ -114,7 +156,7 @@ def encode(order: Order, part: int, payments: Sequence[Transfer]) -> bytes:
         fields = {
             "PmtId/EndToEndId": identifier(_ID_LENGTH, order.payout, each.owner),
             "Amt/InstdAmt": f"{Decimal(each.amount):.2f}",
-            "Cdtr/Nm": recipient(each) or latin(f"Owner {each.owner}", _NAME_LENGTH),
+            **_party("Cdtr", recipient(each) or latin(f"Owner {each.owner}", _NAME_LENGTH), each.address),
             "CdtrAcct/Id/IBAN": each.account,
             "RmtInf/Ustrd": note,
         }
@@ -125,13 +167,25 @@ def encode(order: Order, part: int, payments: Sequence[Transfer]) -> bytes:
     return f'<?xml version="1.0" encoding="UTF-8"?>\n{tostring(document, encoding="unicode")}\n'.encode()
 
 
+def _party(tag: str, name: str, address: Address | None, organisation: str | None = None) -> dict[str, str]:
+    """Return a party's fields. An address without a town or a country is left out: banks reject it."""
+    fields = {f"{tag}/Nm": name}
+    if address:
+        parts = {part: latin(getattr(address, part), length) for part, length in ADDRESS_LENGTHS.items()}
+        if not Address(**parts).lacking:
+            fields |= {f"{tag}/PstlAdr/{_ADDRESS_TAGS[part]}": text for part, text in parts.items() if text}
+    if organisation:
+        fields[f"{tag}/Id/OrgId/Othr/Id"] = organisation
+    return fields
+
+
 def _add(parent: Element, tag: str, fields: dict[str, str]) -> Element:
-    """Append an element with one chain of nested elements for each path in `fields`."""
+    """Append an element with nested elements for each path in `fields`. Adjacent paths share parents."""
     added = SubElement(parent, tag)
     for path, text in fields.items():
         element = added
         for name in path.split("/"):
-            element = SubElement(element, name)
+            element = element[-1] if len(element) and element[-1].tag == name else SubElement(element, name)
         element.text = text
     return added
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.ledger.money.payments import Payment
+from super_node.pay.transfers import Transfer
 from super_node.settings import PayoutSettings
 
 IBAN, SWISS_IBAN = "DE89370400440532013000", "CH9300762011623852957"
@@ -14,16 +14,6 @@ SETTINGS = PayoutSettings(
 )
 
 
-def payment(owner: str, account: str, amount: str = "12.50", name: str = "") -> Payment:
-    """Return a payment of all that the owner has earned."""
-    nothing = dict.fromkeys(("back_pay", "carried_in", "carried"), "0.00")
-    return Payment(
-        owner=owner,
-        name=name or owner,
-        account=account,
-        account_changed_at=None,
-        earned=amount,
-        amount=amount,
-        held="",
-        **nothing,
-    )
+def payment(owner: str, account: str, amount: str = "12.50", name: str = "") -> Transfer:
+    """Return a transfer without a postal address."""
+    return Transfer(owner, name or owner, account, amount)

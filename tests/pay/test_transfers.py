@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import csv
+import hashlib
 import re
 from datetime import date
 from importlib.resources import files
@@ -14,6 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from super_node.ledger.enrollment.owners import Address
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.transfers import Order, identifier, parts
 from tests.pay.payments import ADDRESS, BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN, TOKEN, payment
@@ -104,6 +106,56 @@ def test_either_bank_may_be_outside_the_eea() -> None:
     assert sepa.outside_eea(ORDER, payments) == payments[1:]
     swiss = ORDER._replace(settings=replace(SETTINGS, payer_iban=SWISS_IBAN))
     assert sepa.outside_eea(swiss, payments) == payments
+    with_address = replace(swiss.settings, payer_town="Bern", payer_country="CH")
+    assert sepa.outside_eea(swiss._replace(settings=with_address), payments) == []
+
+
+def test_a_sepa_file_without_addresses_and_id_keeps_its_bytes() -> None:
+    content = sepa.encode(ORDER, 1, [payment("a", IBAN, "1.50", "Müller"), payment("b", SWISS_IBAN, "7")])
+    digest = "5a6ad328c1501472ac096f97531c3f57fde1489e8d009f765f18e8d0b847fdb0"
+    assert hashlib.sha256(content).hexdigest() == digest
+
+
+def test_a_sepa_file_has_addresses_and_the_organisation_id(schema: xmlschema.XMLSchema) -> None:
+    payer = replace(
+        SETTINGS, payer_id="B12345678000", payer_street="Calle Ancha", payer_town="Cádiz", payer_country="es"
+    )
+    addresses = [
+        Address("Seestraße", "12a", "8002", "Zürich", "CH"),
+        Address("ß" * 70, "ß" * 16, "ß" * 16, "ß" * 35, "DE"),
+        Address("No town is left", town="***", country="DE"),
+        None,
+    ]
+    payments = [replace(payment(f"o{at}", IBAN), address=each) for at, each in enumerate(addresses)]
+    sepa.check(payer, "EUR", 2)
+    content = sepa.encode(ORDER._replace(settings=payer), 1, payments)
+    schema.validate(content.decode())
+    assert texts(content, "Dbtr/PstlAdr/*") == ["Calle Ancha", "Cadiz", "ES"]
+    assert texts(content, "Cdtr/PstlAdr/*")[:5] == ["Seestrasse", "12a", "8002", "Zurich", "CH"]
+    assert texts(content, "Cdtr/PstlAdr/TwnNm") == ["Zurich", "s" * 35]
+    assert len(texts(content, "Cdtr/PstlAdr")) == 2
+    for party in ("InitgPty", "Dbtr"):
+        assert texts(content, f"{party}/Id/OrgId/Othr/Id") == ["B12345678000"]
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        *(("payer_town", None), ("payer_country", None), ("payer_country", "UK"), ("payer_town", "***")),
+        *(("payer_town", "ß" * 18), ("payer_building", "1" * 17), ("payer_id", "A_1"), ("payer_id", "/A1")),
+    ],
+)
+def test_an_invalid_payer_is_rejected_with_its_key(key: str, value: str | None) -> None:
+    payer = replace(SETTINGS, payer_town="Bern", payer_country="CH")
+    with pytest.raises(ValueError, match=f"payouts.{key} "):
+        sepa.check(replace(payer, **{key: value}), "EUR", 2)
+
+
+def test_a_paypal_amount_with_a_decimal_comma_is_quoted() -> None:
+    order = ORDER._replace(settings=replace(SETTINGS, paypal_decimal_comma=True))
+    payments = [payment("a", "a.b@example.org", "1100.50")]
+    assert paypal.encode(order, 1, payments).startswith(b'a.b@example.org,"1100,50",EUR,')
+    assert paypal.encode(ORDER, 1, payments).startswith(b"a.b@example.org,1100.50,EUR,")
 
 
 @pytest.mark.parametrize(("token", "cells"), [(TOKEN, f"erc20,{TOKEN}"), ("native", "native,")])

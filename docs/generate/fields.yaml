@@ -541,6 +541,14 @@ commands:
       ACCOUNT account: >-
         An IBAN, an Ethereum address or the e-mail address of a PayPal account. The node verifies the checksum of an IBAN,
         and the EIP-55 checksum of an Ethereum address in mixed case.
+      HOLDER text: >-
+        The name of the account's holder, if it differs from the owner's name; up to 256 bytes of UTF-8. This option and
+        the five below require rules version 10.
+      STREET text: The street of the postal address, of up to 70 characters.
+      BUILDING text: The building number, of up to 16 characters.
+      POSTCODE text: The postcode, of up to 16 characters.
+      TOWN text: The town, of up to 35 characters. An address requires a town and a country.
+      COUNTRY code: The country's ISO 3166 code, such as `DE` or `GB`.
     reply: OK
     errors: *invalid
   OWNER LIST:
@@ -548,7 +556,9 @@ commands:
       cursor: &json_cursor 0 for the first page, then the `cursor` of the previous reply, until that is null.
     reply: page
     fields:
-      page: (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email`, `account` and `account_changed_at`
+      page: >-
+        (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email`, `account` and `account_changed_at`,
+        and since rules version 10 `holder`, `street`, `building`, `postcode`, `town` and `country`
     errors: *invalid
 
   REWARD BALANCE:
@@ -1400,6 +1410,12 @@ collections:
       email_changed_at: (date or null) When that address was replaced
       account_changed_at: (date or null) When the account was last changed
       applied_index: *index
+      holder: (string) The name of the account's holder; empty if it is the owner's name
+      street: (string) The street of the postal address; may be empty
+      building: (string) The building number; may be empty
+      postcode: (string) The postcode; may be empty
+      town: (string) The town; empty if the owner has no postal address
+      country: (string) The country's ISO 3166 code; empty if the owner has no postal address
   audit:
     for: each entry of the audit trail
     notes: Times inside `old` and `new` are milliseconds since the epoch.

@@ -21,6 +21,10 @@ from super_node.runtime.zones import zone_named
 _NOT_UPGRADED = Error(
     "ERR this URL or option requires release 0.9.0 on every node: upgrade the nodes that run an older release"
 )
+_NO_PAYEE_DETAILS = Error(
+    "ERR an account holder or a postal address requires release 0.10.0 on every node: "
+    "upgrade the nodes that run an older release"
+)
 
 
 def why_not_logged(connection: Connection, found: Command, words: Words) -> Error | None:
@@ -71,9 +75,13 @@ def _paths(check: Check) -> Error | None:
     return None
 
 
-def _owner_set(_connection: Connection, words: Words) -> Error | None:
+def _owner_set(connection: Connection, words: Words) -> Error | None:
+    fields = owner_commands.parse_fields(words)
+    has_details = not fields.keys().isdisjoint(owner_commands.PAYEE_FIELDS)
+    if has_details and connection.server.backend.known_rules() < Rules.PAYEE_DETAILS:
+        return _NO_PAYEE_DETAILS
     try:
-        accounts.verify(owner_commands.parse_fields(words).get("account", ""))
+        accounts.verify(fields.get("account", ""))
     except ValueError as error:
         return Error(f"ERR {error}")
     return None

@@ -27,6 +27,8 @@ _SENTENCES = {
     "retire": "Retired",
     "enroll": "Enrolled again",
     "owner.add": "Registered as an owner",
+    "owner.holder": "Account holder changed",
+    "owner.address": "Postal address changed",
 }
 _SETTINGS = {"weight": "Weight", "name": "Name", "group": "Group", "owner.name": "Name"}
 _PRIVATE_SETTINGS = {"owner.account": "Account", "owner.email": "E-mail address"}

@@ -140,6 +140,7 @@ sequences = st.lists(steps | payouts | terms | administration, max_size=60)
         *[("FOLLOWER SET", "a", "OWNER", owner) for owner in ("ann", "")],
         *[("remove", "a"), ("wait", 300_000), ("FLEET EXCUSE", 1, "-9m", "-4m", "because")],
         *[("FOLLOWER SET", "a", "CHECK", "tcp://c:1"), ("FLEET ANNOUNCE", "w", "+60", "5m", "x")],
+        ("OWNER SET", "ann", "HOLDER", "Meyer AG", "STREET", "Seeweg", "TOWN", "Bern", "COUNTRY", "CH"),
     ],
 )
 @given(sequences, sequences)

@@ -15,7 +15,7 @@ import msgspec
 
 from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, COUNTRIES, Owner
 from super_node.ledger.notification import notices
 from super_node.ledger.outbox import DAY_MS
 from super_node.ledger.state import Context, Ledger
@@ -25,6 +25,7 @@ MAX_OWNERS = 100_000
 MAX_EMAIL_BYTES = 254  # RFC 5321, 4.5.3.1.3, without the angle brackets
 EARLIER_EMAIL_MS = 60 * DAY_MS  # longer than a month, so that it includes the next payout
 OWNERS_A_PAGE = 2000
+PAYEE_FIELDS = ("holder", *ADDRESS_LENGTHS)  # since Rules.PAYEE_DETAILS
 
 MAIL = re.compile(r"[A-Za-z0-9._%+'=-]+@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
 IBAN = re.compile(r"[A-Z]{2}[0-9]{2}[A-Z0-9]{11,30}")
@@ -72,6 +73,18 @@ def _without_chain(raw: bytes) -> bytes:
     return found[2] if found else raw
 
 
+def parse_payee_field(name: str, raw: bytes) -> str:
+    """Return one of PAYEE_FIELDS as it is stored, or "" for an empty argument. Raises RefusedError."""
+    text = arguments.label(raw, f"the {name}")
+    if name == "country":
+        text = raw.strip(b" ").upper().decode()
+        if text and text not in COUNTRIES:
+            raise RefusedError("ERR invalid country: give its ISO 3166 code, such as DE or GB")
+    elif name in ADDRESS_LENGTHS and len(text) > ADDRESS_LENGTHS[name]:
+        raise RefusedError(f"ERR the {name} is longer than {ADDRESS_LENGTHS[name]} characters: abbreviate it")
+    return text
+
+
 def parse_fields(words: Words, rules: int = NEWEST) -> dict[str, str]:
     """Return the fields that the words of OWNER SET give. Raises RefusedError."""
     parsers: dict[str, Callable[[bytes], str]] = {
@@ -79,32 +92,42 @@ def parse_fields(words: Words, rules: int = NEWEST) -> dict[str, str]:
         "email": parse_email,
         "account": partial(parse_account, rules=rules),
     }
+    if rules >= Rules.PAYEE_DETAILS:
+        parsers |= {name: partial(parse_payee_field, name) for name in PAYEE_FIELDS}
     return {name: parsers[name](raw) for name, raw in arguments.options(words[3:], parsers).items()}
 
 
+# The usage line is also the text of a replicated error, so only `help` names the newer options.
 @_owner(
     "OWNER SET owner [NAME text] [EMAIL address] [ACCOUNT account]",
     WRITE,
     words=(3, ANY),
-    help="Creates an owner, or changes the given fields; an empty value clears a field",
+    help="Creates an owner, or changes the given fields; an empty value clears a field. "
+    "Also takes HOLDER, STREET, BUILDING, POSTCODE, TOWN and COUNTRY",
 )
 def set_owner(ledger: Ledger, context: Context, words: Words) -> Reply:
     owner_id, fields = arguments.owner_id(words[2]), parse_fields(words, context.rules)
     before = ledger.owners.get(owner_id)
     if before is None and len(ledger.owners) >= MAX_OWNERS:
         raise RefusedError(f"ERR the ledger is full: it holds {MAX_OWNERS} owners")
+    owner = msgspec.structs.replace(before or Owner(owner_id), applied_index=context.index, **fields)
+    if owner.address and (lacking := owner.address.lacking):
+        raise RefusedError(
+            f"ERR the postal address lacks {' and '.join(lacking).upper()}: "
+            "give a town and a country, or clear all parts of the address"
+        )
     if before is None:
-        owner = msgspec.structs.replace(Owner(owner_id), applied_index=context.index, **fields)
         ledger.audit(context, "owner.add", None, fields, owner=owner_id)
     else:
         changes = {name: value for name, value in fields.items() if value != getattr(before, name)}
         if not changes:
             return OK
         for name, value in changes.items():
-            ledger.audit(
-                context, f"owner.{name}", getattr(before, name) or None, value or None, owner=owner_id
-            )
-        owner = msgspec.structs.replace(before, applied_index=context.index, **changes)
+            if name not in ADDRESS_LENGTHS:
+                old = getattr(before, name) or None
+                ledger.audit(context, f"owner.{name}", old, value or None, owner=owner_id)
+        if owner.address != before.address:
+            ledger.audit(context, "owner.address", before.address, owner.address, owner=owner_id)
         if "email" in changes and before.email and not _earlier_email(before, context):
             owner = msgspec.structs.replace(owner, earlier_email=before.email, email_changed_at=context.at_ms)
         if "account" in changes:
@@ -159,9 +182,11 @@ def list_owners(ledger: Ledger, context: Context, words: Words) -> Reply:
         page, end = [ledger.owners[own]] if own in ledger.owners else [], len(ledger.owners)
     else:
         page = list(islice(ledger.owners.values(), begin, end))
+    details = PAYEE_FIELDS if context.rules >= Rules.PAYEE_DETAILS else ()
     owners = [
         {"id": each.id, "name": each.name or each.id, "email": each.email, "account": each.account}
         | {"account_changed_at": each.account_changed_at}
+        | {name: getattr(each, name) for name in details}
         for each in page
     ]
     return msgspec.json.encode({"cursor": end if end < len(ledger.owners) else None, "owners": owners})

@@ -109,6 +109,16 @@ def with_mongodb(month: Month, server: Any, name: str) -> Month:  # noqa: F811
     return month
 
 
+def test_a_statement_shows_only_that_payee_details_changed(month: Month) -> None:
+    month.book.ok("OWNER SET", "ann", "HOLDER", "Hidden AG", "TOWN", "Hiddensee", "COUNTRY", "DE")
+    month.outages(1)
+    month.book.at_ms = PERIOD.until
+    month.pay()
+    month.write()
+    text = month.text("ann")
+    assert ("holder changed" in text, text.count("address changed"), "Hidden" in text) == (True, 1, False)
+
+
 def test_each_owner_sees_only_its_own_time_and_changes(month: Month) -> None:
     month.outages(2)
     transfer_at = month.book.at_ms

@@ -14,6 +14,7 @@ from super_node.database.xlsx import to_xlsx
 from super_node.operations.fleet.cells import (
     COLUMNS,
     OPTION_COLUMNS,
+    PAYEE_COLUMNS,
     UNCHANGED,
     encode,
     join_option,
@@ -44,7 +45,7 @@ def export(roster: Roster, suffix: str) -> bytes:
         if not follower.retired:
             owner = roster.owner_of(follower) or Owner("")
             rows.append(_cells(follower, owner, owner.id if names[folded(owner.name)] > 1 else ""))
-    optional = {"owner id"} | (OPTION_COLUMNS.keys() if _WRITERS[suffix] is _yaml else set())
+    optional = {"owner id", *PAYEE_COLUMNS} | (OPTION_COLUMNS.keys() if _WRITERS[suffix] is _yaml else set())
     head = [column for column in COLUMNS if column not in optional or any(row.get(column) for row in rows)]
     return _WRITERS[suffix](head, [[row.get(column, "") for column in head] for row in rows])
 
@@ -55,6 +56,7 @@ def _cells(follower: Follower, owner: Owner, owner_id: str) -> Cells:
     rest += "#" * rest.endswith(" ")  # the ledger strips spaces first, and then the fragment
     url = scheme + slashes + (f"{UNCHANGED}@" if check.get("credentials") else "") + encode("url", rest)
     texts = {"name": follower.name, "owner": owner.name, "group": follower.group}
+    texts |= {column: getattr(owner, field) for column, field in PAYEE_COLUMNS.items()}
     cells: Cells = {column: encode(column, text) for column, text in texts.items()}
     cells |= {"url": url, "email": owner.email, "account": owner.account, "weight": follower.weight}
     cells |= {"id": follower.id, "owner id": owner_id}

@@ -39,6 +39,18 @@ def inherited(moves: Collection[Move], roster: Roster, sharing: Collection[str])
                 yield Problem(row, column, message)
 
 
+def inherited_details(moves: Iterable[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
+    """Yield a warning for each transfer that gives the new owner the former owner's holder or street."""
+    for row, follower, buyer in moves:
+        seller = roster.owner_of(follower) if follower else None
+        if not seller or not buyer or buyer.id == seller.id or may_share(buyer, sharing):
+            continue
+        for column, field in (("account holder", "holder"), ("owner street", "street")):
+            if (value := _new_value(buyer, roster, field)) and value == getattr(seller, field).lower():
+                message = f"{buyer.name!r} gets the same {field} as the former owner {seller.name!r}"
+                yield Problem(row, column, f"{message}: check that this is intended")
+
+
 def newly_shared(moves: Iterable[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
     """Yield a warning for each account of the cluster that another owner gets, as from a copied row."""
     holders = {each.account.lower(): each for each in roster.owners.values() if each.account}
@@ -67,6 +79,6 @@ def may_share(owner: Owner, sharing: Collection[str]) -> bool:
 
 
 def _new_value(owner: Owner, roster: Roster, column: str) -> str:
-    """Return an owner's account or e-mail address in lower case, or "" if the cluster already has it."""
+    """Return an owner's field in lower case, or "" if the cluster already has it."""
     value: str = getattr(owner, column).lower()
     return "" if value == getattr(roster.owners.get(owner.id, Owner("")), column).lower() else value

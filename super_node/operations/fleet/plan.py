@@ -16,7 +16,13 @@ from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
 from super_node.operations.fleet.check_change import CheckError, Fields, check_change
-from super_node.operations.fleet.handover import inherited, may_share, newly_shared, renamed
+from super_node.operations.fleet.handover import (
+    inherited,
+    inherited_details,
+    may_share,
+    newly_shared,
+    renamed,
+)
 from super_node.operations.fleet.matching import (
     Kind,
     Known,
@@ -27,6 +33,7 @@ from super_node.operations.fleet.matching import (
     likeness,
     similar,
 )
+from super_node.operations.fleet.payees import payee_fields
 from super_node.operations.fleet.roster import Follower, Owner, Roster
 from super_node.operations.fleet.sheet import STEP, Entry, Problem, Sheet
 from super_node.runtime.formatting import counted
@@ -125,6 +132,7 @@ def _check_transfers(plan: Plan, rows: list[_Row], roster: Roster, sharing: Coll
     plan.errors += inherited(moves, roster, sharing)
     if not plan.errors:
         plan.warnings += newly_shared(moves, roster, sharing)
+        plan.warnings += inherited_details(moves, roster, sharing)
 
 
 def _plan_followers(
@@ -233,13 +241,16 @@ def _plan_owners(
     owners = {}
     for key, owner_id, each, given in zip(rows_of, matching.ids, wanted, cells, strict=True):
         old = roster.owners.get(owner_id) or Owner(owner_id)
-        new = Owner(
-            owner_id, each.name or old.name, given.get("email", old.email), given.get("account", old.account)
-        )
-        owners[key] = new
+        values = {
+            "name": each.name or old.name,
+            "email": given.get("email", old.email),
+            "account": given.get("account", old.account),
+            **payee_fields(rows_of[key], old, plan.warnings),
+        }
+        owners[key] = new = msgspec.structs.replace(old, **values)
         if owner_id in roster.owners:
             plan.warnings += renamed(each.row, old, new)
-        fields = _differences(old, {"name": new.name, "email": new.email, "account": new.account})
+        fields = _differences(old, {**values})
         action = CHANGE if owner_id in roster.owners else ADD
         if fields or action == ADD:
             command = ["OWNER", "SET", owner_id, *_words(fields)]

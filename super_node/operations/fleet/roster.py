@@ -26,6 +26,12 @@ class Owner(msgspec.Struct, gc=False):
     email: str = ""
     account: str = ""
     account_changed_at: int | None = None
+    holder: str = ""
+    street: str = ""
+    building: str = ""
+    postcode: str = ""
+    town: str = ""
+    country: str = ""
 
     def __post_init__(self) -> None:
         self.name = self.name or self.id

@@ -21,14 +21,16 @@ from super_node.checks.jsonpath import compile_path
 from super_node.clients.accounts import verify
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.owner_commands import parse_account, parse_email
+from super_node.ledger.enrollment.owner_commands import parse_account, parse_email, parse_payee_field
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check, parse_check
 from super_node.operations.fleet import yaml_table
 from super_node.operations.fleet.cells import (
+    ADDRESS_COLUMNS,
     COLUMNS,
     OPTION_COLUMNS,
+    PAYEE_COLUMNS,
     SECRET_COLUMNS,
     SPLIT_COLUMNS,
     UNCHANGED,
@@ -78,6 +80,7 @@ class Entry(msgspec.Struct, gc=False):
     keeps_credentials: bool = False  # the URL has ${unchanged}@, which `fields` leaves out
     has_invalid_url: bool = False
     secret_url: str | None = None  # the URL as typed but without credentials, if it has a variable
+    ignored: tuple[str, ...] = ()  # the PAYEE_COLUMNS whose cells are invalid
 
     @property
     def url(self) -> str:
@@ -214,6 +217,9 @@ class _RowReader:
     def entry(self, row: Row) -> Entry:
         entry = Entry(row.line, {}, {})
         for column, cell in row.cells.items():
+            if column in PAYEE_COLUMNS:
+                self._read_payee_cell(entry, row, column)
+                continue
             try:
                 if column in row.zeros and column in ("owner", "email", "account"):
                     raise ValueError(_COMPUTED_ZERO)
@@ -242,6 +248,21 @@ class _RowReader:
 
     def _reject(self, entry: Entry, column: str, message: str) -> None:
         self._sheet.errors.append(Problem(entry.row, column, message))
+
+    def _read_payee_cell(self, entry: Entry, row: Row, column: str) -> None:
+        cell = row.cells[column]
+        try:
+            if column in row.zeros:
+                raise ValueError(_COMPUTED_ZERO)
+            if cell and not row.cells.get("owner") and not row.cells.get("owner id"):
+                raise ValueError("belongs to an owner: enter the row's owner, or clear this cell")
+            entry.fields[column] = parse_payee_field(PAYEE_COLUMNS[column], as_bytes(decode(column, cell)))
+        except (RefusedError, ValueError) as error:
+            entry.ignored += (column,)
+            kept = "postal address" if column in ADDRESS_COLUMNS else column
+            self._sheet.warnings.append(
+                Problem(row.line, column, f"{reason(error)}. The {kept} is unchanged")
+            )
 
     def _read_url(self, entry: Entry, cell: str) -> None:
         scheme, userinfo, rest = found.groups() if (found := _USERINFO.fullmatch(cell)) else ("", "", cell)

@@ -1,0 +1,68 @@
+"""The columns for an owner's account holder and postal address."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.cli.fleet.fleet_support import Admin, LocalCluster
+
+HEAD = "name,owner,Account holder,Owner street,Owner house number,Owner ZIP,Owner city,Owner country\n"
+ANN = "Meyer AG,Seestraße,12,01067,Dresden,de\n"
+STORED = ("Meyer AG", "Seestraße", "12", "01067", "Dresden", "DE")
+
+
+@pytest.fixture
+def admin(tmp_path: Path) -> Admin:
+    admin = Admin(tmp_path, LocalCluster())
+    admin.apply(f"{HEAD}a,Ann,,,,,,\nb,Ann,{ANN}c,Bob,,,,,,\n")
+    return admin
+
+
+def details(admin: Admin) -> tuple[str, ...]:
+    ann = admin.cluster.roster().owner("Ann")
+    return ann.holder, ann.street, ann.building, ann.postcode, ann.town, ann.country
+
+
+def warned(admin: Admin, text: str) -> list[str]:
+    result = admin.run(text, "--json")
+    assert result.code == 0, result
+    return [each["column"] for each in json.loads(result.out)["warnings"] if each["column"]]
+
+
+def test_a_missing_column_changes_nothing_and_an_empty_cell_clears(admin: Admin) -> None:
+    assert admin.apply("name,owner,country,address,city,street,holder\na,Ann,France,x,Paris,y,z\n") == {}
+    assert details(admin) == STORED
+    assert admin.apply("name,owner,owner building\na,Ann,14\n") == {
+        ("change", "Ann"): {"building": ("12", "14")}
+    }
+    admin.apply(f"{HEAD}a,Ann,,,,,,\n")
+    assert not any(details(admin))
+    assert "holder" not in admin.cluster.fleet("export").out
+
+
+@pytest.mark.parametrize(
+    ("text", "column"),
+    [
+        ("name,owner,owner town,owner country\na,Ann,Paris,France\n", "owner country"),
+        ("name,owner,owner street,owner town\na,Ann,Ring,\n", "owner town"),
+        ("name,owner,account holder\na,Ann,One\nb,Ann,Two\n", "account holder"),
+        ("name,account holder\na,One\n", "account holder"),
+    ],
+)
+def test_a_problem_warns_and_keeps_the_details(admin: Admin, text: str, column: str) -> None:
+    assert warned(admin, text) == [column]
+    assert details(admin) == STORED
+
+
+def test_a_sale_warns_of_the_former_owners_details(admin: Admin) -> None:
+    assert len(warned(admin, f"{HEAD}a,Ann,{ANN}b,Bob,{ANN}")) == 2
+
+
+@pytest.mark.parametrize("suffix", [".csv", ".xlsx", ".yaml"])
+def test_an_export_carries_the_details_to_another_cluster(admin: Admin, suffix: str) -> None:
+    path, other = admin.folder / f"export{suffix}", Admin(admin.folder, LocalCluster())
+    assert admin.cluster.fleet("export", path).code == other.cluster.fleet("apply", path).code == 0
+    assert details(other) == STORED

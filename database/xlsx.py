@@ -168,6 +168,8 @@ def _cell(value: Cell) -> str:
         return "<c/>"
     if isinstance(value, Decimal):
         return _money(value)
+    if isinstance(value, int) and abs(value) >= 10**_MOST_DIGITS:  # a spreadsheet would round the number
+        return _text(str(value), _TEXT)
     return f'<c s="{_WHOLE if isinstance(value, int) else _FRACTION}"><v>{value}</v></c>'
 
 

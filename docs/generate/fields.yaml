@@ -484,11 +484,15 @@ commands:
       ERR: An argument is invalid.
   FOLLOWER WEIGHT:
     arguments:
-      n: The factor, from 1 to 1,000,000. A follower's weight is 1 until it is set.
+      n: >-
+        The factor, from 1 to 10^18. A follower's weight is 1 until it is set. The points of a turn are
+        [capped](limits.md#the-fleet).
     reply: OK
     errors:
       NOFOLLOWER: *unknown
-      ERR: An argument is invalid, or a turn would be worth more than [the limit](limits.md#the-fleet).
+      ERR: >-
+        An argument is invalid. Until all nodes are upgraded to 0.10.0, a weight is also rejected if it exceeds 1,000,000,
+        or if its points would be capped.
   FOLLOWER AWAY:
     notes: >-
       Every turn that overlaps the window is excused, except a turn that is already open. The window counts against
@@ -952,7 +956,8 @@ commands:
       page: >-
         (string) JSON with `cursor` and `followers`, without the cluster's own nodes. Each follower has `id`, `name`,
         `group`, `owner`, `weight`, `state`, `retired`, `removed`, `health`, `health_since`, `uptime_percent` and `check`
-        as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets
+        as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets.
+        `max_weight` is the highest weight that the cluster accepts; it is missing until all nodes are upgraded to 0.10.0
     errors: *invalid
   FLEET AUDIT:
     notes: The ledger keeps [the latest entries](limits.md#history). [The audit trail](../guides/audit.md) lists the actions.
@@ -1371,7 +1376,7 @@ collections:
       check.secrets_index: >-
         (int64) The index of the log entry that last changed the header values or the password; 0 if there are none.
         `restore` uses it to decide whether a backup's secrets are current
-      weight: (int32)
+      weight: (int32 or int64) An int64 from 2^31 on
       away: (array) The maintenance windows, in order, including past windows that still count against the budget
       away[].from: (date)
       away[].until: (date)

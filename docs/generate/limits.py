@@ -109,7 +109,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         (
             "Points of one turn",
             terms.MOST_POINTS,
-            "The weight is rejected. If you raise `reward` or `penalty` later, the turn's value is capped",
+            "The turn's reward or penalty is capped. Pay by time still uses the whole weight",
         ),
         ("Points of one adjustment", f"±{arguments.MAX_ADJUSTMENT:,}", _REJECTED),
         ("Transfers of one follower", roster.MAX_TRANSFERS, "Rejected. Enroll the service under a new id"),

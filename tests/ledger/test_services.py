@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
+import bson
 import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from super_node.database.documents import row_document
 from super_node.ledger.enrollment import admission, services
 from super_node.ledger.enrollment.terms import MOST_POINTS
 from super_node.ledger.measurement.check_types import Check
@@ -203,6 +205,30 @@ def test_members_are_judged_by_the_findings_and_the_leader_by_its_entry() -> Non
     assert book.info("node-3")["why"] == "node 1: no answer to pings; 2: ping answered in 84 ms"
 
 
+def test_a_weight_can_be_a_stake_and_its_points_are_capped(book: Driver) -> None:
+    book.join("a", "b")
+    assert str(book.do("FOLLOWER WEIGHT", "a", 10**18 + 1)).startswith("ERR")
+    book.ok("FOLLOWER WEIGHT", "a", 10**18)
+    book.ok("FOLLOWER SET", "b", "WEIGHT", "999,999,999,999,999,999")
+    book.round("a")
+    assert [(book.info(each)["weight"], book.info(each)["balance"]) for each in "ab"] == [
+        (10**18, MOST_POINTS),
+        (10**18 - 1, -MOST_POINTS),
+    ]
+    closed = book.ledger.intervals.closed[book.interval]
+    assert closed.earned < 2 * MOST_POINTS and closed.penalties < 2 * MOST_POINTS
+    assert restored(book).digest() == book.digest()
+    document = bson.decode(bson.encode(row_document(book.ledger.terms.of("b"))[1]))
+    assert document["weight"] == 10**18 - 1
+
+
+@under_rules(9)
+def test_rules_9_keep_their_largest_weight(book: Driver) -> None:
+    book.join("a")
+    assert "(1 to 1000000)" in str(book.do("FOLLOWER WEIGHT", "a", 10**6 + 1))
+
+
+@under_rules(9)
 def test_no_turn_is_worth_more_than_without_a_weight_it_could_be(book: Driver) -> None:
     book.take_office(reward=10**6, penalty=10)
     book.join("a")

@@ -327,6 +327,14 @@ def visit(page: Page, book: Driver, name: str, turns: Sequence[dict[str, Any]] =
     page.goto(f"{NODE}/f/{name}")
 
 
+def test_a_large_weight_is_shown_with_every_digit(page: Page) -> None:
+    book = checked()
+    book.ok("FOLLOWER WEIGHT", "web", 10**18 - 1)
+    visit(page, book, "web")
+    expect(page.locator("#rules")).to_contain_text("999,999,999,999,999,999")
+    expect(page.locator("#rules")).to_contain_text("1,000,000,000 points")
+
+
 def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
     book = checked()
     book.ok("FOLLOWER AWAY", "web", "+4", 2, EVIL)

@@ -6,13 +6,14 @@ import argparse
 import contextlib
 import gc
 import os
+import re
 import sys
+from fractions import Fraction
 from pathlib import Path
 
 from super_node.cli.fleet.plan_text import as_json, print_plan, print_problems, summary
-from super_node.cli.options import Between, add_json
+from super_node.cli.options import add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, step_bar
-from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.plan import Plan
 from super_node.operations.fleet.roster import RETRY_S
@@ -21,6 +22,7 @@ from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import BatchAsker
 from super_node.runtime.formatting import counted
+from super_node.runtime.numbers import parse_number, parse_whole
 from super_node.settings import Settings
 from super_node.tables.reader import TableError, read_file
 
@@ -39,10 +41,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--prune", action="store_true", help="retire followers that are not in the file")
     parser.add_argument(
         "--scale-weights",
-        type=Between(1, MAX_WEIGHT),
+        type=_factor,
         default=1,
         metavar="N",
-        help="multiply the file's weights by N, so that a weight such as 2.5 becomes an integer",
+        help="multiply the file's weights by N, such as 100 for decimals, or 1e-9 for very large stakes",
+    )
+    parser.add_argument(
+        "--round-weights", action="store_true", help="round each weight to an integer, after --scale-weights"
     )
     parser.add_argument(
         "--sheet", metavar="NAME", help="the sheet of an xlsx file to read (default: the first)"
@@ -61,6 +66,19 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         help="let this owner share an account or e-mail address with a follower's former owner (repeatable)",
     )
     add_json(parser)
+
+
+def _factor(text: str) -> Fraction:
+    try:
+        factor = Fraction(parse_whole(text))
+    except ValueError:
+        try:
+            factor = Fraction(text) if re.fullmatch(r"1[eE][+-]?[0-9]{1,2}", text) else parse_number(text)
+        except ValueError as problem:
+            raise argparse.ArgumentTypeError(f"{text!r} {problem}") from None
+    if factor <= 0:
+        raise argparse.ArgumentTypeError(f"must be a positive number such as 100, 0.5 or 1e-9, got {text!r}")
+    return factor
 
 
 def _encoding(name: str) -> str:
@@ -126,6 +144,7 @@ def _read(options: argparse.Namespace) -> Sheet:
             sheet_name=options.sheet,
             encoding=options.encoding,
             weight_factor=options.scale_weights,
+            round_weights=options.round_weights,
             progress=bar,
         )
 

@@ -151,7 +151,9 @@ def list_fleet(ledger: Ledger, context: Context, words: Words) -> Reply:
             page.append(_listed(ledger, context, follower, terms))
             if len(page) == FOLLOWERS_A_PAGE:
                 break
-    return msgspec.json.encode({"cursor": cursor if cursor < len(followers) else None, "followers": page})
+    listed = {"cursor": cursor if cursor < len(followers) else None, "followers": page}
+    limits = {"max_weight": services.MAX_WEIGHT} if context.rules >= Rules.LARGE_WEIGHTS else {}
+    return msgspec.json.encode(listed | limits)
 
 
 def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) -> dict[str, Any]:

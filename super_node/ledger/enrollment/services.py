@@ -26,8 +26,8 @@ from super_node.ledger.measurement.why import Trail, Why
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-MAX_WEIGHT = 1_000_000
-_WEIGHT = f"weight (1 to {MAX_WEIGHT})"
+MAX_WEIGHT = 10**18
+MAX_WEIGHT_9 = 1_000_000  # before Rules.LARGE_WEIGHTS
 IN_BAN = "banned, so the turn brings no points"
 SECRETS_LOST = "a restore lost the secrets of its check; repeat FOLLOWER CHECK"
 NO_MAJORITY = "too few nodes could test it, or they were split"
@@ -97,21 +97,27 @@ def require_room(ledger: Ledger, name: str) -> None:
     help="Sets the factor for a follower's rewards and penalties, from the next interval on",
 )
 def set_weight(ledger: Ledger, context: Context, words: Words) -> Reply:
-    weight = context.whole(words[3], _WEIGHT, 1, MAX_WEIGHT)
+    weight = _weight(context, words[3])
     follower = ledger.known(arguments.follower_id(words[2]))
-    ledger.set_terms(follower, context, weight=_affordable(ledger, weight))
+    ledger.set_terms(follower, context, weight=_affordable(ledger, context, weight))
     return OK
 
 
 def parse_weight(ledger: Ledger, context: Context, raw: bytes) -> int:
     """Return the weight that an argument gives. Raises RefusedError."""
-    return _affordable(ledger, context.whole(raw, _WEIGHT, 1, MAX_WEIGHT))
+    return _affordable(ledger, context, _weight(context, raw))
 
 
-def _affordable(ledger: Ledger, weight: int) -> int:
+def _weight(context: Context, raw: bytes) -> int:
+    most = MAX_WEIGHT if context.rules >= Rules.LARGE_WEIGHTS else MAX_WEIGHT_9
+    return context.whole(raw, f"weight (1 to {most})", 1, most)
+
+
+def _affordable(ledger: Ledger, context: Context, weight: int) -> int:
+    """Since Rules.LARGE_WEIGHTS every weight is affordable: Terms.points caps what a turn is worth."""
     policy = ledger.policy_in_force()
     amount = max(policy.reward, policy.penalty)
-    if weight * amount > MOST_POINTS:
+    if weight * amount > MOST_POINTS and context.rules < Rules.LARGE_WEIGHTS:
         raise RefusedError(
             f"ERR a turn is worth {MOST_POINTS} points at most: the highest weight is {MOST_POINTS // amount}"
         )

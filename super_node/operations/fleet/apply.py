@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection
 from functools import partial
 
 from super_node.ledger.arguments import member_name
-from super_node.ledger.enrollment.services import MAX_WEIGHT
+from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.enrollment.terms import MOST_POINTS
 from super_node.operations.fleet.lease import Lease, RejectedError
 from super_node.operations.fleet.plan import Plan, make_plan
@@ -18,8 +18,9 @@ from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import Problem, Sheet
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.runtime.asking import BatchAsker, ClusterError, fields
+from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, begin_step, quiet
-from super_node.settings import Settings
+from super_node.settings import PayoutSettings, Settings
 
 
 class PartlyAppliedError(ClusterError):
@@ -94,18 +95,38 @@ def _compare(
     progress: Progress,
 ) -> Plan:
     advance = begin_step(progress, "reading the cluster's fleet")
-    max_weight, roster = _max_weight(cluster, settings), read_roster(cluster, advance)
+    uncapped, roster = _highest_uncapped_weight(cluster, settings), read_roster(cluster, advance)
+    max_weight = roster.max_weight or min(MAX_WEIGHT_9, uncapped)
     advance = begin_step(progress, "comparing", len(sheet.entries))
-    return make_plan(sheet, roster, prune=prune, max_weight=max_weight, sharing=sharing, advance=advance)
+    plan = make_plan(sheet, roster, prune=prune, max_weight=max_weight, sharing=sharing, advance=advance)
+    if _pays_points(settings.payouts) and not plan.errors:
+        _warn_of_capped_points(plan, sheet, uncapped)
+    return plan
 
 
-def _max_weight(cluster: BatchAsker, settings: Settings) -> int:
-    """Return the highest weight under the reward policy in force, which any member's FOLLOWER INFO has."""
+def _highest_uncapped_weight(cluster: BatchAsker, settings: Settings) -> int:
+    """Return the highest weight whose points are not capped under the reward policy in force, which any
+    member's FOLLOWER INFO has."""
     commands = [("FOLLOWER", "INFO", member_name(each.id)) for each in settings.cluster.nodes]
     for info in cluster.ask_all(commands):
         if policy := fields(fields(info).get("policy")):
-            return min(MAX_WEIGHT, MOST_POINTS // max(1, int(policy["reward"]), int(policy["penalty"])))
-    return MAX_WEIGHT
+            return MOST_POINTS // max(1, int(policy["reward"]), int(policy["penalty"]))
+    return MOST_POINTS
+
+
+def _pays_points(payouts: PayoutSettings) -> bool:
+    """Whether the pay depends on points. Without a pay plan, a payout lists points."""
+    return payouts.basis == "points" or not (payouts.pool or payouts.rate or payouts.budgets)
+
+
+def _warn_of_capped_points(plan: Plan, sheet: Sheet, uncapped: int) -> None:
+    if rows := [each.row for each in sheet.entries if (each.weight or 0) > uncapped]:
+        message = (
+            f"exceeds {uncapped:,} in {counted(len(rows), 'row')}. A turn is worth at most {MOST_POINTS:,} "
+            "points, so pay by points is not proportional to these weights: use a pay plan with "
+            "`basis: time`, or smaller weights"
+        )
+        plan.warnings.append(Problem(rows[0], "weight", message))
 
 
 def _warn_of_addresses(plan: Plan, settings: Settings) -> None:

@@ -141,7 +141,7 @@ def _plan_followers(
             )
             plan.errors.append(Problem(entry.row, "name", message))
         if "weight" in change.fields and (entry.weight or 0) > max_weight:
-            message = f"is too high for the cluster's reward and penalty: the maximum is {max_weight:,}"
+            message = f"is too high: the maximum is {max_weight:,} until all nodes are upgraded to 0.10.0"
             plan.errors.append(Problem(entry.row, "weight", message))
         if change.fields or change.action != CHANGE:
             changes[at] = change

@@ -63,6 +63,7 @@ class Roster(msgspec.Struct):
 
     followers: dict[str, Follower] = {}
     owners: dict[str, Owner] = {}
+    max_weight: int | None = None  # None before Rules.LARGE_WEIGHTS
 
     def follower(self, name: str) -> Follower:
         """Return the follower with this id or name; an enrolled one comes first. Raises NotFoundError."""
@@ -105,6 +106,7 @@ class Roster(msgspec.Struct):
 class _Page(Paged):
     followers: tuple[Follower, ...] = ()
     owners: tuple[Owner, ...] = ()
+    max_weight: int | None = None
 
 
 def read_roster(cluster: Asker, advance: Callable[[int], None] = lambda _count: None) -> Roster:
@@ -114,6 +116,7 @@ def read_roster(cluster: Asker, advance: Callable[[int], None] = lambda _count: 
         for page in ask_pages(cluster, _Page, command, "LIST"):
             roster.followers.update((each.id, each) for each in page.followers)
             roster.owners.update((each.id, each) for each in page.owners)
+            roster.max_weight = page.max_weight or roster.max_weight
             advance(len(page.followers) + len(page.owners))
     return roster
 

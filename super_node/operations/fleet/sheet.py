@@ -44,6 +44,7 @@ from super_node.tables.reader import Row, Table, TableError, check_size, column_
 STEP = 100  # rows between two reports of progress
 _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum:?|summe:?|gesamt:?", re.IGNORECASE)
 _DIVIDER = re.compile(r"[-=_*`~–—]{3,}")
+_SPREADSHEET_DIGITS = 15  # that a spreadsheet keeps of a number
 _MAY_BE_ZERO = ("id", "redirects", "weight")  # an id can be a running number; a weight has its own error
 _COMPUTED_ZERO = (
     'has a formula whose result is 0, as for an empty cell: add &"" to the formula, or type the value'
@@ -105,7 +106,8 @@ def read_sheet(
     *,
     sheet_name: str | None = None,
     encoding: str | None = None,
-    weight_factor: int = 1,
+    weight_factor: Fraction | int = 1,
+    round_weights: bool = False,
     progress: Progress = quiet,
 ) -> Sheet:
     """Return a fleet file's rows with their errors and warnings. Raises SheetError if it is not a table.
@@ -114,7 +116,8 @@ def read_sheet(
     person may know, and never a node's environment."""
     begin_step(progress, "reading the file")
     table = read_fleet_table(content, file_name, sheet_name, encoding)
-    return validate(table, variables, weight_factor, begin_step(progress, "validating", len(table.rows)))
+    advance = begin_step(progress, "validating", len(table.rows))
+    return validate(table, variables, weight_factor, advance, round_weights=round_weights)
 
 
 def read_fleet_table(
@@ -135,8 +138,10 @@ def read_fleet_table(
 def validate(
     table: Table,
     variables: Mapping[str, str],
-    weight_factor: int = 1,
+    weight_factor: Fraction | int = 1,
     advance: Callable[[int], None] = lambda _count: None,
+    *,
+    round_weights: bool = False,
 ) -> Sheet:
     """Return the table's entries with all errors and warnings. `advance` counts rows."""
     sheet = Sheet(headers=table.columns, warnings=[Problem(None, None, each) for each in table.warnings])
@@ -158,7 +163,7 @@ def validate(
         sheet.entries.append(reader.entry(row))
         if len(sheet.entries) % STEP == 0:
             advance(STEP)
-    _read_weights(table, sheet, weight_factor)
+    _read_weights(table, sheet, weight_factor, round_weights)
     return sheet
 
 
@@ -284,32 +289,44 @@ def _no_variable(name: str) -> str:
     )
 
 
-def _read_weights(table: Table, sheet: Sheet, factor: int) -> None:
-    """Give each entry its weight, multiplied by `factor`. An empty cell is 1."""
+def _read_weights(table: Table, sheet: Sheet, factor: Fraction | int, rounded: bool) -> None:
+    """Give each entry its weight, multiplied by `factor`, and then rounded if asked. An empty cell is 1."""
     if factor != 1 and "weight" not in table.columns:
         sheet.errors.append(Problem(None, None, "has no column weight: add it, or omit --scale-weights"))
     read, numbers = number_reader(table, "weight"), {}
-    weights: list[tuple[Entry, str, Fraction]] = []
+    cells: list[tuple[Entry, str, Fraction]] = []
     for row, entry in zip(table.rows, sheet.entries, strict=True):
         if (cell := row.cells.get("weight")) is None:
             continue
         try:
             if (key := (cell, row.values.get("weight"))) not in numbers:
-                numbers[key] = factor * (read(row) if cell else Fraction(1))
-            if not 0 < numbers[key] <= MAX_WEIGHT:
-                scaled = f" after --scale-weights {factor}" if factor > 1 else ""
-                raise ValueError(f"is out of range{scaled}: use a weight from 1 to {MAX_WEIGHT:,}")
-            weights.append((entry, cell, numbers[key]))
+                numbers[key] = read(row) if cell else Fraction(1)
+            if numbers[key] <= 0:
+                raise ValueError(f"is out of range: use a weight from 1 to {MAX_WEIGHT:,}")
+            cells.append((entry, cell, numbers[key]))
         except ValueError as error:
             sheet.errors.append(Problem(row.line, "weight", f"{cell[:40]!r} {error}"))
-    distinct = {weight for _, _, weight in weights}
-    needed = math.lcm(*(each.denominator for each in distinct))
-    fix = f"multiply all weights by {needed * factor}, or add --scale-weights {needed * factor}"
-    if needed * max(distinct, default=0) > MAX_WEIGHT:
-        fix = f"use fewer decimals: scaled to integers, the weights would exceed {MAX_WEIGHT:,}"
-    for entry, cell, weight in weights:
-        if weight.denominator == 1:
-            entry.weight = int(weight)
+    fix = _how_to_scale({number for _, _, number in cells} or {Fraction(1)})
+    scaled = " after --scale-weights" if factor != 1 else ""
+    for entry, cell, number in cells:
+        weight = math.floor(factor * number + Fraction(1, 2)) if rounded else factor * number
+        if weight > MAX_WEIGHT:
+            problem = f"exceeds {MAX_WEIGHT:,}{scaled}: {fix}"
+        elif weight == 0:
+            problem = "is rounded to 0: raise --scale-weights, or remove the row"
+        elif weight.denominator != 1:
+            problem = f"is not an integer{scaled}: {fix}"
         else:
-            message = f"{cell!r} is not an integer, and weights are never rounded: {fix}"
-            sheet.errors.append(Problem(entry.row, "weight", message))
+            entry.weight = int(weight)
+            continue
+        sheet.errors.append(Problem(entry.row, "weight", f"{cell[:40]!r} {problem}"))
+
+
+def _how_to_scale(numbers: Collection[Fraction]) -> str:
+    """Return the advice that makes valid weights of these positive numbers: exact weights if possible."""
+    needed, largest = math.lcm(*(each.denominator for each in numbers)), max(numbers)
+    if needed * largest <= MAX_WEIGHT:
+        return f"use --scale-weights {needed}" if needed > 1 else "omit --scale-weights"
+    # Not up to the limit: stakes can then grow a thousandfold under the same factor.
+    exponent = _SPREADSHEET_DIGITS - 1 - math.floor(math.log10(largest))
+    return f"use --scale-weights 1e{exponent} --round-weights"

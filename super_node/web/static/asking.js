@@ -7,8 +7,13 @@ export async function ask(path, patienceMs = PATIENCE_MS) {
   // With the origin: fetch refuses an address with a secret, and this page's may be https://user:secret@host/.
   const response = await fetch(`${location.origin}/api/v1/${path}`, { signal: AbortSignal.timeout(patienceMs) })
     .catch(unreachable);
-  if (response.ok) return response.json().catch(unreachable);
+  if (response.ok) return response.text().then((text) => JSON.parse(text, exactWeight)).catch(unreachable);
   throw Object.assign(new Error(reason(response.status)), { code: response.status });
+}
+
+/** Keeps a weight beyond 2^53 exact, as a BigInt. Audit entries have weights as `old` and `new`. */
+function exactWeight(key, value, { source = "" } = {}) {
+  return value > Number.MAX_SAFE_INTEGER && ["weight", "old", "new"].includes(key) && /^\d+$/.test(source) ? BigInt(source) : value;
 }
 
 function unreachable() {

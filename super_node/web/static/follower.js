@@ -288,7 +288,7 @@ function reason(period, { kind, check }) {
 function rules(follower) {
   const { policy, kind, check, weight = 1 } = follower;
   const { interval_ms, turn_every, reward, penalty, ban_threshold, ban_cooldown_s, max_spam } = policy;
-  const [earned, lost] = [reward, penalty].map((points) => Math.min(points * weight, MOST_POINTS));
+  const [earned, lost] = [reward, penalty].map((points) => Math.min(points * Number(weight), MOST_POINTS));
   const banEnds = countsTime(follower)
     ? ". The probes continue, their turns are excused, and the ban ends when a probe passes after that time."
     : ", which expires automatically.";
@@ -300,7 +300,7 @@ function rules(follower) {
     kind === "member" && (byMajority
       ? "The other nodes ping this node in each turn, and the majority decides. If any node reaches it, its own vote counts too."
       : "The leader pings this node in each turn."),
-    (weight === 1 ? "" : `This follower has weight ${number(weight)}. `) +
+    (weight === 1 ? "" : `This follower has weight ${weight.toLocaleString("en")}. `) +
       `An answered turn earns ${count(earned, "point")}, and a missed turn costs ${number(lost)}.`,
     "A missed turn is excused if the leader changed, if most nodes were unreachable, or if more than " +
       `${policy.excuse_above_percent}% of at least 10 turns were missed in the same interval.`,

@@ -39,11 +39,11 @@ class Result(NamedTuple):
 class LocalCluster(ClusterClient):
     """A client, its link and the machine in one. `before` is called ahead of each command, and may raise."""
 
-    def __init__(self, **policy: Any) -> None:
+    def __init__(self, rules: int = NEWEST, **policy: Any) -> None:
         super().__init__([("local", 1)], OPEN)
         self.do = Driver()
         self.before: Callable[[Sequence[str]], None] = lambda _words: None
-        for version in range(2, NEWEST + 1):
+        for version in range(2, rules + 1):
             self.ok("~RULES", version)
         self.ok("~TERM", 1, policy_json(**policy), members_json("node-1"))
 

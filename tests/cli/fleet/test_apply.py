@@ -6,6 +6,7 @@ import json
 from collections.abc import Sequence
 from pathlib import Path
 
+import openpyxl
 import pytest
 
 from super_node.operations.fleet.lease import LEASE_MS, Lease
@@ -131,9 +132,57 @@ def test_a_fractional_weight_is_refused_with_its_factor(admin: Admin) -> None:
     assert [each.weight for each in admin.cluster.roster().followers.values()] == [10, 1, 4]
 
 
-def test_a_weight_beyond_the_policy_is_refused(tmp_path: Path) -> None:
-    admin = Admin(tmp_path, LocalCluster(reward=10**6))
-    assert [*admin.errors("name,weight\na,1000\nb,1001\n")] == [(3, "weight")]
+@pytest.mark.parametrize(("reward", "most"), [(10**6, 1000), (10, 10**6)])
+def test_a_cluster_with_rules_9_keeps_its_bound_on_weights(tmp_path: Path, reward: int, most: int) -> None:
+    admin = Admin(tmp_path, LocalCluster(rules=9, reward=reward))
+    assert [*admin.errors(f"name,weight\na,{most}\nb,{most + 1}\n")] == [(3, "weight")]
+
+
+@pytest.mark.parametrize("suffix", [".csv", ".xlsx", ".yaml"])
+def test_an_export_keeps_every_digit_of_a_weight(admin: Admin, suffix: str) -> None:
+    weights, path = [10**18, 10**18 - 1, 2**53 + 1, 10**15 - 1], admin.folder / f"export{suffix}"
+    admin.apply("name,weight\n" + "".join(f"s{at},{each}\n" for at, each in enumerate(weights)))
+    assert admin.cluster.fleet("export", path).code == 0
+    if suffix == ".xlsx":  # a spreadsheet keeps 15 digits of a number
+        (column,) = (
+            each for each in openpyxl.load_workbook(path).active.columns if each[0].value == "weight"
+        )
+        assert [each.value for each in column[1:]] == [*map(str, weights[:3]), weights[3]]
+    other = LocalCluster()
+    assert other.fleet("apply", path).code == 0
+    assert [each.weight for each in other.roster().followers.values()] == weights
+
+
+@pytest.mark.parametrize(
+    "stakes",
+    [
+        ("58919321227459277523263965", "40000000000000000000001"),
+        ("58919321.227459277523263965", "40000.000000000000000001"),
+    ],
+)
+def test_the_error_for_stakes_names_options_that_import_them(admin: Admin, stakes: tuple[str, str]) -> None:
+    text = f"name,weight\na,{stakes[0]}\nb,{stakes[1]}\n"
+    (advice,) = {each.rpartition(": use ")[2] for each in admin.errors(text).values()}
+    admin.apply(text, *advice.split())
+    assert [each.weight for each in admin.cluster.roster().followers.values()] == [
+        589193212274593,
+        4 * 10**11,
+    ]
+
+
+def test_a_weight_is_never_rounded_to_zero(admin: Admin) -> None:
+    options = ("--scale-weights", "0.1", "--round-weights")
+    assert [*admin.errors("name,weight\na,5\nb,4\nc,0\n", *options)] == [(3, "weight"), (4, "weight")]
+
+
+@pytest.mark.parametrize(("basis", "rows"), [("points", [3]), ("time", [])])
+def test_capped_points_cause_a_warning_if_they_are_paid(
+    admin: Admin, monkeypatch: pytest.MonkeyPatch, basis: str, rows: list[int]
+) -> None:
+    for key, value in {"POOL": "100", "CURRENCY": "EUR", "BASIS": basis}.items():
+        monkeypatch.setenv(f"SUPER_NODE_PAYOUTS__{key}", value)
+    result = admin.run(f"name,weight\na,{10**8}\nb,{10**8 + 1}\n", "--json")
+    assert (result.code, [each["row"] for each in json.loads(result.out)["warnings"]]) == (0, rows)
 
 
 @pytest.mark.parametrize(

@@ -54,7 +54,7 @@ class Rules(IntEnum):
     PAYEE_DETAILS = 10  # an owner has an account holder and a postal address
 
     LARGE_WEIGHTS = 10  # a weight may be as large as a stake
-    OWN_POINTS = 10  # an owner's login cannot claim the points of a former owner
+    OWN_POINTS = 10  # a new owner gets neither the points nor the history of a former owner
 
     FORGOTTEN_PLUS = 10  # FOLLOWER AWAY explains a start of 3600 that was meant as +3600
     REPEATED_BANS = 10  # a ban's notice says whether the follower was already banned in the same outage

@@ -12,6 +12,7 @@ from super_node.ledger.money.tally import Figures, Part, Tally, counted_until
 from super_node.ledger.points.balances import claim_of
 from super_node.ledger.points.claims import PayoutRecord
 from super_node.ledger.state import Ledger
+from super_node.runtime.rules import Rules
 
 
 def payouts_by_period(ledger: Ledger) -> dict[str, PayoutRecord]:
@@ -57,17 +58,32 @@ class PeriodReader:
         claim = claim_of(self._ledger, follower, name)
         return claim.amount if claim else 0
 
+    def payable_parts(self, follower: Follower, figures: Figures) -> list[tuple[str, int]]:
+        """Divide the payable points among the owners of the parts, newest first: claims took the oldest."""
+        room: dict[str, int] = {}
+        for part in reversed(figures.parts):
+            room[part.owner] = room.get(part.owner, 0) + part.points
+        parts = [(each.owner, each.points) for each in reversed(figures.parts)]
+        if self._payout and self._payout.of_period and self._payout.of_period.rules < Rules.OWN_POINTS:
+            parts = list(room.items())  # as that payout has recorded them
+        divided, left = [], self.payable_points(follower, figures) if parts else 0
+        for owner, points in parts:
+            payable = max(0, min(points, room[owner], left))
+            divided.append((owner, payable))
+            room[owner] -= payable
+            left -= payable
+        return divided
+
     def shares(self, follower: Follower, figures: Figures) -> list[Share]:
         """Return one share for each owner that the follower had, the latest owner first."""
         by_owner: dict[str, list[Part]] = {}
         for part in reversed(figures.parts):
             by_owner.setdefault(part.owner, []).append(part)
-        shares, left = [], self.payable_points(follower, figures) if by_owner else 0
+        shares, divided = [], self.payable_parts(follower, figures)
         for owner, parts in by_owner.items():
             sums = {name: sum(getattr(each, name) for each in parts) for name in _SUMMED}
-            payable = min(max(0, sums["points"]), left)
+            payable = sum(points for its_owner, points in divided if its_owner == owner)
             shares.append(Share(follower=follower.id, owner=owner, payable_points=payable, **sums))
-            left -= payable
         return shares
 
     def outages(self, follower: Follower, figures: Figures) -> Iterator[tuple[str, Outage]]:

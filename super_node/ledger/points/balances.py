@@ -11,48 +11,9 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.points.claims import Adjustment, Claim, OwnClaim, PayoutClaim, key
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 # How the ids of a payout's claims end where its name alone would be mistaken for another claim.
 PAYOUTS_OWN = OF_PAYOUT, UNDONE = " (payout)", " (undone)"
-
-
-@command(
-    "REWARD CLAIM name amount claim-id",
-    WRITE,
-    on=Ledger,
-    words=5,
-    reach=Reach.FOLLOWER,
-    group="rewards",
-    help="Deducts an amount from a balance, once per claim id, and returns the new balance",
-)
-def claim(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """Asked again, the first answer again: for ever if it was accepted, else until the balance covers it or
-    the follower makes another claim.
-
-    More than the balance: OVERCLAIM and one penalty. A follower that left or is banned keeps what it earned
-    and may claim it.
-    """
-    follower_id, amount = arguments.follower_id(words[2]), context.whole(words[3], "amount")
-    if amount <= 0:
-        raise RefusedError("ERR amount must be positive")
-    claim_id = arguments.claim_id(words[4])
-    penalty = ledger.policy_in_force().penalty
-    follower = ledger.known(follower_id)
-    first = ledger.claims.get(key(follower_id, claim_id))
-    if first is not None and not isinstance(first, PayoutClaim):
-        if first.amount != amount:
-            raise RefusedError(f"ERR claim-id '{claim_id}' was used for {first.amount} by {follower_id}")
-        return first.answer()
-    refused = ledger.refused_claims.get(follower_id)
-    same = refused is not None and (refused.id, refused.amount) == (claim_id, amount)
-    if refused is not None and same and (amount > follower.balance or context.rules < Rules.CLAIM_RETRY):
-        return refused.answer()
-    reserved = context.rules >= Rules.PAYOUT_RECORDS and claim_id.endswith(PAYOUTS_OWN)
-    if first is not None or reserved or claim_id in ledger.payouts:  # whose list is the same for ever
-        raise RefusedError(f"ERR claim-id '{claim_id}' belongs to a payout: take another")
-    listed = context.rules >= Rules.PERIODS
-    return make_claim(ledger, context, follower, claim_id, amount, penalty, listed=listed).answer()
 
 
 def make_claim(
@@ -64,10 +25,11 @@ def make_claim(
     penalty: int = 0,
     payout: str | None = None,
     *,
-    listed: bool = False,
+    owed_to: str | None = None,
 ) -> Claim:
     """Accepted if the balance covers it; else the penalty is due. A payout knows what it claims, or gives
-    back: an amount below 0. listed: the claim waits until REWARD SETTLE marks it as paid."""
+    back: an amount below 0. owed_to: the owner ("": none) of an own claim, which waits until REWARD SETTLE
+    marks it as paid."""
     ledger.begin_day(follower, context)
     accepted = payout is not None or amount <= follower.balance
     if accepted:
@@ -91,8 +53,8 @@ def make_claim(
     made: Claim
     if payout is not None:
         made = PayoutClaim(**fields, payout=payout)
-    elif accepted and listed:
-        made = OwnClaim(**fields, owner=ledger.terms.of(follower.id).owner)
+    elif accepted and owed_to is not None:
+        made = OwnClaim(**fields, owner=owed_to)
         ledger.own_claims.add(made)
     else:
         made = Claim(**fields)

@@ -53,7 +53,7 @@ class PayoutClaim(Claim, frozen=True, array_like=True, gc=False, kw_only=True, t
 class OwnClaim(Claim, frozen=True, array_like=True, gc=False, kw_only=True, tag="own claim"):
     """An accepted REWARD CLAIM, since Rules.PERIODS. It waits for payment until it has a PaidClaim."""
 
-    owner: str  # the follower's owner at that time; "": none
+    owner: str  # whose points it has taken; "": none
 
 
 class PaidClaim(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True, tag="paid claim"):

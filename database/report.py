@@ -22,6 +22,7 @@ from super_node.database.client import Connection, DatabaseConfigError, Document
 from super_node.database.documents import plain, spans_of, to_date, totals_of
 from super_node.database.faults import brief, fault_of
 from super_node.database.queries import Query, run_together
+from super_node.ledger.enrollment.tenure import ALWAYS, Tenure
 from super_node.ledger.measurement.uptime import Totals, overlap_ms, percent
 from super_node.ledger.points.claims import payment_state
 from super_node.runtime.program import PROGRAM
@@ -214,16 +215,23 @@ class Records:
                 if line.turns or line.unmeasured_percent is not None or any(line[7:13]):
                     yield line
 
-    def record(self, name: str, lengths: Sequence[int], count: int) -> FollowerRecord:
-        """Return one follower's last so many days, today included, and its last `count` of each kind."""
+    def record(
+        self, name: str, lengths: Sequence[int], count: int, tenure: Tenure = ALWAYS
+    ) -> FollowerRecord:
+        """Return one follower's last so many days, today included, and its last `count` of each kind.
+
+        lengths: in ascending order. Those that reach beyond the tenure are left out."""
         begins = [midnight(datetime.now(UTC)) - (length - 1) * DAY for length in lengths]
         own, shown = {"node": name}, [{"$project": {"node": 0, "applied_index": 0}}]
         days, corrections, *found = self._ask(
             # There is a document a day at most, so these reach as far back as is needed.
             Query("days", own, "-day", max(lengths) + 1),
             _corrections(name, min(begins)),
-            *(Query(kind, own, "-from" if kind == "bans" else "-at", count, shown) for kind in RECORD_KINDS),
+            Query("adjustments", own | _within(tenure, "at"), "-at", count, shown),
+            Query("bans", own | _within(tenure, "from"), "-from", count, shown),
+            Query("claims", own | _claims_within(tenure), "-at", count, shown),
         )
+        begins = [each for each in begins if plain(each) > tenure.spans[-1][0]]
         before = [next((each for each in days if each["day"] < begin), _NOTHING) for begin in begins]
         before = [_corrected(day, corrections, begin) for day, begin in zip(before, begins, strict=True)]
         newest = dict(zip(RECORD_KINDS, found, strict=True))
@@ -268,10 +276,10 @@ class Records:
             state = payment_state(each["amount"], plain(paid_at), plain(undone_at)) if is_tracked else None
             each |= {"paid_at": paid_at, "undone_at": undone_at, "state": state}
 
-    def turns(self, name: str, before: int, count: int) -> list[Document]:
+    def turns(self, name: str, before: int, count: int, tenure: Tenure = ALWAYS) -> list[Document]:
         """The last so many turns of one follower in earlier intervals than that, newest first, as ~FOLLOWER
         tells those that the ledger keeps."""
-        earlier = {"node": name, "interval": {"$lt": before}}
+        earlier = {"node": name, "interval": {"$lt": before}} | _within(tenure, "opened_at", "closed_at")
         (documents,) = self._ask(Query("intervals", earlier, "-interval", count))
         excused = [each["interval"] for each in documents if each["outcome"] == "excused"]
         summaries = self._ask(Query("summary", {"_id": {"$in": excused}}))[0] if excused else []
@@ -363,6 +371,22 @@ def _followers_after(name: str, members: bool) -> Query:
     """Return the query for the next ids. members: with the cluster's own nodes."""
     kinds = {} if members else {"kind": "outside"}
     return Query("rewards", {"_id": {"$gt": name}, **kinds}, "_id", _CHUNK, [{"$project": {"_id": 1}}])
+
+
+def _within(tenure: Tenure, *fields: str) -> Document:
+    """Return the condition that the dates in these fields lie in one span of a tenure."""
+    if tenure == ALWAYS:
+        return {}
+    spans = ({"$gt": to_date(begin), "$lt": to_date(end)} for begin, end in tenure.spans)
+    return {"$or": [dict.fromkeys(fields, each) for each in spans]}
+
+
+def _claims_within(tenure: Tenure) -> Document:
+    """Return the condition for one owner's claims. Other owners' points can be claimed in its time too."""
+    if tenure == ALWAYS:
+        return {}
+    own = {"owner": {"$in": [tenure.owner, "", None]}, "payout": {"$nin": tenure.other_payouts}}
+    return own | _within(tenure, "at")
 
 
 def _corrections(some: Document | str, since: datetime) -> Query:

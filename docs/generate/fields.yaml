@@ -397,7 +397,8 @@ commands:
       GROUP text: The group, of up to 256 bytes of UTF-8.
       OWNER owner: >-
         The id of an existing owner. A change is a transfer: the time and the points up to this log entry are recorded
-        for the former owner. The first owner also gets the time before. Transfers are [limited](limits.md#the-fleet).
+        for the former owner. The first owner also gets the time before. A transfer removes the address of
+        `FOLLOWER NOTIFY`. Transfers are [limited](limits.md#the-fleet).
       WEIGHT n: As in `FOLLOWER WEIGHT`.
       KEEPSECRETS: The new check keeps all headers and the credentials of the current check. It must not give any itself, and must have the same scheme, host and port.
       CHECK url …: As in `FOLLOWER CHECK`, including `OFF`. It must be the last option.
@@ -579,14 +580,18 @@ commands:
     notes: >-
       The command is idempotent for each follower and `claim-id`: a retry returns the first reply and deducts nothing.
       A rejected claim can be sent again with the same id once the balance covers it. A follower that is banned or has
-      left can still claim. `REWARD UNPAID` lists an accepted claim until `REWARD SETTLE` marks it as paid.
+      left can still claim. `REWARD UNPAID` lists an accepted claim until `REWARD SETTLE` marks it as paid. After a
+      [transfer](../guides/owners.md#transfer-a-follower), the former owner's points must be paid first, and an admin's
+      claim of those points is listed for the former owner.
     reply: balance
     fields:
       balance: (integer) The balance after the claim
     errors:
       OVERCLAIM: The amount exceeds the balance. The attempt costs `rewards.penalty` points.
       NOFOLLOWER: *unknown
-      ERR: The amount is not positive, or the id is invalid, was used for another amount, or belongs to a payout.
+      ERR: >-
+        The amount is not positive, or the id is invalid, was used for another amount or a former owner, or belongs to a
+        payout. Or the follower has unpaid points of a former owner. The attempt costs nothing.
   REWARD UNPAID:
     notes: >-
       An own claim is an accepted `REWARD CLAIM`. For the next page, pass the name and the id of the last claim, until the
@@ -594,7 +599,7 @@ commands:
     reply: "[[name, owner, id, amount, at], ...]"
     fields:
       name: (string) The follower's name
-      owner: (string or null) The id of the follower's owner at the time of the claim
+      owner: (string or null) The id of the owner whose points the claim has taken
       id: (string) The claim id
       amount: (integer) The points claimed
       at: (integer) When the claim was made
@@ -1471,7 +1476,7 @@ collections:
         (string) The name of the payout that made the claim; empty for the follower's own claim. Absent in documents
         written before release 0.3.0
       owner: >-
-        (string) The id of the follower's owner at the time of the claim; empty if it had none. Present only in accepted
+        (string) The id of the owner whose points the claim has taken; empty if there is none. Present only in accepted
         own claims since release 0.9.0. Such a claim waits for payment until it has a document in `paid_claims`
   paid_claims:
     for: each own claim that is marked as paid

@@ -27,6 +27,7 @@ from super_node.database.report import (
 )
 from super_node.database.xlsx import to_xlsx
 from super_node.ledger.arguments import follower_id
+from super_node.ledger.enrollment.tenure import ALWAYS, Tenure
 from super_node.ledger.measurement.check_types import PRIVATE_FIELDS
 from super_node.runtime.program import PROGRAM
 from super_node.web.fleet_view import FleetView
@@ -74,11 +75,13 @@ class Api:
         try:
             if path == "fleet":
                 return self._fleet.answer(given, owner)
-            return self._find(path, given, addresses, logged_in)
+            return self._find(path, given, addresses, logged_in, owner)
         except RefusedError as refused:
             return refusal(refused.error)
 
-    def _find(self, path: str, given: dict[str, str], addresses: bool, logged_in: bool) -> Page | Later:
+    def _find(
+        self, path: str, given: dict[str, str], addresses: bool, logged_in: bool, owner: str
+    ) -> Page | Later:
         if path == "overview":
             return self._overview.answer(number(given, "since", 0))
         if path == "members":
@@ -88,11 +91,11 @@ class Api:
             return _ready_made(*words) if logged_in else ask(partial(_for_anybody, addresses), words)
         if path.startswith("records/"):
             name = follower_id(unquote_to_bytes(path.removeprefix("records/")))
-            return self._read(lambda records: _record(records, name))
+            return self._read_history(name, owner, partial(_record, name))
         if path.startswith("turns/"):
             name = follower_id(unquote_to_bytes(path.removeprefix("turns/")))
             before, most = number(given, "before", MAX_NUMBER), number(given, "count", 100, 1, MOST)
-            return self._read(lambda records: _turns(records, name, before, most))
+            return self._read_history(name, owner, partial(_turns, name, before, most))
         if path == "audit" or path.startswith("audit/"):
             words = _audit_command(path, given)
             return _ready_made(*words) if logged_in else ask(_audit_for_anybody, words)
@@ -120,6 +123,19 @@ class Api:
     def _members(self) -> Later:
         """The read proves that this node knows the latest members."""
         return ask(lambda _version: json_page({"members": self._overview.members()}), [b"~VERSION"])
+
+    def _read_history(self, name: str, owner: str, read: Callable[[Tenure, Records], Page]) -> Later:
+        """Return a page of a follower's history in MongoDB. An owner's login gets only its own time."""
+        if not owner:
+            return self._read(partial(read, ALWAYS))
+
+        def within(text: str) -> Page | Later:
+            try:
+                return self._read(partial(read, msgspec.json.decode(text, type=Tenure)))
+            except RefusedError as refused:
+                return refusal(refused.error)
+
+        return ask(within, [b"~TENURE", name.encode()])
 
     def _read(self, read: Callable[[Records], Page]) -> Later:
         """The page that a thread of its own makes of what MongoDB has."""
@@ -174,12 +190,12 @@ def _audit_for_anybody(text: str) -> Page:
     return json_page(shown)
 
 
-def _record(records: Records, name: str) -> Page:
+def _record(name: str, tenure: Tenure, records: Records) -> Page:
     """What MongoDB has on one follower, for its owner. problem: why there is nothing."""
     found: dict[str, Any] = {"id": name, "problem": None, "periods": []}
     found |= {kind: [] for kind in RECORD_KINDS}
     try:
-        record = records.record(name, PERIODS, ON_RECORD)
+        record = records.record(name, PERIODS, ON_RECORD, tenure)
         for days, line in zip(PERIODS, record.periods, strict=False):
             shown = {"days": days, "points": line.points, **line._asdict()}
             found["periods"].append({key: shown[key] for key in shown if key not in _NOT_HERE})
@@ -189,12 +205,12 @@ def _record(records: Records, name: str) -> Page:
     return json_page(found)
 
 
-def _turns(records: Records, name: str, before: int, count: int) -> Page:
+def _turns(name: str, before: int, count: int, tenure: Tenure, records: Records) -> Page:
     """A page of one follower's turns. problem: why there is nothing."""
     found: list[dict[str, Any]] = []
     problem = None
     try:
-        found = records.turns(name, before, count + 1)
+        found = records.turns(name, before, count + 1, tenure)
     except ReportError as reason:
         problem = _told(reason)
     last = found[count - 1]["interval"] if len(found) > count else None

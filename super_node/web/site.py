@@ -204,8 +204,11 @@ class Site:
 def _for_owner(user: User, words: Words, page: Callable[[], Page | Later]) -> Page | Later:
     """Return the page for an owner's login. Only the ledger knows which followers are that owner's."""
     if words[:2] == [b"FOLLOWER", b"INFO"]:
-        return api.ask(lambda _info: page(), wrapped(user, words, logged=False))
-    found = page()
+        return api.ask(lambda _info: _as_user(user, page()), wrapped(user, words, logged=False))
+    return _as_user(user, page())
+
+
+def _as_user(user: User, found: Page | Later) -> Page | Later:
     if isinstance(found, Later) and not found.writes:  # what the worker does itself has no user
         return found._replace(commands=[wrapped(user, each, logged=False) for each in found.commands])
     return found

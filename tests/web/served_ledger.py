@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from super_node.clients.request import Request
 from super_node.clients.resp import encode_reply
 from super_node.commands import OK, Reply, Words
+from super_node.database.report import Records
 from super_node.fleet.board import BoardScan
 from super_node.ledger.views.board import Board
 from super_node.security.users import Users
@@ -71,20 +72,29 @@ class ServedLedger:
     """Every request gets a new board. directory: for a users file; None serves without users. status: the
     changes to the node's status."""
 
-    def __init__(self, book: Driver, directory: Path | None = None, users_file: str = USERS) -> None:
+    def __init__(
+        self,
+        book: Driver,
+        directory: Path | None = None,
+        users_file: str = USERS,
+        records: Records | None = None,
+    ) -> None:
         self.book, self.status = book, {}
         self._board: Board | None = None
         if directory:
             (directory / "users").write_text(users_file)
         users = Users(str(directory / "users") if directory else None)
-        self._site = Site(lambda: status(**self.status), Meter(), users, board=lambda: self._board)
+        self._site = Site(
+            lambda: status(**self.status), Meter(), users, records=records, board=lambda: self._board
+        )
 
     def get(self, target: str, user: str = "", accept: str = "") -> Page:
         login = f"Basic {b64encode(f'{user}:{SECRET}'.encode()).decode()}" if user else ""
         headers = {b"authorization": login, b"accept": accept}
         page = self._site.answer("GET", target, lambda name: headers.get(name, ""))
         while isinstance(page, Later):
-            page = page.page([decoded(encode_reply(self._reply(words), 3)) for words in page.commands])
+            replies = [decoded(encode_reply(self._reply(words), 3)) for words in page.commands]
+            page = page.page([page.read()] if page.read else replies)
         return page
 
     def json(self, target: str, user: str = "") -> Any:

@@ -24,10 +24,13 @@ from super_node.web.overview import Overview
 from super_node.web.pages import Later, Page
 from tests.database.test_report import TODAY, Story
 from tests.ledger.findings_support import allow_maintenance, check, judge
+from tests.ledger.periods_support import finish, pay
+from tests.ledger.test_former_owners import with_history
 from tests.support.mongodb import new_server
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 from tests.web.conftest import Serve
+from tests.web.served_ledger import SECRET, USERS, ServedLedger
 from tests.web.web_support import get, status
 
 pytestmark = pytest.mark.time_machine(TODAY + DAY / 2)
@@ -44,6 +47,33 @@ def ask(uri: str, database: str, path: str, query: str = "") -> Page:
     records.close()
     assert isinstance(found, Page)
     return found
+
+
+def test_an_owner_s_login_gets_only_its_own_time(server: Any, client: Any, name: str, tmp_path: Path) -> None:
+    story = Story(client, name)
+    book = story.book
+    book.at_ms = int(TODAY.timestamp() * 1000)
+    with_history(book)
+    book.do("REWARD CLAIM", "a", 1, "anns-last-bill")
+    book.at_ms += 5000
+    finish(book)
+    assert pay(book, "anns-payout", 1)
+    judge(book, a="???")
+    book.do("REWARD ADJUST", "a", 5, "bobs-reason", "t-2")
+    story.write()
+    users = USERS + f"user bob on >{SECRET} ~owner:bob +@followers +@rewards +fleet|audit"
+    with closing(Records(DatabaseSettings(uri=server.uri, name=name), "test")) as records:
+        served = ServedLedger(book, tmp_path, users, records)
+        for path in ("records/a", "turns/a", "followers/a", "audit/a", "audit"):
+            assert "anns-" in str(served.json(path, "admin")) and "anns-" not in str(served.json(path, "bob"))
+        record = served.json("records/a", "bob")
+        assert ([each["reason"] for each in record["adjustments"]], record["periods"]) == (
+            ["bobs-reason"],
+            [],
+        )
+        assert len(served.json("turns/a", "bob")["turns"]) == 1
+        assert served.get("/api/v1/records/a", "ann").code == 403
+    assert ServedLedger(book, tmp_path, users).json("records/a", "bob")["error"]
 
 
 def test_rewards_of_days_that_are_over(server: Any, client: Any, name: str) -> None:

@@ -27,11 +27,13 @@ from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
 from super_node.ledger.measurement.check_types import Check, parse_check
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Timesheet
 from super_node.ledger.measurement.why import Why
+from super_node.ledger.notification.notice_commands import remove_address
 from super_node.ledger.notification.notices import Lease, request_lease
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 MAX_TRANSFERS = 1000  # of one follower
+FORMER_OWNERS_WINDOW = "announced by the former owner"
 RENEWED_MS = 5000  # by each FLEET APPLY
 FOLLOWERS_A_PAGE, _MAX_EXAMINED = 500, 10_000
 _FLAGS, _VALUES = ("enroll", "keepsecrets"), ("name", "group", "owner", "weight")
@@ -83,12 +85,25 @@ def set_follower(ledger: Ledger, context: Context, words: Words) -> Reply:
     follower = admission.admit_checked(ledger, context, follower_id) if enroll else ledger.known(follower_id)
     if is_transfer:
         ledger.put_terms(follower, context, former_owners=_with_former(ledger, context, follower, before))
+        if context.rules >= Rules.OWN_POINTS:
+            _remove_private_details(ledger, context, follower)
     # The owner comes first: the former owner may read the audit entries up to the transfer.
     ledger.set_terms(follower, context, owner=changes.pop("owner", before.owner))
     ledger.set_terms(follower, context, **changes)
     if ledger.terms.of(follower_id).owner not in ("", before.owner):
         ledger.notices.repeat(context, follower_id, ledger.terms)
     return OK
+
+
+def _remove_private_details(ledger: Ledger, context: Context, follower: Follower) -> None:
+    """Before a transfer: remove the notification address, and the reasons of current and future windows.
+    The audit trail keeps those reasons."""
+    remove_address(ledger, context, follower.id)
+    away = tuple(
+        msgspec.structs.replace(each, reason=FORMER_OWNERS_WINDOW) if each.until > context.at_ms else each
+        for each in ledger.terms.of(follower.id).away
+    )
+    ledger.put_terms(follower, context, away=away)
 
 
 def _changes(ledger: Ledger, context: Context, follower_id: str, settings: Settings) -> dict[str, Any]:
@@ -185,7 +200,9 @@ def why_not_up(ledger: Ledger, follower: Follower, timesheet: Timesheet) -> str 
         return away.reason if away else None
     trail = ledger.trails.get(follower.id)
     if timesheet.health == UNKNOWN and not timesheet.retired and trail and trail.latest:
-        return Why.decode(trail.latest[0]).sentence()
+        why, formers = Why.decode(trail.latest[0]), ledger.terms.of(follower.id).former_owners
+        if not formers or formers[-1].until < why.opened_at:  # an excuse can quote the former owner
+            return why.sentence()
     return None
 
 

@@ -82,8 +82,14 @@ def notify(ledger: Ledger, context: Context, words: Words) -> Reply:
     return OK
 
 
+def remove_address(ledger: Ledger, context: Context, follower_id: str) -> None:
+    """Remove the address of FOLLOWER NOTIFY, if the follower has one."""
+    if before := ledger.notices.addresses.pop(follower_id, None):
+        ledger.audit(context, "notify", _audited(before), None, follower=follower_id)
+
+
 def _audited(setting: tuple[str, bool] | None) -> dict[str, str | bool] | None:
-    """The follower's next owner can read the entry, and a URL can hold a secret after its scheme."""
+    """Owners can read the entry, and a URL can hold a secret after its scheme."""
     if setting is None:
         return None
     address = (

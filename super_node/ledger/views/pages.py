@@ -10,9 +10,10 @@ from typing import Any
 
 import msgspec
 
-from super_node.commands import READ, Reply, Words, command
-from super_node.ledger.arguments import integer
+from super_node.commands import READ, RefusedError, Reply, Words, command
+from super_node.ledger.arguments import follower_id, integer
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
+from super_node.ledger.enrollment.tenure import ALWAYS, readable
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.measurement.why import Trail
@@ -20,7 +21,7 @@ from super_node.ledger.money.tally import period_times
 from super_node.ledger.outbox import DAY_MS
 from super_node.ledger.points.claims import Claim, OwnClaim, PayoutClaim, payment_state
 from super_node.ledger.state import Context, Ledger
-from super_node.ledger.views.queries import follower_info, list_followers
+from super_node.ledger.views.queries import follower_info, list_followers, outages_within
 from super_node.runtime.rules import Rules
 
 _MOST = 1000  # of anything on a page
@@ -66,6 +67,7 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     del info["outcomes"]
     history, trail = [], ledger.trails.get(follower.id) or Trail()
     whys, terms = trail.whys(), ledger.terms.of(follower.id)
+    tenure = readable(ledger, context, follower.id)
     for each in follower.latest_outcomes():
         excuse = _excuse(ledger, follower, closed.get(each.interval)) if each.outcome == "excused" else None
         told: dict[str, Any] = {"excuse": excuse, "why": None, "seen": []}
@@ -73,17 +75,40 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
             seen = why.seen(context.rules)
             told = {"excuse": why.excuse, "why": why.sentence(seen), "seen": seen}
         opened = why or closed.get(each.interval)
-        history.append(each._asdict() | told | {"opened_at": opened and opened.opened_at})
+        if tenure.contains(opened.opened_at if opened else each.closed_at, each.closed_at):
+            history.append(each._asdict() | told | {"opened_at": opened and opened.opened_at})
     if context.rules >= Rules.HEALTH_CHECKS:
         info["departed"], info["away_rules"] = follower.departed, ledger.terms.away_rules
-        info["was_away"] = [each.shown() for each in terms.away if 0 <= context.at_ms - each.until < DAY_MS]
+        ended = (each for each in terms.away if 0 <= context.at_ms - each.until < DAY_MS)
+        info["was_away"] = [each.shown() for each in ended if tenure.contains(each.until)]
     if context.rules >= Rules.UPTIME:
-        info |= _time(ledger, context, follower) | {"outages": ledger.timesheet_of(follower).shown_outages()}
+        info |= _time(ledger, context, follower)
+        info["outages"] = outages_within(ledger.timesheet_of(follower), tenure)
         info["removed"] = bool(info["removed"])
     if follower.kind == OUTSIDE and (period := ledger.periods.running(context.at_ms)):
         times = period_times(follower, ledger.timesheet_of(follower), period)
         info["period"] = {"name": period.name, **times.percentages(context.rules)}
     return _json(id=follower.id, **info, history=history, response_times=trail.last_day(context.at_ms))
+
+
+@_page(
+    "~TENURE name",
+    words=2,
+    nested=False,
+    rules=Rules.OWN_POINTS,
+    help="The part of a follower's history that the user may read from MongoDB",
+)
+def tenure_page(ledger: Ledger, context: Context, words: Words) -> Reply:
+    tenure = readable(ledger, context, follower_id(words[1]))
+    if not tenure.spans:
+        raise RefusedError("NOPERM this follower has never been this owner's")
+    if tenure == ALWAYS:
+        return msgspec.json.encode(tenure)
+    # A period's payout claims the points of all owners in one claim, which can come long after a transfer.
+    own = {each.name for each in ledger.periods.in_order if tenure.contains(each.begins_at, each.until)}
+    records = ledger.payout_records.values()
+    others = tuple(each.name for each in records if each.of_period and each.of_period.period not in own)
+    return msgspec.json.encode(msgspec.structs.replace(tenure, other_payouts=others))
 
 
 def _excuse(ledger: Ledger, follower: Follower, interval: ClosedInterval | None) -> str | None:

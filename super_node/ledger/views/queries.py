@@ -12,10 +12,11 @@ from super_node.commands import COMMANDS, MOST, READ, Reach, RefusedError, Reply
 from super_node.ledger import versioned
 from super_node.ledger.arguments import follower_id, integer
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
+from super_node.ledger.enrollment.tenure import ALWAYS, Tenure, readable, restricted_owner
 from super_node.ledger.enrollment.terms import FormerOwner
 from super_node.ledger.measurement import away
 from super_node.ledger.measurement.intervals import ClosedInterval, OpenInterval
-from super_node.ledger.measurement.uptime import HEALTH_NAMES
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet
 from super_node.ledger.measurement.why import Trail
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -45,18 +46,25 @@ def follower_info(ledger: Ledger, context: Context, words: Words) -> Reply:
     follower, policy = ledger.known(follower_id(words[2])), ledger.policy_in_force()
     names = versioned.type_at(FollowerRow, context.rules).__struct_fields__
     fields: dict[str, Reply] = {name: getattr(follower, name) for name in names if name != "id"}
+    tenure = readable(ledger, context, follower.id)
+    if tenure != ALWAYS:
+        fields["pardon_reason"] = None  # it has no time, so it can be from a former owner's time
     return {
         "node": follower.id,
         **fields,
         "misses_to_ban": max(0, policy.ban_threshold - follower.misses_in_row),
         "turn": _turn_of(ledger, follower),
         "next_turn": follower.next_turn if follower.state == ACTIVE else None,
-        "outcomes": [list(outcome) for outcome in follower.latest_outcomes(_INFO_OUTCOMES)],
+        "outcomes": _outcomes(follower, _INFO_OUTCOMES, tenure),
         "policy": msgspec.json.decode(policy.encode()),
-        **(_terms_and_why(ledger, context, follower) if context.rules >= Rules.HEALTH_CHECKS else {}),
-        **(_time(ledger, context, follower) if context.rules >= Rules.UPTIME else {}),
+        **(_terms_and_why(ledger, context, follower, tenure) if context.rules >= Rules.HEALTH_CHECKS else {}),
+        **(_time(ledger, context, follower, tenure) if context.rules >= Rules.UPTIME else {}),
         **(_profile(ledger, context, follower) if context.rules >= Rules.OWNERS else {}),
     }
+
+
+def _outcomes(follower: Follower, count: int, tenure: Tenure) -> list[Reply]:
+    return [list(each) for each in follower.latest_outcomes(count) if tenure.contains(each.closed_at)]
 
 
 def _profile(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any]:
@@ -68,7 +76,9 @@ def _profile(ledger: Ledger, context: Context, follower: Follower) -> dict[str, 
         "removed": int(ledger.timesheet_of(follower).removed),
         "windows": [each.shown() for each in coming if each not in terms.away],
         "former_owners": [
-            _share(*pair) for pair in pairwise((_NOBODY, *terms.former_owners)[-_INFO_OWNERS - 1 :])
+            _share(before, former)
+            for before, former in pairwise((_NOBODY, *terms.former_owners)[-_INFO_OWNERS - 1 :])
+            if restricted_owner(context) in ("", former.owner)
         ],
     }
 
@@ -82,7 +92,7 @@ def _share(before: FormerOwner, former: FormerOwner) -> dict[str, int | str]:
     return {"owner": former.owner, "until": former.until, **seconds, "points": former.points - before.points}
 
 
-def _time(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any]:
+def _time(ledger: Ledger, context: Context, follower: Follower, tenure: Tenure) -> dict[str, Any]:
     """RESP2 has no floats, so times are whole seconds and percentages are text."""
     timesheet = ledger.timesheet_of(follower)
     percentages = timesheet.totals.percentages(context.rules)
@@ -93,13 +103,20 @@ def _time(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any
         **{name: round(seconds) for name, seconds in timesheet.totals.seconds().items()},
         **{name: None if value is None else f"{value:.2f}" for name, value in percentages.items()},
         "counted_until": timesheet.until,
-        "outages": timesheet.shown_outages()[:_INFO_OUTCOMES],
+        "outages": outages_within(timesheet, tenure)[:_INFO_OUTCOMES],
     }
 
 
-def _terms_and_why(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any]:
+def outages_within(timesheet: Timesheet, tenure: Tenure) -> list[dict[str, Any]]:
+    """Return the outages that reach into a tenure as replies have them, newest first."""
+    outages: list[dict[str, Any]] = timesheet.shown_outages()
+    return [each for each in outages if tenure.overlaps(each["from"], each["until"])]
+
+
+def _terms_and_why(ledger: Ledger, context: Context, follower: Follower, tenure: Tenure) -> dict[str, Any]:
     terms, trail = ledger.terms.of(follower.id), ledger.trails.get(follower.id) or Trail()
-    last, miss = trail.whys().get(follower.judged_interval), trail.miss()
+    whys = trail.whys().get(follower.judged_interval), trail.miss()
+    last, miss = (each if each and tenure.contains(each.opened_at) else None for each in whys)
     return {
         "check": terms.check and terms.check.shown(context.rules),
         "weight": terms.weight,
@@ -192,14 +209,13 @@ def top(ledger: Ledger, _context: Context, words: Words) -> Reply:
     reach=Reach.FOLLOWER,
     help="Returns a follower's most recent turns, newest first",
 )
-def history(ledger: Ledger, _context: Context, words: Words) -> Reply:
+def history(ledger: Ledger, context: Context, words: Words) -> Reply:
     name, count = follower_id(words[2]), _HISTORY_COUNT
     for option, value in _options(words, 3):
         if option != b"COUNT":
             raise _wrong_options(words)
         count = integer(value, "count", low=1)
-    outcomes = ledger.known(name).latest_outcomes(min(count, KEPT_OUTCOMES))
-    return [list(outcome) for outcome in outcomes]
+    return _outcomes(ledger.known(name), min(count, KEPT_OUTCOMES), readable(ledger, context, name))
 
 
 @_reward("INTERVAL CURRENT", words=2, reach=Reach.NOTHING, help="Returns the open or the latest interval")

@@ -29,9 +29,9 @@ from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, Outage, Timesheet, Totals, Untimed
 from super_node.ledger.money.journal import Transaction
-from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.payments import Huge, Moment, Page, PageRow, Signed, Unsigned
 from super_node.ledger.money.periods import Period
+from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import Cut, FiguresRow, Part
 from super_node.ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, OutageRow, Row
 from super_node.ledger.points.claims import (
@@ -253,7 +253,13 @@ def _transaction_document(row: Transaction) -> Document:
     entries = [msgspec.to_builtins(msgspec.structs.asdict(each)) for each in row.entries()]
     times = {"at": to_date(row.at), "date": to_date(row.date)}
     numbers = {"serial": Int64(row.serial), "applied_index": Int64(row.applied_index)}
-    return {"_id": numbers["serial"], **msgspec.to_builtins(row.head()), **times, **numbers, "entries": entries}
+    return {
+        "_id": numbers["serial"],
+        **msgspec.to_builtins(row.head()),
+        **times,
+        **numbers,
+        "entries": entries,
+    }
 
 
 def _check_document(check: Check) -> Document:

@@ -27,9 +27,9 @@ from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet, Totals
 from super_node.ledger.money.journal import Entry, PaymentFile, Transaction, pack
-from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.payments import Page, PageRow, Sums
 from super_node.ledger.money.periods import Period
+from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import Cut, Figures, FiguresRow, Part
 from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
 from super_node.ledger.points.claims import (
@@ -226,7 +226,8 @@ def _read(
 
 
 def _records(found: dict[str, list[Document]]) -> dict[str, Any]:
-    """Return the later paid claims, owners, windows, corrections, periods, books and audit entries, by field."""
+    """Return the later paid claims, owners, windows, corrections, periods, books and audit entries, by
+    field."""
     encode = msgspec.json.encode
     return {
         "paid_claims": [_row(PaidClaim, each) for each in found["paid_claims"]],

@@ -297,7 +297,17 @@ def lookup(words: Words) -> Command | Error:
     return found if found.fewest <= len(words) <= found.most else wrong_use(found)
 
 
-_NOT_IN_REDIS = (b"FOLLOWER", b"REWARD", b"INTERVAL", b"NOTICE", b"RAFT", b"FLEET", b"OWNER", b"MONEY", b"PLAN")
+_NOT_IN_REDIS = (
+    b"FOLLOWER",
+    b"REWARD",
+    b"INTERVAL",
+    b"NOTICE",
+    b"RAFT",
+    b"FLEET",
+    b"OWNER",
+    b"MONEY",
+    b"PLAN",
+)
 
 
 def unwrapped(words: Words) -> Words:

@@ -397,7 +397,8 @@ commands:
       GROUP text: The group, of up to 256 bytes of UTF-8.
       OWNER owner: >-
         The id of an existing owner. A change is a transfer: the time and the points up to this log entry are recorded
-        for the former owner. The first owner also gets the time before. Transfers are [limited](limits.md#the-fleet).
+        for the former owner. The first owner also gets the time before. A transfer removes the address of
+        `FOLLOWER NOTIFY`. Transfers are [limited](limits.md#the-fleet).
       WEIGHT n: As in `FOLLOWER WEIGHT`.
       KEEPSECRETS: The new check keeps all headers and the credentials of the current check. It must not give any itself, and must have the same scheme, host and port.
       CHECK url …: As in `FOLLOWER CHECK`, including `OFF`. It must be the last option.
@@ -484,11 +485,15 @@ commands:
       ERR: An argument is invalid.
   FOLLOWER WEIGHT:
     arguments:
-      n: The factor, from 1 to 1,000,000. A follower's weight is 1 until it is set.
+      n: >-
+        The factor, from 1 to 10^18. A follower's weight is 1 until it is set. The points of a turn are
+        [capped](limits.md#the-fleet).
     reply: OK
     errors:
       NOFOLLOWER: *unknown
-      ERR: An argument is invalid, or a turn would be worth more than [the limit](limits.md#the-fleet).
+      ERR: >-
+        An argument is invalid. Until all nodes are upgraded to 0.10.0, a weight is also rejected if it exceeds 1,000,000,
+        or if its points would be capped.
   FOLLOWER AWAY:
     notes: >-
       Every turn that overlaps the window is excused, except a turn that is already open. The window counts against
@@ -585,14 +590,18 @@ commands:
     notes: >-
       The command is idempotent for each follower and `claim-id`: a retry returns the first reply and deducts nothing.
       A rejected claim can be sent again with the same id once the balance covers it. A follower that is banned or has
-      left can still claim. `REWARD UNPAID` lists an accepted claim until `REWARD SETTLE` marks it as paid.
+      left can still claim. `REWARD UNPAID` lists an accepted claim until `REWARD SETTLE` marks it as paid. After a
+      [transfer](../guides/owners.md#transfer-a-follower), the former owner's points must be paid first, and an admin's
+      claim of those points is listed for the former owner.
     reply: balance
     fields:
       balance: (integer) The balance after the claim
     errors:
       OVERCLAIM: The amount exceeds the balance. The attempt costs `rewards.penalty` points.
       NOFOLLOWER: *unknown
-      ERR: The amount is not positive, or the id is invalid, was used for another amount, or belongs to a payout.
+      ERR: >-
+        The amount is not positive, or the id is invalid, was used for another amount or a former owner, or belongs to a
+        payout. Or the follower has unpaid points of a former owner. The attempt costs nothing.
   REWARD UNPAID:
     notes: >-
       An own claim is an accepted `REWARD CLAIM`. For the next page, pass the name and the id of the last claim, until the
@@ -600,7 +609,7 @@ commands:
     reply: "[[name, owner, id, amount, at], ...]"
     fields:
       name: (string) The follower's name
-      owner: (string or null) The id of the follower's owner at the time of the claim
+      owner: (string or null) The id of the owner whose points the claim has taken
       id: (string) The claim id
       amount: (integer) The points claimed
       at: (integer) When the claim was made
@@ -962,7 +971,8 @@ commands:
       page: >-
         (string) JSON with `cursor` and `followers`, without the cluster's own nodes. Each follower has `id`, `name`,
         `group`, `owner`, `weight`, `state`, `retired`, `removed`, `health`, `health_since`, `uptime_percent` and `check`
-        as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets
+        as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets.
+        `max_weight` is the highest weight that the cluster accepts; it is missing until all nodes are upgraded to 0.10.0
     errors: *invalid
   FLEET AUDIT:
     notes: The ledger keeps [the latest entries](limits.md#history). [The audit trail](../guides/audit.md) lists the actions.
@@ -1381,7 +1391,7 @@ collections:
       check.secrets_index: >-
         (int64) The index of the log entry that last changed the header values or the password; 0 if there are none.
         `restore` uses it to decide whether a backup's secrets are current
-      weight: (int32)
+      weight: (int32 or int64) An int64 from 2^31 on
       away: (array) The maintenance windows, in order, including past windows that still count against the budget
       away[].from: (date)
       away[].until: (date)
@@ -1482,7 +1492,7 @@ collections:
         (string) The name of the payout that made the claim; empty for the follower's own claim. Absent in documents
         written before release 0.3.0
       owner: >-
-        (string) The id of the follower's owner at the time of the claim; empty if it had none. Present only in accepted
+        (string) The id of the owner whose points the claim has taken; empty if there is none. Present only in accepted
         own claims since release 0.9.0. Such a claim waits for payment until it has a document in `paid_claims`
   paid_claims:
     for: each own claim that is marked as paid

@@ -35,7 +35,7 @@ from super_node.ledger.measurement import (
     why,
     windows,
 )
-from super_node.ledger.money import period_payouts, periods
+from super_node.ledger.money import period_payouts, periods, plans
 from super_node.ledger.notification import notice_commands, notices
 from super_node.machine import scripts, sessions, strings, users
 from super_node.notify import mail_servers, messages, notifier
@@ -109,7 +109,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         (
             "Points of one turn",
             terms.MOST_POINTS,
-            "The weight is rejected. If you raise `reward` or `penalty` later, the turn's value is capped",
+            "The turn's reward or penalty is capped. Pay by time still uses the whole weight",
         ),
         ("Points of one adjustment", f"±{arguments.MAX_ADJUSTMENT:,}", _REJECTED),
         ("Transfers of one follower", roster.MAX_TRANSFERS, "Rejected. Enroll the service under a new id"),
@@ -204,7 +204,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Other rows", outbox.MOST_ROWS, "New rows for days, bans, outages and rejected claims are dropped"),
     ],
     "Pay": [
-        ("Pay plan, as JSON", _size(period_payouts.MAX_PLAN_BYTES), "The payout is rejected"),
+        ("Pay plan, as JSON", _size(plans.MAX_PLAN_BYTES), "The payout is rejected"),
         (
             "Periods that are planned ahead",
             calendar.PLANNED - 1,

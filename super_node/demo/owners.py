@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from super_node.operations.fleet.roster import read_roster
-from super_node.pay.money import display
 from super_node.operations.plans import choose_plan
+from super_node.pay.money import display
 from super_node.pay.reading import list_periods
 from super_node.pay.settlement import Settlement
 from super_node.remote.cluster import ClusterClient

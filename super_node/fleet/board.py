@@ -50,7 +50,9 @@ class BoardScan:
         since = unstored[0].interval.closed_at if unstored else None
         change = ledger.plans.at(at_ms)
         plan = read_plan(change.plan) if change else None
-        self.latest = Board(at_ms, period, self._rows, self._summary, since, time.monotonic(), self._cpu_s, plan)
+        self.latest = Board(
+            at_ms, period, self._rows, self._summary, since, time.monotonic(), self._cpu_s, plan
+        )
         self._begin()
         asked, self._asked = self._asked, []
         for request in asked:

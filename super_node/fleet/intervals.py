@@ -49,7 +49,12 @@ class IntervalKeeper:
     """Owned by the worker. ping(member): sends a ping at once."""
 
     def __init__(
-        self, settings: Settings, parts: Parts, health_checks: HealthChecks, plan_files: PlanFiles, ping: Callable[[int], None]
+        self,
+        settings: Settings,
+        parts: Parts,
+        health_checks: HealthChecks,
+        plan_files: PlanFiles,
+        ping: Callable[[int], None],
     ) -> None:
         self._state = parts.core.state
         self._machine = parts.machine
@@ -160,7 +165,9 @@ class IntervalKeeper:
 
     def _propose_money(self) -> bool:
         """Propose the members' pay plans, and the next piece of work on the books."""
-        commands = self._plan_files.take_commands() + [[b"MONEY", b"BOOK"]] * bool(self._machine.ledger.books.queue)
+        commands = self._plan_files.take_commands() + [[b"MONEY", b"BOOK"]] * bool(
+            self._machine.ledger.books.queue
+        )
         for each in commands:
             self._proposals.add_system(each)
         return bool(commands)

@@ -58,7 +58,8 @@ class PlanFiles:
             self._network.send(state.leader_id, Configured(msgspec.json.encode(self._own)))
 
     def _warn(self, differing: list[str]) -> None:
-        """A difference must last for two comparisons, because the files of a new cluster arrive one by one."""
+        """A difference must last for two comparisons, because the files of a new cluster arrive one by
+        one."""
         is_lasting, self._differing = differing == self._differing, differing
         if is_lasting and differing != self._logged:
             self._logged = differing
@@ -81,5 +82,6 @@ class PlanFiles:
         return [
             [b"~PLAN", member_name(node).encode(), file]
             for node, file in waiting.items()
-            if self._machine.rules >= Rules.BOOKS and msgspec.json.encode(files.get(member_name(node))) != file
+            if self._machine.rules >= Rules.BOOKS
+            and msgspec.json.encode(files.get(member_name(node))) != file
         ]

@@ -31,8 +31,8 @@ from super_node.ledger.measurement.uptime import Outage, Timesheet, Totals
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money.journal import Transaction
 from super_node.ledger.money.payments import PageRow
-from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.periods import Period
+from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import FiguresRow
 from super_node.ledger.points.claims import Adjustment, Claim, OwnClaim, PaidClaim, PayoutClaim, PayoutRecord
 from super_node.runtime.rules import Rules

@@ -52,8 +52,8 @@ from super_node.ledger.measurement.why import Trail
 from super_node.ledger.money.books import Books, CheckedPage
 from super_node.ledger.money.journal import Transaction
 from super_node.ledger.money.payments import PageRow
-from super_node.ledger.money.plans import PlanChange, PlanFile, Plans
 from super_node.ledger.money.periods import Period, Periods
+from super_node.ledger.money.plans import PlanChange, PlanFile, Plans
 from super_node.ledger.money.tally import FiguresRow, Tally, counted_until
 from super_node.ledger.notification.notices import Lease, Notice, Notices
 from super_node.ledger.notification.watch import Watch
@@ -528,7 +528,9 @@ class Ledger:
         if any(getattr(before, field) != value for field, value in changes.items()):
             terms = msgspec.structs.replace(before, node=follower.id, applied_index=context.index, **changes)
             regrouped = terms.group != before.group and context.rules >= Rules.BOOKS
-            if self.periods.in_order and (regrouped or (terms.owner, terms.weight) != (before.owner, before.weight)):
+            if self.periods.in_order and (
+                regrouped or (terms.owner, terms.weight) != (before.owner, before.weight)
+            ):
                 self.cut_running(follower, context)
             self.terms.put(terms)
             self.outbox.add_terms(terms)
@@ -606,7 +608,11 @@ class Ledger:
         adjustments, terms, owners, windows, periods, plans and payments."""
         kept = self.refused_claims, self.payout_records, self.adjustments, self.terms.latest
         tables = *kept, self.owners, self.terms.windows, self.pay_pages
-        return [*self.periods.in_order, *self.plans.changes, *(row for rows in tables for row in rows.values())]
+        return [
+            *self.periods.in_order,
+            *self.plans.changes,
+            *(row for rows in tables for row in rows.values()),
+        ]
 
     def restored(self) -> None:
         """Everything REPLICATED has been read from a snapshot: make the rest. Raises InvariantError."""

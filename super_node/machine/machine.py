@@ -53,7 +53,7 @@ from super_node.machine.sessions import (
 )
 from super_node.machine.strings import LONGEST_VALUE, KeyValue
 from super_node.machine.users import CHANGED, UserTable, audited_change
-from super_node.runtime.rules import FIRST, NEWEST, OtherReleaseError, Rules, Rules
+from super_node.runtime.rules import FIRST, NEWEST, OtherReleaseError, Rules
 from super_node.security.rights import mark_of
 
 # What carries out a command, its fewest and its most words, and whether it writes.

@@ -301,7 +301,8 @@ def _told_about_owner(event: Event) -> tuple[str, list[str]]:
         if event.kind == notices.SENT:
             return f"payout {as_text(payout)} has paid {money} to {name}", [_SENT]
         return f"the payment of {money} to {name} did not arrive", [
-            f"It was part of payout {as_text(payout)}. You are owed the amount again, and a later payout pays it.",
+            f"It was part of payout {as_text(payout)}. You are owed the amount again, and a later payout "
+            "pays it.",
             "If your account has changed, tell the fleet's operator now.",
         ]
     advice = "If you did not ask for this change, contact the fleet's operator now, before the next payout."

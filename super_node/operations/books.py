@@ -38,13 +38,20 @@ class Totals(msgspec.Struct, frozen=True):
 
 
 def owner_id(owners: Collection[Owner], typed: str) -> str:
-    """Return the id of the owner with this id or unique name. A service without an owner stands for itself."""
+    """Return the id of the owner with this id or unique name. A service without an owner stands for
+    itself."""
     if typed.startswith(UNOWNED) or any(each.id == typed for each in owners):
         return typed
     named = [each.id for each in owners if typed.casefold() in (each.name.casefold(), each.id.casefold())]
     if len(named) != 1:
-        fix = f"give one of the ids {', '.join(named)}" if named else "`money balances` and `fleet list` have the ids"
-        raise ClusterError(f"{'several owners have' if named else 'no owner has'} the id or name {typed!r}: {fix}")
+        fix = (
+            f"give one of the ids {', '.join(named)}"
+            if named
+            else "`money balances` and `fleet list` have the ids"
+        )
+        raise ClusterError(
+            f"{'several owners have' if named else 'no owner has'} the id or name {typed!r}: {fix}"
+        )
     return named[0]
 
 
@@ -58,14 +65,22 @@ def choose_currency(cluster: Asker, settings: PayoutSettings, typed: str | None)
     if running and (planned := books.read_period_plan(cluster, running[0].name)) and (plan := planned.plan):
         default = plan.currency
         known.setdefault(plan.currency, plan.decimals)
-    wanted = default if typed is None else next((it for it in (typed, *known) if it in known and it.upper() == typed.upper()), None)
+    wanted = (
+        default
+        if typed is None
+        else next((it for it in (typed, *known) if it in known and it.upper() == typed.upper()), None)
+    )
     if wanted is None:
         fix = f"the books have {', '.join(known)}" if known else "set a plan first"
-        raise ClusterError(f"no plan or payout has {f'the currency {typed!r}' if typed else 'a currency'}: {fix}")
+        raise ClusterError(
+            f"no plan or payout has {f'the currency {typed!r}' if typed else 'a currency'}: {fix}"
+        )
     return wanted, known[wanted]
 
 
-def read_totals(cluster: Asker, owner: str | None = None, year: int | None = None, progress: Progress = quiet) -> list[Totals]:
+def read_totals(
+    cluster: Asker, owner: str | None = None, year: int | None = None, progress: Progress = quiet
+) -> list[Totals]:
     """Return the totals of all owners or of one, ever or in a calendar year of the periods' time zone."""
     owners, decimals = read_owners(cluster), books.read_currencies(cluster)
     names, only = {each.id: each.name for each in owners}, owner and owner_id(owners, owner)
@@ -98,7 +113,9 @@ def _of_year(cluster: Asker, year: int, progress: Progress) -> Iterator[tuple[in
     return ((before.owed + before.pending, during) for before, during in balances.values())
 
 
-def read_entries(cluster: Asker, owner: str | None = None, progress: Progress = quiet) -> list[tuple[Transaction, Entry]]:
+def read_entries(
+    cluster: Asker, owner: str | None = None, progress: Progress = quiet
+) -> list[tuple[Transaction, Entry]]:
     """Return the entries that move money, oldest first, of all owners or of one."""
     only = owner and owner_id(read_owners(cluster), owner)
     return [
@@ -109,7 +126,9 @@ def read_entries(cluster: Asker, owner: str | None = None, progress: Progress = 
     ]
 
 
-def list_payments(cluster: Asker, payout: str | None = None, owner: str | None = None, *, only_open: bool = False) -> list[PaymentState]:
+def list_payments(
+    cluster: Asker, payout: str | None = None, owner: str | None = None, *, only_open: bool = False
+) -> list[PaymentState]:
     """Return the payments, oldest first."""
     options = ["PAYOUT", payout] if payout else []
     options += ["OWNER", owner_id(read_owners(cluster), owner)] if owner else []
@@ -125,17 +144,35 @@ class Posted(msgspec.Struct, frozen=True):
     owed: str
 
 
-def adjust(cluster: Asker, settings: PayoutSettings, owner: str, typed: str, currency: str | None, reason: str, key: str) -> Posted:
+def adjust(
+    cluster: Asker,
+    settings: PayoutSettings,
+    owner: str,
+    typed: str,
+    currency: str | None,
+    reason: str,
+    key: str,
+) -> Posted:
     """Credit a bonus, or a deduction below zero, once for each key. Also raises ConfigError."""
     owner = owner_id(read_owners(cluster), owner)
     currency, amount = _amount(cluster, settings, owner, typed, currency)
-    return Posted(owner, amount, currency, cluster.ask("MONEY", "ADJUST", owner, amount, currency, reason, key))
+    return Posted(
+        owner, amount, currency, cluster.ask("MONEY", "ADJUST", owner, amount, currency, reason, key)
+    )
 
 
 def move(
-    cluster: Asker, settings: PayoutSettings, source: str, target: str, typed: str | None, currency: str | None, reason: str, key: str
+    cluster: Asker,
+    settings: PayoutSettings,
+    source: str,
+    target: str,
+    typed: str | None,
+    currency: str | None,
+    reason: str,
+    key: str,
 ) -> Posted:
-    """Move an amount, by default all that is owed, to another owner, once for each key. Also raises ConfigError."""
+    """Move an amount, by default all that is owed, to another owner, once for each key. Also raises
+    ConfigError."""
     owners = read_owners(cluster)
     source, target = owner_id(owners, source), owner_id(owners, target)
     currency, amount = _amount(cluster, settings, source, typed or "0", currency)
@@ -143,7 +180,9 @@ def move(
     return Posted(target, amount, currency, _owed(cluster, target, currency))
 
 
-def _amount(cluster: Asker, settings: PayoutSettings, owner: str, typed: str, currency: str | None) -> tuple[str, str]:
+def _amount(
+    cluster: Asker, settings: PayoutSettings, owner: str, typed: str, currency: str | None
+) -> tuple[str, str]:
     """Return the currency, and the amount with its sign. A balance may have more decimals than the plan."""
     currency, decimals = choose_currency(cluster, settings, currency)
     decimals = max(decimals, journal.decimals_of(_owed(cluster, owner, currency)))
@@ -152,11 +191,15 @@ def _amount(cluster: Asker, settings: PayoutSettings, owner: str, typed: str, cu
 
 
 def _owed(cluster: Asker, owner: str, currency: str) -> str:
-    return next((it.owed for it in books.read_balances(cluster, "OWNER", owner) if it.currency == currency), "0")
+    return next(
+        (it.owed for it in books.read_balances(cluster, "OWNER", owner) if it.currency == currency), "0"
+    )
 
 
 def settle(cluster: Asker, payment: str, *, is_paid: bool, reason: str | None) -> tuple[PaymentState, str]:
     """Mark a payment as paid or as returned. Return it, and what its owner is owed now."""
-    cluster.ask("MONEY", "CONFIRM" if is_paid else "RETURN", payment.strip(), *([] if reason is None else [reason]))
+    cluster.ask(
+        "MONEY", "CONFIRM" if is_paid else "RETURN", payment.strip(), *([] if reason is None else [reason])
+    )
     found = books.find_payments(cluster, [payment.strip()])[0]
     return found, _owed(cluster, found.owner, found.currency)

@@ -28,7 +28,9 @@ class Chosen(NamedTuple):
     warnings: list[str]
 
 
-def choose_plan(planned: PeriodPlan | None, settings: PayoutSettings, pool: str | None, *, prefer_settings: bool = False) -> Chosen:
+def choose_plan(
+    planned: PeriodPlan | None, settings: PayoutSettings, pool: str | None, *, prefer_settings: bool = False
+) -> Chosen:
     """Return the period's plan, or that of the settings if the period has none. Raises ConfigError.
 
     pool: replaces the plan's pool. prefer_settings: take the settings' plan if they have one."""
@@ -43,7 +45,9 @@ def choose_plan(planned: PeriodPlan | None, settings: PayoutSettings, pool: str 
     was_replaced = planned.change.source == FROM_COMMAND and own == planned.configured
     if own.plan and own.plan != planned.change.plan and not was_replaced:
         if prefer_settings:
-            warnings.append(f"this is the plan of config.yaml; period {planned.period} has another: see `plan show`")
+            warnings.append(
+                f"this is the plan of config.yaml; period {planned.period} has another: see `plan show`"
+            )
             return Chosen(plan_of(settings, pool), settings.period, warnings)
         warnings.append(
             f"config.yaml has another plan, but period {planned.period} is paid under its own: "
@@ -56,8 +60,8 @@ def choose_plan(planned: PeriodPlan | None, settings: PayoutSettings, pool: str 
 def differing_files(planned: PeriodPlan) -> list[str]:
     """Return a warning if the nodes' files differ."""
     warning = (
-        f"`payouts` in config.yaml of {', '.join(planned.differing)} does not count, because a majority of the "
-        "nodes does not have it: make it the same on all nodes"
+        f"`payouts` in config.yaml of {', '.join(planned.differing)} does not count, because a majority of "
+        "the nodes does not have it: make it the same on all nodes"
     )
     return [warning] * bool(planned.differing)
 
@@ -73,7 +77,8 @@ def find_plan(cluster: Asker, typed: str | None) -> PeriodPlan:
 
 
 class Effect(msgspec.Struct, frozen=True):
-    """What an owner earns in a period, by its figures so far. before: None if the period had no usable plan."""
+    """What an owner earns in a period, by its figures so far. before: None if the period had no usable
+    plan."""
 
     owner: str
     name: str
@@ -97,7 +102,13 @@ class PlanUpdate(NamedTuple):
 
 
 def set_plan(
-    cluster: Asker, tree: Mapping[str, Any], source: str, typed: str | None = None, *, dry_run: bool = False, progress: Progress = quiet
+    cluster: Asker,
+    tree: Mapping[str, Any],
+    source: str,
+    typed: str | None = None,
+    *,
+    dry_run: bool = False,
+    progress: Progress = quiet,
 ) -> PlanUpdate:
     """Make the section `payouts` of a YAML file the plan from a period on; by default from the running one.
 
@@ -110,7 +121,10 @@ def set_plan(
     unit = unit_of(before.period)
     for key, fixed in (("period", unit), ("timezone", periods[0].zone)):
         if key in section and getattr(settings, key) != fixed:
-            problem = f"must be {fixed}, as period {before.period} is: only the nodes' config.yaml changes the calendar"
+            problem = (
+                f"must be {fixed}, as period {before.period} is: only the nodes' config.yaml changes the "
+                "calendar"
+            )
             raise ConfigError(f"payouts.{key}", problem, source)
     try:
         plan, file = plan_of(settings), msgspec.structs.replace(file_of(settings), unit=unit)
@@ -125,7 +139,9 @@ def set_plan(
     elif period is not None and period.state != "expired":
         update.effects.extend(_effects(Settlement(cluster, period, progress), before.plan, plan))
         if period.payout:
-            update.warnings.append(f"period {period.name} has the payout '{period.payout}', so its plan is fixed")
+            update.warnings.append(
+                f"period {period.name} has the payout '{period.payout}', so its plan is fixed"
+            )
     return update
 
 
@@ -134,4 +150,6 @@ def _effects(settlement: Settlement, old: Plan | None, new: Plan) -> list[Effect
         before = {each.owner: each.earned for each in settlement.compute(old).payments} if old else {}
     except PlanError:
         before = {}
-    return [Effect(it.owner, it.name, before.get(it.owner), it.earned) for it in settlement.compute(new).payments]
+    return [
+        Effect(it.owner, it.name, before.get(it.owner), it.earned) for it in settlement.compute(new).payments
+    ]

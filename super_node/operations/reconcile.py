@@ -1,7 +1,7 @@
 """Matches a bank's reply with the payments in the books, and records what the bank has done.
 
-A report counts only if it names a payment or a file by its id, and its amount agrees. Everything else is listed
-for the user. Replies may be read in any order, and more than once.
+A report counts only if it names a payment or a file by its id, and its amount agrees. Everything else is
+listed for the user. Replies may be read in any order, and more than once.
 """
 
 from __future__ import annotations
@@ -59,13 +59,17 @@ class Reconciliation(msgspec.Struct):
     ignored: int = 0
 
 
-def reconcile(cluster: Asker, content: bytes, *, dry_run: bool = False, progress: Progress = quiet) -> Reconciliation:
+def reconcile(
+    cluster: Asker, content: bytes, *, dry_run: bool = False, progress: Progress = quiet
+) -> Reconciliation:
     """Record what a pain.002, camt.053 or camt.054 reports. Raises BankReplyError and ClusterError."""
     progress("reading the bank's reply", 0, 0)
     reply = bank_replies.parse(content)
     matcher = _Matcher(cluster, reply)
     order = [*_ACTIONS]
-    for report in sorted(reply.reports, key=lambda each: order.index(each.outcome) if each.outcome in order else len(order)):
+    for report in sorted(
+        reply.reports, key=lambda each: order.index(each.outcome) if each.outcome in order else len(order)
+    ):
         matcher.take(report)
     batches: dict[tuple[str, str], list[str]] = defaultdict(list)
     for each in () if dry_run else matcher.found.changes:
@@ -94,13 +98,20 @@ class _Matcher:
     def take(self, report: Report) -> None:
         """Note the changes of one report, or why it has none."""
         payment = self._payments.get(_key(report.payment_id))
-        if report.outcome == "pending" or (report.outcome == "other" and payment is None):
+        if report.outcome == "pending" or (
+            report.outcome == "other" and payment is None and not report.whole_file
+        ):
             self.found.ignored += 1
             return
         if report.outcome == "duplicate":
             why = "the bank refused a second upload; the payments of the first keep their state"
+        elif report.outcome == "returned" and bank_replies.DUPLICATE.search(report.reason):
+            why = "it came back as a duplicate: ask the bank whether the first transfer has arrived"
         elif report.outcome == "other":
-            why = f"it names payment {report.payment_id}, but is not marked as a return: if it is one, use `money return`"
+            why = (
+                "it does not say what became of the money: ask the bank, and use `money confirm` or `money "
+                "return`"
+            )
         elif report.whole_file:
             why = self._take_file(report)
         elif payment is None:
@@ -112,11 +123,15 @@ class _Matcher:
 
     def _take_payment(self, report: Report, payment: PaymentState) -> str:
         if not _agrees(report, payment.amount, payment.currency):
-            fix = "if the bank has kept a fee, use `money return` and `money adjust`" * (report.outcome == "returned")
+            fix = "if the bank has kept a fee, use `money return` and `money adjust`" * (
+                report.outcome == "returned"
+            )
             return f"payment {payment.id} is of {payment.amount} {payment.currency}{': ' * bool(fix)}{fix}"
         if report.outcome == "debited":
             if payment.id in self._debited:
-                return f"payment {payment.id} is debited twice: ask the bank, or deduct it with `money adjust`"
+                return (
+                    f"payment {payment.id} is debited twice: ask the bank, or deduct it with `money adjust`"
+                )
             self._debited.add(payment.id)
         return self._change(report, payment)
 
@@ -131,7 +146,10 @@ class _Matcher:
             self._payments[_key(payment.id)] = msgspec.structs.replace(payment, state=state, action=action)
         elif action == journal.DEBIT and (payment.state == CANCELLED or payment.action == journal.REJECT):
             what = "cancelled" if payment.state == CANCELLED else "rejected"
-            return f"payment {payment.id} was {what}: if the money has left all the same, use `money confirm --reason`"
+            return (
+                f"payment {payment.id} was {what}: if the money has left all the same, use `money confirm "
+                "--reason`"
+            )
         elif action == journal.REJECT and payment.state == PAID:
             return f"the bank has already debited payment {payment.id}, so this concerns another upload"
         else:
@@ -144,18 +162,35 @@ class _Matcher:
             return _NOT_OURS
         versions = self._versions(name)
         if not versions:
-            return f"the books do not know which payments of payout {name} the file had: use `payout NAME --paid` or `money return`"
+            return (
+                f"the books do not know which payments of payout {name} the file had: use `payout NAME "
+                "--paid` or `money return`"
+            )
         if report.outcome == "debited":  # a bank books a batch with or without the payments that it rejected
             versions += [[it for it in each if it.action != journal.REJECT] for each in versions]
         elif len(versions) > 1:
-            return f"payout {name} was exported {len(versions)} times with this id: use `money return` if none was accepted"
+            return (
+                f"payout {name} was exported {len(versions)} times with this id: use `money return` if none "
+                "was accepted"
+            )
         fitting = [each for each in versions if each and _agrees(report, _total(each), each[0].currency)]
-        if not fitting or (report.outcome != "rejected" and not report.amount) or any(it != fitting[0] for it in fitting):
-            return f"the amount is not that of the file of payout {name}: read the bank's pain.002 first, if it has rejected payments"
+        if (
+            not fitting
+            or (report.outcome != "rejected" and not report.amount)
+            or any(it != fitting[0] for it in fitting)
+        ):
+            return (
+                f"the amount is not that of the file of payout {name}: read the bank's pain.002 first, if it "
+                "has rejected payments"
+            )
         if report.outcome == "rejected" and any(each.action == journal.DEBIT for each in fitting[0]):
             return f"the bank has already debited the file of payout {name}, so this concerns another upload"
         # A debited batch may include rejected payments, which the bank then credits again.
-        conflicts = [self._change(report, each) for each in fitting[0] if (report.outcome, each.action) != ("debited", journal.REJECT)]
+        conflicts = [
+            self._change(report, each)
+            for each in fitting[0]
+            if (report.outcome, each.action) != ("debited", journal.REJECT)
+        ]
         return next(filter(None, conflicts), "")
 
     @cached_property
@@ -167,10 +202,15 @@ class _Matcher:
     def _versions(self, name: str) -> list[list[PaymentState]]:
         """Return the payments of each SEPA export of a payout."""
         state = books.read_payout_state(self._cluster, name)
-        exports = [each for each in (state.exports if state else ()) if each.file and each.file.format == "sepa"]
+        exports = [
+            each for each in (state.exports if state else ()) if each.file and each.file.format == "sepa"
+        ]
         for each in books.read_payments(self._cluster, "PAYOUT", name) if exports else ():
             self._payments.setdefault(_key(each.id), each)
-        return [[self._payments[_key(it.payment)] for it in books.read_exported(self._cluster, each)] for each in exports]
+        return [
+            [self._payments[_key(it.payment)] for it in books.read_exported(self._cluster, each)]
+            for each in exports
+        ]
 
     def _hint(self, report: Report) -> str:
         """Name the payments that a return without an id may be. Only the user can decide."""
@@ -178,7 +218,9 @@ class _Matcher:
             return ""
         alike = self._by_amount.get(Decimal(report.amount), [])
         ids = [each.id for each in alike if report.account in ("", each.account)][-3:]
-        return f"; {' or '.join(ids)} has the same amount: if it is that one, use `money return`" if ids else ""
+        return (
+            f"; {' or '.join(ids)} has the same amount: if it is that one, use `money return`" if ids else ""
+        )
 
     @cached_property
     def _by_amount(self) -> dict[Decimal, list[PaymentState]]:
@@ -195,4 +237,6 @@ def _total(payments: Sequence[PaymentState]) -> str:
 
 def _agrees(report: Report, amount: str, currency: str) -> bool:
     """Whether the report has this amount, as far as it has one."""
-    return report.currency in ("", currency) and (not report.amount or Decimal(report.amount) == Decimal(amount))
+    return report.currency in ("", currency) and (
+        not report.amount or Decimal(report.amount) == Decimal(amount)
+    )

@@ -49,7 +49,7 @@ _OUTCOMES: dict[str, Outcome] = {
     **dict.fromkeys(("RCVD", "PDNG", "ACTC", "PATC", "ACCP", "ACFC", "ACSP", "ACWC", "ACWP"), "pending"),
 }
 # Some banks name a duplicate only in their text. To take it for a rejection would pay everyone twice.
-_DUPLICATE = re.compile(r"\b(DU0[1-5]|AM05|RF01|DUPL)\b|dupli[ck]at", re.IGNORECASE)
+DUPLICATE = re.compile(r"\b(DU0[1-5]|AM05|RF01|DUPL)\b|dupli[ck]at", re.IGNORECASE)
 _RETURN_CODES = {"RRTN", "RPCR", "ARET", "AREV"}  # sub-families of bank transaction codes
 _CHARGE_CODES = {"CHRG", "FEES", "COMM"}
 _REASONS = {
@@ -345,7 +345,7 @@ class _Status(NamedTuple):
         inherits = code == self.code or _OUTCOMES.get(code) == "rejected"
         reason = _reason(record, "StsRsnInf")
         texts = record.all("StsRsnInf/Rsn/Cd", "StsRsnInf/Rsn/Prtry", "StsRsnInf/AddtlInf")
-        if any(map(_DUPLICATE.search, texts)):
+        if any(map(DUPLICATE.search, texts)):
             return _Status(code, reason, is_duplicate=True)
         if inherits and (self.is_duplicate or not reason):
             reason = self.reason

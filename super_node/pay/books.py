@@ -7,6 +7,7 @@ from typing import cast
 
 import msgspec
 
+from super_node.commands import MOST
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_commands import Recipient
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry, PaymentFile
@@ -127,7 +128,8 @@ class _Journal(Paged):
 
 
 def read_period_plan(cluster: Asker, period: str) -> PeriodPlan | None:
-    """Return a period's plan; None while the cluster has the rules of 0.9.0, and so neither plans nor books."""
+    """Return a period's plan; None while the cluster has the rules of 0.9.0, and so neither plans nor
+    books."""
     try:
         return ask_json(cluster, PeriodPlan, "PLAN", "SHOW", period)
     except OldRulesError:
@@ -142,7 +144,7 @@ def read_balances(cluster: Asker, *options: str) -> list[Balance]:
 
 def read_currencies(cluster: Asker) -> dict[str, int]:
     """Return the decimals of each currency in the books. That of the latest payout comes last."""
-    return ask_json(cluster, Balances, "MONEY", "BALANCES", str(2**62)).decimals
+    return ask_json(cluster, Balances, "MONEY", "BALANCES", str(MOST)).decimals
 
 
 def read_payments(cluster: Asker, *options: str) -> list[PaymentState]:
@@ -165,7 +167,9 @@ def read_payout_state(cluster: Asker, name: str) -> PayoutState | None:
         return None
 
 
-def read_journal(cluster: Asker, after: int = 0, last: int = 2**62, progress: Progress = quiet) -> Iterator[Transaction]:
+def read_journal(
+    cluster: Asker, after: int = 0, last: int = MOST, progress: Progress = quiet
+) -> Iterator[Transaction]:
     """Yield the transactions after one serial number, up to another."""
     cursor: int | None = after
     while cursor is not None:

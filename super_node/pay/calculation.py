@@ -59,7 +59,9 @@ class Calculation:
         if self._plan.basis == "time":
             base = f"weight × time enrolled ÷ the whole period's {seconds(self._length_ms)}."
         groups = sorted({line.group for line in lines}) or [""]
-        titles = {each: f"group {each}: " if each else "other services: " * (len(groups) > 1) for each in groups}
+        titles = {
+            each: f"group {each}: " if each else "other services: " * (len(groups) > 1) for each in groups
+        }
         factor = " ".join(title + _steps_in_words(self._budgets[each]) for each, title in titles.items())
         return Terms(base, factor, " ".join(title + self._prices[each][1] for each, title in titles.items()))
 
@@ -83,7 +85,8 @@ class Calculation:
             missed = next((each.uptime_percent for each in steps if Fraction(each.factor) > factor), None)
             reasons.append(
                 f"it was down for {_length(line.down_ms)}, so its uptime was {self.uptime(line)}"
-                + f", below the {missed}% that the plan requires for {'more' if factor else 'any pay'}" * bool(missed)
+                + f", below the {missed}% that the plan requires for {'more' if factor else 'any pay'}"
+                * bool(missed)
                 if line.down_ms and (missed or not steps)
                 else f"the plan counts it {line.factor} times"
             )
@@ -91,7 +94,9 @@ class Calculation:
             reasons.append(f"it was yours and enrolled for only {_length(line.enrolled_ms)} of the period")
         if plan.basis == "points" and line.payable_points < line.points:
             reasons.append(f"{line.points - line.payable_points:,} of its points were already claimed")
-        return f"earned {'less' if factor else 'nothing'}, because {', and '.join(reasons)}." if reasons else ""
+        return (
+            f"earned {'less' if factor else 'nothing'}, because {', and '.join(reasons)}." if reasons else ""
+        )
 
     def capped(self, payment: Payment, lines: Iterable[Line]) -> str:
         """Return how much of an owner's lines is above the plan's cap."""

@@ -213,7 +213,10 @@ def _lines(
     sums = dict.fromkeys(budgets, 0)
     for group, score in zip(groups, scores, strict=True):
         sums[group] += score
-    exact = {group: _price(plan, each, length_ms, sums[group], back_pay.get(group, 0)) for group, each in budgets.items()}
+    exact = {
+        group: _price(plan, each, length_ms, sums[group], back_pay.get(group, 0))
+        for group, each in budgets.items()
+    }
     per = lcm(*(each.denominator for each in exact.values()))
     prices = {group: int(each * per) for group, each in exact.items()}
     lines = []
@@ -279,7 +282,11 @@ def _price(plan: Plan, budget: Budget, length_ms: int, all_scores: int, back_pay
         left = _units(budget.pool, plan, "the pool") - back_pay
         if left < 0:
             owed = display(to_money(back_pay, plan.decimals), plan.currency)
-            fix = f"raise the budget of group {budget.group} with `plan set`" if budget.group else "give a larger pool with --pool"
+            fix = (
+                f"raise the budget of group {budget.group} with `plan set`"
+                if budget.group
+                else "give a larger pool with --pool"
+            )
             raise PlanError(
                 f"the back pay for earlier periods, {owed}, exceeds the pool of "
                 f"{display(budget.pool, plan.currency)}: {fix}"

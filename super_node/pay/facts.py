@@ -13,9 +13,9 @@ import msgspec
 
 from super_node.ledger.money.payments import BackPay, Line, Share
 from super_node.pay import history, record
-from super_node.pay.movements import read_movements
 from super_node.pay.compute import Result
 from super_node.pay.history import Entry, History, Span
+from super_node.pay.movements import read_movements
 from super_node.pay.plan import Plan
 from super_node.pay.reading import list_periods, read_names
 from super_node.pay.record import PeriodInfo

@@ -1,10 +1,11 @@
-"""Finds what has changed the owners' balances between two periods' payouts, for the later one's statements."""
+"""Finds what has changed the owners' balances between two periods' payouts, for the statements."""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
 
+from super_node.commands import MOST
 from super_node.ledger.money import journal
 from super_node.ledger.money.journal import OWED, Entry, exact
 from super_node.pay.books import Transaction, read_journal, read_payout_state, read_period_plan
@@ -18,12 +19,19 @@ def read_movements(cluster: Asker, period: str, currency: str) -> dict[str, list
     if read_period_plan(cluster, period) is None:
         return {}
     payouts = list_payouts(cluster)
-    live = [it for it in payouts if it.period and it.undone is None and (sums := totals_of(it)) and sums.currency == currency]
+    live = [
+        it
+        for it in payouts
+        if it.period and it.undone is None and (sums := totals_of(it)) and sums.currency == currency
+    ]
     at = next((at for at, each in enumerate(live) if each.period == period), -1)
-    own, previous = (read_payout_state(cluster, live[n].name) if 0 <= n < len(live) else None for n in (at, at + 1))
+    own, previous = (
+        read_payout_state(cluster, live[n].name) if 0 <= n < len(live) else None for n in (at, at + 1)
+    )
     of_periods = {each.name for each in payouts if each.period}
     found: dict[str, list[Movement]] = defaultdict(list)
-    for transaction in read_journal(cluster, previous.opened.serial if previous else 0, *([own.opened.serial] if own else [])):
+    after, last = previous.opened.serial if previous else 0, own.opened.serial if own else MOST
+    for transaction in read_journal(cluster, after, last):
         if transaction.currency == currency:
             for entry, text in _explained(transaction, of_period=transaction.payout in of_periods):
                 units = exact(entry.amount) * (1 if entry.credit == OWED else -1)
@@ -39,9 +47,12 @@ def _explained(transaction: Transaction, *, of_period: bool) -> Iterator[tuple[E
     payout, reason = transaction.payout, transaction.reason
     for entry in transaction.entries:
         if (entry.debit == OWED) != (entry.credit == OWED):
-            yield entry, {
-                journal.ADJUSTMENT: f"{'Bonus' if entry.credit == OWED else 'Deduction'}: {reason}",
-                journal.MOVED: f"Moved {'to' if entry.credit == OWED else 'from'} you: {reason}",
-                journal.RETURNED: f"Returned from payout {payout}: {reason}",
-                journal.CANCELLED: f"Payout {payout} was cancelled",
-            }.get(entry.kind, f"Paid with payout {payout}")
+            yield (
+                entry,
+                {
+                    journal.ADJUSTMENT: f"{'Bonus' if entry.credit == OWED else 'Deduction'}: {reason}",
+                    journal.MOVED: f"Moved {'to' if entry.credit == OWED else 'from'} you: {reason}",
+                    journal.RETURNED: f"Returned from payout {payout}: {reason}",
+                    journal.CANCELLED: f"Payout {payout} was cancelled",
+                }.get(entry.kind, f"Paid with payout {payout}"),
+            )

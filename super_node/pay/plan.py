@@ -93,7 +93,11 @@ def plan_of(payouts: PayoutSettings, pool: str | None = None) -> Plan:
 
 def with_pool(plan: Plan, pool: str | None) -> Plan:
     """Return the plan with the option --pool, if that is given. Raises ConfigError."""
-    return plan if pool is None else replace(plan, pool=typed_amount(pool, plan.currency, plan.decimals, "--pool"))
+    return (
+        plan
+        if pool is None
+        else replace(plan, pool=typed_amount(pool, plan.currency, plan.decimals, "--pool"))
+    )
 
 
 def typed_amount(typed: str, currency: str, decimals: int, key: str, source: str = "") -> str:
@@ -113,7 +117,10 @@ def in_words(plan: Plan, period: str) -> str:
     budgets = plan.by_group()
     others, sentences = budgets.pop(""), []
     for group, budget in budgets.items():
-        sentences += [f"Group {group}: {_money_in_words(plan, budget, period)}", _factor_in_words(budget.steps)]
+        sentences += [
+            f"Group {group}: {_money_in_words(plan, budget, period)}",
+            _factor_in_words(budget.steps),
+        ]
     if budgets and plan.pool is None and plan.rate is None:
         sentences.append("Other services earn nothing.")
     else:

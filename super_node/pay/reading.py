@@ -142,7 +142,9 @@ def list_periods(cluster: Asker) -> list[Period]:
     return ask_json(cluster, _Periods, "PERIOD", "LIST").periods
 
 
-def read_shares(cluster: Asker, period: str, progress: Progress = quiet, *, full: bool = False) -> list[Share]:
+def read_shares(
+    cluster: Asker, period: str, progress: Progress = quiet, *, full: bool = False
+) -> list[Share]:
     """Return a period's shares in the followers' join order. full: with groups and excused time, which
     requires the books."""
     shares: list[Share] = []
@@ -165,7 +167,9 @@ def read_names(cluster: Asker) -> dict[str, str]:
 
 def read_page(cluster: Asker, payout: Payout, number: int) -> Page:
     """Return a page of a payout's recorded result. The payments are on the last pages."""
-    return ask_json(cluster, Page, "PERIOD", "PAGE", payout.name, str(number), *["FULL"] * (payout.rules >= Rules.BOOKS))
+    return ask_json(
+        cluster, Page, "PERIOD", "PAGE", payout.name, str(number), *["FULL"] * (payout.rules >= Rules.BOOKS)
+    )
 
 
 def list_payouts(cluster: Asker, *name: str) -> list[Payout]:

@@ -48,9 +48,12 @@ def _amounts(payment: Payment) -> str:
     return f"{payment.earned} earned, {payment.back_pay} back pay and {payment.amount} to pay"
 
 
-def _as_recorded(share: Share, lines: dict[tuple[str, str], Line], plan: Plan, *, is_corrected: bool) -> Share:
+def _as_recorded(
+    share: Share, lines: dict[tuple[str, str], Line], plan: Plan, *, is_corrected: bool
+) -> Share:
     """Return the recorded line if the share may have been like that when the payout was made. Since then, a
-    service may have got its first owner, and downtime may have been excused. 0.9.0 records no excused time."""
+    service may have got its first owner, and downtime may have been excused. 0.9.0 records no excused
+    time."""
     line = lines.get((share.follower, share.owner)) or lines.get((share.follower, ""))
     if line is None or _never_corrected(line) != _never_corrected(share):
         return share

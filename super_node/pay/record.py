@@ -1,8 +1,8 @@
 """The record of a period's payout: one JSON file with the plan, the inputs and the results.
 
-The file has ids, but no accounts or addresses. `Record` lists its fields. `encode` always gives the same bytes
-for the same payout, and the log holds their SHA-256. `verify` recomputes the results and encodes the record
-again, so a file that was only reformatted keeps its hash. `anonymous` makes the record for the owners.
+The file has ids, but no accounts or addresses. `Record` lists its fields. `encode` always gives the same
+bytes for the same payout, and the log holds their SHA-256. `verify` recomputes the results and encodes the
+record again, so a file that was only reformatted keeps its hash. `anonymous` makes the record for the owners.
 
 Every later release must verify a record of version 1 or 2 and give it the same hash. A record has version 2
 only if it uses budgets, a cap, excused time, a debt, or an earlier period's unspent budget.
@@ -128,11 +128,14 @@ class Anonymous(NamedTuple):
 
 def anonymous(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) -> Anonymous:
     """Return the record for the owners. The numbers follow the amounts, so they tell nothing about an id."""
-    by_amount = sorted(result.payments, key=lambda each: [*map(Fraction, (each.earned, each.amount, each.carried))])
+    by_amount = sorted(
+        result.payments, key=lambda each: [*map(Fraction, (each.earned, each.amount, each.carried))]
+    )
     owners = _numbered("owner", (each.owner for each in by_amount if not each.owner.startswith(UNOWNED)))
     lines = sorted(result.lines, key=lambda each: (owners.get(each.owner, ""), each.weight_ms, each.up_ms))
     unowned = (each.owner.removeprefix(UNOWNED) for each in by_amount if each.owner not in owners)
-    services = _numbered("service", chain((each.follower for each in chain(lines, result.back_pay)), unowned))
+    followers = [each.follower for each in lines] + [each.follower for each in result.back_pay]
+    services = _numbered("service", chain(followers, unowned))
     payees = {}
     for each in result.payments:
         owner = owners.get(each.owner) or UNOWNED + services[each.owner.removeprefix(UNOWNED)]
@@ -141,7 +144,12 @@ def anonymous(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) 
     def renamed(rows: Iterable[_Row]) -> list[_Row]:
         return [replace(it, follower=services[it.follower], owner=owners.get(it.owner, "")) for it in rows]
 
-    content = encode(payout_name, period, plan, compute(plan, period.length_ms, renamed(lines), payees, renamed(result.back_pay)))
+    content = encode(
+        payout_name,
+        period,
+        plan,
+        compute(plan, period.length_ms, renamed(lines), payees, renamed(result.back_pay)),
+    )
     return Anonymous(content, sha256_of(content), owners)
 
 
@@ -162,7 +170,9 @@ def verify(data: bytes) -> Verdict:
     try:
         found = msgspec.convert(tree, Record)
         payees = {
-            each.owner: Payee(each.owner, "", "account" if each.has_account else "", None, each.carried_in, each.debt)
+            each.owner: Payee(
+                each.owner, "", "account" if each.has_account else "", None, each.carried_in, each.debt
+            )
             for each in found.inputs.payees
         }
         inputs = found.inputs

@@ -74,7 +74,9 @@ class Settlement:
         payees = self._payees(plan, self._balances(plan, own, earlier, shares))
         result = compute(plan, self.period.length_ms, shares, payees, back_pay)
         if charged(plan, back_pay).total():
-            self.warnings += _cost_of_back_pay(plan, result, compute(plan, self.period.length_ms, shares, payees))
+            self.warnings += _cost_of_back_pay(
+                plan, result, compute(plan, self.period.length_ms, shares, payees)
+            )
         return result
 
     def shares(self, period: str = "") -> list[Share]:
@@ -121,7 +123,8 @@ class Settlement:
         return owed
 
     def _payees(self, plan: Plan, owed: Counter[str]) -> dict[str, Payee]:
-        """Return the owners with their balances. What is finer than the plan's decimals stays in the books."""
+        """Return the owners with their balances. What is finer than the plan's decimals stays in the
+        books."""
         payees = {each: Payee(each, each) for each in owed}
         for owner in read_owners(self._cluster):
             is_recent = (owner.account_changed_at or 0) >= self.period.begins_at
@@ -150,8 +153,15 @@ class Settlement:
                 )
                 continue
             paid, its_plan = self.recorded(payout), frozen_plan(payout)
-            before = [it for later in earlier[:at] for it in self.recorded(later).back_pay if it.period == period.name]
-            rows = back_pay_of(period.name, its_plan, period.length_ms, paid, self.shares(period.name), before)
+            before = [
+                it
+                for later in earlier[:at]
+                for it in self.recorded(later).back_pay
+                if it.period == period.name
+            ]
+            rows = back_pay_of(
+                period.name, its_plan, period.length_ms, paid, self.shares(period.name), before
+            )
             unspent = exact(paid.totals.remainder) - sum(exact(each.from_unspent) for each in before)
             if self.period_plan is not None and self.period_plan.plan is not None:
                 rows = [*_funded(rows, its_plan, unspent)]
@@ -176,7 +186,9 @@ def _within_decimals(back_pay: BackPay, decimals: int) -> BackPay:
     unit = 10 ** (MOST_DECIMALS - decimals)
     if not (exact(back_pay.amount) % unit or exact(back_pay.from_unspent) % unit):
         return back_pay
-    paid, amount, from_unspent = (exact(each) // unit for each in (back_pay.paid, back_pay.amount, back_pay.from_unspent))
+    paid, amount, from_unspent = (
+        exact(each) // unit for each in (back_pay.paid, back_pay.amount, back_pay.from_unspent)
+    )
     rounded = {"paid": paid, "due": paid + amount, "amount": amount, "from_unspent": from_unspent}
     return replace(back_pay, **{name: to_money(units, decimals) for name, units in rounded.items()})
 
@@ -189,7 +201,9 @@ def _cost_of_back_pay(plan: Plan, result: Result, without: Result) -> list[str]:
         losses[each.name] += to_units(each.earned, plan.decimals) - earned[each.owner]
     if not (losses := +losses):
         return []
-    named = [f"{name} {display(to_money(units, plan.decimals))}" for name, units in losses.most_common(_MOST_NAMED)]
+    named = [
+        f"{name} {display(to_money(units, plan.decimals))}" for name, units in losses.most_common(_MOST_NAMED)
+    ]
     total = display(to_money(losses.total(), plan.decimals), plan.currency)
     return [
         f"back pay that its own period does not cover costs the owners {total} of this period's pool: "

@@ -187,7 +187,10 @@ class Renderer:
         earned, paid = exact(payment.earned) + exact(payment.back_pay), exact(payment.amount)
         rows = [
             ("Opening balance", before - sum(each.units for each in movements)),
-            *((f"{escape(each.text)} <small>{self._time(each.at)}</small>", each.units) for each in movements),
+            *(
+                (f"{escape(each.text)} <small>{self._time(each.at)}</small>", each.units)
+                for each in movements
+            ),
             ("Earned" + ", with back pay" * bool(statement.back_pay), earned),
             ("Paid with this payout", -paid),
             ("Closing balance", before + earned - paid),
@@ -242,10 +245,11 @@ class Renderer:
                 )
             )
         terms = self._calculation.terms(lines)._asdict().items()
-        rules = "".join(f"<dt>{name.title()}</dt><dd>{escape(text, quote=False)}</dd>" for name, text in terms)
-        return (
-            f"<p>Each service earns base × factor × price, rounded down.</p>\n<dl>{rules}</dl>\n"
-            + _table("figures", ("Service", "Base", "Factor", "Earned"), rows)
+        rules = "".join(
+            f"<dt>{name.title()}</dt><dd>{escape(text, quote=False)}</dd>" for name, text in terms
+        )
+        return f"<p>Each service earns base × factor × price, rounded down.</p>\n<dl>{rules}</dl>\n" + _table(
+            "figures", ("Service", "Base", "Factor", "Earned"), rows
         )
 
     def _back_pay(self, back_pay: Sequence[BackPay]) -> str:
@@ -308,8 +312,8 @@ class Renderer:
         payout = self._payout
         log = f"The cluster's log has the hash of the payer's own record: <code>{payout.sha256}</code>"
         return (
-            f"<footer><h2>How to verify</h2>\n<p>Ask the payer for the file <code>{ANONYMOUS_FILE}</code>, in "
-            f"which you are <code>{payout.anonymous.owners.get(owner, 'not listed')}</code>, and run this "
+            f"<footer><h2>How to verify</h2>\n<p>Ask the payer for the file <code>{ANONYMOUS_FILE}</code>, "
+            f"in which you are <code>{payout.anonymous.owners.get(owner, 'not listed')}</code>, and run this "
             "command. It recomputes every amount offline, and compares the file's hash, which is the same on "
             f"all statements.</p>\n<p><code>super-node verify {ANONYMOUS_FILE} --sha256 "
             f"{payout.anonymous.sha256}</code></p>\n"

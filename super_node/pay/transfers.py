@@ -15,7 +15,6 @@ from super_node.ledger.money.journal import identifier as identifier
 from super_node.settings import PayoutSettings
 
 
-
 class Transfer(msgspec.Struct, frozen=True, gc=False):
     """One row of a payment file. name: of the account's holder."""
 

@@ -77,7 +77,8 @@ def read_factor(typed: str) -> str:
 
 
 def budgets_of(payouts: PayoutSettings) -> Iterator[tuple[str, str, PayoutSettings]]:
-    """Yield each group that has a budget, the budget's key, and a plan with that budget's amounts and steps."""
+    """Yield each group that has a budget, the budget's key, and a plan with that budget's amounts and
+    steps."""
     for group, budget in sorted((payouts.budgets or {}).items()):
         alone = replace(payouts, budgets=None, minimum="0", cap=None, **asdict(budget))
         yield group, f"payouts.budgets[{group}]", alone

@@ -19,10 +19,10 @@ from urllib.parse import quote
 import msgspec
 
 from super_node.ledger.measurement.uptime import Totals
-from super_node.ledger.money.payments import Line, Payment, Share
-from super_node.ledger.views.board import Board
 from super_node.ledger.money.journal import PAID
+from super_node.ledger.money.payments import Line, Payment, Share
 from super_node.ledger.money.plans import read_plan
+from super_node.ledger.views.board import Board
 from super_node.pay.books import Balance, PaymentState, read_period_plan
 from super_node.pay.calculation import Calculation
 from super_node.pay.compute import PlanError
@@ -113,7 +113,9 @@ class Earnings:
         """Read the period's times and points, without money."""
         self._shares = {**by_owner(sorted(read_shares(cluster, period.name), key=lambda each: each.follower))}
 
-    def shown(self, owner: str, page: int, balances: Sequence[Balance], payments: Sequence[PaymentState]) -> dict[str, Any]:
+    def shown(
+        self, owner: str, page: int, balances: Sequence[Balance], payments: Sequence[PaymentState]
+    ) -> dict[str, Any]:
         """Return one owner's figures, with one page of its services. balances, payments: the owner's."""
         states = {each.payout: each for each in payments}
         shares, period = self._shares.get(owner, ()), self.period
@@ -137,11 +139,21 @@ class Earnings:
             "services": [self._service(each) for each in shares[(page - 1) * PAGE : page * PAGE]],
             "unpaid_periods": [each.name for each in self.unpaid] if self._pay or self.ended else [],
             "ended": [
-                {"period": it.period, "currency": it.plan.currency, "earned": it.earned.get(owner, to_money(0, it.plan.decimals))}
+                {
+                    "period": it.period,
+                    "currency": it.plan.currency,
+                    "earned": it.earned.get(owner, to_money(0, it.plan.decimals)),
+                }
                 for it in self.ended
             ],
-            "balances": [{name: getattr(it, name) for name in Balance.__struct_fields__[1:]} for it in balances],
-            "statements": [_statement(each, owner, states.get(each.payout.name)) for each in self._past if owner in each.paid],
+            "balances": [
+                {name: getattr(it, name) for name in Balance.__struct_fields__[1:]} for it in balances
+            ],
+            "statements": [
+                _statement(each, owner, states.get(each.payout.name))
+                for each in self._past
+                if owner in each.paid
+            ],
         }
 
     def _pay_of(self, owner: str, shares: Sequence[Share]) -> dict[str, Any] | None:

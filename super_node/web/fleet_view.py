@@ -81,7 +81,8 @@ class Query(NamedTuple):
 
 
 class FleetView:
-    """Owned by the HTTP thread. steps: the thresholds of uptime in config.yaml, for a period without a plan."""
+    """Owned by the HTTP thread. steps: the thresholds of uptime in config.yaml, for a period without a
+    plan."""
 
     def __init__(
         self, boards: Boards, status: Callable[[], NodeStatus], steps: tuple[Fraction, ...] = ()

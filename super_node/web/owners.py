@@ -20,8 +20,8 @@ from super_node.database.report import Records
 from super_node.ledger import arguments
 from super_node.ledger.state import OWNER
 from super_node.pay.books import Balances, Payments
-from super_node.runtime.asking import is_unknown_command
 from super_node.pay.reading import Owner, Owners, as_payout
+from super_node.runtime.asking import is_unknown_command
 from super_node.settings import PayoutSettings
 from super_node.web import api
 from super_node.web.boards import Boards
@@ -118,7 +118,9 @@ class OwnerPages:
             balances = [] if errors else msgspec.json.decode(replies[0], type=Balances).balances
             payments = [] if errors else msgspec.json.decode(replies[1], type=Payments).payments
             head = {"id": owner.id, "name": owner.name}
-            return self._with_earnings(lambda read: json_page(head | read.shown(owner.id, page, balances, payments)))
+            return self._with_earnings(
+                lambda read: json_page(head | read.shown(owner.id, page, balances, payments))
+            )
 
         own = [b"0", b"OWNER", owner.id.encode()]
         commands = [[b"MONEY", b"BALANCES", *own], [b"MONEY", b"PAYMENTS", *own, b"LATEST"]]

@@ -21,9 +21,9 @@ import msgspec
 
 from super_node.cli.output import printable
 from super_node.clients import accounts
-from super_node.ledger.enrollment.owner_commands import parse_account
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
+from super_node.ledger.enrollment.owner_commands import parse_account
 from super_node.ledger.money.payments import UNOWNED, Payment, Sums
 from super_node.ledger.restore.listed_payouts import PeriodList
 from super_node.operations.payouts import money_list
@@ -241,7 +241,11 @@ def _in_spreadsheet(name: str) -> float | str:
 
 def _period_list(table: Table, name: str, known: Known) -> PeriodList:
     rows, is_csv = table.rows, bool(table.separator)
-    if rows and not (rows[-1].cells["period"] or rows[-1].cells["payout"]) and _SUM.fullmatch(rows[-1].cells["owner"]):
+    if (
+        rows
+        and not (rows[-1].cells["period"] or rows[-1].cells["payout"])
+        and _SUM.fullmatch(rows[-1].cells["owner"])
+    ):
         rows = rows[:-1]
     if not rows:
         raise PaidListError("lists no owner, so nothing was paid: restore without this list")

@@ -22,9 +22,9 @@ from super_node.database.later import (
     read_later,
 )
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
-from super_node.ledger.restore.later_books import complete_books
 from super_node.ledger.points.claims import Claim, OwnClaim, Payout, PayoutClaim
 from super_node.ledger.points.payouts import add_from_list
+from super_node.ledger.restore.later_books import complete_books
 from super_node.ledger.restore.listed_payouts import PeriodList, Taken, add_period_from_list
 from super_node.ledger.restore.roll_forward import Later, apply_history, audited_payouts
 from super_node.ledger.state import Actor, Context, InvariantError, Ledger
@@ -234,8 +234,8 @@ def to_warning(later: RecoveredChanges) -> str:
         "be paid again. If there were any, remove the new directories and restore again: with MongoDB and "
         "its data running, or with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
         "changes of accounts, checks, weights, maintenance and the plan, and mark own claims that were paid "
-        "since as paid again. A list has the balances as of its payout: repeat only the adjustments and returns "
-        "that came after the last list"
+        "since as paid again. A list has the balances as of its payout: repeat only the adjustments and "
+        "returns that came after the last list"
     )
 
 
@@ -270,7 +270,9 @@ def describe_changes(later: RecoveredChanges | None) -> list[str]:
         )
     lines += [f"payout {each}: undone, because a listed payout has replaced it" for each in later.undone]
     if later.accounts:
-        lines.append(f"The lists have newer accounts for these owners, which now apply: {', '.join(later.accounts)}")
+        lines.append(
+            f"The lists have newer accounts for these owners, which now apply: {', '.join(later.accounts)}"
+        )
     if later.known_until is not None and later.warning is None:
         lines.append(
             "If anybody was paid after that time, remove the new directories and restore again "

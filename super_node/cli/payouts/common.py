@@ -9,10 +9,10 @@ from typing import Any
 
 import msgspec
 
-from super_node.pay.books import PaymentState
 from super_node.cli.output import printable
 from super_node.database.documents import to_date
 from super_node.operations.payouts.runs import Run
+from super_node.pay.books import PaymentState
 from super_node.remote.cluster import ClusterError, UnavailableError
 from super_node.runtime.asking import OldRulesError
 from super_node.settings import Settings, read_yaml
@@ -35,7 +35,8 @@ def is_terminal() -> bool:
 
 
 def confirm(warnings: Sequence[str], question: str) -> None:
-    """Print the warnings. In a terminal, raise DeclinedError unless the user answers the question with yes."""
+    """Print the warnings. In a terminal, raise DeclinedError unless the user answers the question with
+    yes."""
     for each in warnings:
         warn(each)
     if is_terminal():

@@ -46,17 +46,31 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     adjust.add_argument("owner", metavar="OWNER", help=_OWNER)
     adjust.add_argument("amount", metavar="AMOUNT", help="such as 25, or -12.50 for a deduction")
     move = add("move", _move, "move what one owner is owed to another")
-    move.add_argument("source", metavar="FROM", help=f"{_OWNER}, or service:ID for a service without an owner")
+    move.add_argument(
+        "source", metavar="FROM", help=f"{_OWNER}, or service:ID for a service without an owner"
+    )
     move.add_argument("target", metavar="TO", help=_OWNER)
     move.add_argument("--amount", metavar="AMOUNT", help="the part to move (default: all)")
     for each in (adjust, move):
-        each.add_argument("--reason", required=True, metavar="TEXT", help="why; the owner's statement shows it")
-        each.add_argument("--id", dest="key", required=True, metavar="ID", help="such as a ticket; it applies once, so a retry is safe")
-        each.add_argument("--currency", metavar="CODE", help="a currency of the books (default: that of the plan)")
+        each.add_argument(
+            "--reason", required=True, metavar="TEXT", help="why; the owner's statement shows it"
+        )
+        each.add_argument(
+            "--id",
+            dest="key",
+            required=True,
+            metavar="ID",
+            help="such as a ticket; it applies once, so a retry is safe",
+        )
+        each.add_argument(
+            "--currency", metavar="CODE", help="a currency of the books (default: that of the plan)"
+        )
     confirm = add("confirm", _settle, "mark one payment as paid")
     confirm.add_argument("--reason", metavar="TEXT", help="required if the payment is returned or cancelled")
     returned = add("return", _settle, "mark one payment as returned, so that its amount is owed again")
-    returned.add_argument("--reason", required=True, metavar="TEXT", help="why; the owner's statement shows it")
+    returned.add_argument(
+        "--reason", required=True, metavar="TEXT", help="why; the owner's statement shows it"
+    )
     for each in (confirm, returned):
         each.add_argument("payment", metavar="PAYMENT", help="an id from `money payments`")
     bank = add("reconcile", _reconcile, "mark payments as paid or returned, as the bank's reply reports them")
@@ -65,14 +79,20 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_reports(add: Callable[[str, _Handler, str], argparse.ArgumentParser]) -> None:
-    balances = add("balances", money_reports.balances, "show what each owner was credited, is owed and was paid")
-    balances.add_argument("--year", type=Between(1970, 9000), metavar="YEAR", help="show the totals of a calendar year")
+    balances = add(
+        "balances", money_reports.balances, "show what each owner was credited, is owed and was paid"
+    )
+    balances.add_argument(
+        "--year", type=Between(1970, 9000), metavar="YEAR", help="show the totals of a calendar year"
+    )
     add_csv(balances)
     add_xlsx(balances)
     payments = add("payments", money_reports.payments, "list the payments with their ids and states")
     payments.add_argument("--payout", metavar="NAME", help="only the payments of this payout")
     payments.add_argument("--open", action="store_true", help="only the payments that are due or exported")
-    entries = add("entries", money_reports.entries, "list the entries of the books, with their users and reasons")
+    entries = add(
+        "entries", money_reports.entries, "list the entries of the books, with their users and reasons"
+    )
     for each in (balances, payments, entries):
         each.add_argument("owner", nargs="?", metavar="OWNER", help=f"{_OWNER} (default: all owners)")
 
@@ -112,18 +132,26 @@ def _print_posted(posted: books.Posted, verb: str, options: argparse.Namespace) 
 
 
 def _settle(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
-    payment, owed = books.settle(cluster, options.payment, is_paid=options.subcommand == "confirm", reason=options.reason)
+    payment, owed = books.settle(
+        cluster, options.payment, is_paid=options.subcommand == "confirm", reason=options.reason
+    )
     if options.json:
         print_json(payment_as_json(payment) | {"owed": owed})
     else:
-        print(f"payment {payment.id} of {display(payment.amount, payment.currency)} to {payment.owner} is {payment.state}")
+        print(
+            f"payment {payment.id} of {display(payment.amount, payment.currency)} to {payment.owner} is "
+            f"{payment.state}"
+        )
         _print_owed(payment.owner, owed, payment.currency, options)
 
 
 def _print_owed(owner: str, owed: str, currency: str, options: argparse.Namespace) -> None:
     if exact(owed) > 0:
         command = command_line(options.config, "payout", "NAME", "--owed", "--owner", owner)
-        print(f"{owner} is owed {display(owed, currency)}: the next payout includes it, or `{command}` pays it now")
+        print(
+            f"{owner} is owed {display(owed, currency)}: the next payout includes it, or `{command}` pays it "
+            "now"
+        )
     elif exact(owed) < 0:
         print(f"{owner} has a balance of {display(owed, currency)}, which the next payouts withhold")
 
@@ -147,16 +175,34 @@ def _reconcile(cluster: Asker, _settings: Settings, options: argparse.Namespace)
 
 def _print_reconciliation(found: Reconciliation, options: argparse.Namespace) -> None:
     rows = [(it.id, it.owner, display(it.amount, it.currency), it.state, it.reason) for it in found.changes]
-    print_table(("payment", "owner", "amount", "state", "reason"), rows, right={"amount"}, title=f"{options.file}: {found.kind}")
+    print_table(
+        ("payment", "owner", "amount", "state", "reason"),
+        rows,
+        right={"amount"},
+        title=f"{options.file}: {found.kind}",
+    )
     others = [
-        (it.outcome, it.date, it.payment_id or it.file_id, it.name or it.account, f"{it.amount} {it.currency}".strip(), it.reason, each.why)
+        (
+            it.outcome,
+            it.date,
+            it.payment_id or it.file_id,
+            it.name or it.account,
+            f"{it.amount} {it.currency}".strip(),
+            it.reason,
+            each.why,
+        )
         for each in found.unmatched
         for it in [each.report]
     ]
     head = ("report", "date", "id", "party", "amount", "reason", "why it is not matched")
     print_table(head, others, right={"amount"})
     changed = f"{counted(len(found.changes), 'change')}{' (dry run, not recorded)' * options.dry_run}"
-    print(f"{changed}, {found.known:,} already recorded, {len(found.unmatched):,} not matched, {found.ignored:,} pending or other income")
+    print(
+        f"{changed}, {found.known:,} already recorded, {len(found.unmatched):,} not matched, "
+        f"{found.ignored:,} pending or other income"
+    )
     if not options.dry_run and any(each.state == RETURNED for each in found.changes):
         command = command_line(options.config, "payout", "NAME", "--owed")
-        print(f"returned amounts are owed again: correct the accounts, then run `{command}` or the next payout")
+        print(
+            f"returned amounts are owed again: correct the accounts, then run `{command}` or the next payout"
+        )

@@ -27,7 +27,11 @@ def balances(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
         check_target(options.xlsx, title)
     with step_bar() as progress:
         totals = books.read_totals(cluster, options.owner, options.year, progress)
-    amounts = ("opening", "credited", "paid", "closing") if options.year else ("credited", "owed", "pending", "paid")
+    amounts = (
+        ("opening", "credited", "paid", "closing")
+        if options.year
+        else ("credited", "owed", "pending", "paid")
+    )
     head = ("owner", "name", "currency", *amounts)
     rows = [([it.owner, it.name, it.currency], [getattr(it, name) for name in amounts]) for it in totals]
     if options.json:
@@ -35,15 +39,23 @@ def balances(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
     elif options.csv:
         print_csv(to_csv(head, ([*map(as_csv_text, texts), *money] for texts, money in rows)))
     else:
-        sums = [(["total", "", currency], _sums([money for texts, money in rows if texts[2] == currency])) for currency in sorted({it.currency for it in totals})]
+        sums = [
+            (["total", "", currency], _sums([money for texts, money in rows if texts[2] == currency]))
+            for currency in sorted({it.currency for it in totals})
+        ]
         shown = [[*texts, *map(display, money)] for texts, money in (*rows, *sums)]
         print_table(head, shown, right=amounts, title=title if rows else f"no {title}")
     if options.xlsx is not None:
-        write_xlsx(options.xlsx, title, head, ([*texts, *map(Decimal, money)] for texts, money in rows), private=True)
+        write_xlsx(
+            options.xlsx, title, head, ([*texts, *map(Decimal, money)] for texts, money in rows), private=True
+        )
 
 
 def _sums(rows: list[list[str]]) -> list[str]:
-    return [as_decimal(sum(map(exact, column)), min(map(decimals_of, column))) for column in zip(*rows, strict=True)]
+    return [
+        as_decimal(sum(map(exact, column)), min(map(decimals_of, column)))
+        for column in zip(*rows, strict=True)
+    ]
 
 
 def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
@@ -54,7 +66,17 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
         return
     head = ("payment", "payout", "owner", "account", "amount", "state", "since", "file", "reason")
     rows = [
-        (it.id, it.payout, it.owner, it.account, display(it.amount, it.currency), it.state, utc_minute(it.at), it.file or "", it.reason)
+        (
+            it.id,
+            it.payout,
+            it.owner,
+            it.account,
+            display(it.amount, it.currency),
+            it.state,
+            utc_minute(it.at),
+            it.file or "",
+            it.reason,
+        )
         for it in found
     ]
     print_table(head, rows, right={"amount"}, title="payments" if rows else "no payments")
@@ -66,16 +88,35 @@ def entries(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
         found = books.read_entries(cluster, options.owner, progress)
     if options.json:
         shown = [
-            {"serial": it.serial, "at": to_date(it.at), "date": to_date(it.date), "user": it.user, "payout": it.payout}
+            {
+                "serial": it.serial,
+                "at": to_date(it.at),
+                "date": to_date(it.date),
+                "user": it.user,
+                "payout": it.payout,
+            }
             | {"currency": it.currency, "reason": it.reason}
-            | {name: getattr(entry, name) for name in ("kind", "owner", "debit", "credit", "amount", "payment")}
+            | {
+                name: getattr(entry, name)
+                for name in ("kind", "owner", "debit", "credit", "amount", "payment")
+            }
             for it, entry in found
         ]
         print_json({"entries": shown})
         return
     head = ("time", "owner", "entry", "amount", "from", "to", "payout", "user", "reason")
     rows = [
-        (utc_minute(it.at), entry.owner, entry.kind, display(entry.amount, it.currency), entry.debit, entry.credit, it.payout, it.user, it.reason)
+        (
+            utc_minute(it.at),
+            entry.owner,
+            entry.kind,
+            display(entry.amount, it.currency),
+            entry.debit,
+            entry.credit,
+            it.payout,
+            it.user,
+            it.reason,
+        )
         for it, entry in found
     ]
     print_table(head, rows, right={"amount"}, title="entries" if rows else "no entries")

@@ -17,7 +17,16 @@ from super_node.cli.options import (
 )
 from super_node.cli.output import failed, print_json, print_table, printable, step_bar
 from super_node.cli.payouts import payment_files, period_payout
-from super_node.cli.payouts.common import RETRY_S, DeclinedError, confirm, print_state, run_as_json, warn, warn_if_empty, with_advice
+from super_node.cli.payouts.common import (
+    RETRY_S,
+    DeclinedError,
+    confirm,
+    print_state,
+    run_as_json,
+    warn,
+    warn_if_empty,
+    with_advice,
+)
 from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
@@ -66,13 +75,20 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     instead = parser.add_mutually_exclusive_group()
     instead.add_argument("--dry-run", action="store_true", help="print the list without claiming any points")
     instead.add_argument(
-        "--undo", action="store_true", help="cancel the payments and return the claimed points, unless any is paid"
+        "--undo",
+        action="store_true",
+        help="cancel the payments and return the claimed points, unless any is paid",
     )
     instead.add_argument(
-        "--paid", action="store_true", help="mark the exported payments as paid, or all if no file was written; the payout can then no longer be undone"
+        "--paid",
+        action="store_true",
+        help="mark the exported payments as paid, or all if no file was written; the payout can then no "
+        "longer be undone",
     )
     instead.add_argument(
-        "--approve", action="store_true", help="recompute the payout that another user has made, and approve its export"
+        "--approve",
+        action="store_true",
+        help="recompute the payout that another user has made, and approve its export",
     )
 
 
@@ -116,7 +132,9 @@ class _UsageError(Exception):
 def _check_options(options: argparse.Namespace) -> None:
     changes_state = options.undo or options.paid or options.approve
     if changes_state and (options.min != 1 or options.no_members):
-        raise _UsageError("--undo, --paid and --approve apply to the whole payout: omit --min and --no-members")
+        raise _UsageError(
+            "--undo, --paid and --approve apply to the whole payout: omit --min and --no-members"
+        )
     if changes_state and (given := period_payout.given_options(options)):
         raise _UsageError(f"--undo, --paid and --approve only change the payout's state: omit {given[0]}")
     if options.owed and options.period:
@@ -137,9 +155,18 @@ def _check_fit(options: argparse.Namespace, known: Payout | None) -> None:
         raise ClusterError(f"'{options.name}' is not a complete payout of money: `payouts` lists them")
     is_owed = known is not None and known.pays_money and not known.period
     if (is_owed or options.owed) and (options.pool or options.statements):
-        raise _UsageError("a payout of what is owed has no pool and no statements: the next period's statements list it")
-    if known and is_owed and known.state == "broken off" and (options.paid or not (options.owed or options.undo)):
-        raise ClusterError(f"payout '{known.name}' is not complete: repeat its command with --owed, or undo it")
+        raise _UsageError(
+            "a payout of what is owed has no pool and no statements: the next period's statements list it"
+        )
+    if (
+        known
+        and is_owed
+        and known.state == "broken off"
+        and (options.paid or not (options.owed or options.undo))
+    ):
+        raise ClusterError(
+            f"payout '{known.name}' is not complete: repeat its command with --owed, or undo it"
+        )
 
 
 def _warn_of_similar_names(cluster: Asker, name: str) -> None:

@@ -11,8 +11,8 @@ from super_node.cli.options import add_config, add_json, command_line
 from super_node.cli.output import failed, print_json, print_table, step_bar
 from super_node.cli.payouts.common import RETRY_S, payment_as_json, warn_if_empty, with_advice
 from super_node.database.documents import to_date
-from super_node.operations.payouts.overview import WaitingClaim, mark_claim_paid, read_overview
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
+from super_node.operations.payouts.overview import WaitingClaim, mark_claim_paid, read_overview
 from super_node.pay.books import Balance, PaymentState
 from super_node.pay.money import display
 from super_node.pay.reading import Payout, Period, totals_of
@@ -27,7 +27,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node payouts`."""
     parser.description = (
         "List all payouts, newest first, with the state of each and the next step for unfinished ones. "
-        "Also list the periods that have no payout, what is still owed, and the followers' own claims that wait for payment."
+        "Also list the periods that have no payout, what is still owed, and the followers' own claims that "
+        "wait for payment."
     )
     add_config(parser)
     add_json(parser)
@@ -122,7 +123,12 @@ def _period_as_json(period: Period) -> dict[str, Any]:
 def _print_periods(payouts: Sequence[Payout], unpaid: Sequence[Period], command: str) -> None:
     """Print the amounts and hashes of the payouts of periods, and the periods that have no payout."""
     paid = [
-        (each.name, each.period or "none", display(totals.total, totals.currency), each.sha256 * bool(each.period))
+        (
+            each.name,
+            each.period or "none",
+            display(totals.total, totals.currency),
+            each.sha256 * bool(each.period),
+        )
         for each in payouts
         if each.undone is None and (totals := totals_of(each))
     ]
@@ -149,12 +155,17 @@ def _print_open_money(left_due: Sequence[PaymentState], owed: Sequence[Balance],
         head = ("payment", "payout", "owner", "amount", "state")
         print_table(head, rows, right={"amount"}, title="not paid, although the payout is marked as paid")
         print(f"if it was paid by hand: `{money.replace('SUBCOMMAND', 'confirm PAYMENT')}`")
-        print(f"to pay it with a later payout: `{money.replace('SUBCOMMAND', 'return PAYMENT --reason TEXT')}`")
+        print(
+            f"to pay it with a later payout: `{money.replace('SUBCOMMAND', 'return PAYMENT --reason TEXT')}`"
+        )
     for currency in sorted({each.currency for each in owed}):
         amounts = [each.owed for each in owed if each.currency == currency and exact(each.owed) > 0]
         if amounts:
             total = display(as_decimal(sum(map(exact, amounts)), decimals_of(amounts[0])), currency)
-            print(f"\nowed for the next payout: {total} to {counted(len(amounts), 'owner')}; see `{money.replace('SUBCOMMAND', 'balances')}`")
+            print(
+                f"\nowed for the next payout: {total} to {counted(len(amounts), 'owner')}; see "
+                f"`{money.replace('SUBCOMMAND', 'balances')}`"
+            )
 
 
 def _print_waiting(claims: Sequence[WaitingClaim], config: Path) -> None:

@@ -14,23 +14,28 @@ import msgspec
 from super_node.cli.options import command_line
 from super_node.cli.output import print_json, print_table, printable, step_bar
 from super_node.cli.payouts import payment_files, statements
-from super_node.ledger.money.journal import DUE, as_decimal, exact
-from super_node.operations.payouts.owed_payout import pay_owed
-from super_node.operations.payouts.periods import period_name
-from super_node.cli.payouts.common import confirm, is_terminal, payment_as_json, print_state, run_as_json, warn
+from super_node.cli.payouts.common import (
+    confirm,
+    is_terminal,
+    payment_as_json,
+    print_state,
+    run_as_json,
+    warn,
+)
 from super_node.cli.payouts.rewards import open_records
 from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import percent
+from super_node.ledger.money.journal import DUE, as_decimal, exact
 from super_node.ledger.money.payments import Line
 from super_node.operations.payouts import exports, money_list, runs
-from super_node.operations.payouts.payment_files import PaymentFileError
+from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period, with_books
+from super_node.operations.payouts.periods import period_name
 from super_node.operations.payouts.statements import assemble_statements
-from super_node.pay.compute import Result
 from super_node.pay.money import display
-from super_node.pay.plan import Plan, in_words, thresholds
+from super_node.pay.plan import in_words, thresholds
 from super_node.pay.reading import Payout
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted
@@ -49,7 +54,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--owed",
         action="store_true",
-        help="pay all that the books owe, such as returned payments and bonuses, without a period or a minimum",
+        help="pay all that the books owe, such as returned payments and bonuses, without a period or a "
+        "minimum",
     )
     parser.add_argument(
         "--owner", action="append", metavar="OWNER", help="with --owed, pay only this owner; may be repeated"
@@ -97,7 +103,11 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
         if options.approve or request.names:
             payout = with_books(cluster, payout)._replace(warnings=payout.warnings)
         shown = run_as_json(name, payout.run, serial=payout.serial)
-        shown |= {"sha256": payout.recorded and payout.recorded.sha256, "warnings": payout.warnings, **written}
+        shown |= {
+            "sha256": payout.recorded and payout.recorded.sha256,
+            "warnings": payout.warnings,
+            **written,
+        }
         shown |= {"needs_approval": bool(payout.books and payout.books.lacks_approval)}
         shown |= {"payments": [*map(payment_as_json, payout.payments)]}
         print_json(shown | money_list.for_programs(payout.period, payout.plan, payout.listed))
@@ -108,13 +118,27 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
         print(f"once the money is sent: {command} --paid\nto cancel the payout: {command} --undo")
 
 
-def _pay(cluster: Asker, settings: Settings, options: argparse.Namespace, known: Payout | None) -> PeriodPayout:
+def _pay(
+    cluster: Asker, settings: Settings, options: argparse.Namespace, known: Payout | None
+) -> PeriodPayout:
     with step_bar() as progress:
-        given = {"files": payment_files.requested(options), "dry_run": options.dry_run, "mark_paid": options.paid}
+        given = {
+            "files": payment_files.requested(options),
+            "dry_run": options.dry_run,
+            "mark_paid": options.paid,
+        }
         if options.owed or (known and known.pays_money and not known.period and not options.period):
             selection = {"owners": options.owner or (), "currency": options.currency}
             return pay_owed(cluster, settings.payouts, options.name, **selection, **given, progress=progress)
-        return pay_period(cluster, settings.payouts, options.name, options.period, pool=options.pool, **given, progress=progress)
+        return pay_period(
+            cluster,
+            settings.payouts,
+            options.name,
+            options.period,
+            pool=options.pool,
+            **given,
+            progress=progress,
+        )
 
 
 def _print(options: argparse.Namespace, kind: str, payout: PeriodPayout) -> None:
@@ -143,7 +167,11 @@ def _write_files(
     name, period, result = payout.name, payout.period, payout.listed
     shown: dict[str, Any] = {}
     if options.xlsx is not None:
-        notes = [(kind, name), ("state", payout.run.note), ("period", period.span() if period.name else "none")]
+        notes = [
+            (kind, name),
+            ("state", payout.run.note),
+            ("period", period.span() if period.name else "none"),
+        ]
         notes += msgspec.structs.asdict(result.totals).items()
         rows = money_list.rows(name, period, result, payout.serial, typed=True)
         write_xlsx(options.xlsx, f"{kind} {name}", money_list.HEAD, rows, notes, private=True)
@@ -171,7 +199,9 @@ def _write_files(
 def _print_list(title: str, payout: PeriodPayout) -> None:
     """Print each owner's amount, and how the sums add up."""
     period, plan, result = payout.period, payout.plan, payout.listed
-    states = {each.owner: each.state for each in payout.payments if each.state != DUE or not payout.run.to_pay}
+    states = {
+        each.owner: each.state for each in payout.payments if each.state != DUE or not payout.run.to_pay
+    }
     totals, services = result.totals, dict[str, list[Line]]()
     for line in result.lines:
         services.setdefault(line.payee, []).append(line)
@@ -196,10 +226,19 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
             (
                 *(
                     each.name,
-                    *((f"{len(lines):,}", "–" if uptime is None else f"{uptime:.2f}%", display(each.earned)) if period.name else ("", "", "")),
+                    *(
+                        (f"{len(lines):,}", "–" if uptime is None else f"{uptime:.2f}%", display(each.earned))
+                        if period.name
+                        else ("", "", "")
+                    ),
                 ),
                 *(_unless_zero(each.back_pay), _unless_zero(each.carried_in), display(each.amount)),
-                *(_unless_zero(each.carried), each.account, states.get(each.owner, ""), money_list.note_of(each)),
+                *(
+                    _unless_zero(each.carried),
+                    each.account,
+                    states.get(each.owner, ""),
+                    money_list.note_of(each),
+                ),
             )
         )
     subject = f"period {period.name}, {period.span()}" if period.name else "what is owed"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from decimal import Decimal
 from typing import Any
 
 from super_node.cli.output import failed, print_json, print_table, step_bar
@@ -48,5 +49,5 @@ def run(settings: Settings, options: argparse.Namespace) -> int:
 def _shown(line: dict[str, Any]) -> tuple[str | int, ...]:
     uptime = "–" if line["uptime_percent"] is None else f"{line['uptime_percent']:.2f}%"
     unmeasured = f"{line['unmeasured_percent']:.2f}%" if line["unmeasured_percent"] else ""
-    weight = f"{line['weight']:,.2f}".removesuffix(".00")
+    weight = f"{Decimal(line['weight']):,.2f}".removesuffix(".00")
     return line["follower"], ", ".join(line["owners"]), weight, uptime, unmeasured, line["points"]

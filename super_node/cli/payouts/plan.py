@@ -58,7 +58,9 @@ def run(options: argparse.Namespace) -> int:
                 return 0
             tree, source = read_yaml(options.file), str(options.file)
             with step_bar() as progress:
-                update = set_plan(cluster, tree, source, options.period, dry_run=options.dry_run, progress=progress)
+                update = set_plan(
+                    cluster, tree, source, options.period, dry_run=options.dry_run, progress=progress
+                )
     except ClusterError as error:
         return failed("plan", with_advice(error))
     except PlanError as error:
@@ -72,7 +74,12 @@ def _show(planned: PeriodPlan, *, as_json: bool) -> None:
     for each in warnings:
         warn(each)
     if as_json:
-        origin = change and {"from": change.period, "at": to_date(change.at), "user": change.user, "source": change.source}
+        origin = change and {
+            "from": change.period,
+            "at": to_date(change.at),
+            "user": change.user,
+            "source": change.source,
+        }
         shown = {"period": planned.period, "plan": plan, "approval": planned.approval, "set": origin}
         print_json(shown | {"next_change": planned.next_period, "warnings": warnings})
         return
@@ -101,7 +108,16 @@ def _print_update(update: PlanUpdate, options: argparse.Namespace) -> None:
         print(printable(f"before: {in_words(before.plan, before.change.unit)}"))
     span = f"from {before.period} " + (f"until {before.next_period} begins" if before.next_period else "on")
     print(printable(f"{span}: {in_words(plan, file.unit)} {_APPROVAL * file.approval}".rstrip()))
-    rows = [(each.name, display(each.before) if each.before else "", display(each.after)) for each in update.effects]
+    rows = [
+        (each.name, display(each.before) if each.before else "", display(each.after))
+        for each in update.effects
+    ]
     title = f"earned in {before.period} by its figures so far" if rows else ""
     print_table(("owner", "before", "after"), rows, right=("before", "after"), title=title)
-    print("dry run, nothing changed" if options.dry_run else "the plan is set" if update.is_change else "no change")
+    print(
+        "dry run, nothing changed"
+        if options.dry_run
+        else "the plan is set"
+        if update.is_change
+        else "no change"
+    )

@@ -55,7 +55,9 @@ class Recipient(msgspec.Struct, frozen=True, array_like=True, gc=False):
     address: Address | None
 
 
-@_cashier("MONEY BOOK", words=2, bulk=True, help="Continues to book large payouts, and returns how many are left")
+@_cashier(
+    "MONEY BOOK", words=2, bulk=True, help="Continues to book large payouts, and returns how many are left"
+)
 def book(ledger: Ledger, context: Context, _words: Words) -> Reply:
     """The leader also proposes it, so the work is done even if the client has gone."""
     booking.continue_work(ledger, context)
@@ -104,7 +106,9 @@ def move(ledger: Ledger, context: Context, words: Words) -> Reply:
         if source == target:
             raise RefusedError("ERR give two different owners")
         if not (0 < units <= owed or owed <= units < 0):
-            raise RefusedError(f"ERR {source} is owed {as_decimal(owed, decimals)} {currency}: move a part of that")
+            raise RefusedError(
+                f"ERR {source} is owed {as_decimal(owed, decimals)} {currency}: move a part of that"
+            )
         _post_by_hand(ledger, context, journal.MOVE, entries, currency, decimals, words[6:])
     return as_decimal(units, decimals)
 
@@ -115,18 +119,28 @@ def _is_repeated(ledger: Ledger, raw_id: bytes, currency: str, entries: Sequence
     first = ledger.books.by_key.get(arguments.claim_id(raw_id, "entry"))
     if first is None:
         return False
-    old, new = ([(it.owner, it.debit, exact(it.amount)) for it in each] for each in (first.entries(), entries))
+    old, new = (
+        [(it.owner, it.debit, exact(it.amount)) for it in each] for each in (first.entries(), entries)
+    )
     if (first.currency, old) != (currency, new):
         raise RefusedError(f"ERR the id '{first.key}' was used for another entry: take a new id")
     return True
 
 
 def _post_by_hand(
-    ledger: Ledger, context: Context, action: str, entries: Sequence[Entry], currency: str, decimals: int, words: Words
+    ledger: Ledger,
+    context: Context,
+    action: str,
+    entries: Sequence[Entry],
+    currency: str,
+    decimals: int,
+    words: Words,
 ) -> None:
     """words: the reason and the id."""
     reason, key = arguments.reason(words[0]), words[1].decode()
-    booking.post(ledger, context, action, entries, currency=currency, decimals=decimals, key=key, reason=reason)
+    booking.post(
+        ledger, context, action, entries, currency=currency, decimals=decimals, key=key, reason=reason
+    )
     for entry in entries:
         amount = "-" * (entry.debit == journal.OWED) + entry.amount
         shown = {"amount": amount, "currency": currency, "id": key, "reason": reason}
@@ -164,14 +178,18 @@ def confirm(ledger: Ledger, context: Context, words: Words) -> Reply:
     payment, reason = _payment(ledger, words[2]), arguments.reason(words[3]) if words[3:] else ""
     if payment.state in (RETURNED, CANCELLED):
         if not reason:
-            raise RefusedError(f"ERR payment {payment.id} is {payment.state}: give a reason if it was paid anyway")
+            raise RefusedError(
+                f"ERR payment {payment.id} is {payment.state}: give a reason if it was paid anyway"
+            )
         booking.require_no_unfinished_payout(ledger)
     if payment.state != PAID:
         _settle(ledger, context, journal.CONFIRM, [payment], reason or "confirmed by hand")
     return OK
 
 
-@_cashier("MONEY RETURN payment reason", words=4, help="Marks a payment as returned, so its amount is owed again")
+@_cashier(
+    "MONEY RETURN payment reason", words=4, help="Marks a payment as returned, so its amount is owed again"
+)
 def return_payment(ledger: Ledger, context: Context, words: Words) -> Reply:
     payment, reason = _payment(ledger, words[2]), arguments.reason(words[3])
     if payment.state == CANCELLED:
@@ -205,14 +223,23 @@ def is_news(action: str, state: str, changed_by: str) -> bool:
     return state in (DUE, EXPORTED, PAID) and (changed_by != journal.DEBIT or action == journal.RETURN)
 
 
-def _settle(ledger: Ledger, context: Context, action: str, payments: Sequence[BookedPayment], reason: str) -> None:
+def _settle(
+    ledger: Ledger, context: Context, action: str, payments: Sequence[BookedPayment], reason: str
+) -> None:
     """Change the payments of one payout. The payout is paid once none is open and any is paid."""
     name, state = payments[0].payout, PAID if action in (journal.CONFIRM, journal.DEBIT) else RETURNED
     book, record = ledger.books.payouts[name], ledger.payout_records[name]
     for each in payments:
         if state == RETURNED or (record.paid_at is not None and each.state != PAID):
             booking.notify(ledger, context, each, notices.RETURNED if state == RETURNED else notices.SENT)
-    booking.post(ledger, context, action, [booking.change(each, state) for each in payments], payout=name, reason=reason)
+    booking.post(
+        ledger,
+        context,
+        action,
+        [booking.change(each, state) for each in payments],
+        payout=name,
+        reason=reason,
+    )
     is_open = book.states[DUE] or book.states[EXPORTED]
     if book.states[PAID] and not is_open and record.paid_at is None and record.undone is None:
         payouts.mark_paid(ledger, context, record)
@@ -222,7 +249,9 @@ def _payment(ledger: Ledger, raw: bytes) -> BookedPayment:
     booking.require_current(ledger)
     payment = ledger.books.payment(arguments.claim_id(raw, "payment"))
     if payment is None:
-        raise RefusedError(f"ERR there is no payment '{arguments.shown(raw)}': `money payments` lists the ids")
+        raise RefusedError(
+            f"ERR there is no payment '{arguments.shown(raw)}': `money payments` lists the ids"
+        )
     return payment
 
 
@@ -273,12 +302,12 @@ def recipient_of(ledger: Ledger, book: PayoutBook, payment: BookedPayment) -> Re
     if book.is_imported:  # its files must stay as 0.9.0 wrote them
         return Recipient(payment.owner, payment.account, payment.name, None)
     owner = ledger.owners.get(payment.owner)
-    if owner is None or not _may_export(book, payment, owner.account):
+    if owner is None or not _may_export(payment, owner.account):
         return None
     return Recipient(owner.id, owner.account, owner.holder or owner.name or owner.id, owner.address)
 
 
-def _may_export(book: PayoutBook, payment: BookedPayment, account: str) -> bool:
+def _may_export(payment: BookedPayment, account: str) -> bool:
     """A payment that may have been uploaded keeps its account, and no new file has a replaced account."""
     if payment.state == DUE:
         return True
@@ -297,7 +326,10 @@ def export(ledger: Ledger, context: Context, words: Words) -> Reply:
     """earlier: how many exports of the payout the client knows."""
     book, run = _live_book(ledger, words[2]), arguments.claim_id(words[3], "run")
     pages = arguments.integer(words[4], "pages", low=1, high=len(book.payments))
-    earlier, file = arguments.integer(words[5], "earlier", low=0), arguments.json(words[6], PaymentFile, "file")
+    earlier, file = (
+        arguments.integer(words[5], "earlier", low=0),
+        arguments.json(words[6], PaymentFile, "file"),
+    )
     if earlier != len(book.exports):
         return int(any(each.key == run for each, _ in book.exports))
     if len(book.exports) >= MAX_EXPORTS:
@@ -311,17 +343,21 @@ def export(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError("ERR the run has prepared a payment twice")
     for entry in () if book.is_imported else entries:
         account = ledger.owners[entry.owner].account
-        if entry.account != account or not _may_export(book, book.payments[entry.owner], account):
+        if entry.account != account or not _may_export(book.payments[entry.owner], account):
             raise _changed(book)
     name = book.opened.payout
     booking.post(ledger, context, journal.EXPORT, payout=name, key=run, file=file)
     ledger.events.worked_on += len(entries)
-    ledger.audit(context, "payout.export", None, {"name": name, "format": file.format, "payments": len(entries)})
+    ledger.audit(
+        context, "payout.export", None, {"name": name, "format": file.format, "payments": len(entries)}
+    )
     return 1
 
 
 def _changed(book: PayoutBook) -> RefusedError:
-    return RefusedError(f"ERR a payment or an owner of payout '{book.opened.payout}' has changed: export it again")
+    return RefusedError(
+        f"ERR a payment or an owner of payout '{book.opened.payout}' has changed: export it again"
+    )
 
 
 def book_of(ledger: Ledger, raw_name: bytes) -> PayoutBook:

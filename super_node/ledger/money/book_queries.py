@@ -41,7 +41,7 @@ _read = partial(
 )
 def list_balances(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Balances are never removed, so the cursor is a place in the order of their creation."""
-    booking.require_current(ledger)
+    _require_readable(ledger, context)
     books, given = ledger.books, arguments.options(words[3:], ("owner",), ("owed",))
     owner, balances = context.actor.owner or given.get("owner", b"").decode("latin-1"), books.in_order
     if owner:
@@ -63,7 +63,7 @@ def _balance(balance: Balance, decimals: int) -> dict[str, str]:
     help="Returns up to 1000 payments as JSON, oldest first",
 )
 def list_payments(ledger: Ledger, context: Context, words: Words) -> Reply:
-    booking.require_current(ledger)
+    _require_readable(ledger, context)
     books, given = ledger.books, arguments.options(words[3:], ("payout", "owner"), ("open", "latest"))
     owner = context.actor.owner or given.get("owner", b"").decode("latin-1")
     payouts = [book_of(ledger, given["payout"])] if "payout" in given else books.payouts.values()
@@ -74,13 +74,17 @@ def list_payments(ledger: Ledger, context: Context, words: Words) -> Reply:
         payments = [payment for each in payouts for payment in each.payments.values()]
     if "latest" in given:
         payments = payments[-ROWS_A_PAGE:]
-    cursor, page = _page(payments, words[2], (lambda each: each.state in OPEN_STATES) if "open" in given else None)
+    cursor, page = _page(
+        payments, words[2], (lambda each: each.state in OPEN_STATES) if "open" in given else None
+    )
     return msgspec.json.encode({"cursor": cursor, "payments": _payments(ledger, page)})
 
 
-@_read("MONEY FIND payment [payment ...]", words=(3, ANY), help="Returns those of up to 500 payments that exist")
-def find_payments(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    booking.require_current(ledger)
+@_read(
+    "MONEY FIND payment [payment ...]", words=(3, ANY), help="Returns those of up to 500 payments that exist"
+)
+def find_payments(ledger: Ledger, context: Context, words: Words) -> Reply:
+    _require_readable(ledger, context)
     if len(words) > 2 + ENTRIES_A_PAGE:
         raise RefusedError(f"ERR give at most {ENTRIES_A_PAGE} payments")
     found = (ledger.books.payment(each.decode("latin-1")) for each in words[2:])
@@ -90,7 +94,11 @@ def find_payments(ledger: Ledger, _context: Context, words: Words) -> Reply:
 def _payments(ledger: Ledger, payments: Iterable[BookedPayment]) -> list[dict[str, Any]]:
     shown = []
     for each in payments:
-        book, changed, file = ledger.books.payouts[each.payout], each.changed, each.export and each.export.file
+        book, changed, file = (
+            ledger.books.payouts[each.payout],
+            each.changed,
+            each.export and each.export.file,
+        )
         shown.append(
             {
                 "id": each.id,
@@ -100,7 +108,9 @@ def _payments(ledger: Ledger, payments: Iterable[BookedPayment]) -> list[dict[st
                 "amount": each.amount,
                 "currency": book.opened.currency,
                 "state": each.state,
-                "at": changed.at if each.state in OPEN_STATES or changed.action == journal.CANCEL else changed.date,
+                "at": changed.at
+                if each.state in OPEN_STATES or changed.action == journal.CANCEL
+                else changed.date,
                 "user": changed.user,
                 "action": changed.action,
                 "reason": changed.reason,
@@ -120,12 +130,15 @@ def _page(rows: list[Any], raw_cursor: bytes, fits: Any) -> tuple[int | None, li
     return end if end < len(rows) else None, [rows[at] for at in places]
 
 
-@_read("MONEY PAYOUT name", words=3, help="Returns a payout's approval, exports and payments by state as JSON")
+@_read(
+    "MONEY PAYOUT name", words=3, help="Returns a payout's approval, exports and payments by state as JSON"
+)
 def show_payout(ledger: Ledger, context: Context, words: Words) -> Reply:
-    booking.require_current(ledger)
+    _require_readable(ledger, context)
     book = ledger.books.payouts.get(arguments.claim_id(words[2], "payout"))
     return msgspec.json.encode(
-        book and {
+        book
+        and {
             "opened": book.opened.head(),
             "states": {state: book.states[state] for state in journal.ACCOUNT_OF_STATE},
             "fingerprint": booking.fingerprint(ledger, book),
@@ -141,8 +154,8 @@ def show_payout(ledger: Ledger, context: Context, words: Words) -> Reply:
     words=(3, 4),
     help="Returns the transactions after a serial number as JSON, about 500 entries at a time",
 )
-def read_journal(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    booking.require_current(ledger)
+def read_journal(ledger: Ledger, context: Context, words: Words) -> Reply:
+    _require_readable(ledger, context)
     transactions, cursor = ledger.books.journal, arguments.integer(words[2], "cursor", low=0)
     last = min([len(transactions), *(arguments.integer(each, "last", low=0) for each in words[3:])])
     page, size = [], 0
@@ -151,3 +164,8 @@ def read_journal(ledger: Ledger, _context: Context, words: Words) -> Reply:
         page.append(transactions[cursor].head() | {"entries": entries})
         cursor, size = cursor + 1, size + len(entries) + 1
     return msgspec.json.encode({"cursor": cursor if cursor < last else None, "transactions": page})
+
+
+def _require_readable(ledger: Ledger, context: Context) -> None:
+    booking.require_books(context)
+    booking.require_current(ledger)

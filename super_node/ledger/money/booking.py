@@ -39,8 +39,10 @@ _CATCHING_UP = "(ledger)"  # the user of work whose command is not known
 
 
 def post(ledger: Ledger, context: Context, action: str, entries: Sequence[Entry] = (), **fields: Any) -> None:
-    """Append a transaction to the journal. fields: of Transaction; those of a payout's book may be omitted."""
+    """Append a transaction to the journal. fields: of Transaction; those of a payout's book may be
+    omitted."""
     books = ledger.books
+    fields.setdefault("date", context.at_ms)
     if book := books.payouts.get(fields.get("payout", "")):
         fields = {"currency": book.opened.currency, "decimals": book.opened.decimals} | fields
     transaction = Transaction(
@@ -49,7 +51,8 @@ def post(ledger: Ledger, context: Context, action: str, entries: Sequence[Entry]
         action=action,
         content=journal.pack(entries),
         applied_index=context.index,
-        **{"date": context.at_ms, "user": context.actor.user} | fields,
+        user=context.actor.user,
+        **fields,
     )
     books.journal.append(transaction)
     books.apply(transaction, entries)
@@ -61,6 +64,14 @@ def require_current(ledger: Ledger) -> None:
     """Raise RefusedError while the books lag behind the payouts."""
     if ledger.books.queue:
         raise RefusedError(f"BUSY payout '{ledger.books.queue[0]}' is being booked: try again")
+
+
+def require_books(context: Context) -> None:
+    """Raise RefusedError for a read under older rules. Empty books would look as if nothing was owed."""
+    if context.rules < Rules.BOOKS:
+        raise RefusedError(
+            "ERR the cluster does not know a command yet: the books require 0.10.0 on every node"
+        )
 
 
 def require_no_unfinished_payout(ledger: Ledger) -> None:
@@ -236,7 +247,8 @@ def pass_to_owners(ledger: Ledger, context: Context, currency: str, payees: Iter
 
 
 def owner_named(ledger: Ledger, context: Context, follower_id: str) -> None:
-    """Give a follower's owner what it has earned without one. While the books are busy, the next payout does."""
+    """Give a follower's owner what it has earned without one. While the books are busy, the next payout
+    does."""
     for currency in () if ledger.books.queue else ledger.books.unowned:
         pass_to_owners(ledger, context, currency, [UNOWNED + follower_id])
 
@@ -251,7 +263,10 @@ def _heir(ledger: Ledger, follower_id: str) -> str:
 
 def moved(source: str, target: str, units: int, decimals: int) -> list[Entry]:
     """Return the entries that move a balance to another owner."""
-    return [credit(journal.MOVED, source, CLEARING, -units, decimals), credit(journal.MOVED, target, CLEARING, units, decimals)]
+    return [
+        credit(journal.MOVED, source, CLEARING, -units, decimals),
+        credit(journal.MOVED, target, CLEARING, units, decimals),
+    ]
 
 
 def account_of(ledger: Ledger, book: PayoutBook, payment: BookedPayment) -> str:
@@ -264,7 +279,9 @@ def account_of(ledger: Ledger, book: PayoutBook, payment: BookedPayment) -> str:
 
 def fingerprint(ledger: Ledger, book: PayoutBook) -> str:
     """Return the hash of all that an approval covers: each payment's owner, amount and account."""
-    rows = (f"{each.owner} {each.amount} {account_of(ledger, book, each)}\n" for each in book.payments.values())
+    rows = (
+        f"{each.owner} {each.amount} {account_of(ledger, book, each)}\n" for each in book.payments.values()
+    )
     return hashlib.sha256("".join(rows).encode()).hexdigest()
 
 
@@ -287,7 +304,8 @@ def require_approval(ledger: Ledger, context: Context, book: PayoutBook) -> None
 
 
 def before_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
-    """Raise RefusedError unless the payout may be marked as paid. A repeated mark covers the later exports."""
+    """Raise RefusedError unless the payout may be marked as paid. A repeated mark covers the later
+    exports."""
     if context.rules < Rules.BOOKS or record.of_period is None:
         return
     require_current(ledger)
@@ -307,6 +325,6 @@ def before_undo(ledger: Ledger, record: PayoutRecord) -> None:
             require_no_unfinished_payout(ledger)
             if record.paid_at is not None or book.states[journal.PAID]:
                 raise RefusedError(
-                    f"ERR payout '{record.name}' is paid, or a part of it: `money return` makes a payment owed "
-                    "again, and `money adjust` corrects an amount"
+                    f"ERR payout '{record.name}' is paid, or a part of it: `money return` makes a payment "
+                    "owed again, and `money adjust` corrects an amount"
                 )

@@ -132,8 +132,8 @@ class CheckedPage(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Books:
-    """journal: all transactions, for ever. queue: the payouts for which ledger/money/booking.py may have work.
-    checked: the pages of the unfinished payout, by number. All else is derived from the journal."""
+    """journal: all transactions, for ever. queue: the payouts for which ledger/money/booking.py may have
+    work. checked: the pages of the unfinished payout, by number. All else is derived from the journal."""
 
     def __init__(self) -> None:
         self.journal: list[Transaction] = []
@@ -215,7 +215,11 @@ class Books:
                     sums[each.owner, book.opened.currency, each.state == journal.PAID] += exact(each.amount)
         for balance in self.in_order:
             pending, paid = (sums[balance.owner, balance.currency, is_paid] for is_paid in (False, True))
-            if (balance.pending, balance.paid, balance.credited) != (pending, paid, balance.owed + pending + paid):
+            if (balance.pending, balance.paid, balance.credited) != (
+                pending,
+                paid,
+                balance.owed + pending + paid,
+            ):
                 return f"{balance} disagrees with payments of {pending} pending and {paid} paid"
         return ""
 

@@ -1,4 +1,4 @@
-"""Checks a payout's result before the ledger books it: each page as it is recorded, and their sums at the end.
+"""Checks a payout's result before the ledger books it: each page as it is recorded, and then the sums.
 
 The ledger does not compute amounts. It makes sure that no result credits more than the budget, pays more than
 an owner is owed, or pays to another account than the owner's.
@@ -43,7 +43,8 @@ def check_page(ledger: Ledger, of_period: OfPeriod, sha256: str, rows: Sequence[
         drawn_in = currency if paid > units + more else drawn_in
         earned, back_pay, amount = earned + units, back_pay + more, amount + paid
     first, last = (rows[0].owner, rows[-1].owner) if rows else ("", "")
-    return CheckedPage(sha256, first, last, *(as_decimal(each, 0) for each in (earned, back_pay, amount)), drawn_in)
+    sums = as_decimal(earned, 0), as_decimal(back_pay, 0), as_decimal(amount, 0)
+    return CheckedPage(sha256, first, last, *sums, drawn_in)
 
 
 def _check_payee(ledger: Ledger, row: Payment) -> None:

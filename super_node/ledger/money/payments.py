@@ -1,7 +1,7 @@
 """The inputs and results of a payout. pay/ computes the results, and the ledger checks and books them.
 
-A field of Rules.BOOKS is left out of JSON and of stored pages while it has its default. So a result that needs
-none has the same bytes as in 0.9.0, and that release can read it.
+A field of Rules.BOOKS is left out of JSON and of stored pages while it has its default. So a result that
+needs none has the same bytes as in 0.9.0, and that release can read it.
 """
 
 from __future__ import annotations

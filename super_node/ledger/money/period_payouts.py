@@ -62,7 +62,11 @@ def _plan_for(ledger: Ledger, period: Period, given: str) -> tuple[str, tuple[st
     own, other = read_plan(change.plan) if change else None, read_plan(given)
     if change is None or own is None:
         return given, ()
-    if other is None or other.pool in (None, own.pool) or (other.currency, other.decimals) != (own.currency, own.decimals):
+    if (
+        other is None
+        or other.pool in (None, own.pool)
+        or (other.currency, other.decimals) != (own.currency, own.decimals)
+    ):
         return change.plan, ()
     return msgspec.json.encode(msgspec.structs.replace(own, pool=other.pool)).decode(), (own.pool, other.pool)
 
@@ -153,8 +157,12 @@ def commit(ledger: Ledger, context: Context, words: Words) -> Reply:
     if record.complete_at is None:
         if ledger.payouts[name].done < ledger.payouts[name].total:
             raise RefusedError(f"ERR payout '{name}' has not claimed all points yet")
-        checked = [each for n, each in sorted(ledger.books.checked.items()) if n < pages and each.sha256 == sha256]
-        if not has_pages(ledger, name, sha256, pages) or (context.rules >= Rules.BOOKS and len(checked) < pages):
+        checked = [
+            each for n, each in sorted(ledger.books.checked.items()) if n < pages and each.sha256 == sha256
+        ]
+        if not has_pages(ledger, name, sha256, pages) or (
+            context.rules >= Rules.BOOKS and len(checked) < pages
+        ):
             raise RefusedError(
                 f"ERR another run has recorded other amounts for payout '{name}': run it again"
             )

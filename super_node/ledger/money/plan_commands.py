@@ -12,6 +12,7 @@ import msgspec
 
 from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
+from super_node.ledger.money import booking
 from super_node.ledger.money.periods import Period, unit_of
 from super_node.ledger.money.plans import FROM_COMMAND, FROM_CONFIG, PlanChange, PlanFile, read_plan
 from super_node.ledger.money.shares import payouts_by_period
@@ -46,7 +47,11 @@ def _is_same(one: PlanFile, other: PlanFile) -> bool:
 def differing_members(ledger: Ledger) -> list[str]:
     """Return the members whose file is not the one that counts."""
     plans, configured = ledger.plans, ledger.plans.configured
-    return [each for each in ledger.followers.members if not _is_same(plans.files.get(each, configured), configured)]
+    return [
+        each
+        for each in ledger.followers.members
+        if not _is_same(plans.files.get(each, configured), configured)
+    ]
 
 
 @_plan(
@@ -107,6 +112,7 @@ def _next_change(ledger: Ledger, period: Period) -> PlanChange | None:
     help="Returns the pay plan of a period as JSON",
 )
 def show_plan(ledger: Ledger, context: Context, words: Words) -> Reply:
+    booking.require_books(context)
     period = _period(ledger, words[2])
     change, following = ledger.plans.at(period.begins_at), _next_change(ledger, period)
     return msgspec.json.encode(

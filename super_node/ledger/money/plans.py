@@ -98,7 +98,8 @@ class PlanChange(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="pl
 
 
 class Plans:
-    """changes: all of them, oldest first. files: what each member's config.yaml says, by the member's name."""
+    """changes: all of them, oldest first. files: what each member's config.yaml says, by the member's
+    name."""
 
     def __init__(self) -> None:
         self.changes: list[PlanChange] = []

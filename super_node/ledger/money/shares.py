@@ -13,7 +13,7 @@ from super_node.ledger.money.tally import Figures, Part, Tally, counted_until
 from super_node.ledger.points.balances import claim_of
 from super_node.ledger.points.claims import PayoutRecord
 from super_node.ledger.state import Ledger
-from super_node.runtime.rules import NEWEST
+from super_node.runtime.rules import NEWEST, Rules
 
 
 def payouts_by_period(ledger: Ledger) -> dict[str, PayoutRecord]:
@@ -60,22 +60,37 @@ class PeriodReader:
         claim = claim_of(self._ledger, follower, name)
         return claim.amount if claim else 0
 
+    def payable_parts(self, follower: Follower, figures: Figures) -> list[tuple[str, int]]:
+        """Divide the payable points among the owners of the parts, newest first: claims took the oldest."""
+        room: dict[str, int] = {}
+        for part in reversed(figures.parts):
+            room[part.owner] = room.get(part.owner, 0) + part.points
+        parts = [(each.owner, each.points) for each in reversed(figures.parts)]
+        if self._payout and self._payout.of_period and self._payout.of_period.rules < Rules.OWN_POINTS:
+            parts = list(room.items())  # as that payout has recorded them
+        divided, left = [], self.payable_points(follower, figures) if parts else 0
+        for owner, points in parts:
+            payable = max(0, min(points, room[owner], left))
+            divided.append((owner, payable))
+            room[owner] -= payable
+            left -= payable
+        return divided
+
     def shares(self, follower: Follower, figures: Figures, *, full: bool = False) -> list[Share]:
         """Return one share for each owner that the follower had, the latest owner first. full: with the
         fields of Rules.BOOKS."""
         by_owner: dict[str, list[Part]] = {}
         for part in reversed(figures.parts):
             by_owner.setdefault(part.owner, []).append(part)
-        shares, left = [], self.payable_points(follower, figures) if by_owner else 0
+        shares, divided = [], self.payable_parts(follower, figures)
         for owner, parts in by_owner.items():
             sums: dict[str, Any] = {name: sum(int(getattr(each, name)) for each in parts) for name in _SUMMED}
             if full:
                 group = parts[0].group
                 sums["group"] = self._ledger.terms.of(follower.id).group if group is None else group
                 sums["excused_ms"] = sum(each.excused_ms for each in parts)
-            payable = min(max(0, sums["points"]), left)
+            payable = sum(points for its_owner, points in divided if its_owner == owner)
             shares.append(Share(follower=follower.id, owner=owner, payable_points=payable, **sums))
-            left -= payable
         return shares
 
     def outages(self, follower: Follower, figures: Figures) -> Iterator[tuple[str, Outage]]:

@@ -146,7 +146,9 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
 
     def keep(self, period: Period, figures: Figures) -> None:
         """Store the figures of a period."""
-        self.kept[period.number] = _encode((figures.period, figures.gained_before, [each.packed() for each in figures.parts]))
+        self.kept[period.number] = _encode(
+            (figures.period, figures.gained_before, [each.packed() for each in figures.parts])
+        )
 
     def cut_at(
         self, at_ms: int, period: Period, follower: Follower, timesheet: Timesheet, terms: Terms, rules: int

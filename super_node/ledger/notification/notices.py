@@ -23,7 +23,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     expired    a period  how many periods are kept
     account    an owner's name                                    from and to which account, abbreviated
     email      an owner's name                                    to which address, abbreviated
-    sent       an owner's name                                    amount, currency, payout; likewise `returned`
+    sent       an owner's name                                    amount, currency, payout; also `returned`
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from typing import TypeVar
 
 import msgspec
@@ -39,14 +39,12 @@ def _continuation(known: Sequence[_Row], later: Iterable[_Row]) -> list[_Row]:
     """Return the rows that follow without a gap. A write that was cut short leaves rows behind a gap, and
     they stay in MongoDB until the restored cluster replaces them."""
     by_serial = {each.serial: each for each in later}
-
-    def following() -> Iterator[_Row]:
-        serial, index = len(known) + 1, known[-1].applied_index if known else 0
-        while serial in by_serial and by_serial[serial].applied_index >= index:
-            yield by_serial[serial]
-            serial, index = serial + 1, by_serial[serial].applied_index
-
-    return [*following()]
+    serial, index = len(known) + 1, known[-1].applied_index if known else 0
+    following = []
+    while serial in by_serial and by_serial[serial].applied_index >= index:
+        following.append(by_serial[serial])
+        serial, index = serial + 1, by_serial[serial].applied_index
+    return following
 
 
 def complete_books(ledger: Ledger, context: Context) -> None:

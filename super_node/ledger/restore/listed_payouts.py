@@ -21,8 +21,8 @@ from super_node.ledger.state import Context, Ledger
 
 
 class PeriodList(NamedTuple):
-    """What the list of a payout of money tells. period: "" for a payout of what is owed. plan: JSON, with only
-    the currency and the sum."""
+    """What the list of a payout of money tells. period: "" for a payout of what is owed. plan: JSON, with
+    only the currency and the sum."""
 
     payout: str
     period: str
@@ -33,8 +33,8 @@ class PeriodList(NamedTuple):
 
 
 class Taken(NamedTuple):
-    """What a list has changed. claims: those that the ledger lacked. accounts: the owners whose account it has
-    replaced. undone: the payouts that its payout has replaced."""
+    """What a list has changed. claims: those that the ledger lacked. accounts: the owners whose account it
+    has replaced. undone: the payouts that its payout has replaced."""
 
     claims: list[Claim]
     accounts: list[str]
@@ -91,7 +91,9 @@ def _undo_replaced(ledger: Ledger, context: Context, listed: PeriodList) -> list
 
 def _undo(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     while record.undone_at is None:
-        payouts.undo(ledger, context, [b"REWARD", b"UNDO", record.name.encode(), b"%d" % (record.undone or 0)])
+        payouts.undo(
+            ledger, context, [b"REWARD", b"UNDO", record.name.encode(), b"%d" % (record.undone or 0)]
+        )
         complete_books(ledger, context)
         record = ledger.payout_records[record.name]
 

@@ -32,10 +32,10 @@ from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
 from super_node.ledger.measurement.uptime import UNKNOWN, Measured, Outage, Timesheet, overlap_ms
 from super_node.ledger.money.journal import Transaction
-from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.payments import PageRow
 from super_node.ledger.money.period_payouts import has_pages
 from super_node.ledger.money.periods import Period
+from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import Cut, FiguresRow, Tally
 from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
 from super_node.ledger.points.claims import (

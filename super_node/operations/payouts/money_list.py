@@ -13,10 +13,10 @@ from super_node.database.documents import to_date
 from super_node.database.xlsx import Cell
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import DUE
-from super_node.pay.books import PaymentState
-from super_node.pay.money import display
 from super_node.ledger.money.payments import UNOWNED, Payment
+from super_node.pay.books import PaymentState
 from super_node.pay.compute import Result
+from super_node.pay.money import display
 from super_node.pay.plan import Plan, thresholds
 from super_node.pay.reading import Period
 from super_node.runtime.formatting import counted, utc_minute
@@ -85,7 +85,9 @@ def warnings(period: Period, plan: Plan, result: Result) -> Iterator[str]:
     if unused := [group for group in budgets if group and group not in groups]:
         yield f"no service is in these groups, so their budgets stay unspent: {some(unused)}"
     if budgets[""].pool == "0" and (outside := [line.follower for line in result.lines if not line.group]):
-        yield f"{counted(len(outside), 'service')} in no group with a budget, and so not paid: {some(outside)}"
+        yield (
+            f"{counted(len(outside), 'service')} in no group with a budget, and so not paid: {some(outside)}"
+        )
     if debts := [f"{each.name} {display(each.debt)}" for each in result.payments if each.debt != "0"]:
         yield f"negative balances are withheld from this payout: {some(debts)}"
     for step in dict.fromkeys(step for each in budgets.values() for step in each.steps):
@@ -93,7 +95,8 @@ def warnings(period: Period, plan: Plan, result: Result) -> Iterator[str]:
             yield f"the step at {step.uptime_percent}% uptime pays a service that is almost always down"
     if flagged := [line for line in result.lines if line.flagged]:
         named = (
-            f"{each.follower} ({100 * (each.up_ms + each.down_ms + each.excused_ms) // each.enrolled_ms}%)" for each in flagged
+            f"{each.follower} ({100 * (each.up_ms + each.down_ms + each.excused_ms) // each.enrolled_ms}%)"
+            for each in flagged
         )
         yield (
             f"{counted(len(flagged), 'service')} flagged and not paid, because too little time was measured "

@@ -39,7 +39,9 @@ def read_overview(cluster: Asker, progress: Progress = quiet) -> Overview:
         if each.followers is None:  # an older release kept no sums
             points = [n for _, n in all_claims(cluster, "DUE", each.name, progress=progress)]
             each.followers, each.points = len(points), sum(points)
-    return Overview(payouts, _unpaid_periods(cluster), _waiting_claims(cluster, progress), *_open_money(cluster, payouts))
+    return Overview(
+        payouts, _unpaid_periods(cluster), _waiting_claims(cluster, progress), *_open_money(cluster, payouts)
+    )
 
 
 def mark_claim_paid(cluster: Asker, follower: str, claim_id: str) -> int:
@@ -50,7 +52,9 @@ def mark_claim_paid(cluster: Asker, follower: str, claim_id: str) -> int:
 def _open_money(cluster: Asker, payouts: list[Payout]) -> tuple[list[PaymentState], list[Balance]]:
     paid = {each.name for each in payouts if each.paid_at}
     try:
-        return [each for each in read_payments(cluster, "OPEN") if each.payout in paid], read_balances(cluster, "OWED")
+        return [each for each in read_payments(cluster, "OPEN") if each.payout in paid], read_balances(
+            cluster, "OWED"
+        )
     except (OldRulesError, NoPermissionError):
         return [], []
 

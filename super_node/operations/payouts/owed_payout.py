@@ -1,4 +1,4 @@
-"""Pays what the books owe, without a period: returned payments, bonuses, and the balance of an owner who leaves."""
+"""Pays what the books owe, without a period: returned payments, bonuses, and small balances."""
 
 from __future__ import annotations
 
@@ -43,7 +43,9 @@ def pay_owed(
     arguments and the errors, see pay_period."""
     known = find_payout(cluster, name)
     if known and (known.period or not known.pays_money or known.undone is not None):
-        raise ClusterError(f"payout '{name}' exists ({known.state}): give --owed a new name, such as '{name}-2'")
+        raise ClusterError(
+            f"payout '{name}' exists ({known.state}): give --owed a new name, such as '{name}-2'"
+        )
     if known and known.complete_at:
         payout = runs.mark_as_paid(cluster, name, progress) if mark_paid else known
         run, plan, warnings = runs.standing(payout), frozen_plan(payout), list[str]()
@@ -54,7 +56,9 @@ def pay_owed(
         if dry_run:
             return PeriodPayout(name, runs.DRY_RUN, _NO_PERIOD, plan, result, warnings)
         if not (result.payments or known):
-            raise ClusterError("; ".join([f"nothing in {plan.currency} can be paid: see `money balances`", *warnings]))
+            raise ClusterError(
+                "; ".join([f"nothing in {plan.currency} can be paid: see `money balances`", *warnings])
+            )
         payout, run = runs.start(cluster, "MONEY", "OWED", name, msgspec.json.encode(plan).decode())
         if payout.period or not payout.pays_money:
             raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")
@@ -63,7 +67,9 @@ def pay_owed(
     run = run._replace(to_pay=run.state != "paid", repeated=run.repeated and not mark_paid)
     warnings = [*money_list.warnings(_NO_PERIOD, plan, result), *warnings]
     # The ledger has checked all that can be wrong: no payment is more than a balance.
-    return with_books(cluster, PeriodPayout(name, run, _NO_PERIOD, plan, result, warnings, "", payout, is_computed=True))
+    return with_books(
+        cluster, PeriodPayout(name, run, _NO_PERIOD, plan, result, warnings, "", payout, is_computed=True)
+    )
 
 
 def _plan(cluster: Asker, settings: PayoutSettings, typed: str | None) -> Plan:

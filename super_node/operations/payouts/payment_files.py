@@ -78,7 +78,14 @@ class PaymentFiles(NamedTuple):
     transfers: dict[str, Sequence[Transfer]]  # by format
 
 
-def check(request: FileRequest, settings: PayoutSettings, plan: Plan, *, any_unit: bool = False, skip: Collection[str] = ()) -> None:
+def check(
+    request: FileRequest,
+    settings: PayoutSettings,
+    plan: Plan,
+    *,
+    any_unit: bool = False,
+    skip: Collection[str] = (),
+) -> None:
     """Raise PaymentFileError if a requested format cannot express the plan. any_unit: as for `assemble`.
     skip: the formats whose files do not depend on these settings."""
     if request.execute_on is not None and "sepa" not in request.names:
@@ -117,7 +124,7 @@ def assemble(
     """Return the requested files, after `check` has passed. any_unit: see safe.takes_any_unit.
 
     settled: what the formats have that were exported before. They take none of `payments`."""
-    settled, risks = settled or {}, []
+    settled, risks = settled or {}, list[str]()
     unfit = {
         name: form.wrong_unit(order.settings, order.currency)
         or ("" if name in request.names else f"its account requires --{name}")
@@ -172,9 +179,9 @@ def _assign(
 def _sepa_warnings(order: Order, payments: Sequence[Transfer]) -> Iterator[str]:
     if payments and (abroad := sepa.outside_eea(order, payments)):
         yield (
-            "a SEPA transfer from or to a bank outside the EEA requires the payer's postal address, and some "
-            "banks also require the recipient's. Set payouts.payer_town and the other keys of the address, "
-            f"or ask your bank whether it adds it. This concerns: {', '.join(each.owner for each in abroad)}"
+            "a SEPA transfer from or to a bank outside the EEA requires the payer's postal address: set "
+            "payouts.payer_town and payouts.payer_country, or ask your bank whether it adds the address. "
+            f"This concerns: {', '.join(each.owner for each in abroad)}"
         )
     if nameless := [each.owner for each in payments if not sepa.recipient(each)]:
         yield f"the SEPA file has the id instead of a name without letters or digits: {', '.join(nameless)}"

@@ -17,7 +17,15 @@ from super_node.pay import record
 from super_node.pay.books import PaymentState, PayoutState, finish_booking, read_payments, read_payout_state
 from super_node.pay.compute import PlanError, Result
 from super_node.pay.plan import Plan
-from super_node.pay.reading import Payout, Period, as_payout, find_payout, frozen_plan, list_payouts, list_periods
+from super_node.pay.reading import (
+    Payout,
+    Period,
+    as_payout,
+    find_payout,
+    frozen_plan,
+    list_payouts,
+    list_periods,
+)
 from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
@@ -51,7 +59,9 @@ class PeriodPayout(NamedTuple):
         """The result with the accounts that the payments go to, which an owner may have replaced since."""
         accounts = {each.owner: each.account for each in self.payments}
         rows = [
-            each if accounts.get(each.owner, each.account) == each.account else msgspec.structs.replace(each, account=accounts[each.owner])
+            each
+            if accounts.get(each.owner, each.account) == each.account
+            else msgspec.structs.replace(each, account=accounts[each.owner])
             for each in self.result.payments
         ]
         return msgspec.structs.replace(self.result, payments=rows)
@@ -105,7 +115,11 @@ def pay_period(
     result: Result | None = None
     if not payout.complete_at:
         claims = runs.all_claims(cluster, "PAYOUT", name, progress=progress)
-        is_valid = first and (first.inputs, first.plan, dict(_claims(first.result))) == (_inputs(cluster, name), plan, dict(claims))
+        is_valid = first and (first.inputs, first.plan, dict(_claims(first.result))) == (
+            _inputs(cluster, name),
+            plan,
+            dict(claims),
+        )
         result = first.result if first and is_valid else settlement.compute(plan)
         sha256 = record.sha256_of(record.encode(name, period.info, plan, result))
         payout = record_result(cluster, name, sha256, result, progress)
@@ -113,19 +127,23 @@ def pay_period(
 
     is_computed, result = result is not None, result or settlement.recorded(payout)
     run = run._replace(
-        note=run.note + runs.PAY_ONCE * (run.state == "continued") + _plan_note(settlement, settings, pool, plan),
+        note=run.note
+        + runs.PAY_ONCE * (run.state == "continued")
+        + _plan_note(settlement, settings, pool, plan),
         claims=_claims(result),
         claimed_before=(known.followers or 0) if known else 0,
         to_pay=run.state != "paid",
         repeated=not mark_paid and (run.repeated or period.payout is not None),
     )
     warnings = [*money_list.warnings(period, plan, result), *settlement.warnings, *warnings]
-    return with_books(cluster, PeriodPayout(name, run, period, plan, result, warnings, "", payout, is_computed))
+    return with_books(
+        cluster, PeriodPayout(name, run, period, plan, result, warnings, "", payout, is_computed)
+    )
 
 
 class _Computed(NamedTuple):
-    """A result from before the payout began. It still holds if the inputs and the claimed points are the same.
-    The ledger checks the balances and the accounts."""
+    """A result from before the payout began. It still holds if the inputs and the claimed points are the
+    same. The ledger checks the balances and the accounts."""
 
     inputs: object
     plan: Plan
@@ -157,12 +175,17 @@ def _preview(
     files: FileRequest,
     known: Payout | None,
 ) -> PeriodPayout:
-    """A period that has a payout cannot be paid again, so its dry run shows what the settings' plan would do."""
+    """A period that has a payout cannot be paid again, so its dry run shows what the settings' plan would
+    do."""
     period = settlement.period
-    plan, unit, warnings = choose_plan(settlement.period_plan, settings, pool, prefer_settings=period.payout is not None)
+    plan, unit, warnings = choose_plan(
+        settlement.period_plan, settings, pool, prefer_settings=period.payout is not None
+    )
     payment_files.check(files, settings, plan)
     result = settlement.compute(plan)
-    run = _dry_run(period)._replace(claims=_claims(result), claimed_before=(known.followers or 0) if known else 0)
+    run = _dry_run(period)._replace(
+        claims=_claims(result), claimed_before=(known.followers or 0) if known else 0
+    )
     warnings += _wrong_length(unit, pool, period, plan)
     warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, period.name))
     warnings = [*money_list.warnings(period, plan, result), *settlement.warnings, *warnings]

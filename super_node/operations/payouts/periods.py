@@ -74,10 +74,11 @@ def _line(follower: str, shares: Sequence[Share], steps: Sequence[Fraction]) -> 
     """Return the fields of REPORT_HEAD. The weight is its average over the time enrolled."""
     times = [sum(getattr(each, name) for each in shares) for name in Totals.__struct_fields__[:4]]
     up, down, maintenance, unmeasured = times
+    weight = Fraction(sum(each.weight_ms for each in shares), sum(times) or 1)
     return {
         "follower": follower,
         "owners": [each.owner for each in reversed(shares) if each.owner],
-        "weight": round(sum(each.weight_ms for each in shares) / (sum(times) or 1), 2),
+        "weight": round(weight) if weight >= 2**53 else round(float(weight), 2),
         **Totals(up, down, maintenance, unmeasured).shown(steps=steps),
         "points": sum(each.points for each in shares),
     }

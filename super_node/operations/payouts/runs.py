@@ -9,8 +9,8 @@ from typing import NamedTuple, TypeVar
 import msgspec
 
 from super_node.ledger.money.journal import CANCELLED, DUE, EXPORTED
-from super_node.pay.books import finish_booking, read_payout_state
 from super_node.operations.payouts.periods import period_name
+from super_node.pay.books import finish_booking, read_payout_state
 from super_node.pay.reading import Payout, as_payout, find_payout, list_payouts
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import counted, utc_minute
@@ -80,20 +80,26 @@ def undone_payouts(cluster: Asker, period: str) -> list[Payout]:
 
 
 def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
-    """Return a warning for each file of these payouts that a bank may execute although the payout is undone."""
+    """Return a warning for each file of these payouts that a bank may execute although the payout is
+    undone."""
     warnings = []
     for payout in payouts:
         books = read_payout_state(cluster, payout.name) if payout.totals else None
         if books is None or not books.states[DUE] + books.states[EXPORTED] + books.states[CANCELLED]:
             continue
-        files = [f"{each.file.name} (written by {each.user} on {utc_minute(each.at)})" for each in books.exports if each.file]
+        files = [
+            f"{each.file.name} (written by {each.user} on {utc_minute(each.at)})"
+            for each in books.exports
+            if each.file
+        ]
         if books.is_imported:
             files.append("any payment file that release 0.9.0 wrote")
         if files:
             warnings.append(
-                f"payout {payout.name} has been exported to {', '.join(files)}. If a file was uploaded, a new "
-                "payout pays its owners twice. To pay one owner again, use `money return` and `payout NAME "
-                "--owed` instead; to record a transfer that was made all the same, use `money confirm --reason`"
+                f"payout {payout.name} has been exported to {', '.join(files)}. If a file was uploaded, a "
+                "new payout pays its owners twice. To pay one owner again, use `money return` and `payout "
+                "NAME --owed` instead; to record a transfer that was made all the same, use `money confirm "
+                "--reason`"
             )
     return warnings
 

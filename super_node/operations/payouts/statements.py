@@ -69,7 +69,13 @@ def assemble_statements(
             f"the statements lack the changes before {utc_minute(facts.changes_from)}: "
             "see MongoDB's collection audit"
         )
-    return Statements(RECORD_FILE if recorded else PREVIEW_FILE, content, facts.anonymous.content, _render(facts, progress), warnings)
+    return Statements(
+        RECORD_FILE if recorded else PREVIEW_FILE,
+        content,
+        facts.anonymous.content,
+        _render(facts, progress),
+        warnings,
+    )
 
 
 def _render(facts: Facts, progress: Progress) -> Iterator[StatementFile]:

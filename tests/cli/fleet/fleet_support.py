@@ -15,7 +15,7 @@ from unittest import mock
 import redis
 
 import super_node
-from super_node.commands import Error
+from super_node.commands import READ, Command, Error, lookup
 from super_node.operations.fleet.plan import Plan, make_plan
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import validate
@@ -30,6 +30,16 @@ IBAN, OTHER_IBAN = "DE89370400440532013000", "GB82WEST12345698765432"
 HOST = "http://127.0.0.1:9"
 
 
+def is_read(words: Sequence[str]) -> bool:
+    """Whether this is a read that cannot be in the log."""
+    found = lookup([str(word).encode() for word in words])
+    return (
+        isinstance(found, Command)
+        and found.kind is READ
+        and (not found.nested or words[1] in ("LIST", "UNPAID"))
+    )
+
+
 class Result(NamedTuple):
     code: int
     out: str
@@ -39,11 +49,11 @@ class Result(NamedTuple):
 class LocalCluster(ClusterClient):
     """A client, its link and the machine in one. `before` is called ahead of each command, and may raise."""
 
-    def __init__(self, **policy: Any) -> None:
+    def __init__(self, rules: int = NEWEST, **policy: Any) -> None:
         super().__init__([("local", 1)], OPEN)
         self.do = Driver()
         self.before: Callable[[Sequence[str]], None] = lambda _words: None
-        for version in range(2, NEWEST + 1):
+        for version in range(2, rules + 1):
             self.ok("~RULES", version)
         self.ok("~TERM", 1, policy_json(**policy), members_json("node-1"))
 
@@ -59,7 +69,7 @@ class LocalCluster(ClusterClient):
 
     def _answer(self, *words: str) -> Any:
         self.before(words)
-        if words[1] in ("LIST", "AUDIT", "SHARES", "PAGE", "UNPAID"):  # these cannot be in the log
+        if is_read(words):
             reply = self.do.machine.read([word.encode() for word in words], self.do.now_ms)
         else:
             reply = self.do(*words)

@@ -35,7 +35,7 @@ from super_node.ledger.measurement import (
     why,
     windows,
 )
-from super_node.ledger.money import period_payouts, periods, plans
+from super_node.ledger.money import periods, plans
 from super_node.ledger.notification import notice_commands, notices
 from super_node.machine import scripts, sessions, strings, users
 from super_node.notify import mail_servers, messages, notifier

@@ -23,6 +23,7 @@ from super_node.cli.process import (
     ended_after,
 )
 from super_node.database.client import DatabaseConfigError, check_uri
+from super_node.pay.plan import file_of
 from super_node.raft.storage.errors import DamageError
 from super_node.runtime.program import VERSION, how_it_runs
 from super_node.runtime.rules import OtherReleaseError
@@ -30,7 +31,7 @@ from super_node.runtime.sockets import end_with_parent, try_port
 from super_node.security.pem import UnfitFileError
 from super_node.security.quiet_log import QuietLog
 from super_node.security.users import UsersError
-from super_node.settings import ConfigError, Settings, load_settings, meant_path
+from super_node.settings import ConfigError, Settings, ambiguities, load_settings, meant_path
 
 # A full collection looks at every object of the state, and holds up all threads. The state has no cycles;
 # those that come up are young, and found by the smaller ones.
@@ -73,6 +74,7 @@ def run(options: argparse.Namespace) -> int:
         check_address(settings, node_id, source)
     configure_logging(settings.logging.level, settings.logging.format, f"node-{node_id}")
     log.info("super node %s, %s", VERSION, how_it_runs())
+    _warn_of_plan(settings, source)
     gc.set_threshold(*COLLECTOR)
     signals = NodeSignals()
     if options.die_with_parent is not None:
@@ -210,3 +212,14 @@ def _unexpected(error: Exception) -> bool:
     all there is to say in its text."""
     ours = type(error).__module__.startswith("super_node.raft.")
     return not (ours or isinstance(error, (OSError, OtherReleaseError)))
+
+
+def _warn_of_plan(settings: Settings, source: str) -> None:
+    """A faulty pay plan does not stop a node, because it can still measure."""
+    try:
+        file_of(settings.payouts)
+    except ConfigError as error:
+        for each in [*ambiguities(settings.payouts)] or [error]:
+            log.warning(
+                "%s: %s: %s. Until then, this file's pay plan is not used", source, each.key, each.problem
+            )

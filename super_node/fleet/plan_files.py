@@ -35,8 +35,7 @@ class PlanFiles:
         self._logged: list[str] = []
         try:
             self._own = file_of(settings)
-        except ConfigError as error:  # the ledger keeps what this member has said before
-            log.warning("config.yaml: %s: %s. Until then, its pay plan is not used", error.key, error.problem)
+        except ConfigError:  # cli/node.py logs it. The ledger keeps what this member has said before
             self.due_ms = float("inf")
 
     def begin_leadership(self) -> None:

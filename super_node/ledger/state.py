@@ -497,7 +497,11 @@ class Ledger:
         if spans[0][0] >= tally.cut.at:
             return
         changed = tally.excuse(spans, periods.overlapping(spans), self.terms.of(follower.id), context.rules)
-        self._keep_tally(follower, context, tally, changed)
+        # MongoDB's row with the latest cut must have the corrected totals, if this entry has made that cut.
+        latest = [periods.in_order[max(tally.kept)]] if context.rules >= Rules.BOOKS and tally.kept else []
+        self._keep_tally(
+            follower, context, tally, [*changed, *(each for each in latest if each not in changed)]
+        )
         for period in changed:
             if period.closed_at is not None and period.corrected_at != context.at_ms:
                 self.put_period(period, context, corrected_at=context.at_ms)

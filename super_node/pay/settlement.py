@@ -45,8 +45,8 @@ class Settlement:
 
     @cached_property
     def period_plan(self) -> PeriodPlan | None:
-        """What the cluster has of the period's plan; None while it has no books."""
-        return read_period_plan(self._cluster, self.period.name)
+        """What the cluster has of the period's plan; None while it has no books, or lacks the period."""
+        return read_period_plan(self._cluster, self.period.name) if self.period.until else None
 
     def recorded(self, payout: Payout) -> Result:
         """Return the result of a complete payout."""

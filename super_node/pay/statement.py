@@ -311,13 +311,15 @@ class Renderer:
     def _footer(self, owner: str) -> str:
         payout = self._payout
         log = f"The cluster's log has the hash of the payer's own record: <code>{payout.sha256}</code>"
+        if payout.is_preview:
+            log = "A dry run is not recorded in the cluster's log."
         return (
             f"<footer><h2>How to verify</h2>\n<p>Ask the payer for the file <code>{ANONYMOUS_FILE}</code>, "
             f"in which you are <code>{payout.anonymous.owners.get(owner, 'not listed')}</code>, and run this "
             "command. It recomputes every amount offline, and compares the file's hash, which is the same on "
             f"all statements.</p>\n<p><code>super-node verify {ANONYMOUS_FILE} --sha256 "
             f"{payout.anonymous.sha256}</code></p>\n"
-            f"<p><small>{'A dry run is not recorded in the log.' if payout.is_preview else log}</small></p></footer>"
+            f"<p><small>{log}</small></p></footer>"
         )
 
     def _name(self, follower: str) -> str:

@@ -80,7 +80,7 @@ def test_a_backup_from_before_the_upgrade_gets_a_payout_with_its_rules_version(
     finish(book)
     pay(book, "x", 0)
     lost.project()
-    later = read_later(lost.settings, backup)._replace(**{lacking: ()})
+    later = read_later(lost.settings, backup)._replace(**{lacking: ()}, journal=())  # it is written last
     with mock.patch("super_node.cli.backup.roll_forward._ask_mongodb", return_value=(later, "continued", "")):
         roll_forward(mock.Mock(machine=machine), Settings(), (), mock.Mock(), mock.Mock())
     assert machine.ledger.payout_records["x"].of_period.rules == NEWEST

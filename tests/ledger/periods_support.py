@@ -12,8 +12,16 @@ from tests.ledger.ledger_driver import Driver
 
 SHA256 = "a" * 64
 AMOUNT = "123456789012345678901234567890.123456789012345678"  # beyond 64 bits and Decimal128
-TOTALS = msgspec.json.encode(Sums(currency="DAI", **dict.fromkeys(Sums.__struct_fields__[1:], AMOUNT)))
 TIMES = ("up_ms", "down_ms", "maintenance_ms", "unmeasured_ms")
+
+
+def totals(amount: str = AMOUNT) -> bytes:
+    """Return the sums of a result that only has page(amount)."""
+    zero = dict.fromkeys(("carried_in", "back_pay", "total", "remainder"), "0")
+    return msgspec.json.encode(Sums(currency="DAI", budget=amount, carried=amount, **zero))
+
+
+TOTALS = totals()
 
 
 def plan(book: Driver, length_ms: int = 5000, count: int = 20) -> None:
@@ -45,11 +53,17 @@ def shares(book: Driver, period: int) -> list[dict[str, Any]]:
 
 
 def page(amount: str = AMOUNT) -> bytes:
+    """Return a result that credits the amount to a service without an owner."""
     figures = dict.fromkeys(("weight_ms", *TIMES, "points", "payable_points"), 2**62)
     line = Line(follower="a", owner="ann", **figures, factor="1", flagged=False, amount=amount)
-    money = dict.fromkeys(("earned", "back_pay", "carried_in", "amount", "carried"), amount)
+    money = {"earned": amount, "carried": amount} | dict.fromkeys(("back_pay", "carried_in", "amount"), "0")
     payment = Payment(
-        owner="ann", name="Ann", account="x", account_changed_at=1_700_000_000_123, **money, held=""
+        owner="service:z",
+        name="z",
+        account="",
+        account_changed_at=1_700_000_000_123,
+        **money,
+        held="no account",
     )
     return msgspec.json.encode(Page(lines=(line,), payments=(payment,)))
 

@@ -325,15 +325,23 @@ def test_of_two_runs_only_one_result_is_committed(fleet: Driver) -> None:
     fleet.do("PERIOD START", "x", 0, "{}", "run")
     assert refused(fleet, "PERIOD COMMIT", "x", SHA256, 0, TOTALS)  # before the claims
     fleet.do("REWARD PAYOUT", "x", 0)
-    for sha256, number, amount in ((SHA256, 0, "1"), (other, 0, "2"), (other, 1, "2"), (SHA256, 1, "1")):
-        fleet.ok("PERIOD RECORD", "x", sha256, number, page(amount))
+    for sha256, number, content in (
+        (SHA256, 0, "{}"),
+        (other, 0, "{}"),
+        (other, 1, page("2")),
+        (SHA256, 1, page()),
+    ):
+        fleet.ok("PERIOD RECORD", "x", sha256, number, content)
     assert all(refused(fleet, "PERIOD COMMIT", "x", each, 2, TOTALS) for each in (SHA256, other))
     assert refused(fleet, "PERIOD PAGE", "x", 0)
-    fleet.ok("PERIOD RECORD", "x", SHA256, 0, page("1"))
+    fleet.ok("PERIOD RECORD", "x", SHA256, 0, "{}")
     assert fleet.do("PERIOD COMMIT", "x", SHA256, 2, TOTALS)["sha256"] == SHA256
     fleet.ok("PERIOD RECORD", "x", other, 0, page("2"))
     assert fleet.do("PERIOD COMMIT", "x", other, 1, TOTALS)["sha256"] == SHA256
-    assert [restored(fleet).read("PERIOD PAGE", "x", n) for n in (0, 1)] == [page("1")] * 2
+    assert [restored(fleet).json("PERIOD PAGE", "x", n)["lines"] for n in (0, 1)] == [
+        [],
+        json.loads(page())["lines"],
+    ]
 
 
 def test_periods_beyond_the_bound_expire_on_record_unless_their_payout_is_in_progress(

@@ -258,7 +258,7 @@ def test_the_operator_is_notified_of_a_forbidden_address_and_of_the_end(world: W
 def pay_period(world: World, owner_of_b: str = "bob") -> None:
     """Pay Ann 12.50: 10.00 for a1, and 2.50 for b. The pay of a2, which has no owner, is held."""
     book = world.book
-    book.ok("OWNER SET", "ann", "NAME", "Ann", "EMAIL", "ann@example.org")
+    book.ok("OWNER SET", "ann", "NAME", "Ann", "EMAIL", "ann@example.org", "ACCOUNT", "ann@example.org")
     book.ok("OWNER SET", "bob")
     book.ok("FOLLOWER SET", "a1", "OWNER", "ann")
     book.ok("FOLLOWER SET", "b", "OWNER", owner_of_b)
@@ -277,11 +277,15 @@ def pay_period(world: World, owner_of_b: str = "bob") -> None:
         replace(line, follower="b", amount="2.50"),
         replace(line, follower="a2", owner=""),
     )
-    held = replace(paid, owner="service:a2", name="a2", amount="0.00", held="no account")
-    pages = Page(lines=lines), Page(payments=(replace(paid, carried="0.00"), held))
+    held = replace(paid, owner="service:a2", name="a2")
+    paid = replace(
+        paid, owner="ann", name="Ann", account="ann@example.org", amount="12.50", carried="0.00", held=""
+    )
+    pages = Page(lines=lines), Page(payments=(paid, replace(held, amount="0.00")))
     for number, page in enumerate(pages):
         book.ok("PERIOD RECORD", "dec/1", periods_support.SHA256, number, msgspec.json.encode(page))
-    totals = Sums(currency="EUR", **dict.fromkeys(Sums.__struct_fields__[1:], "12.50"))
+    zero = dict.fromkeys(("carried_in", "back_pay", "remainder"), "0.00")
+    totals = Sums(currency="EUR", budget="25.00", total="12.50", carried="12.50", **zero)
     book.do("PERIOD COMMIT", "dec/1", periods_support.SHA256, 2, msgspec.json.encode(totals))
     world.wait()
 

@@ -110,17 +110,17 @@ def test_back_pay_is_paid_once_from_the_next_pool() -> None:
     rules = plan("currency: EUR, pool: 900, steps: {90: 1}")
     shares = [share("a", "ann"), share("b", "bob", 20, 10), share("c", "cat")]
     may = compute(rules, MONTH_MS, shares, PAYEES)
-    assert back_pay_of("2026-05", rules, MONTH_MS, may.totals, may.lines, shares, []) == []
+    assert back_pay_of("2026-05", rules, MONTH_MS, may, shares, []) == []
     excused = [shares[0], share("b", "bob", 20, maintenance=10, weight=9), shares[2]]  # only times count
-    owed = back_pay_of("2026-05", rules, MONTH_MS, may.totals, may.lines, excused, [])
+    owed = back_pay_of("2026-05", rules, MONTH_MS, may, excused, [])
     assert owed == [
         BackPay(period="2026-05", follower="b", owner="bob", paid="0.00", due="300.00", amount="300.00")
     ]
-    assert back_pay_of("2026-05", rules, MONTH_MS, may.totals, may.lines, excused, owed) == []
+    assert back_pay_of("2026-05", rules, MONTH_MS, may, excused, owed) == []
 
     june = compute(rules, MONTH_MS, shares, PAYEES, owed)
     assert paid(june) == {"ann": "300.00", "bob": "300.00", "cat": "300.00"}
-    (again,) = back_pay_of("2026-06", rules, MONTH_MS, june.totals, june.lines, excused, owed)
+    (again,) = back_pay_of("2026-06", rules, MONTH_MS, june, excused, owed)
     assert again.amount == "200.00"  # a third of what June's own back pay had left
     with pytest.raises(PlanError, match="--pool"):
         compute(replace(rules, pool="299.99"), MONTH_MS, shares, PAYEES, owed)
@@ -132,7 +132,7 @@ def test_a_second_correction_adds_the_difference_and_takes_nothing_back() -> Non
     owed: list[BackPay] = []
     for up, down in ((15, 5), (15, 10), (15, 0), (5, 15)):
         now = [share("a", "ann", up, down, maintenance=30 - up - down)]
-        owed += back_pay_of("2026-05", rules, MONTH_MS, may.totals, may.lines, now, owed)
+        owed += back_pay_of("2026-05", rules, MONTH_MS, may, now, owed)
     assert [(each.paid, each.due, each.amount) for each in owed] == [
         ("50.00", "75.00", "25.00"),
         ("75.00", "100.00", "25.00"),

@@ -67,7 +67,7 @@ def test_every_single_change_fails() -> None:
     tree, count = json.loads(a_record()), 0
     for changed in changes(tree):
         data, count = json.dumps(changed).encode(), count + 1
-        if (changed.get("format"), changed.get("version")) != (tree["format"], tree["version"]):
+        if changed.get("format") != tree["format"] or changed.get("version") not in (1, 2):
             with pytest.raises(NotARecordError):
                 verify(data)
         else:
@@ -138,7 +138,7 @@ def test_the_command_names_a_changed_figure(tmp_path: Path, capsys: pytest.Captu
         (b'{"owners": []}', [], "not the record"),
         (b'{"a":' + b"[" * 3000, [], "not the record"),
         (b'{"format": "super-node payout record", "vers', [], "intact copy"),
-        (b'{"format": "super-node payout record", "version": 2}', [], "newer release"),
+        (b'{"format": "super-node payout record", "version": 3}', [], "newer release"),
         (b"{" + b" " * 5000, [], "larger than"),
         (MAGIC + bytes(100), ["--sha256", RELEASED_SHA256], "is a backup"),
         (None, [], "cannot be read"),

@@ -15,7 +15,7 @@ from super_node.ledger.money.payments import BackPay, Share
 from super_node.pay.compute import Payee, compute
 from super_node.pay.history import completed
 from super_node.pay.plan import Plan, Step
-from super_node.pay.record import PeriodInfo
+from super_node.pay.record import PeriodInfo, anonymous
 from super_node.pay.statement import Change, Downtime, Payout, Renderer, Statement
 from tests.pay.payments import IBAN
 from tests.support.examples import examples
@@ -57,7 +57,19 @@ def page(text: str = "Ann", *, account: str = IBAN, is_preview: bool = False, **
     result = compute(plan, PERIOD.length_ms, SHARES, payees, BACK_PAY)
     outages = {"roof": [Downtime(PERIOD.begins_at, PERIOD.begins_at + HOUR_MS, text)]}
     changes = [Change(PERIOD.begins_at, "roof", text)]
-    renderer = Renderer(Payout(text, text, PERIOD, plan, result, "ab" * 32, is_preview, {"barn": text}))
+    renderer = Renderer(
+        Payout(
+            text,
+            text,
+            PERIOD,
+            plan,
+            result,
+            "ab" * 32,
+            is_preview,
+            {"barn": text},
+            anonymous(text, PERIOD, plan, result),
+        )
+    )
     return renderer.render(Statement(result.payments[0], result.lines[:4], BACK_PAY, outages, changes))
 
 
@@ -110,7 +122,7 @@ def test_what_is_held_back_says_why() -> None:
 def test_a_page_has_no_foreign_markup_and_no_full_account() -> None:
     markup = page('<script src="//x">{0}', pool="10.00")
     assert not re.search("<(script|link|img|a)\\b|url\\(", markup)
-    assert text_of(markup).count('<script src="//x">{0}') == 9
+    assert text_of(markup).count('<script src="//x">{0}') == 10
     assert "DE89...3000" in markup
     assert not re.search(f"{IBAN}|bob|tower", markup)
 

@@ -165,10 +165,10 @@ def test_a_plan_s_error_stays_in_the_log(
 ) -> None:
     office.plan(POOL.replace("pool: 300", "pool: 100, minimum: 500"))
     office.pay("first", "--period", office.day())
-    office.plan(POOL.replace("pool: 300", "pool: 100, decimals: 0"))
+    office.plan(POOL.replace("pool: 300", "pool: 100, decimals: 0, cap: 0.5"))
     shown = Port(office, serve).owner("bob", "bob")
     assert shown["pay"] is None and shown["problem"] and shown["statements"]
-    assert "33.33" in caplog.text and "33.33" not in json.dumps(shown)
+    assert "payouts.cap" in caplog.text and "33.33" not in json.dumps(shown)
 
 
 @pytest.mark.parametrize("mistake", ["pool: 2.500", "pool: 300 USD", "pool: 300, steps: {0.9: 1}"])
@@ -208,7 +208,7 @@ def test_all_owners_share_one_reading_of_a_payout(office: Office, serve: Serve) 
     office.pay("first", "--period", office.day())
     port = Port(office, serve)
     assert [port.get(f"/o/{owner}/first", owner).code for owner in ("ann", "bob", "ann")] == [200] * 3
-    assert port.asked.count("PERIOD PAGE first 0") == 1
+    assert port.asked.count("PERIOD PAGE first 0 FULL") == 1
 
 
 def test_without_a_leader_the_page_opens_for_those_who_may_see_it(office: Office, serve: Serve) -> None:

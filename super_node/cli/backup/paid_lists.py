@@ -243,7 +243,7 @@ def _period_list(table: Table, name: str, known: Known) -> PeriodList:
     rows, is_csv = table.rows, bool(table.separator)
     if (
         rows
-        and not (rows[-1].cells["period"] or rows[-1].cells["payout"])
+        and not (rows[-1].cells["period"] or rows[-1].cells.get("account"))
         and _SUM.fullmatch(rows[-1].cells["owner"])
     ):
         rows = rows[:-1]

@@ -56,7 +56,11 @@ class Recipient(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 @_cashier(
-    "MONEY BOOK", words=2, bulk=True, help="Continues to book large payouts, and returns how many are left"
+    "MONEY BOOK",
+    words=2,
+    bulk=True,
+    nested=False,
+    help="Continues to book large payouts, and returns how many are left",
 )
 def book(ledger: Ledger, context: Context, _words: Words) -> Reply:
     """The leader also proposes it, so the work is done even if the client has gone."""
@@ -236,7 +240,7 @@ def _settle(
         ledger,
         context,
         action,
-        [booking.change(each, state) for each in payments],
+        [booking.change(ledger, each, state) for each in payments],
         payout=name,
         reason=reason,
     )

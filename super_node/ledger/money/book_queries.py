@@ -104,7 +104,7 @@ def _payments(ledger: Ledger, payments: Iterable[BookedPayment]) -> list[dict[st
                 "id": each.id,
                 "payout": each.payout,
                 "owner": each.owner,
-                "account": booking.account_of(ledger, book, each),
+                "account": booking.account_of(ledger, each),
                 "amount": each.amount,
                 "currency": book.opened.currency,
                 "state": each.state,

@@ -204,7 +204,7 @@ def _cancel_page(ledger: Ledger, context: Context, book: PayoutBook) -> bool:
         if entry.kind in (journal.EARNED, journal.BACK_PAY):
             entries.append(Entry(journal.REVERSED, entry.owner, OWED, BUDGET, entry.amount))
         elif entry.kind == DUE and (payment := book.payments[entry.owner]).state in journal.OPEN_STATES:
-            entries.append(change(payment, journal.CANCELLED))
+            entries.append(change(ledger, payment, journal.CANCELLED))
     fields = {"payout": opened.payout, "date": opened.date, "reason": "the payout was undone"}
     post(ledger, context, journal.CANCEL, entries, **fields)
     pass_to_owners(ledger, context, opened.currency, (each.owner for each in entries))
@@ -214,7 +214,10 @@ def _cancel_page(ledger: Ledger, context: Context, book: PayoutBook) -> bool:
 def _settle_page(ledger: Ledger, context: Context, book: PayoutBook, record: PayoutRecord, date: int) -> None:
     """Confirm the next payments that REWARD PAID covers. Only the first mark has a notice for all owners."""
     payments = [*islice(book.marking.values(), ENTRIES_A_PAGE)]
-    entries, reason = [change(each, journal.PAID) for each in payments], "the payout was marked as paid"
+    entries, reason = (
+        [change(ledger, each, journal.PAID) for each in payments],
+        "the payout was marked as paid",
+    )
     post(ledger, context, journal.SETTLE, entries, payout=record.name, date=date, reason=reason)
     for each in payments if date != record.paid_at else ():
         notify(ledger, context, each, notices.SENT)
@@ -228,10 +231,12 @@ def notify(ledger: Ledger, context: Context, payment: BookedPayment, kind: str) 
         ledger.notices.add(context, kind, owner.name or owner.id, text=text, to=owner.email)
 
 
-def change(payment: BookedPayment, state: str) -> Entry:
-    """Return the entry that gives a payment another state."""
+def change(ledger: Ledger, payment: BookedPayment, state: str) -> Entry:
+    """Return the entry that gives a payment another state. From then on, the payment keeps its account."""
     debit, credited = journal.ACCOUNT_OF_STATE[payment.state], journal.ACCOUNT_OF_STATE[state]
-    return Entry(state, payment.owner, debit, credited, payment.amount, payment.id)
+    return Entry(
+        state, payment.owner, debit, credited, payment.amount, payment.id, account_of(ledger, payment)
+    )
 
 
 def pass_to_owners(ledger: Ledger, context: Context, currency: str, payees: Iterable[str]) -> None:
@@ -269,9 +274,9 @@ def moved(source: str, target: str, units: int, decimals: int) -> list[Entry]:
     ]
 
 
-def account_of(ledger: Ledger, book: PayoutBook, payment: BookedPayment) -> str:
+def account_of(ledger: Ledger, payment: BookedPayment) -> str:
     """Return where a payment goes. Until it is exported, that is the owner's current account."""
-    if payment.state != DUE or book.is_imported:
+    if payment.state != DUE or ledger.books.payouts[payment.payout].is_imported:
         return payment.account
     owner = ledger.owners.get(payment.owner)
     return owner.account if owner else ""
@@ -279,9 +284,7 @@ def account_of(ledger: Ledger, book: PayoutBook, payment: BookedPayment) -> str:
 
 def fingerprint(ledger: Ledger, book: PayoutBook) -> str:
     """Return the hash of all that an approval covers: each payment's owner, amount and account."""
-    rows = (
-        f"{each.owner} {each.amount} {account_of(ledger, book, each)}\n" for each in book.payments.values()
-    )
+    rows = (f"{each.owner} {each.amount} {account_of(ledger, each)}\n" for each in book.payments.values())
     return hashlib.sha256("".join(rows).encode()).hexdigest()
 
 

@@ -197,6 +197,7 @@ class Books:
     def _change_payment(self, transaction: Transaction, entry: Entry, owner: str) -> None:
         book = self.payouts[transaction.payout]
         if entry.kind != DUE:
+            book.payments[owner].account = entry.account
             book.set_state(book.payments[owner], entry.kind, transaction)
             return
         payment = BookedPayment(

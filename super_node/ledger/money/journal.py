@@ -52,7 +52,7 @@ HASH_DIGITS = 16
 
 class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One movement. amount: a decimal above zero. payment: the id of the payment that it changes, if any.
-    account, name, address: the recipient of a payment that is due or prepared."""
+    account: where that payment goes. name, address: its recipient, if it becomes due or is prepared."""
 
     kind: str
     owner: str

@@ -42,6 +42,8 @@ def pay_owed(
     owners: ids or names; by default all. currency: may be omitted if money is owed in only one. For the other
     arguments and the errors, see pay_period."""
     known = find_payout(cluster, name)
+    if mark_paid:
+        runs.check_exists(known, name)
     if known and (known.period or not known.pays_money or known.undone is not None):
         raise ClusterError(
             f"payout '{name}' exists ({known.state}): give --owed a new name, such as '{name}-2'"

@@ -141,6 +141,7 @@ def assemble(
         # Scripts expect the file, so a wrong unit gives a file without rows.
         is_blank = name == "safe" and name not in settled and bool(unfit[name] and safe.payable(payments))
         _add_files(files, name, first, its_order, is_blank=is_blank)
+    files.export.warnings.extend(_sepa_warnings(*settled.get("sepa", (order, taken["sepa"]))))
     return files
 
 
@@ -155,8 +156,6 @@ def _add_files(files: PaymentFiles, name: str, first: str, order: Order, *, is_b
         export.warnings.append(f"{first} has only its header: correct payouts.token, and repeat the command")
     elif not transfers:
         export.warnings.append(f"{first} was not written: no payment fits --{name}")
-    elif name == "sepa":
-        export.warnings.extend(_sepa_warnings(order, transfers))
 
 
 def _assign(

@@ -87,6 +87,7 @@ def pay_period(
     # Refuse every fault that is known before anything is claimed.
     known = find_payout(cluster, name)
     if mark_paid:
+        runs.check_exists(known, name)
         runs.check_period(known, period_name)
     if dry_run:
         period = find_period(cluster, period_name or (known.period if known else ""), progress)

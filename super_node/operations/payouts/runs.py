@@ -120,6 +120,12 @@ def mark_paid(cluster: Asker, name: str, period: str | None = None, progress: Pr
     return Run("paid", since_ms, f"paid since {utc_minute(since_ms)}, cannot be undone any more", claims)
 
 
+def check_exists(known: Payout | None, name: str) -> None:
+    """Raise ClusterError unless there is a complete payout to mark as paid."""
+    if known is None or known.complete_at is None:
+        raise ClusterError(f"payout '{name}' {'is not complete' if known else 'was never begun'}")
+
+
 def check_period(known: Payout | None, period: str | None) -> None:
     """Raise ClusterError if the user has named a period that the payout does not pay."""
     if known and period and period_name(period) != known.period:

@@ -92,10 +92,10 @@ class Book(Driver):
     def restore(self, *lists: str) -> int:
         """Add the lists, and return the points that they have claimed."""
         self.index += 1
-        context, claims = _add_lists(self.ledger, self.context, SETTINGS, lists)
+        context, taken = _add_lists(self.ledger, self.context, SETTINGS, lists)
         self.ledger.check()
         assert context.rules >= Rules.PERIODS
-        return sum(each.amount for each in claims)
+        return sum(each.amount for each in taken.claims)
 
 
 def amounts(printed: str) -> dict[str, tuple[str, str]]:
@@ -138,6 +138,30 @@ def test_the_latest_payout_decides_what_is_carried(tmp_path: Path, first: str, l
     assert following["carried_in"] == json.loads(lost.payout("last", "--json"))["carried"]
 
 
+def test_the_list_replaces_an_undone_payout_and_a_former_account(tmp_path: Path) -> None:
+    lost, restored = Book(6), Book(6)
+    for each in (lost, restored):
+        each.payout("wrong", "--period", "2026-11", "--pool", "3")
+    lost.payout("wrong", "--undo")
+    lost.ok("OWNER SET", "ann", "ACCOUNT", "BE68539007547034")
+    restored.restore(lost.write(tmp_path / "list.csv", "right", "--period", "2026-11"))
+    lost.payout("right", "--paid")
+    assert restored.ledger.books.in_order == lost.ledger.books.in_order
+    assert restored.ledger.owners["ann"].account == "BE68539007547034"
+    assert restored.info("a")["claimed"] == lost.info("a")["claimed"]
+
+
+@pytest.mark.parametrize("suffix", ["json", "csv", "xlsx"])
+def test_a_listed_payout_of_what_is_owed_is_not_paid_again(tmp_path: Path, suffix: str) -> None:
+    lost, restored = Book(6), Book(6)
+    for each in (lost, restored):
+        each.payout("nov", "--period", "2026-11")
+        each.ok("OWNER SET", "0042", "ACCOUNT", "BE68539007547034")
+    restored.restore(lost.write(tmp_path / f"list.{suffix}", "late", "--owed"))
+    lost.payout("late", "--paid")
+    assert restored.ledger.books.in_order == lost.ledger.books.in_order
+
+
 def test_a_complete_payout_is_only_marked_as_paid(tmp_path: Path) -> None:
     book = Book(6)
     listed = book.write(tmp_path / "list.csv", "nov", "--period", "2026-11")
@@ -164,8 +188,8 @@ def test_a_backup_without_periods_takes_the_list(tmp_path: Path) -> None:
     (tmp_path / "list").write_text(CSV)
     book = Driver(rules=Rules.OWNERS)
     book.ledger.owners.update(Book(0).ledger.owners)
-    context, claims = _add_lists(book.ledger, book.context, SETTINGS, [str(tmp_path / "list")])
-    assert (context.rules, claims) == (Rules.PERIODS, [])
+    context, taken = _add_lists(book.ledger, book.context, SETTINGS, [str(tmp_path / "list")])
+    assert (context.rules, taken.claims) == (Rules.PERIODS, [])
     assert book.ledger.payout_records["nov"].paid_at == book.at_ms
 
 

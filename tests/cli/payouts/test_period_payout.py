@@ -104,6 +104,7 @@ def test_a_period_pays_the_same_whenever_it_is_typed_and_only_once(office: Offic
     office.plan(POOL.replace("300", "900"))
     office.cluster.ok("OWNER", "SET", "ann", "ACCOUNT", OTHER_IBAN)
     again = office.pay("first")
+    paid["owners"][0]["account"] = OTHER_IBAN  # a payment that is not exported goes to the current account
     assert (again["state"], again["owners"], again["sha256"]) == ("complete", paid["owners"], paid["sha256"])
     assert "first run" in again["note"]
     assert office.amounts("what-if", "--period", period, "--dry-run") == {"ann": "300.00", "bob": "600.00"}
@@ -113,7 +114,7 @@ def test_a_period_pays_the_same_whenever_it_is_typed_and_only_once(office: Offic
     assert other.code == 1 and "'first'" in other.err and "second" not in office.ledger.payouts
 
 
-@pytest.mark.parametrize("step", ["PAYOUT", "RECORD", "COMMIT", "PAGE"])
+@pytest.mark.parametrize("step", ["PAYOUT", "RECORD", "COMMIT", "BOOK"])
 def test_an_interrupted_payout_resumes_under_its_frozen_plan(office: Office, step: str) -> None:
     def interrupt(words: Sequence[str]) -> None:
         if words[1] == step:

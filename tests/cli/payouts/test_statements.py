@@ -87,7 +87,7 @@ class Month:
         period = Period("2026-12", BEGIN, PERIOD.until, "UTC", PERIOD.length_ms, "closed", None, None)
         sha256 = sha256_of(encode(payout, PERIOD, PLAN, self.result))
         recorded = None if dry_run else mock.Mock(complete_at=self.complete_at, sha256=sha256)
-        paid = PeriodPayout(payout, DRY_RUN, period, PLAN, self.result, [], recorded)
+        paid = PeriodPayout(payout, DRY_RUN, period, PLAN, self.result, [], recorded=recorded)
         assembled = assemble_statements(self, settings_from({}), paid, self.open_records)
         return statements.write(self.directory, payout, assembled)
 
@@ -134,7 +134,7 @@ def test_each_owner_sees_only_its_own_time_and_changes(month: Month) -> None:
     month.pay()
     written = month.write()
     assert (written.statements, written.warnings) == (2, [])
-    assert sorted(month.files()) == ["ann.html", "bob.html", "payout.json"]
+    assert sorted(month.files()) == ["ann.html", "anonymous.json", "bob.html", "payout.json"]
     assert {each.stat().st_mode & 0o777 for each in month.directory.iterdir()} == {0o600}
     record = (month.directory / "payout.json").read_bytes()
     assert verify(record).sha256 == sha256_of(record)
@@ -206,7 +206,7 @@ def test_a_preview_is_replaced_but_a_payout_is_not(month: Month) -> None:
     )
     month.write()
     paid = month.files()
-    assert sorted(paid) == ["ann.html", "payout.json"]
+    assert sorted(paid) == ["ann.html", "anonymous.json", "payout.json"]
     assert "Preview" not in month.text("ann")
     for payout, dry_run in (("dec", True), ("jan", False)):
         with pytest.raises(StatementError, match="payout dec"):

@@ -13,6 +13,7 @@ from super_node.fleet.calendar import due_plan
 from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.outbox import DAY_MS
 from super_node.operations.payouts import runs
+from super_node.operations.payouts.exports import draft_files, record_files
 from super_node.operations.payouts.overview import read_overview
 from super_node.operations.payouts.payment_files import FileRequest, PaymentFileError
 from super_node.operations.payouts.period_payout import pay_period
@@ -22,6 +23,7 @@ from super_node.pay.record import verify
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
 from super_node.settings import settings_from
+from tests.cli.fleet.fleet_support import is_read
 from tests.machine.machine_support import Driver
 from tests.pay.payments import IBAN
 from tests.support.policy import members_json, policy_json
@@ -55,7 +57,7 @@ class ClosedDay:
         self.period = ledger.periods.in_order[ledger.periods.closed - 1].name
 
     def ask(self, *words: Any) -> Any:
-        if words[1] in ("LIST", "AUDIT", "SHARES", "PAGE", "UNPAID"):  # these cannot be in the log
+        if is_read(words):
             reply = self.do.machine.read([word.encode() for word in words], self.do.now_ms)
         else:
             reply = self.do(*words)
@@ -68,15 +70,16 @@ def test_preview_pay_download_and_mark_as_paid() -> None:
     cluster, steps = ClosedDay(), list[object]()
     preview = pay_period(cluster, PLAN, "first", cluster.period, files=SEPA, dry_run=True)
     assert [(each.owner, each.amount) for each in preview.result.payments] == [("ann", "300.00")]
-    assert (preview.files, read_overview(cluster).payouts) == (None, [])
+    assert (preview.recorded, read_overview(cluster).payouts) == (None, [])
 
     paid = pay_period(cluster, PLAN, "first", cluster.period, progress=lambda *step: steps.append(step))
     assert (paid.run.state, paid.run.repeated, paid.result) == ("new", False, preview.result)
-    assert steps and paid.files is None
+    assert steps and [each.state for each in paid.payments] == ["due"]
 
     download = pay_period(cluster, PLAN, "first", files=SEPA)
-    assert download.files and (download.run.state, download.run.repeated) == ("complete", True)
-    assert re.findall(rb'Ccy="EUR">([0-9.]+)<', download.files.contents["sepa"]["first.xml"]) == [b"300.00"]
+    files = record_files(cluster, PLAN, draft_files(cluster, PLAN, download, SEPA))
+    assert (download.run.state, download.run.repeated) == ("complete", True)
+    assert re.findall(rb'Ccy="EUR">([0-9.]+)<', files.contents["sepa"]["first.xml"]) == [b"300.00"]
 
     statements = assemble_statements(
         cluster, SETTINGS, download, lambda: pytest.fail("MongoDB is not needed")

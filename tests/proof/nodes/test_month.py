@@ -438,7 +438,7 @@ def check_reports(month: Month, paid: Any) -> None:
 
 def check_record(month: Month, folder: Path, paid: Any) -> None:
     """The record has the hash that the log has, and MongoDB has the same payments."""
-    (record,) = (folder / "statements").glob("*.json")
+    record = folder / "statements" / "payout.json"
     sha256 = hashlib.sha256(record.read_bytes()).hexdigest()
     logged = fields(month.tell("REWARD", "PAYOUTS", "money")[0])
     assert sha256 == paid["sha256"] == logged["sha256"]

@@ -23,7 +23,7 @@ from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.followers import Follower, FollowerRow
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import FormerOwner, Terms, Window
-from super_node.ledger.field_types import Long, Spans, Time, Wide, wide
+from super_node.ledger.field_types import MAX_LONG, Long, Spans, Time
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import ClosedInterval
@@ -87,11 +87,6 @@ def to_data(data: bytes | None) -> str | Binary | None:
         return Binary(data)
 
 
-def _to_wide(number: int | str) -> Int64 | str:
-    stored = wide(int(number))
-    return stored if isinstance(stored, str) else Int64(stored)
-
-
 # What becomes of a field, by its type. All others stay as they are.
 _TO_BSON: dict[Any, Callable[[Any], Any]] = {
     Time: to_date,
@@ -99,8 +94,7 @@ _TO_BSON: dict[Any, Callable[[Any], Any]] = {
     Long: Int64,
     Unsigned: Int64,
     Signed: Int64,
-    Huge: _to_wide,
-    Wide: _to_wide,
+    Huge: lambda number: Int64(min(number, MAX_LONG)),
     Moment: to_date,
     bytes | None: to_data,
     bytes: msgspec.json.decode,  # the values of an audit entry
@@ -242,6 +236,8 @@ def _pay_document(row: PayoutRecord | Period | FiguresRow | PageRow) -> tuple[st
         key: Document = {"payout": row.payout, "page": row.page}
         tables = msgspec.structs.asdict(Page.unpack(row.content))
         page = {name: [_named(type(each), each) for each in rows] for name, rows in tables.items()}
+        for line, document in zip(tables["lines"], page["lines"], strict=True):
+            document["large_weight_ms"] = str(line.weight_ms) if line.weight_ms > MAX_LONG else ""
         return "payments", {"_id": key, **key, "sha256": row.sha256, **page, **index}
     key = {"node": row.node, "period": row.figures.period}
     parts = [_named(Part, each) for each in row.figures.parts]

@@ -337,7 +337,7 @@ def _figures(document: Document) -> FiguresRow:
 def _page(document: Document) -> PageRow:
     tables = {name: plain(document[name]) for name in Page.__struct_fields__}
     for line in tables["lines"]:
-        line["weight_ms"] = int(line["weight_ms"])
+        line["weight_ms"] = int(line.pop("large_weight_ms", "") or line["weight_ms"])
     return _row(PageRow, document, content=msgspec.convert(tables, Page).pack())
 
 

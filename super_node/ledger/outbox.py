@@ -138,8 +138,10 @@ class DayRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="day"):
         )
 
 
-_OfMoney = PayoutRecord | Period | PageRow | PlanChange | Transaction
-_AlwaysKept = _OfMoney | PaidClaim | Adjustment | Owner | Window | CorrectionRow
+_OfBooks = PlanChange | Transaction
+_AlwaysKept = (
+    PayoutRecord | PaidClaim | Adjustment | Owner | Window | CorrectionRow | Period | PageRow | _OfBooks
+)
 Row = Claim | PayoutClaim | OwnClaim | _AlwaysKept | BanRow | DayRow | OutageRow | AuditEntry | FiguresRow
 
 

@@ -11,9 +11,8 @@ from super_node.ledger.money.payments import Page, Share, Sums
 from super_node.ledger.money.periods import unit_of
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
-from super_node.runtime.asking import Asker, ClusterError, Paged, ask_json, ask_pages, fields
+from super_node.runtime.asking import Asker, ClusterError, OldRulesError, Paged, ask_json, ask_pages, fields
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
 
 
@@ -167,9 +166,10 @@ def read_names(cluster: Asker) -> dict[str, str]:
 
 def read_page(cluster: Asker, payout: Payout, number: int) -> Page:
     """Return a page of a payout's recorded result. The payments are on the last pages."""
-    return ask_json(
-        cluster, Page, "PERIOD", "PAGE", payout.name, str(number), *["FULL"] * (payout.rules >= Rules.BOOKS)
-    )
+    try:
+        return ask_json(cluster, Page, "MONEY", "PAGE", payout.name, str(number))
+    except OldRulesError:  # the node is not upgraded yet
+        return ask_json(cluster, Page, "PERIOD", "PAGE", payout.name, str(number))
 
 
 def list_payouts(cluster: Asker, *name: str) -> list[Payout]:

@@ -54,7 +54,7 @@ def shares(book: Driver, period: int) -> list[dict[str, Any]]:
 
 def page(amount: str = AMOUNT) -> bytes:
     """Return a result that credits the amount to a service without an owner."""
-    figures = dict.fromkeys(("weight_ms", *TIMES, "points", "payable_points"), 2**62)
+    figures = dict.fromkeys((*TIMES, "points", "payable_points"), 2**62) | {"weight_ms": 2**90}
     line = Line(follower="a", owner="ann", **figures, factor="1", flagged=False, amount=amount)
     money = {"earned": amount, "carried": amount} | dict.fromkeys(("back_pay", "carried_in", "amount"), "0")
     payment = Payment(

@@ -11,6 +11,7 @@ A section that no release has written yet may be deleted from the file and added
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
@@ -33,8 +34,10 @@ from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Timesheet
 from super_node.ledger.measurement.why import Why
+from super_node.ledger.money.journal import Entry
 from super_node.ledger.money.payments import Page
 from super_node.ledger.money.periods import Period
+from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import Cut, Part, Tally
 from super_node.ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, OutageRow, PackedOutcome
 from super_node.ledger.points.claims import AdjustmentRow, ClaimRow, PayoutRow
@@ -68,6 +71,10 @@ SINCE = {
     ),
     **dict.fromkeys(("Page", "Line", "BackPay", "Payment"), 9),
     **dict.fromkeys(("Watch", "Unmeasured"), 9),
+    **dict.fromkeys(
+        ("Transaction", "Entry", "Address", "PaymentFile", "CheckedPage", "ledger.books.queue"), 10
+    ),
+    **dict.fromkeys(("PlanChange", "PlanFile"), 10),
     **dict.fromkeys(("ledger.notices.watched", "ledger.notices.unmeasured", "ledger.notices.probed"), 9),
 }
 
@@ -97,7 +104,7 @@ def stored() -> dict[str, Fields]:
             f"state in a snapshot {rules + snapshot._BEFORE_FIRST}": state(
                 tuple(
                     type_at(kind, rules)
-                    for kind in (*snapshot.REPLICATED.values(), Why, Timesheet, Tally, Page)
+                    for kind in (*snapshot.REPLICATED.values(), Why, Timesheet, Tally, Page, Entry)
                 ),
                 *[path for path, kind in snapshot.REPLICATED.items() if split(kind)[1] > rules],
                 *[name for name, since in SINCE.items() if since > rules],
@@ -124,7 +131,7 @@ def state(kinds: tuple[Any, ...], *newer: str) -> Fields:
     known = {path: text(kind) for path, kind in snapshot.REPLICATED.items() if path not in newer}
     for name in newer:
         known = {path: its.replace(f" | {name}", "") for path, its in known.items()}
-    known = {path: its for path, its in known.items() if not any(name in its for name in newer)}
+    known = {path: its for path, its in known.items() if set(newer).isdisjoint(re.findall(r"\w+", its))}
     parts = {name: its for name, its in structs(kinds).items() if name not in newer}
     outcome = PackedOutcome if "Why" in newer else PackedOutcome | ExplainedOutcome
     return known | parts | {"IntervalRecord.outcomes": text(list[outcome])}
@@ -145,6 +152,7 @@ def grows() -> dict[str, Fields]:
             "corrections": in_mongodb(CorrectionRow),
             "windows": in_mongodb(Window),
             "periods": in_mongodb(Period),
+            "plans": in_mongodb(PlanChange),
             "shares.parts": in_mongodb(Part),
             "shares.cut": in_mongodb(Cut),
             "terms.away": in_mongodb(Away),

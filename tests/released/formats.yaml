@@ -437,6 +437,9 @@ messages between nodes 2:
   - conflict_index int = 0
   - conflict_term int = 0
   - full bool = False
+  Configured:
+  - tag cf
+  - file bytes
   Delivered:
   - tag pud
   - position int
@@ -869,6 +872,17 @@ new in MongoDB:
     closed_at: date | None
     corrected_at: date | None
     expired_at: date | None
+    applied_index: int64
+  plans:
+    serial: int
+    at: date
+    user: str
+    source: str
+    period: str
+    from: date
+    unit: str
+    plan: str
+    approval: bool
     applied_index: int64
   shares.parts:
     owner: str
@@ -2478,7 +2492,7 @@ state in a snapshot 12:
   ledger.outbox.record_rows: int
   ledger.outbox.records: list[IntervalRecord]
   ledger.outbox.rows: list[Claim | PayoutClaim | OwnClaim | PayoutRecord | PaidClaim | Adjustment | Owner | Window
-    | CorrectionRow | Period | PageRow | BanRow | DayRow | OutageRow | AuditEntry | FiguresRow]
+    | CorrectionRow | Period | PageRow | PlanChange | Transaction | BanRow | DayRow | OutageRow | AuditEntry | FiguresRow]
   ledger.outbox.terms: dict[str, Terms]
   ledger.intervals.decided: Decided | None
   ledger.terms.latest: dict[str, Terms]
@@ -2497,6 +2511,11 @@ state in a snapshot 12:
   ledger.periods.in_order: list[Period]
   ledger.periods.swept: int
   ledger.pay_pages: dict[str, PageRow]
+  ledger.plans.changes: list[PlanChange]
+  ledger.plans.files: dict[str, PlanFile]
+  ledger.books.journal: list[Transaction]
+  ledger.books.queue: list[str]
+  ledger.books.checked: dict[int, CheckedPage]
   users.lines: dict[str, str]
   Account:
   - until int
@@ -2512,6 +2531,12 @@ state in a snapshot 12:
   - retired bool
   - untimed Untimed | None
   - removed bool
+  Address:
+    street: str
+    building: str
+    postcode: str
+    town: str
+    country: str
   Adjustment:
   - tag adjustment
   - node str
@@ -2547,6 +2572,8 @@ state in a snapshot 12:
     paid: str
     due: str
     amount: str
+    from_unspent: str
+    group: str
   BanRow:
   - tag ban
   - node str
@@ -2571,6 +2598,14 @@ state in a snapshot 12:
   - send str | None
   - secrets_index int
   - secrets_lost bool
+  CheckedPage:
+  - sha256 str
+  - first str
+  - last str
+  - earned str
+  - back_pay str
+  - amount str
+  - drawn_in str
   Claim:
   - tag claim
   - node str
@@ -2642,6 +2677,16 @@ state in a snapshot 12:
   - findings Findings
   - cut_off list[int]
   - banned dict[str, int]
+  Entry:
+  - kind str
+  - owner str
+  - debit str
+  - credit str
+  - amount str
+  - payment str
+  - account str
+  - name str
+  - address Address | None
   Figures:
   - period str
   - gained_before int
@@ -2714,6 +2759,8 @@ state in a snapshot 12:
     unmeasured_ms: int
     points: int
     payable_points: int
+    excused_ms: int
+    group: str
     factor: str
     flagged: bool
     amount: str
@@ -2774,6 +2821,12 @@ state in a snapshot 12:
   - email_changed_at int | None
   - account_changed_at int | None
   - applied_index int
+  - holder str
+  - street str
+  - building str
+  - postcode str
+  - town str
+  - country str
   Page:
     lines: tuple[Line, ...]
     back_pay: tuple[BackPay, ...]
@@ -2800,6 +2853,9 @@ state in a snapshot 12:
   - maintenance_ms int
   - unmeasured_ms int
   - points int
+  - excused_ms int
+  - group str | None
+  - large_weight_ms str
   Payment:
     owner: str
     name: str
@@ -2811,6 +2867,12 @@ state in a snapshot 12:
     amount: str
     carried: str
     held: str
+    debt: str
+  PaymentFile:
+    format: str
+    name: str
+    execute_on: str
+    settings: str
   Payout:
   - total int
   - least int
@@ -2854,6 +2916,22 @@ state in a snapshot 12:
   - corrected_at int | None
   - expired_at int | None
   - applied_index int
+  PlanChange:
+  - tag plan
+  - serial int
+  - at int
+  - user str
+  - source str
+  - period str
+  - from int
+  - unit str
+  - plan str
+  - approval bool
+  - applied_index int
+  PlanFile:
+    unit: str
+    plan: str
+    approval: bool
   Policy:
     interval_ms: int
     reward: int
@@ -2906,6 +2984,22 @@ state in a snapshot 12:
   - latest tuple[bytes, ...]
   - last_miss bytes
   - points bytes
+  Transaction:
+  - tag transaction
+  - serial int
+  - at int
+  - date int
+  - user str
+  - action str
+  - currency str
+  - decimals int
+  - payout str
+  - page int
+  - key str
+  - reason str
+  - file PaymentFile | None
+  - content bytes
+  - applied_index int
   Unmeasured:
   - so_far int
   - first list[str]

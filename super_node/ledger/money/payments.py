@@ -14,7 +14,7 @@ from typing import Annotated, Any, Literal, TypeVar
 import msgspec
 from msgspec import Meta
 
-from super_node.ledger.field_types import Long, wide
+from super_node.ledger.field_types import MAX_LONG, Long
 from super_node.runtime.rules import Rules
 
 LAST_MS = 253_370_764_800_000  # 9999-01-01: Python has no dates after that year
@@ -22,7 +22,7 @@ LAST_MS = 253_370_764_800_000  # 9999-01-01: Python has no dates after that year
 # A decimal string with all of the currency's decimals, such as "12.50". It is exact at any size.
 Money = Annotated[str, Meta(pattern=r"^[0-9]{1,60}(\.[0-9]{1,36})?\Z")]
 Unsigned = Annotated[int, Meta(ge=0, le=2**63 - 1)]
-Huge = Annotated[int, Meta(ge=0)]  # it may exceed 64 bits: see field_types.wide
+Huge = Annotated[int, Meta(ge=0)]  # it may exceed 64 bits
 Signed = Annotated[int, Meta(ge=-(2**63), le=2**63 - 1)]
 Moment = Annotated[int, Meta(ge=0, le=LAST_MS)] | None
 Text = Annotated[str, Meta(max_length=256)]
@@ -129,7 +129,8 @@ class Page(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
         """Return the page as the ledger keeps it, without the names of the fields."""
         tables = _packed(Line, self.lines), _packed(BackPay, self.back_pay), _packed(Payment, self.payments)
         for row in tables[0]:
-            row[_WEIGHT_MS] = wide(row[_WEIGHT_MS])
+            if row[_WEIGHT_MS] > MAX_LONG:  # msgpack cannot hold it
+                row[_WEIGHT_MS] = str(row[_WEIGHT_MS])
         return bytes(memoryview(msgspec.msgpack.encode(tables)))
 
     @staticmethod

@@ -2,7 +2,7 @@
 computes the amounts and sends them in pages with PERIOD RECORD. PERIOD COMMIT completes the payout, and the
 ledger books it. A payout of what is owed begins with MONEY OWED instead, and has no period and no points.
 
-Every later run reads the recorded result with PERIOD PAGE, so it does not depend on later changes.
+Every later run reads the recorded result with MONEY PAGE, so it does not depend on later changes.
 """
 
 from __future__ import annotations
@@ -182,25 +182,41 @@ def has_pages(ledger: Ledger, name: str, sha256: str, pages: int) -> bool:
 
 
 @_admin(
-    "PERIOD PAGE name page [FULL]",
+    "PERIOD PAGE name page",
     kind=READ,
-    words=(4, 5),
+    words=4,
     slow=True,
     nested=False,
-    help="Returns a page of the recorded result of a period's payout as JSON",
+    help="Returns a page of the recorded result of a period's payout as JSON, with the fields of 0.9.0",
 )
-def read_page(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """A client of 0.9.0 does not say FULL. It knows no newer field, and would export without an approval."""
+def read_older_page(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """A client of 0.9.0 writes its payment files from these pages, and knows nothing of an approval."""
+    record, page = _recorded_page(ledger, words)
+    if ledger.plans.requires_approval(context.at_ms) and record.paid_at is None and record.undone is None:
+        booking.require_approval(ledger, context, book_of(ledger, words[2]))
+    return msgspec.json.encode(versioned.without_newer(page, Rules.PERIODS))
+
+
+@_admin(
+    "MONEY PAGE name page",
+    kind=READ,
+    words=4,
+    slow=True,
+    nested=False,
+    rules=Rules.BOOKS,
+    granted_with="period|page",
+    help="Returns a page of the recorded result of a payout of money as JSON",
+)
+def read_page(ledger: Ledger, _context: Context, words: Words) -> Reply:
+    return msgspec.json.encode(_recorded_page(ledger, words)[1])
+
+
+def _recorded_page(ledger: Ledger, words: Words) -> tuple[PayoutRecord, Page]:
     name, number = arguments.claim_id(words[2], "payout"), integer(words[3], "page", low=0)
     record = ledger.payout_records.get(name)
     if record is None or record.of_period is None or number >= record.of_period.pages:
         raise RefusedError(f"ERR payout '{name}' has no recorded page {number}")
-    page = Page.unpack(ledger.pay_pages[key(str(number), name)].content)
-    if arguments.options(words[4:], (), ("full",)):
-        return msgspec.json.encode(page)
-    if ledger.plans.requires_approval(context.at_ms) and record.paid_at is None and record.undone is None:
-        booking.require_approval(ledger, context, book_of(ledger, words[2]))
-    return msgspec.json.encode(versioned.without_newer(page, Rules.PERIODS))
+    return record, Page.unpack(ledger.pay_pages[key(str(number), name)].content)
 
 
 def _of_period(ledger: Ledger, raw_name: bytes) -> tuple[PayoutRecord, OfPeriod]:

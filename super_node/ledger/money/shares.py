@@ -84,7 +84,8 @@ class PeriodReader:
             by_owner.setdefault(part.owner, []).append(part)
         shares, divided = [], self.payable_parts(follower, figures)
         for owner, parts in by_owner.items():
-            sums: dict[str, Any] = {name: sum(int(getattr(each, name)) for each in parts) for name in _SUMMED}
+            sums: dict[str, Any] = {name: sum(getattr(each, name) for each in parts) for name in _SUMMED}
+            sums["weight_ms"] = sum(each.exact_weight_ms for each in parts)
             if full:
                 group = parts[0].group
                 sums["group"] = self._ledger.terms.of(follower.id).group if group is None else group
@@ -107,4 +108,4 @@ class PeriodReader:
             begin = part.until
 
 
-_SUMMED = ("weight_ms", "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "points")
+_SUMMED = ("up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "points")

@@ -14,7 +14,7 @@ import msgspec
 
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.terms import Terms
-from super_node.ledger.field_types import Long, Spans, Time, Wide, wide
+from super_node.ledger.field_types import MAX_LONG, Long, Spans, Time
 from super_node.ledger.measurement.uptime import Timesheet, Totals, overlap_ms
 from super_node.ledger.money.periods import Period, Periods
 from super_node.runtime.rules import Rules
@@ -44,7 +44,7 @@ class Part(msgspec.Struct, array_like=True, gc=False):
 
     owner: str
     until: Time
-    weight_ms: Wide = 0  # weight × time enrolled
+    weight_ms: Long = 0  # weight × time enrolled, up to MAX_LONG
     up_ms: Long = 0
     down_ms: Long = 0
     maintenance_ms: Long = 0
@@ -52,11 +52,22 @@ class Part(msgspec.Struct, array_like=True, gc=False):
     points: Long = 0
     excused_ms: Annotated[Long, Rules.BOOKS] = 0  # the part of the maintenance that was measured as down
     group: Annotated[str | None, Rules.BOOKS] = None  # the follower's at the part's end; None: not recorded
+    large_weight_ms: Annotated[str, Rules.LARGE_WEIGHTS] = ""  # the exact decimal if weight_ms cannot hold it
+
+    @property
+    def exact_weight_ms(self) -> int:
+        """The weight × the time enrolled, at any size."""
+        return int(self.large_weight_ms or self.weight_ms)
+
+    def add_weight_ms(self, more: int) -> None:
+        """Add to exact_weight_ms."""
+        total = self.exact_weight_ms + more
+        self.weight_ms, self.large_weight_ms = min(total, MAX_LONG), str(total) if total > MAX_LONG else ""
 
     def packed(self) -> tuple[object, ...]:
-        """Return the fields for a tally. Under older rules, it must not have those of Rules.BOOKS."""
+        """Return the fields for a tally. Under older rules, it must not have the last three."""
         fields = msgspec.structs.astuple(self)
-        return fields if self.excused_ms or self.group is not None else fields[:-2]
+        return fields[:-3] if fields[-3:] == (0, None, "") else fields
 
 
 class Figures(msgspec.Struct, array_like=True, gc=False):
@@ -166,7 +177,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
             figures.parts.append(Part(terms.owner, at_ms))
         part = figures.parts[-1]
         part.until = max(part.until, at_ms)
-        part.weight_ms = wide(int(part.weight_ms) + terms.weight * enrolled)
+        part.add_weight_ms(terms.weight * enrolled)
         part.group = terms.group if rules >= Rules.BOOKS else None
         part.up_ms += up
         part.down_ms += down

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 from super_node.ledger.money.payments import Line, Page, Payment, Sums
+from super_node.runtime.rules import Rules
 from tests.ledger.ledger_driver import Driver
 
 SHA256 = "a" * 64
@@ -52,9 +53,9 @@ def shares(book: Driver, period: int) -> list[dict[str, Any]]:
     return found
 
 
-def page(amount: str = AMOUNT) -> bytes:
+def page(amount: str = AMOUNT, weight_ms: int = 2**90) -> bytes:
     """Return a result that credits the amount to a service without an owner."""
-    figures = dict.fromkeys((*TIMES, "points", "payable_points"), 2**62) | {"weight_ms": 2**90}
+    figures = dict.fromkeys((*TIMES, "points", "payable_points"), 2**62) | {"weight_ms": weight_ms}
     line = Line(follower="a", owner="ann", **figures, factor="1", flagged=False, amount=amount)
     money = {"earned": amount, "carried": amount} | dict.fromkeys(("back_pay", "carried_in", "amount"), "0")
     payment = Payment(
@@ -78,6 +79,12 @@ def claim_points(book: Driver, name: str, period: int) -> dict[str, int]:
 def pay(book: Driver, name: str, period: int) -> dict[str, int]:
     """Make a period's whole payout, and return what it claims."""
     claimed = claim_points(book, name, period)
-    book.ok("PERIOD RECORD", name, SHA256, 0, page())
+    book.ok(
+        "PERIOD RECORD",
+        name,
+        SHA256,
+        0,
+        page() if book.rules >= Rules.LARGE_WEIGHTS else page(weight_ms=2**62),
+    )
     assert book.do("PERIOD COMMIT", name, SHA256, 1, TOTALS)["complete_at"]
     return claimed

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from functools import partial
-from itertools import groupby
+from itertools import groupby, pairwise
 from operator import attrgetter
 
 import msgspec
@@ -342,19 +342,16 @@ def export(ledger: Ledger, context: Context, words: Words) -> Reply:
     if sorted(prepared) != [*range(pages)]:
         raise RefusedError("ERR the run has not prepared these pages")
     booking.require_approval(ledger, context, book)
-    entries = [entry for _, page in prepared.values() for entry in page]
-    if len({each.owner for each in entries}) < len(entries):
-        raise RefusedError("ERR the run has prepared a payment twice")
-    for entry in () if book.is_imported else entries:
-        account = ledger.owners[entry.owner].account
-        if entry.account != account or not _may_export(book.payments[entry.owner], account):
+    rows, owners = [row for page in prepared.values() for row in page.accounts], ledger.owners
+    if any(first.owner >= second.owner for (first, _), (second, _) in pairwise(rows)):
+        raise RefusedError("ERR the pages must be prepared in order, and name each owner once")
+    for payment, account in () if book.is_imported else rows:
+        if account != owners[payment.owner].account or not _may_export(payment, account):
             raise _changed(book)
     name = book.opened.payout
     booking.post(ledger, context, journal.EXPORT, payout=name, key=run, file=file)
-    ledger.events.worked_on += len(entries)
-    ledger.audit(
-        context, "payout.export", None, {"name": name, "format": file.format, "payments": len(entries)}
-    )
+    ledger.events.worked_on += len(rows)
+    ledger.audit(context, "payout.export", None, {"name": name, "format": file.format, "payments": len(rows)})
     return 1
 
 

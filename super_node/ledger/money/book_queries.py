@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import islice
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -19,6 +19,7 @@ from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 ROWS_A_PAGE, _MAX_EXAMINED = 1000, 50_000
+_Row = TypeVar("_Row", Balance, BookedPayment)
 
 _read = partial(
     command,
@@ -71,7 +72,7 @@ def list_payments(ledger: Ledger, context: Context, words: Words) -> Reply:
     if owner:
         payments = [each.payments[owner] for each in payouts if owner in each.payments]
     elif "payout" in given:
-        payments = [payment for each in payouts for payment in each.payments.values()]
+        payments = book_of(ledger, given["payout"]).in_order
     if "latest" in given:
         payments = payments[-ROWS_A_PAGE:]
     cursor, page = _page(
@@ -121,7 +122,9 @@ def _payments(ledger: Ledger, payments: Iterable[BookedPayment]) -> list[dict[st
     return shown
 
 
-def _page(rows: list[Any], raw_cursor: bytes, fits: Any) -> tuple[int | None, list[Any]]:
+def _page(
+    rows: list[_Row], raw_cursor: bytes, fits: Callable[[_Row], object] | None
+) -> tuple[int | None, list[_Row]]:
     """Return the next cursor, and the rows that fit. A page may be empty although more rows follow."""
     begin = min(arguments.integer(raw_cursor, "cursor", low=0), len(rows))
     end = min(begin + _MAX_EXAMINED, len(rows))

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 import msgspec
 
@@ -49,8 +50,8 @@ class Balance(msgspec.Struct, gc=False):
 
 
 class BookedPayment(msgspec.Struct, gc=False):
-    """One transfer to an owner. changed: the transaction that has set its state. export: the latest one
-    that has it."""
+    """One transfer to an owner. changed: the transaction that has set its state. name: the owner's when
+    it was booked. export: the latest one that has it."""
 
     id: str
     payout: str
@@ -63,6 +64,13 @@ class BookedPayment(msgspec.Struct, gc=False):
     export: Transaction | None = None
 
 
+class PreparedPage(NamedTuple):
+    """A PREPARE transaction, and the account that it has for each payment."""
+
+    serial: int
+    accounts: list[tuple[BookedPayment, str]]
+
+
 class PayoutBook:
     """What the books know of a payout.
 
@@ -73,6 +81,7 @@ class PayoutBook:
     def __init__(self, opened: Transaction) -> None:
         self.opened = opened
         self.payments: dict[str, BookedPayment] = {}  # by owner
+        self.in_order: list[BookedPayment] = []
         self.states: Counter[str] = Counter()
         self.booked: list[Transaction] = []
         self.cancelled = 0
@@ -80,7 +89,7 @@ class PayoutBook:
         self.marking: dict[str, BookedPayment] = {}
         self.undone: Transaction | None = None
         self.approved: Transaction | None = None
-        self.prepared: dict[str, dict[int, tuple[int, list[Entry]]]] = {}
+        self.prepared: dict[str, dict[int, PreparedPage]] = {}
         self.exports: list[tuple[Transaction, list[int]]] = []
 
     @property
@@ -108,14 +117,14 @@ class PayoutBook:
     def complete_export(self, export: Transaction) -> None:
         """Take over the pages that the export's run has prepared. All other runs have lost."""
         pages = [page for _, page in sorted(self.prepared[export.key].items())]
-        self.prepared = {}
-        self.exports.append((export, [serial for serial, _ in pages]))
-        for _, entries in pages:
-            for entry in entries:
-                payment = self.payments[entry.owner]
-                payment.account, payment.name, payment.export = entry.account, entry.name, export
+        self.prepared, exported = {}, 0
+        self.exports.append((export, [each.serial for each in pages]))
+        for page in pages:
+            for payment, account in page.accounts:
+                payment.account, payment.export = account, export
                 if payment.state == DUE:
-                    self.set_state(payment, EXPORTED, export)
+                    payment.state, payment.changed, exported = EXPORTED, export, exported + 1
+        self.states.update({DUE: -exported, EXPORTED: exported})
 
 
 class CheckedPage(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -205,6 +214,7 @@ class Books:
         )
         book.payments[owner] = self._by_hash[payment.id[-HASH_DIGITS:]] = payment
         book.states[DUE] += 1
+        book.in_order.append(payment)
         self.payments.append(payment)
 
     def contradiction(self) -> str:
@@ -239,6 +249,9 @@ def _note(book: PayoutBook, transaction: Transaction, entries: Sequence[Entry]) 
         case journal.APPROVE:
             book.approved = transaction
         case journal.PREPARE:
-            book.prepared.setdefault(transaction.key, {})[transaction.page] = transaction.serial, [*entries]
+            accounts = [(book.payments[each.owner], each.account) for each in entries]
+            book.prepared.setdefault(transaction.key, {})[transaction.page] = PreparedPage(
+                transaction.serial, accounts
+            )
         case journal.EXPORT:
             book.complete_export(transaction)

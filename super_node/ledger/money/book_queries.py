@@ -126,8 +126,8 @@ def _page(
     rows: list[_Row], raw_cursor: bytes, fits: Callable[[_Row], object] | None
 ) -> tuple[int | None, list[_Row]]:
     """Return the next cursor, and the rows that fit. A page may be empty although more rows follow."""
-    begin = min(arguments.integer(raw_cursor, "cursor", low=0), len(rows))
-    end = min(begin + _MAX_EXAMINED, len(rows))
+    begin: int = min(arguments.integer(raw_cursor, "cursor", low=0), len(rows))
+    end: int = min(begin + _MAX_EXAMINED, len(rows))
     places = [*islice((at for at in range(begin, end) if fits is None or fits(rows[at])), ROWS_A_PAGE)]
     end = places[-1] + 1 if len(places) == ROWS_A_PAGE else end
     return end if end < len(rows) else None, [rows[at] for at in places]

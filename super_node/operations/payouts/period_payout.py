@@ -112,25 +112,14 @@ def pay_period(
             raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")
 
     # Claim the points, and record the amounts. Another run may have begun the payout under another plan.
-    plan = frozen_plan(payout)
-    result: Result | None = None
+    plan, result = frozen_plan(payout), None
     if not payout.complete_at:
-        claims = runs.all_claims(cluster, "PAYOUT", name, progress=progress)
-        is_valid = first and (first.inputs, first.plan, dict(_claims(first.result))) == (
-            _inputs(cluster, name),
-            plan,
-            dict(claims),
-        )
-        result = first.result if first and is_valid else settlement.compute(plan)
-        sha256 = record.sha256_of(record.encode(name, period.info, plan, result))
-        payout = record_result(cluster, name, sha256, result, progress)
-        result = result if payout.sha256 == sha256 else None  # another run has completed it first
+        payout, result = _complete(cluster, settlement, payout, first, progress)
 
     is_computed, result = result is not None, result or settlement.recorded(payout)
+    notes = run.note, runs.PAY_ONCE * (run.state == "continued"), _plan_note(settlement, settings, pool, plan)
     run = run._replace(
-        note=run.note
-        + runs.PAY_ONCE * (run.state == "continued")
-        + _plan_note(settlement, settings, pool, plan),
+        note="".join(notes),
         claims=_claims(result),
         claimed_before=(known.followers or 0) if known else 0,
         to_pay=run.state != "paid",
@@ -140,6 +129,23 @@ def pay_period(
     return with_books(
         cluster, PeriodPayout(name, run, period, plan, result, warnings, "", payout, is_computed)
     )
+
+
+def _complete(
+    cluster: Asker, settlement: Settlement, payout: Payout, first: _Computed | None, progress: Progress
+) -> tuple[Payout, Result | None]:
+    """Return the complete payout, and its result unless another run has recorded another one."""
+    name, plan = payout.name, frozen_plan(payout)
+    claims = dict(runs.all_claims(cluster, "PAYOUT", name, progress=progress))
+    is_valid = first is not None and (first.plan, dict(_claims(first.result))) == (plan, claims)
+    result = (
+        first.result
+        if first and is_valid and first.inputs == _inputs(cluster, name)
+        else settlement.compute(plan)
+    )
+    sha256 = record.sha256_of(record.encode(name, settlement.period.info, plan, result))
+    payout = record_result(cluster, name, sha256, result, progress)
+    return payout, result if payout.sha256 == sha256 else None
 
 
 class _Computed(NamedTuple):
@@ -162,6 +168,9 @@ def with_books(cluster: Asker, payout: PeriodPayout) -> PeriodPayout:
     if (books := read_payout_state(cluster, payout.name)) is None:
         return payout
     payments = read_payments(cluster, "PAYOUT", payout.name)
+    wanted = {each.owner: each.amount for each in payout.result.payments if each.amount.strip("0.")}
+    if wanted != {each.owner: each.amount for each in payments}:  # the ledger cannot check a result's hash
+        raise ClusterError(f"another run has recorded other amounts for payout {payout.name}: run this again")
     is_paid = bool(payout.recorded and payout.recorded.paid_at)
     warnings = [*payout.warnings, *money_list.payment_warnings(payout.result, payments, is_paid=is_paid)]
     return payout._replace(books=books, payments=payments, warnings=warnings)

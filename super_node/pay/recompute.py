@@ -35,7 +35,10 @@ def differences(settlement: Settlement, payout: Payout) -> list[str]:
     right = compute(plan, period.length_ms, shares, payees, recorded.back_pay).payments
     found, wanted = ({each.owner: _amounts(each) for each in rows} for rows in (recorded.payments, right))
     return [
-        *_excess(recorded.back_pay, settlement.back_pay(plan, settlement.earlier_payouts())),
+        *_excess(
+            _recomputable(settlement, payout, recorded.back_pay),
+            settlement.back_pay(plan, settlement.earlier_payouts()),
+        ),
         *(
             f"{owner} has {found.get(owner, 'no row')}, but the figures give {wanted.get(owner, 'no row')}"
             for owner in sorted({*found, *wanted})
@@ -62,8 +65,16 @@ def _as_recorded(
     return line if has_group and has_times and line.excused_ms <= share.excused_ms else share
 
 
+def _recomputable(settlement: Settlement, payout: Payout, back_pay: Sequence[BackPay]) -> list[BackPay]:
+    """Leave out the back pay of excused services if their period was corrected again after the payout began.
+    The excuse of another service lowers their part of the pool, and the earlier figures are not kept."""
+    periods = {each.period for each in back_pay} & settlement.corrected_since(payout.begun_at or 0)
+    excused = {(name, it.follower) for name in periods for it in settlement.shares(name) if it.maintenance_ms}
+    return [each for each in back_pay if (each.period, each.follower) not in excused]
+
+
 def _excess(recorded: Sequence[BackPay], due: Sequence[BackPay]) -> Iterator[str]:
-    """Less than what is due now is no fault: a later excuse adds to it, and the next payout has the rest."""
+    """Less than what is due now is no fault: a later excuse may add to it, for the next payout."""
     key = attrgetter("period", "follower", "owner")
     left = {key(each): exact(each.amount) for each in due}
     for each in recorded:

@@ -84,6 +84,11 @@ class Settlement:
         full = self.period_plan is not None
         return read_shares(self._cluster, period or self.period.name, self._progress, full=full)
 
+    def corrected_since(self, at_ms: int) -> set[str]:
+        """Return the periods that were corrected at or after a moment, and still have their figures."""
+        kept = (each for each in list_periods(self._cluster) if each.state != "expired")
+        return {each.name for each in kept if (each.corrected_at or 0) >= at_ms}
+
     def earlier_payouts(self) -> list[tuple[Payout, Sums]]:
         """Return the complete payouts of periods before this period's own, newest first."""
         return self._payouts()[1]

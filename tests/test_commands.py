@@ -60,6 +60,8 @@ OWN = (
     b"RAFT",
     b"FLEET",
     b"OWNER",
+    b"MONEY",
+    b"PLAN",
 )  # Redis does not have them
 
 

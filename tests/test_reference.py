@@ -33,12 +33,16 @@ from super_node.database import documents
 from super_node.database.client import new_client
 from super_node.database.report import Line
 from super_node.fleet.calendar import period_at
+from super_node.ledger.enrollment.owners import Address
+from super_node.ledger.money import journal
+from super_node.ledger.money.book_commands import Recipient
 from super_node.ledger.money.payments import BackPay, Page, Share
 from super_node.ledger.money.period_commands import Planned
+from super_node.ledger.money.plans import PlanFile
 from super_node.ledger.outbox import DayRow
 from super_node.machine import sessions
 from super_node.pay import record
-from super_node.pay.compute import Payee, compute
+from super_node.pay.compute import Payee, Result, compute
 from super_node.pay.plan import Plan
 from super_node.pay.reading import list_periods
 from super_node.raft import RaftNode
@@ -49,6 +53,7 @@ from super_node.web import pages
 from super_node.web.computations import WorkerAsker
 from super_node.web.metric_table import METRICS, PREFIX
 from tests.ledger.ledger_driver import Driver
+from tests.support.mongodb import need_mongod
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
@@ -133,14 +138,20 @@ OWNER SET a EMAIL a{round}@example.org / OWNER SET b / FOLLOWER SET tls OWNER a 
 FLEET APPLY other OWNER SET b / FLEET LEASE run 9 / FLEET APPLY run FOLLOWER SET tls OWNER b GROUP g
 FLEET ANNOUNCE a +1d 1h a WEEKLY UTC / FLEET ANNOUNCE b +1d 1h a GROUP g / FLEET WINDOWS / FLEET CANCEL b
 FLEET EXCUSE e{round} -1s now a FOLLOWER banned / FLEET EXCUSE no -1s now a FOLLOWER no / FLEET APPLY a GET a
-PERIOD LIST / PERIOD SHARES 2026-01 0 OUTAGES / {payout} / REWARD START p 1 all run / PERIOD PAGE p 0
+PERIOD LIST / PERIOD SHARES 2026-01 0 OUTAGES FULL / {payout} / REWARD START p 1 all run / PERIOD PAGE p 0
 NOTICE FAILING 0 / FOLLOWER SET tls OWNER a / NOTICE PAYMENTS 0 p
+PERIOD PAGE p 0 FULL / PLAN SHOW 2026-01 / MONEY BOOK / MONEY PAYOUT p / MONEY APPROVE p a / {export}
+MONEY RECONCILE DEBIT a {payment} / MONEY RETURN {payment} a / MONEY CONFIRM {payment} a
+MONEY ADJUST a 2 EUR a a{round} / MONEY MOVE a b 1 EUR a m{round} / MONEY OWED o {plan} run / REWARD UNDO o 0
+MONEY BALANCES 0 / MONEY PAYMENTS 0 / MONEY FIND {payment} / MONEY JOURNAL 0
 """
 FOLLOWERS = ("w", "web", "tls", "rpc", "gone", "banned", "spammer", "old")
+PLAN = Plan(currency="EUR", decimals=0, pool="9", min_measured_percent=0)
+ACCOUNT = "a@example.org"
 # These need a membership change, a fault or a users file, which the scenario does not have.
 NOT_PROVOKED = {
     *(f"RAFT {word}: OK" for word in ("ADD", "PROMOTE", "REMOVE", "TRANSFER")),
-    *("RAFT SNAPSHOT: ERR", "RAFT BACKUP: BUSY", "FLEET TEST: BUSY"),
+    *("RAFT SNAPSHOT: ERR", "RAFT BACKUP: BUSY", "FLEET TEST: BUSY", "MONEY APPROVE: OK"),
     "GET /api/v1/followers/{id}: address",
 }
 
@@ -268,29 +279,50 @@ def recorded_payout(node: RaftNode) -> list[str]:
     times = dict.fromkeys(("weight_ms", "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms"), 1)
     share = Share(follower="tls", owner="a", points=1, payable_points=1, **times)
     back_pay = BackPay(period="2026-01", follower="w", owner="a", paid="0", due="1", amount="1")
-    plan = Plan(currency="EUR", decimals=0, pool="9", min_measured_percent=0)
-    result = compute(plan, 1, [share], {"a": Payee("a", "Ann", "a@example.org", 1)}, [back_pay])
-    page = Page(tuple(result.lines), tuple(result.back_pay), tuple(result.payments))
+    result = compute(PLAN, 1, [share], {"a": Payee("a", "Ann", ACCOUNT, 1)}, [back_pay])
     period = list_periods(WorkerAsker(node.submit))[-1]
-    sha256 = record.sha256_of(record.encode("p", period.info, plan, result))
-    plan_json, page_json, totals = (
-        msgspec.json.encode(each).decode() for each in (plan, page, result.totals)
-    )
+    sha256 = record.sha256_of(record.encode("p", period.info, PLAN, result))
     return [
-        *(f"PERIOD START p 2026-01 {plan_json} run", "REWARD PAYOUT p 0"),
-        *(f"PERIOD RECORD p {sha256} 0 {page_json}", f"PERIOD COMMIT p {sha256} 1 {totals}"),
+        f"OWNER SET a ACCOUNT {ACCOUNT} TOWN Bonn COUNTRY DE",
+        f"PLAN SET 2026-01 {as_json(PlanFile(plan=as_json(PLAN)))}",
+        *(
+            f"PERIOD START p 2026-01 {as_json(PLAN)} run",
+            "REWARD PAYOUT p 0",
+            *recording("p", sha256, result),
+        ),
     ]
+
+
+def recording(name: str, sha256: str, result: Result) -> list[str]:
+    page = Page(tuple(result.lines), tuple(result.back_pay), tuple(result.payments))
+    return [
+        f"PERIOD RECORD {name} {sha256} 0 {as_json(page)}",
+        f"PERIOD COMMIT {name} {sha256} 1 {as_json(result.totals)}",
+    ]
+
+
+def as_json(value: object) -> str:
+    return msgspec.json.encode(value).decode()
+
+
+def payment_id(payout: str, owner: str) -> str:
+    return journal.identifier(journal.ID_LENGTH, payout, owner)
 
 
 def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
     port, joined = node.member.http_port, ask(node, "FOLLOWER PARDON w reason", "FOLLOWER JOIN w 1.0 a:1")[1]
     assert str(joined).startswith("OK "), joined
+    recipients = as_json([Recipient("a", ACCOUNT, "a", Address(town="Bonn", country="DE"))])
+    file = as_json(journal.PaymentFile("paypal", "p.csv", "2026-02-01", "{}"))
     text = SCENARIO.format(
         turn=joined.split()[1],
         url=f"http://127.0.0.1:{port}/health/live",
         port=port,
         round=number,
         payout=" / ".join(recorded_payout(node)),
+        export=f"MONEY PREPARE p run 0 {recipients} / MONEY EXPORT p run 1 0 {file}",
+        payment=payment_id("p", "a"),
+        plan=as_json(PLAN),
     )
     commands = re.split(" / |\n", text.strip())
     if "OK" not in comparison.seen["RAFT SNAPSHOT"]:
@@ -361,9 +393,36 @@ def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes
             assert sorted(indexes) == sorted(filter(None, expected))
 
 
+def test_the_documented_query_sums_what_was_paid(nodes: Nodes, server: Any) -> None:
+    need_mongod()
+    node, plan = nodes.leader(), Plan(currency="EUR", decimals=2, pool="0.00")
+    fates = {
+        "0.10": ["REWARD PAID {name}"],
+        "0.20": ["MONEY RETURN {id} a", "MONEY CONFIRM {id} a"],
+        "1.00": ["REWARD UNDO {name} 0"],
+        "2.00": ["REWARD PAID {name}", "MONEY RETURN {id} a"],
+        "4.00": [],
+    }
+    commands = [f"OWNER SET q ACCOUNT {ACCOUNT}", "MONEY ADJUST q 100 EUR a q"]
+    for amount, fate in fates.items():
+        name, result = f"q-{amount}", compute(plan, 1, (), {"q": Payee("q", "q", ACCOUNT, None, amount)})
+        commands += [f"MONEY OWED {name} {as_json(plan)} run", *recording(name, "0" * 64, result)]
+        commands += [each.format(name=name, id=payment_id(name, "q")) for each in fate]
+    *replies, read = ask(node, *commands, "MONEY JOURNAL 0")
+    assert not [each for each in replies if isinstance(each, hiredis.ReplyError)]
+    last = json.loads(read)["transactions"][-1]["serial"]
+    query = DATA["collections"]["journal"]["query"].strip()
+    pipeline = yaml.safe_load(query.removeprefix("db.journal.aggregate(").removesuffix(")"))
+    with new_client(server.uri) as client:
+        stored = client["reference"]["journal"]
+        eventually(lambda: stored.count_documents({}) >= last, "the stored journal", 10)
+        paid = {tuple(each["_id"].values()): str(each["paid"]) for each in stored.aggregate(pipeline)}
+    assert paid["q", "EUR"] == "0.30"
+
+
 def test_the_documented_routes_exist(nodes: Nodes) -> None:
     assert set(pages.PATHS) <= DATA["routes"].keys()
-    ask(nodes.leader(), "OWNER SET a", *recorded_payout(nodes.leader()))
+    ask(nodes.leader(), *recorded_payout(nodes.leader()))
     names = {"id": "w", "file": "style.css", "owner": "a", "payout": "p"}
     for path in DATA["routes"]:
         eventually(lambda path=path: get(nodes.leader(), path.format(**names)), path, 10)

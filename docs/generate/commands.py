@@ -15,6 +15,8 @@ OWN = {
     "OWNER": "Owner commands",
     "REWARD": "Reward commands",
     "PERIOD": "Period commands",
+    "PLAN": "Plan commands",
+    "MONEY": "Money commands",
     "INTERVAL": "Interval commands",
     "NOTICE": "Notice commands",
     "RAFT": "Raft commands",
@@ -51,8 +53,9 @@ _CONVENTIONS = """\
 ## Conventions
 
 In the syntax, upper-case words are keywords, `[…]` is optional, `|` separates alternatives, and `...` repeats
-the preceding arguments. Times are milliseconds since the Unix epoch unless stated otherwise. Amounts are
-integer points. In RESP2, a map arrives as a flat array of field names and values.
+the preceding arguments. Times are milliseconds since the Unix epoch unless stated otherwise. Points are
+integers, and amounts of money are decimal strings. In RESP2, a map arrives as a flat array of field names
+and values.
 
 A command's **kind** determines where it runs:
 
@@ -173,7 +176,8 @@ def _permission(command: Command) -> str:
         return "none"
     granting = [name for name, members in sorted(categories().items()) if command.shown_name in members]
     granting = ["admin"] if command.admin else [name for name in granting if name not in ("fast", "slow")]
-    rules = listed([code(f"+{command.shown_name}"), *(code(f"+@{name}") for name in granting)])
+    names = filter(None, (command.shown_name, command.granted_with, *(f"@{name}" for name in granting)))
+    rules = listed([code(f"+{name}") for name in names])
     pattern = "the keys" if command.keys != NO_KEY else _PATTERNS.get(command.reach)
     if command.calls is not None:
         pattern = "the script's commands and keys"

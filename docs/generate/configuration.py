@@ -96,6 +96,8 @@ def _type(kind: inspect.Type) -> str:
             return f"list of up to {most}; each: {_type(kind.item_type)}"
         case inspect.VarTupleType():
             return f"non-empty list; each: {_type(kind.item_type)}"
+        case inspect.DictType(value_type=inspect.StructType(fields=fields)):
+            return "map of names to maps with " + ", ".join(code(each.name) for each in fields)
         case inspect.DictType():
             return "map of numbers to numbers"
         case inspect.StructType():

@@ -111,12 +111,12 @@ shared:
       total: (integer) The number of followers to process
       run: (string) The `run` argument of the `REWARD START` that began the payout; otherwise empty
       undone: (integer or null) The number of followers that an undo has processed; null if no undo has begun
-      period: (string) The period that it pays. Only the payout of a period has this field and the next four
+      period: (string) The period that it pays; empty if it pays what is owed. Only a payout of money has this field and those below
       plan: (string) The frozen pay plan, as JSON
       sha256: (string) The SHA-256 of the payout's record file; empty until the payout is complete, and after a restore from its list
       pages: (integer) The number of pages of the recorded result
       totals: (string or null) JSON with `currency` and the amounts `budget`, `carried_in`, `back_pay`, `total`, `carried` and `remainder`
-      rules: (integer) The rules version under which the payout of a period began; absent before version 10
+      rules: (integer) The rules version under which the payout began; absent before version 10
 
 # The attributes of NodeStatus that differ from `shared.status`.
 NodeStatus:
@@ -132,7 +132,7 @@ NodeStatus:
 outputs:
   payout:
     notes: >-
-      `--json` prints one object. With a period, it has the fields from `period` on, in which amounts are decimal strings,
+      `--json` prints one object. With `--period` or `--owed`, it has the fields from `period` on, in which amounts are decimal strings,
       and `--csv` and `--xlsx` have one row for each owner.
     fields:
       payout: (string) The payout's name
@@ -141,19 +141,67 @@ outputs:
       since: (string or null) When the payout entered that state
       note: (string) The state as a sentence
       claimed_before: (integer) How many of the claims an earlier run has made
-      period: (string) The period's name. `from`, `until` and `timezone` describe it
+      period: (string or null) The period's name; null with `--owed`. `from`, `until` and `timezone` describe it
       serial: (integer) The Unix time at which the payout began, by which `restore` orders lists; 0 in a dry run
       plan: (object) The pay plan that was applied
       currency: (string) The currency
-      total: (string) The sum to pay. total + `carried` + remainder = `budget` + `carried_in`
+      total: (string) The sum to pay. total + `carried` + remainder = `budget` + `carried_in` − withheld debts
       remainder: (string) The part of the pool that nobody gets
       owners: (array) The `owner`, `account`, `amount` and other fields of each [payment](mongodb.md#payments)
       services: (array) Each of the [lines](mongodb.md#payments), with its `uptime_percent`
       corrections: (array) Each row of [back pay](mongodb.md#payments). `back_pay` is their sum
       sha256: (string or null) The hash of the record file; null in a dry run
       warnings: (array) What to check before paying
+      needs_approval: (boolean) Whether another user must approve the payout before its export
+      payments: (array) The payments with their ids and states, as in [`money payments`](#money-payments)
       payment_files: (object) The `files` that were written, the owners `left_out`, and `warnings`; only with such an option
-      statements: (object) The `directory`, the number of `statements`, the `record` and `warnings`; only with `--statements`
+      statements: (object) The `directory`, the number of `statements`, the files `record` and `anonymous`, and `warnings`; only with `--statements`
+  plan show:
+    notes: "`--json` prints one object."
+    fields:
+      period: (string) The period's name
+      plan: (object or null) The period's plan; null if the period has none
+      approval: (boolean) Whether the plan in force now requires a second user
+      set: (object or null) The plan's first period `from`, and `at`, `user` and `source` of its [change](mongodb.md#plans)
+      next_change: (string or null) The period with which another plan begins
+      warnings: (array) A warning if the nodes' config.yaml files have different plans
+  money balances:
+    notes: >-
+      `--json` prints `year` and the array `owners`, with one object for each owner and currency. Amounts are decimal
+      strings. With `--year`, `credited`, `owed`, `pending` and `paid` are the changes in that year.
+    fields:
+      owner: &payee (string) The owner's id, or `service:` and the id of a follower that has no owner
+      name: (string) The owner's name
+      currency: (string) The currency
+      credited: (string) Earnings, back pay, adjustments and moves. credited = owed + pending + paid
+      owed: (string) What the next payout includes; negative after a larger deduction
+      pending: (string) The payments that are due or exported
+      paid: (string) The payments that are paid
+      opening: (string) owed + pending at the beginning of the year; zero without `--year`
+      closing: (string) owed + pending at the end of the year, or now
+  money payments:
+    notes: "`--json` prints the array `payments`."
+    fields:
+      id: (string) The payment's id, which is its end-to-end id in a SEPA file
+      payout: (string) The payout's name
+      owner: (string) The owner's id
+      account: (string) The account. While the payment is due, it is the owner's current account
+      amount: (string) The amount, as a decimal
+      currency: (string) The currency
+      state: (`due`, `exported`, `paid`, `returned` or `cancelled`) The payment's [state](../guides/books.md#payment-states)
+      at: (string) When the payment entered that state
+      user: (string) Who has set that state
+      reason: (string) The reason for that state
+      file: (string or null) The latest payment file that has the payment
+  money reconcile:
+    notes: "`--json` prints one object. The exit code is 0 even if reports are not matched."
+    fields:
+      kind: (string) The ISO 20022 message
+      changes: (array) The `id`, `payout`, `owner`, `amount`, `currency`, `state`, `action` and `reason` of each changed payment
+      unmatched: (array) The bank's reports that were not recorded, each with `why`
+      known: (integer) How many payments already had the reported state
+      ignored: (integer) How many reports are about pending transfers or other income
+      dry_run: (boolean) Whether `--dry-run` was given
   rewards:
     notes: >-
       `--json` prints an object with `since`, `until` (the close of the last interval in MongoDB, or null) and
@@ -267,6 +315,14 @@ groups:
     [`super-node payout --period`](cli.md#payout) runs these commands for you; see the
     [payouts guide](../guides/payouts.md). Amounts of money are decimal strings. The commands that return JSON are not
     allowed in `MULTI` or `ONCE`.
+  PLAN: >-
+    The ledger keeps the pay plan of each period. [`super-node plan`](cli.md#plan) runs these commands for you; see
+    [Change the plan](../guides/payouts.md#change-the-plan).
+  MONEY: >-
+    These commands read and change [the books](../guides/books.md). [`super-node money`](cli.md#money) and
+    [`super-node payout`](cli.md#payout) run them for you. A large payout is booked in several log entries, and until
+    then the commands that depend on the books return `BUSY`. The commands that return JSON, and `MONEY RECONCILE`,
+    `MONEY PREPARE` and `MONEY EXPORT`, are not allowed in `MULTI` or `ONCE`.
   INTERVAL: An interval is one round of scoring. Intervals are numbered from 1.
   NOTICE: >-
     [`super-node notify`](cli.md#notify) uses these commands to read events from the ledger and to record what it has
@@ -665,20 +721,25 @@ commands:
     errors:
       ERR: An argument is invalid, or the payout was undone.
   REWARD PAID:
-    notes: The command is idempotent.
+    notes: >-
+      The command is idempotent. For a payout of money, it marks the exported payments as paid, or all due payments if no
+      file was exported. A repeated command also marks the payments that were exported since.
     reply: OK
     errors:
-      ERR: The payout is unknown, incomplete or undone, or began before release 0.3.0.
+      ERR: The payout is unknown, incomplete or undone, lacks a required approval, or began before release 0.3.0.
   REWARD UNDO:
     notes: >-
       Call the command repeatedly until `next` equals `total`. It is idempotent. After the first call, the payout cannot
-      be continued, and its name cannot be reused.
+      be continued, and its name cannot be reused. For a payout of money, the books reverse its credits, and cancel its
+      due and exported payments.
     arguments:
       from: *from
     reply: *batch
     fields: *batch_fields
     errors:
-      ERR: The payout is unknown or paid, or began before release 0.3.0, or `from` skips a batch.
+      ERR: >-
+        The payout is unknown, has a paid payment or is marked as paid, or began before release 0.3.0. Or a later payout
+        of a period exists, another payout of money is not complete, or `from` skips a batch.
   REWARD PAYOUTS:
     reply: "[map, ...]"
     reply note: The array is empty if the named payout is unknown.
@@ -696,6 +757,7 @@ commands:
     arguments:
       cursor: *json_cursor
       OUTAGES: Adds `outages`, those that the ledger keeps, with `follower`, `owner`, `from`, `until`, `code` and `reason`.
+      FULL: Adds `excused_ms` to a share that has excused time, and `group` to a share that has a group. Since 0.10.0.
     reply: page
     fields:
       page: >-
@@ -705,14 +767,19 @@ commands:
   PERIOD START:
     notes: >-
       `REWARD PAYOUT` then claims the period's points, `PERIOD RECORD` stores the amounts, and `PERIOD COMMIT` completes
-      the payout. The command is rejected if the period has another payout, or if another period's payout is unfinished.
+      the payout. The command is rejected if the period has another payout, or if another payout of money is not complete.
     arguments:
-      plan: The pay plan as JSON, up to 16 KiB. The ledger stores it without reading it.
+      plan: >-
+        The pay plan as JSON, up to 16 KiB. If the period has a plan, the payout gets that plan instead. Only a different
+        `pool` in the same currency is then taken over, and the audit trail records it. The reply has the plan that applies.
       run: As for `REWARD START`.
     reply: map
     fields: *payout
     errors: *invalid
   PERIOD RECORD:
+    notes: >-
+      The ledger rejects a payment that names an unknown owner, goes to another account than the owner's, earns more than
+      the plan's `cap`, or pays more than the owner is owed. The payments must be sorted by owner.
     arguments:
       sha256: &sha256 The SHA-256 of the payout's record file, in lower-case hexadecimal digits.
       page: The page's number, from 0.
@@ -720,6 +787,9 @@ commands:
     reply: OK
     errors: *invalid
   PERIOD COMMIT:
+    notes: >-
+      The totals must be the sums of the pages, in the plan's currency. The budget must not exceed the plan's pools, plus
+      the back pay that earlier budgets cover. The books then credit each owner, and each amount becomes a due payment.
     arguments:
       sha256: *sha256
       pages: The number of pages. All of them must have been stored with this hash.
@@ -728,10 +798,174 @@ commands:
     fields: *payout
     errors: *invalid
   PERIOD PAGE:
+    arguments:
+      FULL: >-
+        Includes the fields that release 0.10.0 has added. Without `FULL`, the command is also rejected while the payout
+        lacks a required approval.
     reply: page
     fields:
       page: (string) The JSON that `PERIOD RECORD` has stored
     errors: *invalid
+
+  PLAN SET:
+    notes: The command is idempotent. It is rejected if the plan would change for a period that has a payout.
+    arguments:
+      period: The name of a period that has begun or is planned.
+      file: >-
+        JSON with `unit` (`month`, `week` or `day`), `approval` (a boolean) and `plan`. `plan` is a string that contains
+        the plan as JSON, as [`plan show --json`](cli.md#plan-show) prints it.
+    reply: OK
+    errors: *invalid
+  PLAN SHOW:
+    reply: plan
+    fields:
+      plan: >-
+        (string) JSON with `period`, `change` (as in [`plans`](mongodb.md#plans), or null), `next_period` (with which
+        another plan begins, or null), `approval` (whether it is required now), `configured` (the latest `payouts` that a
+        majority of the members has had) and `differing` (the members whose config.yaml differs from that)
+    errors: *invalid
+
+  MONEY BALANCES:
+    arguments:
+      cursor: *json_cursor
+      OWNER id: Only this owner's balances.
+      OWED: Only the balances in which `owed` is not zero.
+    reply: page
+    fields:
+      page: >-
+        (string) JSON with `cursor`, `decimals` (by currency) and `balances`. Each balance has `owner`, `currency`,
+        `credited`, `owed`, `pending` and `paid`
+    errors: *invalid
+  MONEY PAYMENTS:
+    arguments:
+      cursor: *json_cursor
+      OPEN: Only the payments that are due or exported.
+      LATEST: Only the latest 1000 payments.
+    reply: page
+    fields:
+      page: >-
+        (string) JSON with `cursor` and `payments`. Each payment has the fields of
+        [`money payments`](cli.md#money-payments), the `action` that has set its state, and `recipient`. That is the array
+        for `MONEY PREPARE`, or null if no new file may have the payment
+    errors: *invalid
+  MONEY FIND:
+    arguments:
+      payment: &payment_id A payment's id. Only its last 16 characters count, in either case.
+    reply: page
+    fields:
+      page: (string) JSON as from `MONEY PAYMENTS`
+    errors: *invalid
+  MONEY PAYOUT:
+    reply: payout
+    fields:
+      payout: >-
+        (string) JSON with `states` (the number of payments in each), `fingerprint`, `lacks_approval`, and the
+        [transactions](mongodb.md#journal) `opened`, `approved` and `exports`. The JSON is `null` if the books do not have
+        the payout
+    errors: *invalid
+  MONEY JOURNAL:
+    arguments:
+      cursor: *json_cursor
+      last: The serial number of the last transaction to return.
+    reply: page
+    fields:
+      page: >-
+        (string) JSON with `cursor` and `transactions`, as in [`journal`](mongodb.md#journal). Each entry is an array of
+        its fields' values
+    errors: *invalid
+  MONEY ADJUST:
+    notes: A deduction may exceed the balance. The next payouts then withhold the rest.
+    arguments:
+      amount: A decimal other than zero, such as `12.50` or `-3`.
+      id: &entry_id 1 to 128 printable ASCII characters. `MONEY ADJUST` and `MONEY MOVE` share their ids among all owners.
+    reply: owed
+    fields:
+      owed: (string) What the owner is owed now
+    errors:
+      ERR: >-
+        An argument is invalid, the owner is unknown, or the id was used for another entry. A deduction is also rejected
+        while a payout of money is not complete.
+  MONEY MOVE:
+    arguments:
+      from: An owner's id, or `service:` and the id of a follower that has no owner.
+      amount|ALL: A part of what `from` is owed. A negative amount moves a debt.
+      id: *entry_id
+    reply: amount
+    fields:
+      amount: (string) The amount that was moved
+    errors:
+      ERR: >-
+        An argument is invalid, an owner is unknown, the amount exceeds the balance, the id was used for another entry, or
+        a payout of money is not complete.
+  MONEY CONFIRM:
+    notes: The command is idempotent. A payout is marked as paid once it has a paid payment, and none that is due or exported.
+    arguments:
+      payment: *payment_id
+    reply: OK
+    errors:
+      ERR: The payment is unknown, or is returned or cancelled and no reason is given.
+  MONEY RETURN:
+    notes: The command is idempotent.
+    arguments:
+      payment: *payment_id
+    reply: OK
+    errors:
+      ERR: The payment is unknown or cancelled, or the reason is invalid.
+  MONEY RECONCILE:
+    notes: >-
+      The command is idempotent. It changes no payment that is returned or cancelled, and only `RETURN` changes a payment
+      that the bank has debited.
+    arguments:
+      DEBIT|REJECT|RETURN: "`DEBIT` marks the payments as paid, and the other two mark them as returned."
+      payment: *payment_id
+    reply: changed
+    fields:
+      changed: (integer) How many payments have changed
+    errors:
+      ERR: An argument is invalid, or a payment is unknown.
+  MONEY OWED:
+    notes: >-
+      `PERIOD RECORD` then stores the payments, and `PERIOD COMMIT` completes the payout. The payout claims no points and
+      credits nothing.
+    arguments:
+      plan: A pay plan as JSON. Only its `currency` and `decimals` count.
+      run: As for `REWARD START`.
+    reply: map
+    fields: *payout
+    errors:
+      ERR: An argument is invalid, or another payout of money is not complete.
+  MONEY APPROVE:
+    notes: The command is idempotent. The approval lapses if the account of a due payment changes.
+    arguments:
+      fingerprint: From `MONEY PAYOUT`. It covers each payment's owner, amount and account.
+    reply: OK
+    errors:
+      ERR: The payout is unknown or undone, this user has made it, or the fingerprint has changed.
+  MONEY PREPARE:
+    notes: The command is idempotent, and changes no payment. `MONEY EXPORT` completes the export.
+    arguments:
+      run: A new id for each export.
+      page: The page's number, from 0.
+      recipients: A JSON array of each payment's `recipient` from `MONEY PAYMENTS`.
+    reply: OK
+    errors:
+      ERR: An argument is invalid, the payout is unknown or undone, or a recipient has changed.
+  MONEY EXPORT:
+    notes: The command is idempotent. The due payments among the run's recipients become exported.
+    arguments:
+      pages: How many pages the run has prepared.
+      earlier: The number of `exports` in `MONEY PAYOUT`.
+      file: JSON, like `file` in [`journal`](mongodb.md#journal).
+    reply: recorded
+    fields:
+      recorded: (integer) 1 if this run's export is recorded; 0 if `earlier` is out of date
+    errors:
+      ERR: An argument is invalid, a page is missing, a recipient has changed, or the payout lacks a required approval.
+  MONEY BOOK:
+    notes: The leader also does this work by itself.
+    reply: left
+    fields:
+      left: (integer) How many payouts are not completely booked
 
   INTERVAL CURRENT:
     reply: map
@@ -770,7 +1004,8 @@ commands:
       | `ban` | A ban began | follower | when its cooldown ends | 1 for misses while it is `down` or `flapping`; 2 if it was already banned in this outage | `misses` or `spam` |
       | `ban over` | A ban ended, or a self-reporting follower may join again | follower | | as for its `ban` | |
       | `pardon` | An admin lifted a ban | follower | | | the reason |
-      | `payout`, `paid`, `undone` | A payout was completed, paid or undone | payout | | | its period, if it has one |
+      | `payout`, `paid`, `undone` | A payout was completed, paid or undone | payout | | | its period; `none` for a payout of what is owed; empty for a payout of points |
+      | `sent`, `returned` | One payment was paid after its payout was marked as paid, or was returned; `address` is the recipient | the owner's name | | | the amount, the currency and the payout, separated by spaces |
       | `excused` | Too many followers missed several intervals in a row | | interval | intervals in a row | the excuse |
       | `counted` | Misses count again | | interval | | |
       | `unmeasured` | Services cannot be measured | the [cause](../guides/notifications.md#services-that-cannot-be-measured) | affected services | probed services | up to five ids |
@@ -787,8 +1022,8 @@ commands:
       at: (integer) When the event happened
       kind: >-
         (`down`, `flapping`, `up`, `stable`, `certificate`, `warning`, `ban`, `ban over`, `pardon`, `payout`, `paid`,
-        `undone`, `excused`, `counted`, `unmeasured`, `measured`, `outbox`, `expired`, `account` or `email`) The kind
-        of event
+        `undone`, `sent`, `returned`, `excused`, `counted`, `unmeasured`, `measured`, `outbox`, `expired`, `account` or
+        `email`) The kind of event
       about: (string) The follower, payout, owner or cause; otherwise empty
       number: (integer) Depends on the kind; otherwise 0
       of: (integer) Depends on the kind; otherwise 0
@@ -833,7 +1068,9 @@ commands:
       turn_ms: (integer) The time between two of its turns
     errors: *invalid
   NOTICE PAYMENTS:
-    notes: Both lists are empty unless this is the completed payout of a period. A payee's rows can be on different pages.
+    notes: >-
+      Both lists are empty unless this is a complete payout of money. A payee's rows can be on different pages. Once the
+      payout is marked as paid, the first list leaves out the payments that are not paid.
     arguments:
       cursor: *cursor
       payout: The payout's name.
@@ -1128,7 +1365,7 @@ errors:
       shutting down or not a member.
     retry: Yes, preferably on another node.
   BUSY:
-    meaning: The command was not executed, because too many requests are in flight.
+    meaning: The command was not executed, because too many requests are in flight, or a large payout is being booked.
     retry: Yes, after a pause.
   INDETERMINATE:
     meaning: The leader was lost after it had accepted the command. The command may or may not have been executed.
@@ -1535,19 +1772,20 @@ collections:
       sha256:
       pages: (int32)
       rules: (int32)
-      totals: (object or null) The sums, once the payout is complete. total + carried + remainder = budget + carried_in
+      totals: (object or null) The sums, once the payout is complete. total + carried + remainder = budget + carried_in − withheld debts
       totals.currency: (string) The currency of all amounts
-      totals.budget: (string) The pool; without a pool, all that is earned and paid back
-      totals.carried_in: (string) What earlier payouts have carried
+      totals.budget: (string) The pools, what is earned without a pool, and the back pay that earlier budgets cover
+      totals.carried_in: (string) What the owners were owed before the payout
       totals.back_pay: (string) The part of the budget that pays for corrections to earlier periods
       totals.total: (string) The sum to pay
       totals.carried: (string) What is carried to the next payout
       totals.remainder: (string) The part of the pool that nobody gets
   payments:
-    for: each page of the result of a period's payout
+    for: each page of the result of a payout of money
     notes: >-
       Amounts are decimal strings, which are exact at any size. A page counts only if the payout has the same `sha256`.
-      `db.payments.aggregate({$unwind: "$payments"})` lists one document for each owner and payout.
+      These documents are the calculation, and they remain after an undo or a return. For what was paid, query
+      [`journal`](#journal).
     fields:
       _id: (object) The key
       _id.payout: &payout_name (string) The payout's name
@@ -1558,13 +1796,15 @@ collections:
       lines: (array) What each follower has earned for each of its owners
       lines[].follower: (string) The follower's id
       lines[].owner: &share_owner (string) The owner's id; empty if there was none
-      lines[].weight_ms: &weight_ms (int64) Weight × milliseconds enrolled
+      lines[].weight_ms: &weight_ms (int64 or string) Weight × milliseconds enrolled; a string of digits if it exceeds 64 bits
       lines[].up_ms: &up_ms (int64) Milliseconds up
       lines[].down_ms: &down_ms (int64) Milliseconds down
       lines[].maintenance_ms: &maintenance_ms (int64) Milliseconds in maintenance
       lines[].unmeasured_ms: &unmeasured_ms (int64) Milliseconds unmeasured
       lines[].points: &points (int64) Earned − penalties + adjusted
       lines[].payable_points: (int64) The points, not below zero, less those that another claim has taken
+      lines[].excused_ms: &excused_ms (int64) The part of the maintenance that was measured as down, and then excused
+      lines[].group: (string) The group whose budget pays the line; empty for the plan's own pool or rate
       lines[].factor: (string) The factor for its uptime, from 0 to 1
       lines[].flagged: (boolean) Whether too little of its time was measured
       lines[].amount: (string) The amount, rounded down
@@ -1575,17 +1815,93 @@ collections:
       back_pay[].paid: (string) What that line has got so far
       back_pay[].due: (string) What it earns with the corrected times
       back_pay[].amount: (string) The difference
-      payments: (array) What each owner gets. amount + carried = earned + back_pay + carried_in
-      payments[].owner: (string) The owner's id, or `service:` and the id of a follower that has no owner
+      back_pay[].from_unspent: (string) The part that the budget of the corrected period covers
+      back_pay[].group: (string) The group whose budget covers the rest; empty for the plan's own pool or rate
+      payments: (array) What each owner gets. amount + carried = earned + back_pay + carried_in − debt, but not below zero
+      payments[].owner: *payee
       payments[].name: (string) The owner's name at the time of the payout
       payments[].account: (string) Its account at that time; may be empty
       payments[].account_changed_at: (date or null) When the account changed, if that was after the period began
-      payments[].earned: (string) The exact sum of its lines, rounded down
+      payments[].earned: (string) The exact sum of its lines, rounded down, up to the plan's cap
       payments[].back_pay: (string) The sum of its back pay
-      payments[].carried_in: (string) What the previous payout has carried
+      payments[].carried_in: (string) Its balance before the payout, if that is above zero
+      payments[].debt: (string) Its balance before the payout, without the sign, if that is below zero
       payments[].amount: (string) The amount to pay
       payments[].carried: (string) What is carried to the next payout
       payments[].held: (string) Why it is carried, `no account` or `below minimum`; otherwise empty
+      applied_index: *index
+  journal:
+    for: each transaction of the books
+    notes: >-
+      A transaction is never changed. Each entry moves an amount from its `debit` account to its `credit` account. Amounts
+      are decimal strings; `$toDecimal` keeps 34 digits of them. This query returns what each owner was paid, less the
+      returned payments:
+    query: |
+      db.journal.aggregate([
+        {$unwind: "$entries"},
+        {$match: {$or: [{"entries.credit": "paid"}, {"entries.debit": "paid"}]}},
+        {$group: {
+          _id: {owner: "$entries.owner", currency: "$currency"},
+          paid: {$sum: {$multiply: [
+            {$toDecimal: "$entries.amount"},
+            {$cond: [{$eq: ["$entries.credit", "paid"]}, 1, -1]}]}}}}])
+    fields:
+      _id: &transaction (int64) The transaction's serial number, from 1 and without gaps
+      serial: *transaction
+      at: (date) When the transaction was made
+      date: (date) The moment for which it counts in a year's totals. A period's credits count at the period's end
+      user: (string) Who made it; `(ledger)` if the ledger has completed the books by itself
+      action: >-
+        (`open`, `import`, `book`, `approve`, `prepare`, `export`, `mark`, `settle`, `undo`, `cancel`, `confirm`, `return`,
+        `debit`, `reject`, `adjust` or `move`) `open` begins a payout, and `import` a payout from release 0.9.0 or from a
+        list; `book` has its entries. `mark` is `payout --paid`, with its entries in `settle`. `undo` has its entries in
+        `cancel`. `prepare` has the recipients of an `export`. `debit` and `reject` come from a bank's reply
+      currency: (string) The currency of all entries
+      decimals: (int32) The currency's decimals
+      payout: (string) The payout's name; may be empty
+      page: (int32) The page's number for `book` and `prepare`; otherwise 0
+      key: (string) The id of `adjust` and `move`, the run of `prepare` and `export`, or the fingerprint of `approve`
+      reason: (string) Why it was made; may be empty
+      file: (object or null) The payment file of an `export`
+      file.format: (string) `sepa`, `safe` or `paypal`
+      file.name: (string) The file's name, as the user gave it
+      file.execute_on: (string) The execution date, as in `2027-01-04`
+      file.settings: (string) JSON with the keys of `payouts` that the file depends on
+      entries: (array) The entries; may be empty
+      entries[].kind: >-
+        (`earned`, `back pay`, `reversed`, `adjustment`, `moved`, `carried`, `prepared`, `due`, `paid`, `returned` or
+        `cancelled`) The last four are a payment's new state. `reversed` takes back a credit of an undone payout.
+        `carried` takes over a balance from an imported payout. `prepared` moves no money
+      entries[].owner: *payee
+      entries[].debit: &book_account >-
+        (`owed`, `pending`, `paid`, `budget`, `adjustments` or `clearing`) The first three are the owner's accounts, and
+        the others are the payer's
+      entries[].credit: *book_account
+      entries[].amount: (string) The amount, above zero
+      entries[].payment: (string) The id of the payment that the entry changes; may be empty
+      entries[].account: (string) The recipient's payment account for `due` and `prepared`; otherwise empty
+      entries[].name: (string) The recipient's name for `due` and `prepared`; otherwise empty
+      entries[].address: (object or null) The recipient's postal address for `prepared`, if the owner has one
+      entries[].address.street: (string) The street; may be empty
+      entries[].address.building: (string) The building number; may be empty
+      entries[].address.postcode: (string) The postcode; may be empty
+      entries[].address.town: (string) The town
+      entries[].address.country: (string) The country's ISO 3166 code
+      applied_index: *index
+  plans:
+    for: each change of the pay plan
+    notes: A period has the plan with the latest `from` that is not after its beginning. Among those, the highest `serial` counts.
+    fields:
+      _id: &plan_serial (int32) The change's serial number, from 1
+      serial: *plan_serial
+      at: (date) When the plan was changed
+      user: (string) Who changed it; `(config.yaml)` for a change of the nodes' files
+      source: (`config.yaml` or `plan set`) Where the plan comes from
+      period: (string) The plan's first period
+      from: (date) When that period begins
+      unit: (`month`, `week` or `day`) The length of period that the plan's amounts are for
+      plan: (string) The plan as JSON; empty if there is no plan from that period on
+      approval: (boolean) Whether a second user must approve each payout
       applied_index: *index
   periods:
     for: each pay period, including the 35 that are planned
@@ -1620,6 +1936,8 @@ collections:
       parts[].maintenance_ms: *maintenance_ms
       parts[].unmeasured_ms: *unmeasured_ms
       parts[].points: *points
+      parts[].excused_ms: *excused_ms
+      parts[].group: (string or null) The follower's group at the span's end; null before rules version 10
       gained_before: (int64) The points of earlier periods, without the periods' losses
       cut: (object) The follower's running totals at the end of its latest span, which `restore` needs
       cut.at: (date) That moment
@@ -1684,4 +2002,9 @@ since:
     FLEET ANNOUNCE, FLEET APPLY, FLEET AUDIT, FLEET CANCEL, FLEET EXCUSE, FLEET HELP, FLEET LEASE, FLEET LIST, FLEET TEST,
     FLEET WINDOWS, FOLLOWER AUDIT, FOLLOWER RETIRE, FOLLOWER SET, OWNER HELP, OWNER LIST, OWNER SET,
     PERIOD COMMIT, PERIOD HELP, PERIOD LIST, PERIOD PAGE, PERIOD RECORD, PERIOD SHARES, PERIOD START,
+  ]
+  0.10.0: [
+    MONEY ADJUST, MONEY APPROVE, MONEY BALANCES, MONEY BOOK, MONEY CONFIRM, MONEY EXPORT, MONEY FIND, MONEY HELP,
+    MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE, MONEY RETURN,
+    PLAN HELP, PLAN SET, PLAN SHOW,
   ]

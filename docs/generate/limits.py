@@ -35,11 +35,11 @@ from super_node.ledger.measurement import (
     why,
     windows,
 )
-from super_node.ledger.money import period_payouts, periods, plans
+from super_node.ledger.money import book_commands, periods, plan_commands, plans
 from super_node.ledger.notification import notice_commands, notices
 from super_node.machine import scripts, sessions, strings, users
 from super_node.notify import mail_servers, messages, notifier
-from super_node.pay import paypal, safe, sepa
+from super_node.pay import bank_replies, paypal, safe, sepa
 from super_node.raft.worker import admin, forwarding, relay
 from super_node.security import pem, rights
 from super_node.security import users as users_file
@@ -128,7 +128,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Follower id", _longest(arguments._FOLLOWER_ID, b"a"), _REJECTED),
         ("Owner id", _longest(arguments._OWNER_ID, b"a"), _REJECTED),
         (
-            "Name of a payout; id of a claim, adjustment, window or correction",
+            "Name of a payout; id of a claim, adjustment, move, window or correction",
             _longest(arguments._CLAIM_ID, b"a"),
             _REJECTED,
         ),
@@ -204,7 +204,9 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Other rows", outbox.MOST_ROWS, "New rows for days, bans, outages and rejected claims are dropped"),
     ],
     "Pay": [
-        ("Pay plan, as JSON", _size(plans.MAX_PLAN_BYTES), "The payout is rejected"),
+        ("Pay plan, as JSON", _size(plans.MAX_PLAN_BYTES), _REJECTED),
+        ("Changes of the plan", plan_commands.MAX_CHANGES, "`plan set` is rejected"),
+        ("Recorded exports of one payout", book_commands.MAX_EXPORTS, "A further export is rejected"),
         (
             "Periods that are planned ahead",
             calendar.PLANNED - 1,
@@ -234,6 +236,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("config.yaml", _size(files.MAX_CONFIG_BYTES), _REJECTED),
         ("A certificate or key file", _size(pem.MAX_FILE_BYTES), _REJECTED),
         ("A payout's record, for `verify`", _size(verify.MOST_BYTES), _REJECTED),
+        ("A bank's reply, for `money reconcile`", _size(bank_replies.MOST_BYTES), _REJECTED),
     ],
     "Notifications": [
         ("Followers with a `FOLLOWER NOTIFY` address", notice_commands.MOST_ADDRESSES, _REJECTED),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from docs.generate.fields import DATA, field_table, of_entry
-from docs.generate.markdown import Blocks, code, link, table
+from docs.generate.markdown import Blocks, code, code_block, link, table
 from super_node.database.documents import EXPIRING, KEYS, TTL_KEY
 
 _INTRODUCTION = """\
@@ -34,6 +34,8 @@ def page() -> Blocks:
     for name, entry in collections.items():
         yield f"## {name}"
         yield f"One document for {entry['for']}. {entry.get('notes', '')}".strip()
+        if "query" in entry:
+            yield code_block(entry["query"].strip(), "js")
         yield field_table(of_entry(entry))
         yield "Indexes:\n\n" + "\n".join(f"- {each}" for each in _indexes(name))
 

@@ -111,7 +111,7 @@ payouts:
   # The time zone in which periods begin at midnight, such as `Europe/Berlin`.
   timezone: UTC
   # The currency in which owners are paid: an ISO 4217 code such as `EUR`, or a token's symbol such as `USDm`. A pay
-  # plan needs a currency, and a `pool`, a `rate` or both.
+  # plan needs a currency, and a `pool`, a `rate` or `budgets`.
   currency: null
   # The decimals of the currency's smallest unit, such as `18`. `null` uses those of the ISO 4217 code. Any other
   # currency needs this key.
@@ -126,17 +126,19 @@ payouts:
   # The factor, from 0 to 1, that a service earns from each uptime in percent on: `{90%: 0.5, 99.5%: 1}`. Below the
   # lowest step it earns nothing, so `{90%: 1}` is a threshold. With `null`, the factor is the uptime: 0.97 at 97%.
   steps: null
-  # The smallest amount that is paid to an owner. A smaller amount is carried to the next period.
+  # The smallest amount that is paid to an owner. A smaller balance is carried to the next payout. `payout --owed`
+  # ignores the minimum.
   minimum: "0"
   # A service is flagged and earns nothing if less than this percentage of its enrolled time was measured as up or
-  # down. Maintenance does not count as measured.
+  # down. Announced maintenance does not count as measured, but excused downtime does.
   min_measured_percent: 50
   # A budget of its own for the services of a group, with a `pool`, a `rate` or both, and optionally `steps`:
   # `{gold: {pool: 3000}, relays: {rate: 25}}`. The `pool` and `rate` above then pay all other services.
   budgets: null
   # The most that one owner earns in a period. The excess stays with you.
   cap: null
-  # Whether a second user must approve each payout before it is exported or marked as paid.
+  # Whether a second user must approve each payout before it is exported or marked as paid. It requires
+  # `security.users_file`.
   approval: false
   # For SEPA files: the holder of the account that pays.
   payer_name: null

@@ -161,6 +161,12 @@ def test_plain_commands_are_those_that_lookup_has_nothing_to_add_to() -> None:
                 assert str(found).startswith("ERR wrong number of arguments")
 
 
+def test_a_read_that_the_log_cannot_hold_is_sent_alone() -> None:
+    """Any other read that is pipelined with a write gets into the write's log entry."""
+    reads = [spec for spec in COMMANDS.values() if spec.kind is READ and not spec.nested]
+    assert [spec.name for spec in reads if spec.slow is not True] == []
+
+
 def test_a_command_is_described_once() -> None:
     with pytest.raises(ValueError, match="twice"):
         command("GET", READ, words=2, group="string", help="Another GET")(lambda _state, _words: None)

@@ -103,7 +103,9 @@ rewards:
   away_notice_s: 0
 
 # The pay periods and the pay plan. The leader writes its own `period` and `timezone` into the log, so a change of
-# these two takes effect after the leader has restarted. `super-node payout` reads the other keys.
+# these two takes effect after the leader has restarted. The keys from `currency` to `approval` are the
+# plan. A changed plan applies from the running period, once a majority of the nodes has restarted with it;
+# `super-node plan set` changes the plan without a restart. `super-node payout` reads the keys for payment files.
 payouts:
   # The length of a pay period: a calendar `month`, an ISO `week` from Monday, or a `day`. `monthly`, `weekly` and
   # `daily` mean the same.

@@ -109,6 +109,11 @@ def test_the_session_errors_are_those_in_the_source() -> None:
 
 # --- Against a running cluster ---
 
+
+def as_json(value: object) -> str:
+    return msgspec.json.encode(value).decode()
+
+
 # Sent again and again until every documented field and error has appeared. `quiet` never reports, `spammer`
 # is banned and pardoned, `banned` stays banned, `old` is retired, and the check of `web` always fails.
 SCENARIO = """
@@ -140,14 +145,15 @@ FLEET ANNOUNCE a +1d 1h a WEEKLY UTC / FLEET ANNOUNCE b +1d 1h a GROUP g / FLEET
 FLEET EXCUSE e{round} -1s now a FOLLOWER banned / FLEET EXCUSE no -1s now a FOLLOWER no / FLEET APPLY a GET a
 PERIOD LIST / PERIOD SHARES 2026-01 0 OUTAGES FULL / {payout} / REWARD START p 1 all run / PERIOD PAGE p 0
 NOTICE FAILING 0 / FOLLOWER SET tls OWNER a / NOTICE PAYMENTS 0 p
-PERIOD PAGE p 0 FULL / PLAN SHOW 2026-01 / MONEY BOOK / MONEY PAYOUT p / MONEY APPROVE p a / {export}
+MONEY PAGE p 0 / PLAN SHOW 2026-01 / MONEY BOOK / MONEY PAYOUT p / MONEY APPROVE p a / {export}
 MONEY RECONCILE DEBIT a {payment} / MONEY RETURN {payment} a / MONEY CONFIRM {payment} a
 MONEY ADJUST a 2 EUR a a{round} / MONEY MOVE a b 1 EUR a m{round} / MONEY OWED o {plan} run / REWARD UNDO o 0
-MONEY BALANCES 0 / MONEY PAYMENTS 0 / MONEY FIND {payment} / MONEY JOURNAL 0
+MONEY BALANCES 0 / MONEY PAYMENTS 0 / MONEY FIND {payment} / MONEY FIND {too_many} / MONEY JOURNAL 0
 """
 FOLLOWERS = ("w", "web", "tls", "rpc", "gone", "banned", "spammer", "old")
 PLAN = Plan(currency="EUR", decimals=0, pool="9", min_measured_percent=0)
 ACCOUNT = "a@example.org"
+SET_PLAN = f"PLAN SET 2026-01 {as_json(PlanFile(plan=as_json(PLAN)))}"
 # These need a membership change, a fault or a users file, which the scenario does not have.
 NOT_PROVOKED = {
     *(f"RAFT {word}: OK" for word in ("ADD", "PROMOTE", "REMOVE", "TRANSFER")),
@@ -284,7 +290,7 @@ def recorded_payout(node: RaftNode) -> list[str]:
     sha256 = record.sha256_of(record.encode("p", period.info, PLAN, result))
     return [
         f"OWNER SET a ACCOUNT {ACCOUNT} TOWN Bonn COUNTRY DE",
-        f"PLAN SET 2026-01 {as_json(PlanFile(plan=as_json(PLAN)))}",
+        SET_PLAN,
         *(
             f"PERIOD START p 2026-01 {as_json(PLAN)} run",
             "REWARD PAYOUT p 0",
@@ -299,10 +305,6 @@ def recording(name: str, sha256: str, result: Result) -> list[str]:
         f"PERIOD RECORD {name} {sha256} 0 {as_json(page)}",
         f"PERIOD COMMIT {name} {sha256} 1 {as_json(result.totals)}",
     ]
-
-
-def as_json(value: object) -> str:
-    return msgspec.json.encode(value).decode()
 
 
 def payment_id(payout: str, owner: str) -> str:
@@ -323,6 +325,7 @@ def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
         export=f"MONEY PREPARE p run 0 {recipients} / MONEY EXPORT p run 1 0 {file}",
         payment=payment_id("p", "a"),
         plan=as_json(PLAN),
+        too_many="a " * (journal.ENTRIES_A_PAGE + 1),
     )
     commands = re.split(" / |\n", text.strip())
     if "OK" not in comparison.seen["RAFT SNAPSHOT"]:
@@ -351,6 +354,13 @@ def add_upgraded_follower(comparison: Comparison) -> None:
     comparison.add("days", "", documents.row_document(DayRow.of(follower, 1))[1], BSON_TYPES)
 
 
+def add_unpaid_period(node: RaftNode, comparison: Comparison) -> None:
+    """Add an owner's page from before the scenario pays the closed period."""
+    ask(node, "OWNER SET a", SET_PLAN)
+    eventually(lambda: json.loads(get(node, "/api/v1/owners/a"))["ended"], "the closed period's amount", 10)
+    comparison.add("GET /api/v1/owners/{owner}", "", json.loads(get(node, "/api/v1/owners/a")))
+
+
 def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes, server: Any) -> None:
     comparison, rounds = Comparison(), count()
     responses = {
@@ -362,6 +372,7 @@ def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes
         **{f"GET {path}": fields for path, fields in responses.items() if fields},
     }
     add_upgraded_follower(comparison)
+    add_unpaid_period(nodes.leader(), comparison)
 
     def compare() -> bool:
         node = nodes.leader()

@@ -761,8 +761,8 @@ commands:
     reply: page
     fields:
       page: >-
-        (string) JSON with `cursor`, `total` (followers) and `shares`. Each share has the first nine fields of
-        [`lines`](mongodb.md#payments)
+        (string) JSON with `cursor`, `total` (followers) and `shares`. Each share has `follower`, `owner`, `weight_ms`, the
+        four times, `points` and `payable_points`, as in [`lines`](mongodb.md#payments)
     errors: *invalid
   PERIOD START:
     notes: >-
@@ -783,7 +783,7 @@ commands:
     arguments:
       sha256: &sha256 The SHA-256 of the payout's record file, in lower-case hexadecimal digits.
       page: The page's number, from 0.
-      json: An object with up to 500 each of `lines`, `back_pay` and `payments`, as in [MongoDB](mongodb.md#payments).
+      json: An object with up to 500 each of `lines`, `back_pay` and `payments`, as in [MongoDB](mongodb.md#payments). `weight_ms` may have any size, and there is no `large_weight_ms`.
     reply: OK
     errors: *invalid
   PERIOD COMMIT:
@@ -798,13 +798,12 @@ commands:
     fields: *payout
     errors: *invalid
   PERIOD PAGE:
-    arguments:
-      FULL: >-
-        Includes the fields that release 0.10.0 has added. Without `FULL`, the command is also rejected while the payout
-        lacks a required approval.
+    notes: >-
+      The command is for programs that were written for release 0.9.0; use `MONEY PAGE` instead. It is rejected while the
+      payout lacks a required approval.
     reply: page
     fields:
-      page: (string) The JSON that `PERIOD RECORD` has stored
+      page: (string) The JSON that `PERIOD RECORD` has stored, without the fields that release 0.10.0 has added
     errors: *invalid
 
   PLAN SET:
@@ -854,7 +853,8 @@ commands:
     reply: page
     fields:
       page: (string) JSON as from `MONEY PAYMENTS`
-    errors: *invalid
+    errors:
+      ERR: There are more than 500 ids.
   MONEY PAYOUT:
     reply: payout
     fields:
@@ -862,6 +862,11 @@ commands:
         (string) JSON with `states` (the number of payments in each), `fingerprint`, `lacks_approval`, and the
         [transactions](mongodb.md#journal) `opened`, `approved` and `exports`. The JSON is `null` if the books do not have
         the payout
+    errors: *invalid
+  MONEY PAGE:
+    reply: page
+    fields:
+      page: (string) The JSON that `PERIOD RECORD` has stored
     errors: *invalid
   MONEY JOURNAL:
     arguments:
@@ -1796,7 +1801,8 @@ collections:
       lines: (array) What each follower has earned for each of its owners
       lines[].follower: (string) The follower's id
       lines[].owner: &share_owner (string) The owner's id; empty if there was none
-      lines[].weight_ms: &weight_ms (int64 or string) Weight × milliseconds enrolled; a string of digits if it exceeds 64 bits
+      lines[].weight_ms: &weight_ms (int64) Weight × milliseconds enrolled, up to 2^63 − 1
+      lines[].large_weight_ms: &large_weight_ms (string) The exact value of `weight_ms` if it is larger; otherwise empty
       lines[].up_ms: &up_ms (int64) Milliseconds up
       lines[].down_ms: &down_ms (int64) Milliseconds down
       lines[].maintenance_ms: &maintenance_ms (int64) Milliseconds in maintenance
@@ -1931,6 +1937,7 @@ collections:
       parts[].owner: (string) The owner's id. If it is empty before the first owner was named, the span is that owner's
       parts[].until: (date) The span's end
       parts[].weight_ms: *weight_ms
+      parts[].large_weight_ms: *large_weight_ms
       parts[].up_ms: *up_ms
       parts[].down_ms: *down_ms
       parts[].maintenance_ms: *maintenance_ms
@@ -2005,6 +2012,6 @@ since:
   ]
   0.10.0: [
     MONEY ADJUST, MONEY APPROVE, MONEY BALANCES, MONEY BOOK, MONEY CONFIRM, MONEY EXPORT, MONEY FIND, MONEY HELP,
-    MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE, MONEY RETURN,
-    PLAN HELP, PLAN SET, PLAN SHOW,
+    MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
+    MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]

@@ -951,7 +951,7 @@ commands:
     arguments:
       run: A new id for each export.
       page: The page's number, from 0.
-      recipients: A JSON array of each payment's `recipient` from `MONEY PAYMENTS`.
+      recipients: A JSON array of each payment's `recipient` from `MONEY PAYMENTS`, sorted by owner. Send the pages in order.
     reply: OK
     errors:
       ERR: An argument is invalid, the payout is unknown or undone, or a recipient has changed.

@@ -13,7 +13,7 @@ from super_node.operations.payouts.periods import CURRENT, period_name
 from super_node.pay.books import PeriodPlan, read_period_plan
 from super_node.pay.compute import PlanError
 from super_node.pay.plan import Plan, file_of, in_words, plan_of, with_pool
-from super_node.pay.reading import list_periods
+from super_node.pay.reading import list_periods, read_groups
 from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.progress import Progress, quiet
@@ -133,6 +133,13 @@ def set_plan(
     update = PlanUpdate(before, file, [], differing_files(before))
     if before.change and before.change.approval and not file.approval:
         update.warnings.append(f"{source} lacks `approval: true`, so payouts no longer require a second user")
+    if local := [key for key in section if key.startswith(("payer_", "paypal_", "token"))]:
+        update.warnings.append(
+            f"these keys are not part of the plan, and stay in config.yaml: {', '.join(local)}"
+        )
+    groups = read_groups(cluster) if plan.budgets else set()
+    if unused := [each.group for each in plan.budgets or () if each.group not in groups]:
+        update.warnings.append(f"no service is in these groups: {', '.join(unused)}")
     period = next((each for each in periods if each.name == before.period), None)
     if not dry_run:
         cluster.ask("PLAN", "SET", before.period, msgspec.json.encode(file).decode())

@@ -11,8 +11,10 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
+from super_node.ledger.money.journal import RETURNED
 from super_node.ledger.money.payments import BackPay, Line, Share
 from super_node.pay import history, record
+from super_node.pay.books import read_payments, read_payout_state
 from super_node.pay.compute import Result
 from super_node.pay.history import Entry, History, Span
 from super_node.pay.movements import read_movements
@@ -82,6 +84,15 @@ class Facts:
         self._lines, self._back_pay = by_owner(result.lines), by_owner(result.back_pay)
         self._changes = self._past.changes()
         self.payments = {each.owner: each for each in result.payments}
+        booked = (
+            read_payments(cluster, "PAYOUT", name) if complete_at and read_payout_state(cluster, name) else []
+        )
+        self._returned_at = {each.owner: each.at for each in booked if each.state == RETURNED}
+        for each in booked:  # the owner may have replaced the account before the export
+            if each.account != (row := self.payments[each.owner]).account:
+                self.payments[each.owner] = msgspec.structs.replace(
+                    row, account=each.account, account_changed_at=None
+                )
         self.changes_from = known_from if known_from > period.begins_at else 0
         names |= self._past.names_then()
         self._movements = read_movements(cluster, period.name, plan.currency)
@@ -115,6 +126,7 @@ class Facts:
             self._outages.get(owner, {}),
             self._changes.get(owner, ()),
             self._movements.get(owner, ()),
+            self._returned_at.get(owner),
         )
 
 

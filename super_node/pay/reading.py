@@ -130,6 +130,7 @@ class Owners(Paged):
 class _Named(msgspec.Struct, gc=False):
     id: str
     name: str = ""
+    group: str = ""
 
 
 class _Fleet(Paged):
@@ -162,6 +163,11 @@ def read_names(cluster: Asker) -> dict[str, str]:
     """Return the followers' display names by id."""
     pages = ask_pages(cluster, _Fleet, "FLEET", "LIST")
     return {each.id: each.name or each.id for page in pages for each in page.followers}
+
+
+def read_groups(cluster: Asker) -> set[str]:
+    """Return the groups that have a follower."""
+    return {each.group for page in ask_pages(cluster, _Fleet, "FLEET", "LIST") for each in page.followers}
 
 
 def read_page(cluster: Asker, payout: Payout, number: int) -> Page:

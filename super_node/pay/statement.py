@@ -94,6 +94,7 @@ class Statement(NamedTuple):
     outages: Mapping[str, Sequence[Downtime]]
     changes: Sequence[Change]
     movements: Sequence[Movement] = ()
+    returned_at: int | None = None  # when its payment came back
 
     def unlisted_ms(self, line: Line) -> int:
         """Return how much of a line's downtime is not among the outages."""
@@ -195,7 +196,13 @@ class Renderer:
             ("Paid with this payout", -paid),
             ("Closing balance", before + earned - paid),
         ]
-        return self._sums_table((text, as_decimal(units, self._plan.decimals)) for text, units in rows)
+        html = self._sums_table((text, as_decimal(units, self._plan.decimals)) for text, units in rows)
+        if statement.returned_at is not None:
+            html += (
+                f"<p>This payment came back on {self._time(statement.returned_at)}. The amount is added to "
+                "your balance, and your next statement lists it.</p>"
+            )
+        return html
 
     def _why_less(self, statement: Statement) -> str:
         reasons = ((line.follower, self._calculation.why_less(line)) for line in statement.lines)

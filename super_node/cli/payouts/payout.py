@@ -200,6 +200,8 @@ def _pay_points(cluster: Asker, options: argparse.Namespace, known: Payout | Non
         print_json(run_as_json(name, result, warnings=uploaded) if uploaded else run_as_json(name, result))
     elif options.csv:
         print_csv(to_csv(_HEAD, result.claims))
+    elif known and known.pays_money:
+        print(printable(f"payout {name}: {result.note}"))
     else:
         _print_list(name, result, command_line(options.config, "payout", name))
     if options.xlsx is not None:

@@ -115,6 +115,8 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
         command = command_line(options.config, "payout", name)
         if payout.books and payout.books.lacks_approval and not options.approve:
             print(f"before the export, another user must run: {command} --approve")
+        elif options.approve:
+            print(f"to export it, add a file's option to: {command}")
         print(f"once the money is sent: {command} --paid\nto cancel the payout: {command} --undo")
 
 

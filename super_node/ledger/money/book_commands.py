@@ -111,7 +111,8 @@ def move(ledger: Ledger, context: Context, words: Words) -> Reply:
             raise RefusedError("ERR give two different owners")
         if not (0 < units <= owed or owed <= units < 0):
             raise RefusedError(
-                f"ERR {source} is owed {as_decimal(owed, decimals)} {currency}: move a part of that"
+                f"ERR {source} is owed {as_decimal(owed, decimals)} {currency}: no more than that can be "
+                "moved"
             )
         _post_by_hand(ledger, context, journal.MOVE, entries, currency, decimals, words[6:])
     return as_decimal(units, decimals)
@@ -186,6 +187,8 @@ def confirm(ledger: Ledger, context: Context, words: Words) -> Reply:
                 f"ERR payment {payment.id} is {payment.state}: give a reason if it was paid anyway"
             )
         booking.require_no_unfinished_payout(ledger)
+    if payment.state == DUE:
+        booking.require_approval(ledger, context, ledger.books.payouts[payment.payout])
     if payment.state != PAID:
         _settle(ledger, context, journal.CONFIRM, [payment], reason or "confirmed by hand")
     return OK

@@ -108,6 +108,7 @@ def _next_change(ledger: Ledger, period: Period) -> PlanChange | None:
     READ,
     words=3,
     reach=Reach.FLEET,
+    slow=True,
     nested=False,
     help="Returns the pay plan of a period as JSON",
 )
@@ -130,5 +131,8 @@ def show_plan(ledger: Ledger, context: Context, words: Words) -> Reply:
 def _period(ledger: Ledger, raw: bytes) -> Period:
     period = ledger.periods.named(raw.decode("latin-1"))
     if period is None:
-        raise RefusedError(f"ERR no period '{arguments.shown(raw)}' has begun or is planned: see PERIOD LIST")
+        raise RefusedError(
+            f"ERR no period '{arguments.shown(raw)}' has begun or is planned: `plan show` names the running "
+            "one"
+        )
     return period

@@ -14,7 +14,7 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.money.book_commands import Recipient
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, PAID, RETURNED, PaymentFile
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, EXPORTED, PAID, RETURNED, SETTLE, PaymentFile
 from super_node.operations.payouts import money_list, payment_files
 from super_node.operations.payouts.payment_files import (
     FORMATS,
@@ -95,6 +95,9 @@ def draft_files(
     }
     repeated = {name: each for name, each in latest.items() if not _is_reissued(request, each)}
     payment_files.check(request, settings, payout.plan, skip=repeated)
+    _refuse_replaced_accounts(
+        each for name in latest.keys() - repeated for each in payout.payments if _is_in(name, each)
+    )
     settled: dict[str, tuple[Order, Sequence[Transfer]]] = {
         name: (order, _transfers(each for each in payout.payments if _is_in(name, each))) for name in latest
     }
@@ -102,7 +105,13 @@ def draft_files(
     waiting = [each for each in payout.payments if each.file is None]
     files = payment_files.assemble(request, order, _transfers(waiting), settled=settled)
     files.export.left_out.extend(
-        LeftOut(each.owner, each.amount, f"it is {each.state}") for each in waiting if each.recipient is None
+        LeftOut(
+            each.owner,
+            each.amount,
+            f"it is {each.state}" + "; `payout NAME --owed` pays it" * (each.state == RETURNED),
+        )
+        for each in waiting
+        if each.recipient is None
     )
     unrecorded = [
         _file(request, order, name) for name, its in files.transfers.items() if its and name not in repeated
@@ -111,13 +120,14 @@ def draft_files(
         why = (
             "an account has changed since the approval" if books.approved else "the plan requires an approval"
         )
+        fix = ". A cluster without users has only that one: create users, or set `approval: false`"
         raise PaymentFileError(
             f"no file was written, because {why}: a user other than {books.opened.user} must run `payout "
-            "NAME --approve`; then repeat this command"
+            "NAME --approve`; then repeat this command" + fix * (books.opened.user == "default")
         )
     if unrecorded and not books.exports:
         _recompute(cluster, payout, progress)
-    for name, each in latest.items():
+    for name, each in ((name, each) for name, each in latest.items() if files.transfers[name]):
         files.export.warnings.extend(
             _repeat_warnings(payout, _file(request, order, name), each, is_same=name in repeated)
         )
@@ -127,6 +137,21 @@ def draft_files(
             "file only if they have not"
         )
     return Draft(payout, request, files, unrecorded)
+
+
+def _refuse_replaced_accounts(reissued: Iterable[PaymentState]) -> None:
+    """A new file must not have such a payment, and without it, --paid would mark what was never sent."""
+    replaced = [
+        f"{each.owner} ({each.id})"
+        for each in reissued
+        if each.recipient is None and (each.state == EXPORTED or each.action == SETTLE)
+    ]
+    if replaced:
+        raise PaymentFileError(
+            f"these accounts were replaced after the export: {money_list.some(replaced)}. If the bank has "
+            "not executed the first file, run `money return PAYMENT --reason TEXT` for each, and repeat this "
+            "command; `payout NAME --owed` then pays them"
+        )
 
 
 def _is_reissued(request: FileRequest, export: Transaction) -> bool:
@@ -173,10 +198,8 @@ def _repeat_warnings(
     payout: PeriodPayout, file: PaymentFile, earlier: Transaction, *, is_same: bool
 ) -> Iterator[str]:
     assert earlier.file is not None
-    first = f"{earlier.file.name}, which {earlier.user} wrote on {utc_minute(earlier.at)}"
-    yield (
-        f"{file.name} {'repeats' if is_same else 'replaces'} {first}: have the bank execute only one of them"
-    )
+    first = f"the export that {earlier.user} made on {utc_minute(earlier.at)} ({earlier.file.name})"
+    yield f"{file.name} {'repeats' if is_same else 'replaces'} {first}: the bank must execute it only once"
     if is_same and file.settings != earlier.file.settings:
         yield f"{file.name} keeps the payer's details of that export: --reissue takes those of config.yaml"
     changed = [

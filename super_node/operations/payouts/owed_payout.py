@@ -15,7 +15,7 @@ from super_node.pay.books import read_balances
 from super_node.pay.compute import Payee, Result, compute
 from super_node.pay.money import display, to_money
 from super_node.pay.plan import Plan
-from super_node.pay.reading import Period, find_payout, frozen_plan, read_owners
+from super_node.pay.reading import Period, find_payout, frozen_plan, list_periods, read_owners
 from super_node.pay.record import sha256_of
 from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError
@@ -84,6 +84,7 @@ def _plan(cluster: Asker, settings: PayoutSettings, typed: str | None) -> Plan:
 
 def _owed(cluster: Asker, plan: Plan, typed: Collection[str]) -> tuple[Result, list[str]]:
     """Return the payments, and a warning about the balances that have no account to go to."""
+    since = next((each.begins_at for each in list_periods(cluster) if each.payout), 0)  # as in that payout
     owners = {each.id: each for each in read_owners(cluster)}
     wanted, payees, stuck = {owner_id(owners.values(), each) for each in typed}, {}, []
     for balance in read_balances(cluster, "OWED"):
@@ -92,7 +93,8 @@ def _owed(cluster: Asker, plan: Plan, typed: Collection[str]) -> tuple[Result, l
             continue
         amount, owner = to_money(units, plan.decimals), owners.get(balance.owner)
         if owner and owner.account:
-            payees[owner.id] = Payee(owner.id, owner.name, owner.account, None, amount)
+            changed_at = owner.account_changed_at if (owner.account_changed_at or 0) >= since else None
+            payees[owner.id] = Payee(owner.id, owner.name, owner.account, changed_at, amount)
         else:
             stuck.append(f"{balance.owner} ({display(amount)})")
     advice = "give each an account, or use `money move`"

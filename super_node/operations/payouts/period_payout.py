@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from super_node.ledger.money.journal import OPEN_STATES
 from super_node.ledger.money.payments import ROWS_A_PAGE, Page
 from super_node.operations.payouts import money_list, payment_files, runs
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
@@ -173,7 +174,10 @@ def with_books(cluster: Asker, payout: PeriodPayout) -> PeriodPayout:
         raise ClusterError(f"another run has recorded other amounts for payout {payout.name}: run this again")
     is_paid = bool(payout.recorded and payout.recorded.paid_at)
     warnings = [*payout.warnings, *money_list.payment_warnings(payout.result, payments, is_paid=is_paid)]
-    return payout._replace(books=books, payments=payments, warnings=warnings)
+    run = payout.run
+    if payments and not any(each.state in OPEN_STATES for each in payments):  # all have come back
+        run = run._replace(to_pay=False)
+    return payout._replace(run=run, books=books, payments=payments, warnings=warnings)
 
 
 def _preview(

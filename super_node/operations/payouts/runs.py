@@ -11,7 +11,8 @@ import msgspec
 from super_node.ledger.money.journal import CANCELLED, DUE, EXPORTED
 from super_node.operations.payouts.periods import period_name
 from super_node.pay.books import finish_booking, read_payout_state
-from super_node.pay.reading import Payout, as_payout, find_payout, list_payouts
+from super_node.pay.money import display
+from super_node.pay.reading import Payout, as_payout, find_payout, list_payouts, totals_of
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import counted, utc_minute
 from super_node.runtime.progress import Progress, quiet
@@ -70,8 +71,14 @@ def undo(cluster: Asker, name: str, period: str | None = None, progress: Progres
     if known and known.state == "undone":
         note = f"undone since {utc_minute(since_ms)}, nothing given back now"
         return Run("undone", since_ms, note, claims, repeated=True)
-    money = ", and its payments cancelled" * bool(known and known.totals)
-    return Run("undone", since_ms, f"undone, {sum_in_words(claims)} given back{money}", claims)
+    done = (
+        [f"{sum_in_words(claims)} given back"]
+        if known is None or known.period or not known.pays_money
+        else []
+    )
+    if known and (totals := totals_of(known)):
+        done.append(f"payments of {display(totals.total, totals.currency)} cancelled")
+    return Run("undone", since_ms, ", ".join(["undone", *done]), claims)
 
 
 def undone_payouts(cluster: Asker, period: str) -> list[Payout]:

@@ -95,7 +95,7 @@ def test_a_returned_payment_goes_once_to_the_new_account(office: Office) -> None
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", NEW_IBAN)
     assert office.run("payout", "first", "--owed").code == 1
     for _ in range(2):
-        office.pay("again", "--owed", "--sepa", "again.xml")
+        assert NEW_IBAN in office.pay("again", "--owed", "--sepa", "again.xml")["warnings"][0]
     assert transfers("again.xml") == [(NEW_IBAN, "200.00")]
     assert office.run("payout", "once-more", "--owed").code == 1 and "once-more" not in office.ledger.payouts
 
@@ -153,7 +153,10 @@ def test_the_first_export_has_the_current_account_and_a_repeat_has_the_same_byte
     office.plan(POOL.replace("payer_name: Net", "payer_name: Web, payer_id: B123"))
     office.pay("first", "--sepa", "b.xml")
     assert Path("b.xml").read_bytes() == Path("a.xml").read_bytes()
-    office.pay("first", "--sepa", "c.xml", "--reissue")
+    assert office.run("payout", "first", "--sepa", "c.xml", "--reissue").code == 1  # --paid would cover Bob
+    shown(office, "money", "return", payments(office, "first", "id")["bob"], "--reason", "not uploaded")
+    office.pay("first", "--sepa", "c.xml", "--reissue", "--statements", "out")
+    assert all(each in Path("out/bob.html").read_text() for each in ("BE68...7034", "came back"))
     assert transfers("c.xml") == [(IBAN, "100.00")] and "B123" in Path("c.xml").read_text()
 
 
@@ -195,7 +198,7 @@ def test_after_an_export_the_undo_and_the_next_payout_ask_first(office: Office) 
 
 def test_a_bonus_is_paid_once_and_a_large_deduction_is_withheld(office: Office) -> None:
     assert [adjust(office, "ann", each) for each in ("12,50", "12.5", "13", "0.001")] == [0, 0, 1, 2]
-    assert (adjust(office, "bob", "-250", "other"), adjust(office, "nobody", "1", "third")) == (0, 1)
+    assert (adjust(office, "bob", "-250,00", "other"), adjust(office, "nobody", "1", "third")) == (0, 1)
     first = office.pay("first", "--period", office.day(), "--statements", "out")
     assert amounts(first) == {"ann": "112.50", "bob": "0.00"}
     assert verify(Path("out/payout.json").read_bytes()).sha256 == first["sha256"]
@@ -356,6 +359,7 @@ def test_a_second_user_approves_and_a_new_account_needs_approval_again(office: O
     assert [export(), *(office.run("payout", "first", each).code for each in ("--paid", "--approve"))] == [
         1
     ] * 3
+    assert office.run("money", "confirm", payments(office, "first", "id")["ann"]).code == 1
     assert "approved" in office.cluster.do.machine.read([b"PERIOD", b"PAGE", b"first", b"0"], 0)
     for account in (NEW_IBAN, None):
         with logged_in(office, "treasurer"):

@@ -33,6 +33,8 @@ def take_books(
             ledger.payout_records[name] = msgspec.structs.replace(ledger.payout_records[name], undone=0)
     books.checked.clear()  # balances may have changed since these pages were checked
     complete_books(ledger, context)
+    for currency, unowned in books.unowned.items():  # a first owner is written before its transaction
+        booking.pass_to_owners(ledger, context, currency, [*unowned])
 
 
 def _continuation(known: Sequence[_Row], later: Iterable[_Row]) -> list[_Row]:

@@ -9,12 +9,14 @@ from math import inf
 
 from super_node.raft.core.state import CoreOptions, Role
 from tests.proof.simulation import sites
+from tests.proof.simulation.cashier import Cashier
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.cold_starts import ColdStarts
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.faults import has_small_windows, has_time_to_test
 from tests.proof.simulation.machines import Machines
 from tests.proof.simulation.projector import Mongo
+from tests.proof.simulation.restore import restored
 from tests.proof.simulation.services import Services
 from tests.proof.simulation.turns import Turns
 
@@ -28,6 +30,7 @@ class Aftermath(Turns):
     machines: Machines
     mongo: Mongo | None
     services: Services
+    cashier: Cashier
     cold_starts: ColdStarts
     step: Callable[[], None]
     describe: Callable[[], str]
@@ -67,7 +70,9 @@ class Aftermath(Turns):
                 self._expect_pay(opened, limit)
                 if not cut_off:
                     self._expect_pay_behind_a_broken_link(limit)
+            self.cashier.is_closed = True
             self._expect_closed_periods(limit)
+            self._until(lambda: not self.machines.books.money.is_booking, limit, "end of the booking")
             self._expect_projection(self.machines.last_index, limit)
         if self.cold_starts.faulty:
             self.cold_starts.correct_clocks()
@@ -191,6 +196,16 @@ class Aftermath(Turns):
         if self.mongo is not None:
             self.mongo.check_rows(newest.ledger)
             self.mongo.check_times()
+            self._check_money(self.mongo)
+
+    def _check_money(self, mongo: Mongo) -> None:
+        """MongoDB has the books, and a restore of the first snapshot gets them back."""
+        money, backup = self.machines.books.money, self.machines.backup
+        if money.transactions and money.index <= mongo.checkpoint and not money.is_booking:
+            money.check_documents(mongo.tables)
+            if backup:
+                money.compare(restored(backup, mongo, self.machines.model.at_ms), "after a restore")
+                money.cases["books restored"] += 1
 
     def _expect_peace(self) -> None:
         """Everybody is up, also who was removed, and thinks perhaps that he is a voter: the leader stays

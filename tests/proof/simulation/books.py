@@ -15,6 +15,7 @@ from super_node.ledger.points.claims import Adjustment, Claim, PayoutClaim
 from super_node.ledger.points.policy import Policy
 from super_node.machine.machine import Machine
 from tests.proof.simulation.checker import violated
+from tests.proof.simulation.money import Money
 from tests.proof.simulation.office import Office
 from tests.proof.simulation.periods import Periods
 from tests.proof.simulation.process import Happenings
@@ -68,6 +69,7 @@ class Books:
     times: Times = field(init=False)
     office: Office = field(init=False)
     periods: Periods = field(init=False)
+    money: Money = field(init=False)
     verdicts: Verdicts = field(default_factory=Verdicts)
     before: dict[str, Standing] = field(default_factory=dict)  # the banned and gone ones, before the entry
     absent: set[str] = field(default_factory=set)  # those of them that can have no turns
@@ -78,6 +80,7 @@ class Books:
         self.times = Times(self.roster, self.terms)
         self.office = Office(self.terms, self.roster, self.times)
         self.periods = Periods(self.times)
+        self.money = Money(self.office, self.verdicts.cases)
 
     def take(
         self, machine: Machine, commands: list[list[bytes]], at_ms: int, voters: tuple[int, ...]
@@ -98,6 +101,7 @@ class Books:
             self.roster.take(words, at_ms, self.terms.rules)
             self.times.take(words, at_ms, machine.ledger.timeline.began)
             self.periods.take(words, at_ms)
+            self.money.take(words)
         if any(words[0] in (b"FOLLOWER", b"~BY") for words in commands):
             self.terms.compare(machine)
         self.office.compare(machine.ledger, machine.applied_index)
@@ -120,6 +124,7 @@ class Books:
             self._timesheet(machine, touched, at_ms, {turn[1] for turn, _ in self.judged_at[judged:]})
         if summary := state.intervals.closed.get(self.summed_up + 1):
             self._sum_up(summary)
+        self.periods.note_undone(state)
         for row in reversed(state.outbox.rows):
             if row.applied_index != index:
                 break
@@ -133,6 +138,7 @@ class Books:
                 violated(f"after {index} the sums of {each.id} are {each}, but its outcomes give {sums}")
             self.periods.note_points(each.id, at_ms, sums.earned - sums.penalties + sums.adjusted)
         self.periods.write(state, index, events, at_ms)
+        self.money.write(state, index, at_ms)
 
     def _hear(self, payload: str, at_ms: int) -> None:
         if payload.startswith("banned"):

@@ -43,6 +43,7 @@ class Machines:
         # What a key was from which moment on: an entry, and a command of it (reads may be passed on, and then
         # stand between two); LAST for what the entry has left.
         self.history: dict[bytes, list[tuple[Moment, Value]]] = {}
+        self.backup = b""  # the first snapshot
         self.listener: Callable[[str, str], None] = _nobody
         self.rules = FIRST  # of the newest entry that any machine has applied
         self.projected = 0
@@ -83,6 +84,7 @@ class Machines:
         """What the snapshot is of. A dump ends with the digest."""
         machine.ledger.check()
         self._compare(node, machine.applied_index, dump[-32:].hex())
+        self.backup = self.backup or dump
 
     def loaded(self, node: SimulatedNode, machine: Machine) -> None:
         """A machine from a snapshot is the one that the snapshot was taken of."""
@@ -221,6 +223,12 @@ def print_of(machine: Machine) -> Print:
         (len(ledger.terms.latest), len(ledger.terms.at_open), len(ledger.terms.checked)),
         (ledger.audit_trail.newest, ledger.fleet_lease),
         (len(ledger.periods.ends), ledger.periods.closed, len(ledger.payout_records)),
+        (
+            len(ledger.books.journal),
+            len(ledger.books.queue),
+            len(ledger.books.checked),
+            len(ledger.plans.changes),
+        ),
         ledger.outbox.projected_index,
         ledger.outbox.bytes,
         tuple(

@@ -1,23 +1,20 @@
 """Pay periods and their payouts, checked against the log without the ledger's arithmetic.
 
 A period closes once, in order, and after its end. Its figures are then exactly its part of each follower's
-time and points, and only a correction changes them. A period is paid once, and its recorded result is final.
+time and points, and only a correction changes them. A period has one payout that is not undone, and a
+recorded result is final.
 """
 
 from __future__ import annotations
 
 import json
-import random
 from collections import Counter, defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-import msgspec
-
 from super_node.commands import Words
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
-from super_node.ledger.money.payments import Sums
 from super_node.ledger.money.shares import PeriodReader
 from super_node.ledger.points.claims import PayoutClaim
 from super_node.ledger.state import Ledger
@@ -29,7 +26,6 @@ from tests.proof.simulation.times import Times, covered, ms_of
 
 TIMES = ("up_ms", "down_ms", "maintenance_ms", "unmeasured_ms")
 Figures = dict[tuple[str, str], Counter[str]]  # of one period, by follower and owner
-_SUMS = msgspec.json.encode(Sums(**dict.fromkeys(Sums.__struct_fields__, "0"))).decode()
 
 
 @dataclass(slots=True)
@@ -56,6 +52,7 @@ class Periods:
     held: defaultdict[str, list[tuple[int, Agreed]]] = field(default_factory=lambda: defaultdict(list))
     payouts: dict[str, str] = field(default_factory=dict)
     results: dict[str, str] = field(default_factory=dict)
+    undone: set[str] = field(default_factory=set)  # payouts
     unfinished: str = ""  # the payout that is begun and not complete
     _must_compare: bool = False
 
@@ -75,7 +72,17 @@ class Periods:
             # The ledger cannot divide a period that is not planned yet, as after a very long stop.
             since = min(at_ms, max(self.ends.values(), default=0))
             self.held[name].append((since, self.times.terms.latest.get(name, Agreed())))
-        self._must_compare |= words[0] in (b"PERIOD", b"~FINISH") or words[:2] == [b"FLEET", b"EXCUSE"]
+        self._must_compare |= words[0] in (b"PERIOD", b"~FINISH") or words[1:2] in (
+            [b"EXCUSE"],
+            [b"OWED"],
+            [b"UNDO"],
+        )
+
+    def note_undone(self, ledger: Ledger) -> None:
+        """An entry is applied, and its claims are not checked yet. An undo frees a payout's period."""
+        if self._must_compare:
+            self.undone = {name for name, each in ledger.payout_records.items() if each.undone is not None}
+            self.payouts = {period: name for period, name in self.payouts.items() if name not in self.undone}
 
     def note_points(self, name: str, at_ms: int, total: int) -> None:
         """An entry has left a follower with this many points, earned − penalties + adjusted."""
@@ -160,7 +167,8 @@ class Periods:
                 violated(f"the closed period {closed} has become {period}")
             if not period.expired_at:
                 self._compare_figures(closed, _figures(ledger, period.name), index)
-        self.unfinished = next((n for n, it in ledger.payout_records.items() if it.complete_at is None), "")
+        begun = (name for name, each in ledger.payout_records.items() if each.complete_at is None)
+        self.unfinished = next((name for name in begun if name not in self.undone), "")
         for name, record in ledger.payout_records.items():
             if record.of_period and (record.complete_at is not None or name in self.results):
                 self._compare_result(ledger, name, record.of_period.period, record.of_period.sha256)
@@ -183,18 +191,23 @@ class Periods:
             )
 
     def _compare_result(self, ledger: Ledger, name: str, period: str, sha256: str) -> None:
-        self._note_payout(name, period)
-        self.times.roster.cases["periods paid"] += name not in self.results
-        pages = [each.sha256 for each in ledger.pay_pages.values() if each.payout == name]
-        if pages != [sha256] or self.results.setdefault(name, sha256) != sha256:
+        if period:
+            self._note_payout(name, period)
+            self.times.roster.cases["periods paid"] += name not in self.results
+        pages = {each.sha256 for each in ledger.pay_pages.values() if each.payout == name}
+        if pages != {sha256} or self.results.setdefault(name, sha256) != sha256:
             violated(f"payout {name} has the result {sha256} and the pages {pages}, after {self.results}")
 
     def _note_payout(self, name: str, period: str) -> None:
-        if period not in self.closed or self.payouts.setdefault(period, name) != name:
+        if period not in self.closed or (
+            name not in self.undone and self.payouts.setdefault(period, name) != name
+        ):
             violated(f"{name} pays period {period}, after {self.payouts} of the closed {[*self.closed]}")
 
     def claim(self, claim: PayoutClaim) -> None:
         """A payout claims no more than the follower's owners have gained in its period."""
+        if claim.amount < 0 and claim.payout in self.undone:
+            return
         period = claim.payout.partition(".")[0]
         self._note_payout(claim.payout, period)
         shares = [each for (name, _), each in self.closed[period].figures.items() if name == claim.node]
@@ -214,19 +227,6 @@ class Periods:
             if times != [*closed.span, closed.at_ms] or _by_follower(found) != _by_follower(closed.figures):
                 violated(f"the period {closed} is {stored[name]} with {shares} in MongoDB")
             self.times.roster.cases["closed periods in MongoDB"] += 1
-
-    def typed(self, rng: random.Random) -> list[Words]:
-        """Return what a cashier sends next. Runs compete with other names and results, and break off."""
-        period = rng.choice([*self.ends][max(0, len(self.closed) - 2) : len(self.closed) + 1])
-        name, sha256 = f"{period}.{rng.choice('ab')}", rng.choice("01") * 64
-        if self.unfinished and rng.random() < 0.8:
-            name, period = self.unfinished, self.unfinished.partition(".")[0]
-        lines = [f"PERIOD START {name} {period} {{}} run"]
-        if name == self.unfinished or name in self.results:  # with another name it would claim all balances
-            lines.append(f"REWARD PAYOUT {name} 0")
-        recorded = sha256 if rng.random() < 0.8 else "2" * 64  # another run has replaced its page
-        lines += [f"PERIOD RECORD {name} {recorded} 0 {{}}", f"PERIOD COMMIT {name} {sha256} 1 {_SUMS}"]
-        return [line.encode().split() for line in lines[: rng.choice((3, 4, 4))]]
 
 
 def _figures(ledger: Ledger, name: str) -> Figures:

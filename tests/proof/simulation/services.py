@@ -99,7 +99,7 @@ class Services:
             simulation.workload.ask(node, commands, True, lambda _replies: None, lambda: None)
 
     def manage(self, rng: random.Random) -> None:
-        """Import, correct and announce as named users, and pay periods. After the faults, end all windows."""
+        """Import, correct and announce as named users. After the faults, end all windows."""
         simulation, books = self.simulation, self.books
         simulation.at(simulation.now + rng.uniform(0.3, 1.2) * self.interval_ms, partial(self.manage, rng))
         names = sorted(
@@ -111,8 +111,6 @@ class Services:
             commands = [[b"FLEET", b"CANCEL", name] for name in lasting]
         elif names:
             commands = typed(rng, names, URLS, at_ms, next(self._numbers))
-        if books.periods.closed and rng.random() < 0.7:
-            commands += books.periods.typed(rng)
         if node is not None and commands:
             simulation.workload.ask(node, commands, True, lambda _replies: None, lambda: None)
 

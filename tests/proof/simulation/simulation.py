@@ -16,7 +16,7 @@ from functools import partial
 from unittest.mock import patch
 
 from super_node.fleet import calendar
-from super_node.ledger.money import period_commands
+from super_node.ledger.money import booking, period_commands
 from super_node.ledger.money.period_commands import Planned
 from super_node.ledger.points import rewards
 from super_node.raft.core.configuration import encode_configuration
@@ -24,6 +24,7 @@ from super_node.raft.core.state import Role
 from super_node.raft.worker import pings, placement
 from tests.proof.simulation import sites
 from tests.proof.simulation.aftermath import Aftermath
+from tests.proof.simulation.cashier import Cashier
 from tests.proof.simulation.checker import Checker, violated
 from tests.proof.simulation.cold_starts import ColdStarts
 from tests.proof.simulation.events import Plan
@@ -44,6 +45,7 @@ from tests.support.policy import START_MS
 from tests.support.zones import short_days
 
 TURNS_A_PIECE = (2, 3, 100)  # so that a few followers make intervals of several pieces
+BOOKED_A_COMMAND = (1, 1000)  # entries, so that the leader has to continue the booking
 FEW_PERIODS = 3  # are planned and kept, so that a schedule outlasts the plan and periods expire
 
 
@@ -136,6 +138,7 @@ class Simulation(FaultEvents, Aftermath):
         )
         self.races = Races(self)
         self.services = Services(self)
+        self.cashier = Cashier(self)
         self.cold_starts = ColdStarts(self)
         configuration = self.scenario.configuration
         for node_id in (*configuration.voters, *configuration.learners, *self.scenario.spares):
@@ -155,6 +158,7 @@ class Simulation(FaultEvents, Aftermath):
         if self.scenario.services:
             self._begin(self.services.administer, self.plan.stream("admin"), 150, 300)
             self._begin(self.services.manage, self.plan.stream("office"), 300, 600)
+            self._begin(self.cashier.act, self.plan.stream("cashier"), 300, 600)
             self._begin(self.services.strike, self.plan.schedule("t"), 100, 600)
         for host in self.hosts.values() if self.scenario.sites else ():
             self._begin(
@@ -214,6 +218,7 @@ class Simulation(FaultEvents, Aftermath):
         # A follower yields the processor after each write, which is of no use to a simulated leader.
         with (
             patch.object(rewards, "PIECE", piece),
+            patch.object(booking, "_WORK", self.plan.stream("booking").choice(BOOKED_A_COMMAND)),
             patch("os.sched_yield", lambda: None),
             patch.multiple(calendar, PLANNED=FEW_PERIODS, period_at=self._calendar()),
             patch.object(period_commands, "MAX_KEPT", FEW_PERIODS),

@@ -1,4 +1,4 @@
-"""The simulation finds bugs in pay periods, log time and the handling of distance."""
+"""The simulation finds bugs in pay periods, the books, log time and the handling of distance."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from super_node.ledger.money import period_payouts
+from super_node.ledger.money import book_commands, booking, budget, period_payouts
+from super_node.ledger.money.books import Books
 from super_node.ledger.state import Ledger
 from super_node.raft.worker import placement
 from super_node.raft.worker.member_clocks import MemberClocks
@@ -16,10 +17,14 @@ from tests.proof.simulation.schedule import Schedule, execute
 from tests.proof.simulation.simulation import is_distant, is_for_checks
 
 BUGS: dict[str, tuple[Callable[[int], bool], Any, str, Any]] = {
-    "in period": (is_for_checks, Ledger, "_cut_running", lambda *_: None),
+    "in period": (is_for_checks, Ledger, "cut_running", lambda *_: None),
     "its outages are": (is_for_checks, Ledger, "correct_periods", lambda *_: None),
     "pays period": (is_for_checks, period_payouts, "_require_unpaid", lambda *_: None),
-    "and the pages": (is_for_checks, period_payouts, "has_pages", lambda *_: True),
+    "more than its pool": (is_for_checks, budget, "check_totals", lambda *_: None),
+    "in two live payments": (is_for_checks, Books, "owed", lambda *_: 10**40),
+    "is booked twice": (is_for_checks, book_commands, "_is_repeated", lambda *_: False),
+    "without an approval": (is_for_checks, booking, "lacks_approval", lambda *_: False),
+    "the books lag": (is_for_checks, booking, "_cancel_page", lambda *_: False),
     "followed a wrong clock": (has_cold_starts, MemberClocks, "majority_shows", lambda *_: True),
     "no log time that fits": (has_cold_starts, MemberClocks, "majority_shows", lambda *_: False),
     "no leader at the best site": (is_distant, placement, "is_better", lambda *_: False),

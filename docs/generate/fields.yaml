@@ -844,7 +844,8 @@ commands:
     fields:
       page: >-
         (string) JSON with `cursor` and `payments`. Each payment has the fields of
-        [`money payments`](cli.md#money-payments), the `action` that has set its state, and `recipient`. That is the array
+        [`money payments`](cli.md#money-payments), the `action` that has set its state, the number of its `exports`, and
+        `recipient`. That is the array
         for `MONEY PREPARE`, or null if no new file may have the payment
     errors: *invalid
   MONEY FIND:
@@ -1858,10 +1859,11 @@ collections:
       date: (date) The moment for which it counts in a year's totals. A period's credits count at the period's end
       user: (string) Who made it; `(ledger)` if the ledger has completed the books by itself
       action: >-
-        (`open`, `import`, `book`, `approve`, `prepare`, `export`, `mark`, `settle`, `undo`, `cancel`, `confirm`, `return`,
-        `debit`, `reject`, `adjust` or `move`) `open` begins a payout, and `import` a payout from release 0.9.0 or from a
-        list; `book` has its entries. `mark` is `payout --paid`, with its entries in `settle`. `undo` has its entries in
-        `cancel`. `prepare` has the recipients of an `export`. `debit` and `reject` come from a bank's reply
+        (`open`, `import`, `book`, `approve`, `prepare`, `export`, `mark`, `settle`, `undo`, `cancel`, `confirm`, `take back`,
+        `revive`, `debit`, `reject`, `return`, `adjust` or `move`) `open` begins a payout, and `import` a payout from release
+        0.9.0 or from a list; `book` has its entries. `mark` is `payout --paid`, with its entries in `settle`. `undo` has its
+        entries in `cancel`. `prepare` has the recipients of an `export`. `take back` is `money return`, and `revive` is
+        `money confirm` of a returned or cancelled payment. `debit`, `reject` and `return` come from a bank's reply
       currency: (string) The currency of all entries
       decimals: (int32) The currency's decimals
       payout: (string) The payout's name; may be empty

@@ -15,7 +15,7 @@ import msgspec
 
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_commands import is_news
-from super_node.ledger.money.journal import CANCELLED, ENTRIES_A_PAGE, HASH_DIGITS, PAID, RETURNED, exact
+from super_node.ledger.money.journal import CANCELLED, ENTRIES_A_PAGE, PAID, RETURNED, exact, hash_in
 from super_node.pay import bank_replies, books
 from super_node.pay.bank_replies import Report
 from super_node.pay.books import PaymentState
@@ -82,22 +82,19 @@ def reconcile(
     return matcher.found
 
 
-def _key(payment_id: str) -> str:
-    return payment_id[-HASH_DIGITS:].upper()
-
-
 class _Matcher:
     """Decides what each report means. It keeps the payments as the reports so far have left them."""
 
     def __init__(self, cluster: Asker, reply: bank_replies.BankReply) -> None:
         self._cluster, self.found = cluster, Reconciliation(reply.kind)
-        ids = [*{_key(each.payment_id): None for each in reply.reports if each.payment_id}]
-        self._payments = {_key(each.id): each for each in books.find_payments(cluster, ids)}
+        ids = [*{hash_in(each.payment_id): None for each in reply.reports if each.payment_id}]
+        self._payments = {hash_in(each.id): each for each in books.find_payments(cluster, ids)}
         self._debited: set[str] = set()
+        self._returned = {hash_in(each.payment_id) for each in reply.reports if each.outcome == "returned"}
 
     def take(self, report: Report) -> None:
         """Note the changes of one report, or why it has none."""
-        payment = self._payments.get(_key(report.payment_id))
+        payment = self._payments.get(hash_in(report.payment_id))
         if report.outcome == "pending" or (
             report.outcome == "other" and payment is None and not report.whole_file
         ):
@@ -138,26 +135,46 @@ class _Matcher:
     def _change(self, report: Report, payment: PaymentState) -> str:
         """Return the conflict between the report and the books; "" if there is none."""
         action = _ACTIONS[report.outcome]
-        if is_news(action, payment.state, payment.action):
-            state = PAID if action == journal.DEBIT else RETURNED
-            reason = report.reason or f"{report.outcome} by the bank{' on ' * bool(report.date)}{report.date}"
-            figures = payment.id, payment.payout, payment.owner, payment.amount, payment.currency
-            self.found.changes.append(Change(*figures, state, action, reason))
-            self._payments[_key(payment.id)] = msgspec.structs.replace(payment, state=state, action=action)
-        elif action == journal.DEBIT and (payment.state == CANCELLED or payment.action == journal.REJECT):
-            what = "cancelled" if payment.state == CANCELLED else "rejected"
+        if not is_news(action, payment.state, payment.action):
+            conflict = self._conflict(action, payment)
+            self.found.known += not conflict
+            return conflict
+        if action == journal.REJECT and payment.exports > 1:
             return (
-                f"payment {payment.id} was {what}: if the money has left all the same, use `money confirm "
-                "--reason`"
+                f"payment {payment.id} is in {payment.exports} files: if the bank has accepted none, use "
+                "`money return`"
             )
-        elif action == journal.REJECT and payment.state == PAID:
+        state = PAID if action == journal.DEBIT else RETURNED
+        reason = report.reason or f"{report.outcome} by the bank{' on ' * bool(report.date)}{report.date}"
+        figures = payment.id, payment.payout, payment.owner, payment.amount, payment.currency
+        self.found.changes.append(Change(*figures, state, action, reason))
+        self._payments[hash_in(payment.id)] = msgspec.structs.replace(payment, state=state, action=action)
+        return ""
+
+    def _conflict(self, action: str, payment: PaymentState) -> str:
+        """Return how the books contradict a report that changes nothing; "" if they agree with it."""
+        if action == journal.DEBIT:
+            has_come_back = payment.action == journal.RETURN or hash_in(payment.id) in self._returned
+            if payment.state == PAID or has_come_back:
+                return ""
+            what = {journal.REJECT: "rejected", journal.TAKE_BACK: "returned by hand"}.get(
+                payment.action, CANCELLED
+            )
+            return (
+                f"payment {payment.id} was {what}: if its owner has the money all the same, use `money "
+                "confirm --reason`"
+            )
+        if payment.action == journal.REVIVE:
+            return (
+                f"payment {payment.id} was confirmed by hand after a return: if it has failed after all, use "
+                "`money return`"
+            )
+        if payment.state == PAID:
             return f"the bank has already debited payment {payment.id}, so this concerns another upload"
-        else:
-            self.found.known += 1
         return ""
 
     def _take_file(self, report: Report) -> str:
-        name = self._files.get(_key(report.file_id))
+        name = self._files.get(hash_in(report.file_id))
         if name is None:
             return _NOT_OURS
         versions = self._versions(name)
@@ -197,7 +214,7 @@ class _Matcher:
     def _files(self) -> dict[str, str]:
         """The payouts' names, by the ids of their SEPA files."""
         names = (each.name for each in list_payouts(self._cluster) if each.totals)
-        return {_key(journal.identifier(journal.ID_LENGTH, name, 1)): name for name in names}
+        return {hash_in(journal.identifier(journal.ID_LENGTH, name, 1)): name for name in names}
 
     def _versions(self, name: str) -> list[list[PaymentState]]:
         """Return the payments of each SEPA export of a payout."""
@@ -206,9 +223,9 @@ class _Matcher:
             each for each in (state.exports if state else ()) if each.file and each.file.format == "sepa"
         ]
         for each in books.read_payments(self._cluster, "PAYOUT", name) if exports else ():
-            self._payments.setdefault(_key(each.id), each)
+            self._payments.setdefault(hash_in(each.id), each)
         return [
-            [self._payments[_key(it.payment)] for it in books.read_exported(self._cluster, each)]
+            [self._payments[hash_in(it.payment)] for it in books.read_exported(self._cluster, each)]
             for each in exports
         ]
 

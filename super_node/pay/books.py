@@ -13,7 +13,7 @@ from super_node.ledger.money.book_commands import Recipient
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry, PaymentFile
 from super_node.ledger.money.periods import Unit
 from super_node.ledger.money.plans import Plan, PlanFile, read_plan
-from super_node.runtime.asking import Asker, OldRulesError, Paged, ask_json, ask_pages
+from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError, Paged, ask_json, ask_pages
 from super_node.runtime.progress import Progress, quiet
 
 
@@ -58,7 +58,7 @@ class Balance(msgspec.Struct, frozen=True, gc=False):
 
 
 class PaymentState(msgspec.Struct, frozen=True, gc=False):
-    """A payment. at, user, action, reason: of its latest change. file: the one that has it.
+    """A payment. at, user, action, reason: of its latest change. file: the latest of its `exports`.
     recipient: as a new file would have it; None if no new file may have the payment."""
 
     id: str
@@ -73,6 +73,7 @@ class PaymentState(msgspec.Struct, frozen=True, gc=False):
     action: str
     reason: str
     file: str | None
+    exports: int
     recipient: Recipient | None
 
 
@@ -190,5 +191,5 @@ def finish_booking(cluster: Asker, progress: Progress = quiet) -> None:
     try:
         while cluster.ask("MONEY", "BOOK"):
             progress("booking", 0, 0)
-    except OldRulesError:
+    except (OldRulesError, NoPermissionError):
         return

@@ -60,3 +60,10 @@ def test_a_set_plan_outlasts_a_restart_until_the_files_change(three: Driver) -> 
         "2",
         "0",
     ]
+
+
+def test_approval_alone_leaves_a_set_plan_in_force(three: Driver) -> None:
+    three.ok("PLAN SET", 0, file(50))
+    for number in (1, 2, 3):
+        three.ok("~PLAN", f"node-{number}", '{"approval": true}')
+    assert (pools(three, 1), three.json("PLAN SHOW", 0)["approval"]) == (["50"], True)

@@ -24,7 +24,8 @@ from super_node.clients import accounts
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.owner_commands import parse_account
-from super_node.ledger.money.payments import UNOWNED, Payment, Sums
+from super_node.ledger.money.journal import DUE, RETURNED
+from super_node.ledger.money.payments import UNOWNED, Money, Payment, Sums
 from super_node.ledger.restore.listed_payouts import PeriodList
 from super_node.operations.payouts import money_list
 from super_node.pay.money import to_money
@@ -45,7 +46,7 @@ logger = logging.getLogger(__name__)
 
 _COLUMNS = {"follower": (), "points": ()}
 _OF_PERIOD = dict.fromkeys(money_list.HEAD, ())
-_OPTIONAL = ("name", "account", "serial")
+_OPTIONAL = ("name", "account", "serial", "state", "debt")
 _PERIOD = re.compile(r"[0-9]{4}-(W[0-9]{2}|[0-9]{2}(-[0-9]{2})?)(\.[0-9]{1,9})?")
 _PLAIN = re.compile(r"[0-9]{1,50}(\.[0-9]{1,36})?")
 _CURE = "use the file as `payout` wrote it"
@@ -116,14 +117,19 @@ def _json(text: str) -> tuple[str, Table]:
         raise PaidListError(f"is not what `payout NAME --json` prints: {problem}") from problem
     _check_state(told.state)
     if not told.currency:
-        cells = ({"follower": each.follower, "points": str(each.points)} for each in told.claims)
-        return told.payout, Table({}, [], [Row(line, each) for line, each in enumerate(cells, 2)])
+        claims = ({"follower": each.follower, "points": str(each.points)} for each in told.claims)
+        return told.payout, Table({}, [], [Row(line, each) for line, each in enumerate(claims, 2)])
     shared = {"payout": told.payout, "period": told.period or "", "currency": told.currency}
     shared["serial"] = str(told.serial)
-    rows = [
-        Row(line, shared | msgspec.structs.asdict(each), protected=money_list.HEAD)
-        for line, each in enumerate(told.owners, 2)
-    ]
+    states = {each.owner: each.state for each in told.payments}
+    rows = []
+    for line, each in enumerate(told.owners, 2):
+        cells = {name: getattr(each, name) for name in ("owner", "name", "account", "amount", "carried")}
+        cells |= {
+            "state": states.get(each.owner, ""),
+            "debt": money_list.debt_after(each.debt, each.earned, each.back_pay),
+        }
+        rows.append(Row(line, shared | cells, protected=money_list.HEAD))
     return told.payout, Table({"period": "period"}, [], rows)
 
 
@@ -138,6 +144,14 @@ class _PrintedOwner(msgspec.Struct):
     account: str
     amount: str
     carried: str
+    earned: Money = "0"
+    back_pay: Money = "0"
+    debt: Money = "0"
+
+
+class _PrintedPayment(msgspec.Struct):
+    owner: str
+    state: str
 
 
 class _Printed(msgspec.Struct):
@@ -148,6 +162,7 @@ class _Printed(msgspec.Struct):
     serial: int = 0
     currency: str = ""
     owners: list[_PrintedOwner] = []
+    payments: list[_PrintedPayment] = []
 
 
 def _table(path: Path, content: bytes) -> tuple[str, Table]:
@@ -281,6 +296,7 @@ def _period_list(table: Table, name: str, known: Known) -> PeriodList:
                 amount=money(paid),
                 carried=money(kept),
                 held="" if not kept else "below minimum" if account else "no account",
+                debt=money(_amounts(table, [row], "debt")[0]) if row.cells.get("debt") else "0",
             )
         )
     total, all_carried = sum(amounts, Fraction(0)), sum(carried, Fraction(0))
@@ -289,7 +305,16 @@ def _period_list(table: Table, name: str, known: Known) -> PeriodList:
     plan = msgspec.json.encode(Plan(currency=currency, decimals=decimals, pool=totals.budget)).decode()
     serial = int(_amounts(table, rows[:1], "serial")[0]) if "serial" in rows[0].cells else 0
     payments.sort(key=lambda each: each.owner)
-    return PeriodList(_payout(name, told), period, plan, payments, totals, serial)
+    return PeriodList(_payout(name, told), period, plan, payments, totals, serial, _unpaid(rows))
+
+
+def _unpaid(rows: Sequence[Row]) -> dict[str, str]:
+    """Return the states other than paid, by owner. If all payments are due, the list is from before the
+    export."""
+    states = {_owner(row): state for row in rows if (state := row.cells.get("state", "").lower())}
+    if {*states.values()} == {DUE}:
+        return {}
+    return {owner: state for owner, state in states.items() if state in (DUE, RETURNED)}
 
 
 def _check_period(row: Row, known: Collection[str], *, is_csv: bool) -> None:

@@ -157,7 +157,7 @@ def _add_lists(
         else:
             taken.claims.extend(add_from_list(ledger, context, listed.payout, listed.claims))
     if of_periods:
-        needed = Rules.PERIODS if all(each.period for each in of_periods) else Rules.BOOKS
+        needed = Rules.BOOKS if any(each.needs_books for each in of_periods) else Rules.PERIODS
         context = msgspec.structs.replace(context, rules=max(context.rules, needed))
         complete_books(ledger, context)
     # Each list has the balances after its payout, so the last one must come last.
@@ -235,7 +235,7 @@ def to_warning(later: RecoveredChanges) -> str:
         "its data running, or with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
         "changes of accounts, checks, weights, maintenance and the plan, and mark own claims that were paid "
         "since as paid again. A list has the balances as of its payout: repeat only the adjustments and "
-        "returns that came after the last list"
+        "returns that came after the last list, and reconcile no earlier reply of the bank"
     )
 
 

@@ -83,5 +83,5 @@ def run_as_json(name: str, run: Run, **more: object) -> dict[str, Any]:
 def payment_as_json(payment: PaymentState) -> dict[str, Any]:
     """Return a payment as --json prints it."""
     shown = msgspec.structs.asdict(payment)
-    del shown["recipient"], shown["action"]
+    del shown["recipient"], shown["action"], shown["exports"]
     return shown | {"at": to_date(payment.at)}

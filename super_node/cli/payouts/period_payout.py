@@ -27,10 +27,11 @@ from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import percent
-from super_node.ledger.money.journal import DUE, as_decimal, exact
+from super_node.ledger.money.journal import as_decimal, exact
 from super_node.ledger.money.payments import Line
 from super_node.operations.payouts import exports, money_list, runs
 from super_node.operations.payouts.owed_payout import pay_owed
+from super_node.operations.payouts.payment_files import Export
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period, with_books
 from super_node.operations.payouts.periods import period_name
 from super_node.operations.payouts.statements import assemble_statements
@@ -87,10 +88,10 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
         check_target(options.xlsx, f"{kind} {name}")
     if options.statements is not None:
         statements.check(options.statements, name, dry_run=options.dry_run)
-    if known is None and options.period and not options.dry_run and is_terminal():
-        undone = runs.undone_payouts(cluster, period_name(options.period))
+    if known is None and not options.dry_run and is_terminal():
+        undone = runs.undone_payouts(cluster, period_name(options.period or ""))
         if uploaded := runs.uploaded_files(cluster, undone):
-            confirm(uploaded, "Pay the period again?")
+            confirm(uploaded, "Pay again?")
     payout = _pay(cluster, settings, options, known)
     _print(options, kind, payout)
     if options.approve:
@@ -98,26 +99,42 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
         with step_bar() as progress:
             exports.approve(cluster, payout, progress)
         _print_lines(options, [f"approved payout {name}"])
-    written = _write_files(cluster, settings, options, kind, payout)
+    export = _write_payment_files(cluster, settings, options, payout) if request.names else None
+    if (options.approve or export) and (
+        options.json or options.csv or options.xlsx
+    ):  # the lists have the new states
+        payout = with_books(cluster, payout)._replace(warnings=payout.warnings)
+    written = _write_lists(cluster, settings, options, kind, payout) | (
+        {"payment_files": export} if export else {}
+    )
     if options.json:
-        if options.approve or request.names:
-            payout = with_books(cluster, payout)._replace(warnings=payout.warnings)
         shown = run_as_json(name, payout.run, serial=payout.serial)
         shown |= {
             "sha256": payout.recorded and payout.recorded.sha256,
             "warnings": payout.warnings,
             **written,
         }
-        shown |= {"needs_approval": bool(payout.books and payout.books.lacks_approval)}
-        shown |= {"payments": [*map(payment_as_json, payout.payments)]}
+        shown |= {
+            "needs_approval": payout.needs_approval,
+            "payments": [*map(payment_as_json, payout.payments)],
+        }
         print_json(shown | money_list.for_programs(payout.period, payout.plan, payout.listed))
     elif payout.run.to_pay and not options.csv:
-        command = command_line(options.config, "payout", name)
-        if payout.books and payout.books.lacks_approval and not options.approve:
-            print(f"before the export, another user must run: {command} --approve")
-        elif options.approve:
-            print(f"to export it, add a file's option to: {command}")
-        print(f"once the money is sent: {command} --paid\nto cancel the payout: {command} --undo")
+        _print_next_steps(options, payout, export)
+
+
+def _print_next_steps(options: argparse.Namespace, payout: PeriodPayout, export: Export | None) -> None:
+    command, when = command_line(options.config, "payout", payout.name), "once the money is sent"
+    if options.approve:
+        print(f"to export it, add a file's option to: {command}")
+    elif payout.needs_approval:
+        print(f"before the export, another user must run: {command} --approve")
+    has_file = bool(payout.books and payout.books.exports) or bool(
+        export and any(each.payments for each in export.files)
+    )
+    if export and export.left_out and not has_file:
+        when = "no payment is in a file, so only once you have paid all of them by hand"
+    print(f"{when}: {command} --paid\nto cancel the payout: {command} --undo")
 
 
 def _pay(
@@ -147,10 +164,7 @@ def _print(options: argparse.Namespace, kind: str, payout: PeriodPayout) -> None
     if options.dry_run and payout.unit:
         _print_lines(options, [f"plan: {in_words(payout.plan, payout.unit)}"])
     print_state(payout.name, payout.run)
-    if options.csv:
-        rows = money_list.rows(payout.name, payout.period, payout.listed, payout.serial, typed=False)
-        print_csv(to_csv(money_list.HEAD, rows))
-    elif not options.json:
+    if not (options.json or options.csv):
         _print_list(f"{kind} {payout.name}", payout)
         print(printable(payout.run.note))
     for warning in payout.warnings:
@@ -162,12 +176,34 @@ def _print_lines(options: argparse.Namespace, lines: Iterable[str]) -> None:
         print(printable(line), file=sys.stderr if options.json or options.csv else sys.stdout)
 
 
-def _write_files(
+def _write_payment_files(
+    cluster: Asker, settings: Settings, options: argparse.Namespace, payout: PeriodPayout
+) -> Export:
+    request = payment_files.requested(options)
+    with step_bar() as progress:
+        draft = exports.draft_files(cluster, settings.payouts, payout, request, progress)
+    payment_files.check_room(request, draft.files)
+    if draft.files.risks:
+        confirm(draft.files.risks, "Write this file?")
+        payout.warnings.extend(draft.files.risks)
+    with step_bar() as progress:
+        files = exports.record_files(cluster, settings.payouts, draft, progress)
+    payment_files.write(request, files)
+    _print_lines(options, payment_files.lines(files.export))
+    return files.export
+
+
+def _write_lists(
     cluster: Asker, settings: Settings, options: argparse.Namespace, kind: str, payout: PeriodPayout
 ) -> dict[str, Any]:
-    """Write the files that the options ask for, and return what --json shows of them."""
+    """Write the lists and statements that the options ask for, and return what --json shows of them."""
     name, period, result = payout.name, payout.period, payout.listed
+    rows = partial(money_list.rows, name, period, result, payout.serial, payout.states)
     shown: dict[str, Any] = {}
+    if payout.needs_approval and (options.csv or options.xlsx):
+        warn(f"payout {name} is not approved: do not pay from this list")
+    if options.csv:
+        print_csv(to_csv(money_list.HEAD, rows(typed=False)))
     if options.xlsx is not None:
         notes = [
             (kind, name),
@@ -175,20 +211,7 @@ def _write_files(
             ("period", period.span() if period.name else "none"),
         ]
         notes += msgspec.structs.asdict(result.totals).items()
-        rows = money_list.rows(name, period, result, payout.serial, typed=True)
-        write_xlsx(options.xlsx, f"{kind} {name}", money_list.HEAD, rows, notes, private=True)
-    if (request := payment_files.requested(options)).names:
-        with step_bar() as progress:
-            draft = exports.draft_files(cluster, settings.payouts, payout, request, progress)
-        payment_files.check_room(request, draft.files)
-        if draft.files.risks:
-            confirm(draft.files.risks, "Write this file?")
-            payout.warnings.extend(draft.files.risks)
-        with step_bar() as progress:
-            files = exports.record_files(cluster, settings.payouts, draft, progress)
-        payment_files.write(request, files)
-        shown["payment_files"] = files.export
-        _print_lines(options, payment_files.lines(files.export))
+        write_xlsx(options.xlsx, f"{kind} {name}", money_list.HEAD, rows(typed=True), notes, private=True)
     if options.statements is not None:
         with step_bar() as progress:
             records = partial(open_records, settings, "payout")
@@ -201,9 +224,7 @@ def _write_files(
 def _print_list(title: str, payout: PeriodPayout) -> None:
     """Print each owner's amount, and how the sums add up."""
     period, plan, result = payout.period, payout.plan, payout.listed
-    states = {
-        each.owner: each.state for each in payout.payments if each.state != DUE or not payout.run.to_pay
-    }
+    states = payout.states
     totals, services = result.totals, dict[str, list[Line]]()
     for line in result.lines:
         services.setdefault(line.payee, []).append(line)

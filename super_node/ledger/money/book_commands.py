@@ -187,9 +187,10 @@ def confirm(ledger: Ledger, context: Context, words: Words) -> Reply:
                 f"ERR payment {payment.id} is {payment.state}: give a reason if it was paid anyway"
             )
         booking.require_no_unfinished_payout(ledger)
-    if payment.state == DUE:
-        booking.require_approval(ledger, context, ledger.books.payouts[payment.payout])
-    if payment.state != PAID:
+        _settle(ledger, context, journal.REVIVE, [payment], reason)
+    elif payment.state != PAID:
+        if payment.state == DUE:
+            booking.require_approval(ledger, context, ledger.books.payouts[payment.payout])
         _settle(ledger, context, journal.CONFIRM, [payment], reason or "confirmed by hand")
     return OK
 
@@ -202,7 +203,7 @@ def return_payment(ledger: Ledger, context: Context, words: Words) -> Reply:
     if payment.state == CANCELLED:
         raise RefusedError(f"ERR payment {payment.id} is cancelled, so nothing can come back")
     if payment.state != RETURNED:
-        _settle(ledger, context, journal.RETURN, [payment], reason)
+        _settle(ledger, context, journal.TAKE_BACK, [payment], reason)
     return OK
 
 
@@ -225,16 +226,21 @@ def reconcile(ledger: Ledger, context: Context, words: Words) -> Reply:
 
 
 def is_news(action: str, state: str, changed_by: str) -> bool:
-    """Whether a bank's report changes a payment. Replies may be read in any order and more than once, so none
-    revives a payment, and a rejection does not overrule a debit."""
-    return state in (DUE, EXPORTED, PAID) and (changed_by != journal.DEBIT or action == journal.RETURN)
+    """Whether a bank's report changes a payment. Replies may be read in any order and more than once. So none
+    revives a payment or reverses the user's correction, and a rejection does not overrule a debit."""
+    if state not in (DUE, EXPORTED, PAID) or changed_by == journal.REVIVE:
+        return False
+    return changed_by != journal.DEBIT or action == journal.RETURN
 
 
 def _settle(
     ledger: Ledger, context: Context, action: str, payments: Sequence[BookedPayment], reason: str
 ) -> None:
     """Change the payments of one payout. The payout is paid once none is open and any is paid."""
-    name, state = payments[0].payout, PAID if action in (journal.CONFIRM, journal.DEBIT) else RETURNED
+    name, state = (
+        payments[0].payout,
+        PAID if action in (journal.CONFIRM, journal.REVIVE, journal.DEBIT) else RETURNED,
+    )
     book, record = ledger.books.payouts[name], ledger.payout_records[name]
     for each in payments:
         if state == RETURNED or (record.paid_at is not None and each.state != PAID):

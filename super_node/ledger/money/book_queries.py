@@ -116,6 +116,7 @@ def _payments(ledger: Ledger, payments: Iterable[BookedPayment]) -> list[dict[st
                 "action": changed.action,
                 "reason": changed.reason,
                 "file": file and file.name,
+                "exports": each.exports,
                 "recipient": recipient_of(ledger, book, each),
             }
         )

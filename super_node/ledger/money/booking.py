@@ -149,17 +149,22 @@ def _book_page(ledger: Ledger, context: Context, book: PayoutBook, of_period: Of
     """Book the next page that has payments. Return False if there is none."""
     opened = book.opened
     fields = {"payout": opened.payout, "date": opened.date, "reason": opened.reason}
+    numbers = range(book.booked[-1].page + 1 if book.booked else 0, of_period.pages)
+    pages = ((n, Page.unpack_payments(ledger.pay_pages[key(str(n), opened.payout)].content)) for n in numbers)
+    number, rows = next((each for each in pages if each[1]), (0, ()))
+    if not rows:
+        return False
     if book.is_imported and of_period.period and not book.booked and (entries := _released(ledger, opened)):
         post(ledger, context, journal.MOVE, entries, **fields)
         return True
-    for number in range(book.booked[-1].page + 1 if book.booked else 0, of_period.pages):
-        if rows := Page.unpack_payments(ledger.pay_pages[key(str(number), opened.payout)].content):
-            entries = [entry for row in rows for entry in _entries(ledger, opened, of_period, row)]
-            post(ledger, context, journal.BOOK, entries, page=number, **fields)
-            if not (book.is_imported and _has_successor(ledger, opened)):
-                pass_to_owners(ledger, context, opened.currency, (row.owner for row in rows))
-            return True
-    return False
+    by_owner = {
+        row.owner: row for row in rows if row.owner not in book.payments
+    }  # 0.9.0 accepted repeated owners
+    entries = [entry for row in by_owner.values() for entry in _entries(ledger, opened, of_period, row)]
+    post(ledger, context, journal.BOOK, entries, page=number, **fields)
+    if not (book.is_imported and _has_successor(ledger, opened)):
+        pass_to_owners(ledger, context, opened.currency, by_owner)
+    return True
 
 
 def _released(ledger: Ledger, opened: Transaction) -> list[Entry]:
@@ -180,7 +185,8 @@ def _entries(ledger: Ledger, opened: Transaction, of_period: OfPeriod, row: Paym
     entries, owner, earned = [], row.owner, row.earned
     if opened.action == journal.IMPORT:
         owed = ledger.books.owed(owner, opened.currency)
-        lacking = exact(row.amount) + exact(row.carried) - owed - exact(row.back_pay)
+        debt = max(0, exact(row.debt) - exact(row.earned) - exact(row.back_pay))
+        lacking = exact(row.amount) + exact(row.carried) - debt - owed - exact(row.back_pay)
         if not of_period.sha256:  # a list does not say which part was carried in
             earned = journal.as_decimal(max(lacking, 0) if of_period.period else 0, opened.decimals)
         if carried := lacking - exact(earned):

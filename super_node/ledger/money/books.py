@@ -16,7 +16,6 @@ from super_node.ledger.money import journal
 from super_node.ledger.money.journal import (
     DUE,
     EXPORTED,
-    HASH_DIGITS,
     OF_OWNER,
     OPEN_STATES,
     Entry,
@@ -51,7 +50,7 @@ class Balance(msgspec.Struct, gc=False):
 
 class BookedPayment(msgspec.Struct, gc=False):
     """One transfer to an owner. changed: the transaction that has set its state. name: the owner's when
-    it was booked. export: the latest one that has it."""
+    it was booked. export: the latest of the `exports` that have it."""
 
     id: str
     payout: str
@@ -62,6 +61,7 @@ class BookedPayment(msgspec.Struct, gc=False):
     changed: Transaction
     state: str = DUE
     export: Transaction | None = None
+    exports: int = 0
 
 
 class PreparedPage(NamedTuple):
@@ -121,7 +121,7 @@ class PayoutBook:
         self.exports.append((export, [each.serial for each in pages]))
         for page in pages:
             for payment, account in page.accounts:
-                payment.account, payment.export = account, export
+                payment.account, payment.export, payment.exports = account, export, payment.exports + 1
                 if payment.state == DUE:
                     payment.state, payment.changed, exported = EXPORTED, export, exported + 1
         self.states.update({DUE: -exported, EXPORTED: exported})
@@ -169,8 +169,8 @@ class Books:
         return balance.owed if balance else 0
 
     def payment(self, payment_id: str) -> BookedPayment | None:
-        """Return a payment. An id's hash decides, because formats cut its start and banks change its case."""
-        return self._by_hash.get(payment_id[-HASH_DIGITS:].upper())
+        """Return the payment with this id."""
+        return self._by_hash.get(journal.hash_in(payment_id))
 
     def apply(self, transaction: Transaction, entries: Sequence[Entry]) -> None:
         """Bring the derived state up to date with the journal's next transaction."""
@@ -198,7 +198,7 @@ class Books:
             balance.apply(entry)
             if entry.payment:
                 self._change_payment(transaction, entry, balance.owner)
-            elif entry.owner.startswith(UNOWNED):
+            if entry.owner.startswith(UNOWNED):
                 unowned[entry.owner] = balance
                 if not balance.owed:
                     del unowned[entry.owner]
@@ -212,7 +212,7 @@ class Books:
         payment = BookedPayment(
             entry.payment, transaction.payout, owner, entry.amount, entry.account, entry.name, transaction
         )
-        book.payments[owner] = self._by_hash[payment.id[-HASH_DIGITS:]] = payment
+        book.payments[owner] = self._by_hash[journal.hash_in(payment.id)] = payment
         book.states[DUE] += 1
         book.in_order.append(payment)
         self.payments.append(payment)

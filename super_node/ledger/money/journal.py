@@ -41,8 +41,9 @@ MOVED, CARRIED, PREPARED = "moved", "carried", "prepared"
 OPEN, IMPORT, MARK, UNDO = "open", "import", "mark", "undo"
 BOOK, SETTLE, CANCEL = "book", "settle", "cancel"
 APPROVE, PREPARE, EXPORT = "approve", "prepare", "export"
-CONFIRM, RETURN, ADJUST, MOVE = "confirm", "return", "adjust", "move"
-DEBIT, REJECT = "debit", "reject"  # what only a bank's reply tells
+ADJUST, MOVE = "adjust", "move"
+CONFIRM, TAKE_BACK, REVIVE = "confirm", "take back", "revive"  # by hand: paid, returned, and paid after all
+DEBIT, REJECT, RETURN = "debit", "reject", "return"  # from a bank's reply
 
 ENTRIES_A_PAGE = 500
 MOST_DECIMALS = 36
@@ -144,6 +145,12 @@ def identifier(length: int, payout: str, detail: str | int) -> str:
     if names differ only in case, in dropped characters or after the cut."""
     digest = hashlib.sha256(ascii((payout, detail)).encode()).hexdigest()[:HASH_DIGITS].upper()
     return f"{_readable(length, payout)}-{digest}"
+
+
+def hash_in(its_id: str) -> str:
+    """Return the part that identifies a payment or a file. Formats cut an id's start, and banks change its
+    case."""
+    return its_id[-HASH_DIGITS:].upper()
 
 
 @lru_cache(maxsize=8)

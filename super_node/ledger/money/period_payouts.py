@@ -194,6 +194,16 @@ def read_older_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     record, page = _recorded_page(ledger, words)
     if ledger.plans.requires_approval(context.at_ms) and record.paid_at is None and record.undone is None:
         booking.require_approval(ledger, context, book_of(ledger, words[2]))
+    if book := ledger.books.payouts.get(record.name):  # its file must not have a replaced account
+        accounts = {
+            it.owner: booking.account_of(ledger, book.payments[it.owner])
+            for it in page.payments
+            if it.owner in book.payments
+        }
+        rows = (
+            msgspec.structs.replace(it, account=accounts.get(it.owner, it.account)) for it in page.payments
+        )
+        page = msgspec.structs.replace(page, payments=tuple(rows))
     return msgspec.json.encode(versioned.without_newer(page, Rules.PERIODS))
 
 

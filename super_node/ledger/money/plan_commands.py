@@ -10,7 +10,7 @@ from functools import partial
 
 import msgspec
 
-from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
 from super_node.ledger.money import booking
 from super_node.ledger.money.periods import Period, unit_of
@@ -28,16 +28,25 @@ _plan = partial(command, on=Ledger, group="rewards", rules=Rules.BOOKS)
 def note_file(ledger: Ledger, context: Context, words: Words) -> Reply:
     """If the file has a new unit, the plan begins with the first period of that unit."""
     member, file = arguments.follower_id(words[1]), arguments.json(words[2], PlanFile, "file")
-    plans, members = ledger.plans, ledger.followers.members
     coming = ledger.periods.in_order[ledger.periods.number_at(context.at_ms) :]
     if not coming:
         raise RefusedError("ERR the running period is not planned yet")
-    plans.files[member] = file
-    has_majority = 2 * sum(plans.files.get(each) == file for each in members) > len(members)
-    if has_majority and not _is_same(file, plans.configured):
+    ledger.plans.files[member] = file
+    if is_news(ledger, member, file):
         first = next((each for each in coming[:2] if unit_of(each.name) == file.unit), coming[0])
+        before, has_amounts = ledger.plans.at(first.begins_at), file.plan or ledger.plans.configured.plan
         _change(ledger, context, first, file, FROM_CONFIG)
+        if before and before.plan and not has_amounts:  # only `approval` has changed, so a set plan continues
+            kept = PlanFile(before.unit, before.plan, file.approval)
+            _change(ledger, context.by(before.user), first, kept, FROM_COMMAND)
     return OK
+
+
+def is_news(ledger: Ledger, member: str, file: PlanFile) -> bool:
+    """Whether ~PLAN would change anything. A file can also gain the majority when other members leave."""
+    files, members = ledger.plans.files, ledger.followers.members
+    has_majority = 2 * sum(files.get(each) == file for each in members) > len(members)
+    return files.get(member) != file or (has_majority and not _is_same(file, ledger.plans.configured))
 
 
 def _is_same(one: PlanFile, other: PlanFile) -> bool:
@@ -107,7 +116,6 @@ def _next_change(ledger: Ledger, period: Period) -> PlanChange | None:
     "PLAN SHOW period",
     READ,
     words=3,
-    reach=Reach.FLEET,
     slow=True,
     nested=False,
     help="Returns the pay plan of a period as JSON",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -10,6 +10,8 @@ import msgspec
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.owner_commands import set_owner
 from super_node.ledger.money import booking, journal
+from super_node.ledger.money.books import BookedPayment
+from super_node.ledger.money.journal import DUE, ENTRIES_A_PAGE, RETURNED
 from super_node.ledger.money.payments import ROWS_A_PAGE, UNOWNED, Page, PageRow, Payment, Sums
 from super_node.ledger.money.period_payouts import put_page
 from super_node.ledger.money.shares import payouts_by_period
@@ -30,6 +32,12 @@ class PeriodList(NamedTuple):
     payments: Sequence[Payment]
     totals: Sums
     serial: int = 0  # larger for a later payout
+    unpaid: Mapping[str, str] = {}  # the state of each payment that is due or returned, by owner
+
+    @property
+    def needs_books(self) -> bool:
+        """Whether it says anything that the rules of 0.9.0 cannot hold."""
+        return not self.period or bool(self.unpaid) or any(each.debt != "0" for each in self.payments)
 
 
 class Taken(NamedTuple):
@@ -54,9 +62,7 @@ def add_period_from_list(ledger: Ledger, context: Context, listed: PeriodList) -
         payouts.begin_payout(ledger, context, name, 1, members=False, run="", of_period=of_period)
     payout, record = ledger.payouts[name], ledger.payout_records[name]
     if record.complete_at is not None:
-        if record.paid_at is None:
-            payouts.keep(ledger, context, record, paid_at=context.at_ms)
-            complete_books(ledger, context)
+        _mark_paid(ledger, context, listed)
         return Taken([], [], undone)
     unclaimed = [each for each in ledger.followers.in_order if claim_of(ledger, each, name) is None]
     payouts.claim_until(ledger, context, name, payout, payout.total)
@@ -67,12 +73,70 @@ def add_period_from_list(ledger: Ledger, context: Context, listed: PeriodList) -
     record = ledger.payout_records[name]
     assert record.of_period is not None
     of_period = msgspec.structs.replace(record.of_period, sha256="", pages=len(begins), totals=listed.totals)
-    now = context.at_ms
-    payouts.keep(ledger, context, record, of_period=of_period, complete_at=now, paid_at=now)
-    _clear_unlisted(ledger, context, listed)
+    payouts.keep(ledger, context, record, of_period=of_period, complete_at=context.at_ms)
+    if listed.period:
+        _clear_unlisted(ledger, context, listed)
+    else:
+        _return_repaid(ledger, context, listed)
     complete_books(ledger, context)
+    _mark_paid(ledger, context, listed)
     claims = [claim for each in unclaimed if (claim := claim_of(ledger, each, name))]
     return Taken(claims, _take_accounts(ledger, context, listed), undone)
+
+
+def _mark_paid(ledger: Ledger, context: Context, listed: PeriodList) -> None:
+    """Mark the payout as paid, except for the payments that its list has as due or returned."""
+    name, book = listed.payout, ledger.books.payouts.get(listed.payout)
+    if book is not None:
+        returned = [
+            it for it in book.in_order if listed.unpaid.get(it.owner) == RETURNED and it.state != RETURNED
+        ]
+        _take_back(ledger, context, returned, f"the list of payout {name} has it as returned")
+    if ledger.payout_records[name].paid_at is not None:
+        return
+    if (
+        book is not None and listed.unpaid
+    ):  # the mark covers the exported payments, so the list stands in for a file
+        sent = [each for each in book.in_order if each.state == DUE and each.owner not in listed.unpaid]
+        entries = [
+            msgspec.structs.replace(booking.change(ledger, each, DUE), kind=journal.PREPARED) for each in sent
+        ]
+        for page, begin in enumerate(range(0, len(entries) or 1, ENTRIES_A_PAGE)):
+            booking.post(
+                ledger,
+                context,
+                journal.PREPARE,
+                entries[begin : begin + ENTRIES_A_PAGE],
+                payout=name,
+                key="list",
+                page=page,
+            )
+        file = journal.PaymentFile("list", "(restored from its list)", "0000-00-00", "")
+        booking.post(ledger, context, journal.EXPORT, payout=name, key="list", file=file)
+    payouts.keep(ledger, context, ledger.payout_records[name], paid_at=context.at_ms)
+    complete_books(ledger, context)
+
+
+def _return_repaid(ledger: Ledger, context: Context, listed: PeriodList) -> None:
+    """A payout of what is owed may pay exactly an earlier payment more than the books owe. That payment has
+    then come back, and the bank's reply must not make it owed a second time."""
+    currency, books = listed.totals.currency, ledger.books
+    lacking = {
+        each.owner: journal.exact(each.amount) - books.owed(each.owner, currency) for each in listed.payments
+    }
+    latest = {
+        each.owner: each
+        for each in books.payments
+        if each.state not in (RETURNED, journal.CANCELLED)
+        and (each.changed.currency, journal.exact(each.amount)) == (currency, lacking.get(each.owner))
+    }
+    _take_back(ledger, context, [*latest.values()], f"payout {listed.payout} has paid it again")
+
+
+def _take_back(ledger: Ledger, context: Context, payments: Sequence[BookedPayment], reason: str) -> None:
+    for each in payments:
+        entries = [booking.change(ledger, each, RETURNED)]
+        booking.post(ledger, context, journal.TAKE_BACK, entries, payout=each.payout, reason=reason)
 
 
 def _undo_replaced(ledger: Ledger, context: Context, listed: PeriodList) -> list[str]:
@@ -113,7 +177,7 @@ def _check(ledger: Ledger, listed: PeriodList) -> None:
 def _clear_unlisted(ledger: Ledger, context: Context, listed: PeriodList) -> None:
     """A period's list has every owner that is owed something, so the others were paid or moved before it."""
     currency, named = listed.totals.currency, {each.owner for each in listed.payments}
-    balances = ledger.books.balances.get(currency, {}).values() if listed.period else ()
+    balances = ledger.books.balances.get(currency, {}).values()
     decimals = journal.decimals_of(listed.totals.total)
     entries = [
         journal.credit(journal.CARRIED, each.owner, journal.CLEARING, -each.owed, decimals)
@@ -121,8 +185,8 @@ def _clear_unlisted(ledger: Ledger, context: Context, listed: PeriodList) -> Non
         if each.owed > 0 and each.owner not in named
     ]
     reason = f"the list of payout {listed.payout} has no such balance"
-    for begin in range(0, len(entries), journal.ENTRIES_A_PAGE):
-        some = entries[begin : begin + journal.ENTRIES_A_PAGE]
+    for begin in range(0, len(entries), ENTRIES_A_PAGE):
+        some = entries[begin : begin + ENTRIES_A_PAGE]
         booking.post(ledger, context, journal.MOVE, some, currency=currency, decimals=decimals, reason=reason)
 
 

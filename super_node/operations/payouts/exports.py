@@ -25,7 +25,7 @@ from super_node.operations.payouts.payment_files import (
 )
 from super_node.operations.payouts.period_payout import PeriodPayout, with_books
 from super_node.pay import recompute, safe
-from super_node.pay.books import PaymentState, PayoutState, Transaction, read_exported
+from super_node.pay.books import PaymentState, PayoutState, Transaction, read_balances, read_exported
 from super_node.pay.reading import read_owners
 from super_node.pay.settlement import Settlement
 from super_node.pay.transfers import Order, Transfer
@@ -66,7 +66,7 @@ def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) ->
 
 
 def _recompute(cluster: Asker, payout: PeriodPayout, progress: Progress) -> None:
-    if payout.is_computed or payout.recorded is None or not payout.recorded.sha256:
+    if payout.is_checked or payout.recorded is None or not payout.recorded.sha256:
         return
     if wrong := recompute.differences(Settlement(cluster, payout.period, progress), payout.recorded):
         raise ClusterError(
@@ -131,12 +131,29 @@ def draft_files(
         files.export.warnings.extend(
             _repeat_warnings(payout, _file(request, order, name), each, is_same=name in repeated)
         )
+    if unrecorded:
+        files.risks.extend(_overdrawn(cluster, payout, files))
     if recorded.paid_at and any(each.format not in latest for each in unrecorded):
         files.risks.append(
             f"payout {payout.name} is marked as paid, so its owners may have been paid by hand: upload the "
             "file only if they have not"
         )
     return Draft(payout, request, files, unrecorded)
+
+
+def _overdrawn(cluster: Asker, payout: PeriodPayout, files: PaymentFiles) -> Iterator[str]:
+    """Warn of owners who are no longer owed their payment, as after a deduction or a confirmed earlier
+    transfer."""
+    balances = (each for each in read_balances(cluster, "OWED") if each.currency == payout.plan.currency)
+    negative = {each.owner: each.owed for each in balances if each.owed.startswith("-")}
+    in_files = {each.owner for its in files.transfers.values() for each in its} & negative.keys()
+    if named := [
+        f"{it.owner} {negative[it.owner]} ({it.id})" for it in payout.payments if it.owner in in_files
+    ]:
+        yield (
+            f"these owners now have a negative balance: {money_list.some(named)}. To set the payment off "
+            "against it, run `money return PAYMENT --reason TEXT` before the export"
+        )
 
 
 def _refuse_replaced_accounts(reissued: Iterable[PaymentState]) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any
 
@@ -12,7 +12,7 @@ import msgspec
 from super_node.database.documents import to_date
 from super_node.database.xlsx import Cell
 from super_node.ledger.measurement.uptime import percent
-from super_node.ledger.money.journal import DUE
+from super_node.ledger.money.journal import DUE, as_decimal, decimals_of, exact
 from super_node.ledger.money.payments import UNOWNED, Payment
 from super_node.pay.books import PaymentState
 from super_node.pay.compute import Result
@@ -21,23 +21,46 @@ from super_node.pay.plan import Plan, thresholds
 from super_node.pay.reading import Period
 from super_node.runtime.formatting import counted, utc_minute
 
-HEAD = ("payout", "period", "owner", "name", "account", "amount", "currency", "carried", "note", "serial")
+HEAD = (
+    "payout",
+    "period",
+    "owner",
+    "name",
+    "account",
+    "amount",
+    "currency",
+    "carried",
+    "note",
+    "serial",
+    "state",
+    "debt",
+)
 _MOST_NAMED = 20  # in one warning
 
 
-def rows(name: str, period: Period, result: Result, serial: int, *, typed: bool) -> Iterator[Sequence[Cell]]:
+def rows(
+    name: str, period: Period, result: Result, serial: int, states: Mapping[str, str], *, typed: bool
+) -> Iterator[Sequence[Cell]]:
     """Yield a row of HEAD for each owner. typed: for xlsx, where amounts are numbers and text is never a
     formula. In CSV, text that a spreadsheet would evaluate gets a leading apostrophe.
 
     serial: orders the lists for `restore`. It is 0 for a dry run, whose note keeps `restore` from taking the
-    list for a payment."""
+    list for a payment. states: of the payments, by owner."""
     for each in result.payments:
         texts = [name, period.name, each.owner, each.name, each.account]
         if not typed:
             texts = [*map(as_csv_text, texts)]
         amount, carried = (Decimal(money) if typed else money for money in (each.amount, each.carried))
+        left = debt_after(each.debt, each.earned, each.back_pay)
+        debt = Decimal(left) if typed and left else left
         note = ", ".join(filter(None, ("" if serial else "dry run", note_of(each))))
-        yield *texts, amount, result.totals.currency, carried, note, serial
+        yield *texts, amount, result.totals.currency, carried, note, serial, states.get(each.owner, ""), debt
+
+
+def debt_after(debt: str, earned: str, back_pay: str) -> str:
+    """Return an owner's negative balance after a payout, without its sign; "" if there is none."""
+    units = 0 if debt == "0" else exact(debt) - exact(earned) - exact(back_pay)
+    return as_decimal(units, decimals_of(debt)) if units > 0 else ""
 
 
 def as_csv_text(text: str) -> str:

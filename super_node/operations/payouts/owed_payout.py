@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 import msgspec
 
-from super_node.ledger.money.journal import MOST_DECIMALS, exact
+from super_node.ledger.money.journal import MOST_DECIMALS, decimals_of, exact
 from super_node.operations.books import choose_currency, owner_id
 from super_node.operations.payouts import money_list, payment_files, runs
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
@@ -49,12 +49,13 @@ def pay_owed(
             f"payout '{name}' exists ({known.state}): give --owed a new name, such as '{name}-2'"
         )
     if known and known.complete_at:
-        payout = runs.mark_as_paid(cluster, name, progress) if mark_paid else known
+        payout = runs.settle_payments(cluster, name, progress) if mark_paid else known
         run, plan, warnings = runs.standing(payout), frozen_plan(payout), list[str]()
     else:
-        plan = frozen_plan(known) if known else _plan(cluster, settings, currency)
+        plan = frozen_plan(known) if known else _plan(cluster, settings, currency, owners)
         payment_files.check(files, settings, plan)
         result, warnings = _owed(cluster, plan, owners)
+        warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, ""))
         if dry_run:
             return PeriodPayout(name, runs.DRY_RUN, _NO_PERIOD, plan, result, warnings)
         if not (result.payments or known):
@@ -70,15 +71,26 @@ def pay_owed(
     warnings = [*money_list.warnings(_NO_PERIOD, plan, result), *warnings]
     # The ledger has checked all that can be wrong: no payment is more than a balance.
     return with_books(
-        cluster, PeriodPayout(name, run, _NO_PERIOD, plan, result, warnings, "", payout, is_computed=True)
+        cluster, PeriodPayout(name, run, _NO_PERIOD, plan, result, warnings, "", payout, is_checked=True)
     )
 
 
-def _plan(cluster: Asker, settings: PayoutSettings, typed: str | None) -> Plan:
-    owed_in = {each.currency for each in read_balances(cluster, "OWED") if exact(each.owed) > 0}
+def _plan(cluster: Asker, settings: PayoutSettings, typed: str | None, owners: Collection[str]) -> Plan:
+    """Named owners also get what an earlier plan has credited below today's smallest unit."""
+    known = read_owners(cluster)
+    wanted = {owner_id(known, each) for each in owners}
+    owed = [
+        each
+        for each in read_balances(cluster, "OWED")
+        if exact(each.owed) > 0 and (each.owner in wanted or not wanted)
+    ]
+    owed_in = {each.currency for each in owed}
     if typed is None and len(owed_in) > 1:
         raise ClusterError(f"money is owed in {' and '.join(sorted(owed_in))}: choose one with --currency")
     currency, decimals = choose_currency(cluster, settings, typed or next(iter(owed_in), None))
+    decimals = max(
+        [decimals, *(decimals_of(each.owed) for each in owed if wanted and each.currency == currency)]
+    )
     return Plan(currency=currency, decimals=decimals, pool=to_money(0, decimals))
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.ledger.money.journal import OPEN_STATES
+from super_node.ledger.money.journal import DUE, OPEN_STATES
 from super_node.ledger.money.payments import ROWS_A_PAGE, Page
 from super_node.operations.payouts import money_list, payment_files, runs
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
@@ -36,7 +36,7 @@ from super_node.settings import ConfigError, PayoutSettings, ambiguities
 class PeriodPayout(NamedTuple):
     """The outcome of `pay_period` and `pay_owed`. unit: what the plan's amounts are for.
 
-    is_computed: this run has computed the recorded result, so it need not be recomputed before an export."""
+    is_checked: the amounts need not be recomputed before an export, as when this run has computed them."""
 
     name: str
     run: Run
@@ -46,7 +46,7 @@ class PeriodPayout(NamedTuple):
     warnings: list[str]
     unit: str = ""
     recorded: Payout | None = None  # None for a dry run
-    is_computed: bool = False
+    is_checked: bool = False
     books: PayoutState | None = None  # None for a dry run, or while the cluster has no books
     payments: list[PaymentState] = []  # noqa: RUF012  # never changed
 
@@ -54,6 +54,17 @@ class PeriodPayout(NamedTuple):
     def serial(self) -> int:
         """A number that is larger for a later payout: the Unix time at which it began. 0 for a dry run."""
         return (self.recorded.begun_at or 0) // 1000 if self.recorded else 0
+
+    @property
+    def needs_approval(self) -> bool:
+        """Whether a second user must approve the payout before its export."""
+        return self.books is not None and self.books.lacks_approval
+
+    @property
+    def states(self) -> dict[str, str]:
+        """The payments' states by owner. It is empty until any of them has left the state due."""
+        states = {each.owner: each.state for each in self.payments}
+        return states if set(states.values()) - {DUE} else {}
 
     @property
     def listed(self) -> Result:
@@ -98,7 +109,7 @@ def pay_period(
     first: _Computed | None = None
     if known:
         warnings = [f"{each}. This payout keeps its recorded plan" for each in ambiguities(settings)]
-        payout = runs.mark_as_paid(cluster, name, progress) if mark_paid else known
+        payout = runs.settle_payments(cluster, name, progress) if mark_paid else known
         run = runs.standing(payout)
     else:
         plan, unit, warnings = choose_plan(settlement.period_plan, settings, pool)
@@ -117,7 +128,7 @@ def pay_period(
     if not payout.complete_at:
         payout, result = _complete(cluster, settlement, payout, first, progress)
 
-    is_computed, result = result is not None, result or settlement.recorded(payout)
+    is_checked, result = result is not None, result or settlement.recorded(payout)
     notes = run.note, runs.PAY_ONCE * (run.state == "continued"), _plan_note(settlement, settings, pool, plan)
     run = run._replace(
         note="".join(notes),
@@ -128,7 +139,7 @@ def pay_period(
     )
     warnings = [*money_list.warnings(period, plan, result), *settlement.warnings, *warnings]
     return with_books(
-        cluster, PeriodPayout(name, run, period, plan, result, warnings, "", payout, is_computed)
+        cluster, PeriodPayout(name, run, period, plan, result, warnings, "", payout, is_checked)
     )
 
 
@@ -170,7 +181,9 @@ def with_books(cluster: Asker, payout: PeriodPayout) -> PeriodPayout:
         return payout
     payments = read_payments(cluster, "PAYOUT", payout.name)
     wanted = {each.owner: each.amount for each in payout.result.payments if each.amount.strip("0.")}
-    if wanted != {each.owner: each.amount for each in payments}:  # the ledger cannot check a result's hash
+    if payout.is_checked and wanted != {
+        each.owner: each.amount for each in payments
+    }:  # the ledger cannot check a result's hash
         raise ClusterError(f"another run has recorded other amounts for payout {payout.name}: run this again")
     is_paid = bool(payout.recorded and payout.recorded.paid_at)
     warnings = [*payout.warnings, *money_list.payment_warnings(payout.result, payments, is_paid=is_paid)]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import takewhile
 from typing import NamedTuple, TypeVar
 
 import msgspec
@@ -82,8 +83,12 @@ def undo(cluster: Asker, name: str, period: str | None = None, progress: Progres
 
 
 def undone_payouts(cluster: Asker, period: str) -> list[Payout]:
-    """Return the undone payouts of a period."""
-    return [each for each in list_payouts(cluster) if each.period == period and each.undone is not None]
+    """Return the undone payouts that a new payout of a period replaces. period: "" for a payout of what is
+    owed, which replaces those since the latest payout in force."""
+    payouts = [each for each in list_payouts(cluster) if each.pays_money]
+    if not period:
+        payouts = [*takewhile(lambda each: each.undone is not None, payouts)]
+    return [each for each in payouts if each.period == period and each.undone is not None]
 
 
 def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
@@ -111,7 +116,7 @@ def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
     return warnings
 
 
-def mark_as_paid(cluster: Asker, name: str, progress: Progress) -> Payout:
+def settle_payments(cluster: Asker, name: str, progress: Progress) -> Payout:
     """Mark a payout of money as paid, and return it."""
     cluster.ask("REWARD", "PAID", name)
     finish_booking(cluster, progress)

@@ -162,6 +162,31 @@ def test_a_listed_payout_of_what_is_owed_is_not_paid_again(tmp_path: Path, suffi
     assert restored.ledger.books.in_order == lost.ledger.books.in_order
 
 
+@pytest.mark.parametrize("suffix", ["json", "csv", "xlsx"])
+@pytest.mark.parametrize("then", ["left due", "returned", "paid again", "debt"])
+def test_a_list_keeps_what_is_not_paid(tmp_path: Path, suffix: str, then: str) -> None:
+    lost, restored = Book(6), Book(6)
+    for each in (lost, restored):
+        each.ok("OWNER SET", "0042", "ACCOUNT", "BE68539007547034")
+        if then == "debt":
+            each.do("MONEY ADJUST", "0042", "-1500.00", "EUR", "why", "id")
+    lost.payout("nov", "--period", "2026-11")
+    payments = lost.ledger.books.payouts["nov"].payments
+    if then != "left due":
+        lost.payout("nov", "--paid")
+    lost.ok("MONEY CONFIRM", payments["ann"].id)
+    if then == "returned":
+        lost.ok("MONEY RETURN", payments["0042"].id, "closed")
+    lists = [lost.write(tmp_path / f"nov.{suffix}", "nov")]
+    if then == "paid again":
+        lost.ok("MONEY RETURN", payments["0042"].id, "closed")
+        lost.live(1)
+        lists.append(lost.write(tmp_path / f"late.{suffix}", "late", "--owed"))
+        lost.payout("late", "--paid")
+    restored.restore(*lists, *lists)
+    assert restored.json("MONEY BALANCES", 0) == lost.json("MONEY BALANCES", 0)
+
+
 def test_a_complete_payout_is_only_marked_as_paid(tmp_path: Path) -> None:
     book = Book(6)
     listed = book.write(tmp_path / "list.csv", "nov", "--period", "2026-11")
@@ -198,7 +223,7 @@ def test_the_list_of_an_unknown_period_is_printed_again(tmp_path: Path) -> None:
     book = Book(2)
     assert book.restore(str(tmp_path / "list")) == 0
     assert "1,000.10 EUR to 1 owner" in book.payout("nov")
-    without_serial = [line.rpartition(",")[0] for line in book.payout("nov", "--csv").splitlines()]
+    without_serial = [line.rsplit(",", 3)[0] for line in book.payout("nov", "--csv").splitlines()]
     assert without_serial == (tmp_path / "list").read_text().splitlines()
 
 

@@ -245,6 +245,7 @@ def test_fewer_decimals_leave_the_cents_in_the_books(office: Office) -> None:
     office.plan(POOL.replace("pool: 300", "pool: 300, decimals: 0"))
     assert office.amounts("second", "--period", office.day()) == {"ann": "133", "bob": "266"}
     assert balances(office)["ann"] == ("133.33", "0.33", "133", "0")
+    assert office.amounts("leaving", "--owed", "--owner", "ann") == {"ann": "0.33"}
 
 
 def test_the_totals_of_a_year_continue_those_of_the_year_before(office: Office) -> None:
@@ -470,3 +471,41 @@ def test_the_payouts_of_0_9_0_migrate_and_keep_their_files(office: Office) -> No
     assert {owner: each[1] for owner, each in balances(office).items()} == dict.fromkeys(
         ("ann", "bob", "service:d"), "100.00"
     )
+
+
+def test_odd_results_of_0_9_0_migrate_without_harm(office: Office) -> None:
+    do = office.cluster.do
+    do.machine.rules = Rules.PERIODS
+    office.cluster.ok("FOLLOWER", "JOIN", "c", "1.0")
+    zero = dict.fromkeys(("budget", "carried_in", "back_pay", "total", "carried", "remainder"), "0.00")
+    for name, copies in (("empty", 0), ("twice", 2)):
+        period = office.day()
+        rows = office.pay(name, "--period", period, "--dry-run")["owners"]
+        page = {"payments": [{key: each[key] for key in each if key != "debt"} for each in rows] * copies}
+        do("PERIOD", "START", name, period, '{"currency":"EUR","decimals":2,"pool":"300.00"}', "script")
+        do("REWARD", "PAYOUT", name, 0)
+        for number in range(2):
+            office.cluster.ok("PERIOD", "RECORD", name, "a" * 64, number, json.dumps(page if number else {}))
+        office.cluster.ok("PERIOD", "COMMIT", name, "a" * 64, 2, json.dumps(zero | {"currency": "EUR"}))
+    office.cluster.ok("~RULES", int(Rules.BOOKS))
+    office.cluster.ok("REWARD", "PAID", "empty")
+    office.ledger.check()
+    assert [each[1:3] for each in balances(office).values()] == [
+        ("0.00", "75.00"),
+        ("0.00", "150.00"),
+        ("75.00", "0.00"),
+    ]
+
+
+def test_a_client_of_0_9_0_reads_the_current_account(office: Office) -> None:
+    office.pay("first", "--period", office.day())
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", NEW_IBAN)
+    page = json.loads(office.cluster.ask("PERIOD", "PAGE", "first", "1"))
+    assert [each["account"] for each in page["payments"]] == [IBAN, NEW_IBAN]
+
+
+def test_an_undone_payout_of_what_is_owed_names_its_file(office: Office) -> None:
+    adjust(office, "ann", "5")
+    office.pay("bonus", "--owed", "--sepa", "bonus.xml")
+    office.pay("bonus", "--undo")
+    assert "bonus.xml" in office.pay("again", "--owed")["warnings"][-1]

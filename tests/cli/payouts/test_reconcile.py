@@ -84,9 +84,29 @@ def test_what_is_not_certain_is_listed(office: Office, report: Report) -> None:
 
 def test_a_rejection_of_another_upload_reopens_nothing(office: Office) -> None:
     office.pay("first", "--sepa", "later.xml", "--execute-on", "2030-01-02")
-    assert read(office, REJECT_FILE)["unmatched"] and payments(office, "first") == EXPORTED
+    assert (
+        len(read(office, REJECT_FILE, REJECT_BOB)["unmatched"]) == 2 and payments(office, "first") == EXPORTED
+    )
     read(office, DEBIT_FILE)
     assert read(office, REJECT_BOB)["unmatched"] and set(payments(office, "first").values()) == {"paid"}
+
+
+def test_a_reply_neither_reverses_a_correction_nor_hides_a_second_payment(office: Office) -> None:
+    shown(office, "money", "return", BOB, "--reason", "nothing has arrived")
+    assert "money confirm" in read(office, DEBIT_BOB)["unmatched"][0]["why"]
+    assert not read(office, DEBIT_BOB, RETURN_BOB)["unmatched"]
+    shown(office, "money", "confirm", BOB, "--reason", "it has arrived")
+    for _ in range(2):
+        assert len(read(office, DEBIT_BOB, REJECT_BOB, RETURN_BOB)["unmatched"]) == 2
+    assert payments(office, "first")["bob"] == "paid"
+
+
+def test_the_export_warns_of_an_owner_who_has_the_money_already(office: Office) -> None:
+    period = office.pay("first")["period"]
+    office.pay("first", "--undo")
+    office.pay("second", "--period", period)
+    shown(office, "money", "confirm", BOB, "--reason", "the file was uploaded")
+    assert "bob -200.00" in office.pay("second", "--sepa", "second.xml")["warnings"][-1]
 
 
 def test_a_debit_of_an_undone_payout_is_listed_and_can_be_recorded(office: Office) -> None:

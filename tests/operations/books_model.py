@@ -17,7 +17,8 @@ ZERO = Decimal(0)
 
 @dataclass
 class Payment:
-    """by: what has set its state: "mark" (--paid), "hand" or "bank". form: of the file that has it."""
+    """by: what has set its state: "mark" (--paid), "hand", "revival" (by hand, after a return or an undo) or
+    "bank". form: of the file that has it."""
 
     payout: Payout = field(repr=False)
     owner: str

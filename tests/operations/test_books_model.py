@@ -451,12 +451,12 @@ class Office(RuleBasedStateMachine):
             is_allowed=is_allowed,
         )
         if is_changed := is_allowed and payment.state != state:
-            self.model.settle(payment, state, "hand")
+            self.model.settle(payment, state, "hand" if payment.state in LIVE else "revival")
         return is_changed
 
     @action(3)
     def read_a_reply(self) -> None:
-        """No reply revives a payment, and a rejection does not overrule a debit."""
+        """No reply revives a payment or overrules its revival, and a rejection does not overrule a debit."""
         rng, recent = self.rng, self.model.payments()[-6:]
         payments = rng.sample(recent, min(len(recent), rng.randint(1, 4)))
         outcome, wrong = (
@@ -466,7 +466,7 @@ class Office(RuleBasedStateMachine):
         reply = bank_reply(outcome, {self._id_of(each): each.amount + wrong for each in payments})
         self._run(lambda: reconcile.reconcile(self.cluster, reply))
         for each in () if wrong else payments:
-            if each.state in LIVE and (outcome == "returned" or each.by != "bank"):
+            if each.state in LIVE and each.by != "revival" and (outcome == "returned" or each.by != "bank"):
                 self.model.settle(each, "paid" if outcome == "debited" else "returned", "bank")
                 self.cases[f"payments that the bank has {outcome}"] += 1
 

@@ -24,18 +24,21 @@ CURRENCY = "EUR"
 OPEN, LIVE = ("due", "exported"), ("due", "exported", "paid")
 # By the action of a transaction: the command that causes it, a payment's states before, and its state after.
 _CHANGES = {
-    "confirm": (["CONFIRM"], (*OPEN, "returned", "cancelled"), "paid"),
-    "return": (["RETURN"], LIVE, "returned"),
+    "confirm": (["CONFIRM"], OPEN, "paid"),
+    "revive": (["CONFIRM"], ("returned", "cancelled"), "paid"),
+    "take back": (["RETURN"], LIVE, "returned"),
     "debit": (["RECONCILE", "DEBIT"], LIVE, "paid"),
     "reject": (["RECONCILE", "REJECT"], LIVE, "returned"),
-    "return by a bank": (["RECONCILE", "RETURN"], LIVE, "returned"),
+    "return": (["RECONCILE", "RETURN"], LIVE, "returned"),
 }
+# The bank's reports that must not change a payment after an action.
+_OVERRULED = {"debit": ("debit", "reject"), "revive": ("debit", "reject", "return")}
 Row = dict[str, Any]  # of a page's payments
 
 
 @dataclass(slots=True)
 class Payment:
-    """account: as it was exported."""
+    """account: as it was exported. changed_by: the latest action of _CHANGES."""
 
     id: str
     payout: str
@@ -43,7 +46,7 @@ class Payment:
     amount: Decimal
     state: str = "due"
     account: str = ""
-    is_debited: bool = False
+    changed_by: str = ""
 
 
 @dataclass(slots=True)
@@ -230,15 +233,13 @@ class Money:
 
     def _change(self, transaction: Transaction) -> None:
         action = transaction.action
-        words, before, after = _CHANGES[
-            "return by a bank" if (action, transaction.reason) == ("return", "bank") else action
-        ]
+        words, before, after = _CHANGES[action]
         for entry in transaction.entries():
             payment = self.payments[entry.payment]
             self._command(transaction, *words, payment.id)
-            if payment.state not in before or (payment.is_debited and action != "return"):
+            if payment.state not in before or action in _OVERRULED.get(payment.changed_by, ()):
                 violated(f"{action} changes {payment}")
-            payment.state, payment.is_debited = after, action == "debit"
+            payment.state, payment.changed_by = after, action
 
     def compare(self, ledger: Ledger, when: str) -> None:
         """The ledger has these balances and payments, and has left nothing half done."""

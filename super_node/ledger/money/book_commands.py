@@ -237,10 +237,8 @@ def _settle(
     ledger: Ledger, context: Context, action: str, payments: Sequence[BookedPayment], reason: str
 ) -> None:
     """Change the payments of one payout. The payout is paid once none is open and any is paid."""
-    name, state = (
-        payments[0].payout,
-        PAID if action in (journal.CONFIRM, journal.REVIVE, journal.DEBIT) else RETURNED,
-    )
+    name = payments[0].payout
+    state = PAID if action in (journal.CONFIRM, journal.REVIVE, journal.DEBIT) else RETURNED
     book, record = ledger.books.payouts[name], ledger.payout_records[name]
     for each in payments:
         if state == RETURNED or (record.paid_at is not None and each.state != PAID):
@@ -339,10 +337,8 @@ def export(ledger: Ledger, context: Context, words: Words) -> Reply:
     """earlier: how many exports of the payout the client knows."""
     book, run = _live_book(ledger, words[2]), arguments.claim_id(words[3], "run")
     pages = arguments.integer(words[4], "pages", low=1, high=len(book.payments))
-    earlier, file = (
-        arguments.integer(words[5], "earlier", low=0),
-        arguments.json(words[6], PaymentFile, "file"),
-    )
+    earlier = arguments.integer(words[5], "earlier", low=0)
+    file = arguments.json(words[6], PaymentFile, "file")
     if earlier != len(book.exports):
         return int(any(each.key == run for each, _ in book.exports))
     if len(book.exports) >= MAX_EXPORTS:

@@ -95,11 +95,8 @@ def find_payments(ledger: Ledger, context: Context, words: Words) -> Reply:
 def _payments(ledger: Ledger, payments: Iterable[BookedPayment]) -> list[dict[str, Any]]:
     shown = []
     for each in payments:
-        book, changed, file = (
-            ledger.books.payouts[each.payout],
-            each.changed,
-            each.export and each.export.file,
-        )
+        book, changed = ledger.books.payouts[each.payout], each.changed
+        file = each.export and each.export.file
         shown.append(
             {
                 "id": each.id,

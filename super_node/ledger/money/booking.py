@@ -157,9 +157,8 @@ def _book_page(ledger: Ledger, context: Context, book: PayoutBook, of_period: Of
     if book.is_imported and of_period.period and not book.booked and (entries := _released(ledger, opened)):
         post(ledger, context, journal.MOVE, entries, **fields)
         return True
-    by_owner = {
-        row.owner: row for row in rows if row.owner not in book.payments
-    }  # 0.9.0 accepted repeated owners
+    # 0.9.0 accepted an owner twice, but the books have one payment for each.
+    by_owner = {row.owner: row for row in rows if row.owner not in book.payments}
     entries = [entry for row in by_owner.values() for entry in _entries(ledger, opened, of_period, row)]
     post(ledger, context, journal.BOOK, entries, page=number, **fields)
     if not (book.is_imported and _has_successor(ledger, opened)):
@@ -220,10 +219,8 @@ def _cancel_page(ledger: Ledger, context: Context, book: PayoutBook) -> bool:
 def _settle_page(ledger: Ledger, context: Context, book: PayoutBook, record: PayoutRecord, date: int) -> None:
     """Confirm the next payments that REWARD PAID covers. Only the first mark has a notice for all owners."""
     payments = [*islice(book.marking.values(), ENTRIES_A_PAGE)]
-    entries, reason = (
-        [change(ledger, each, journal.PAID) for each in payments],
-        "the payout was marked as paid",
-    )
+    entries = [change(ledger, each, journal.PAID) for each in payments]
+    reason = "the payout was marked as paid"
     post(ledger, context, journal.SETTLE, entries, payout=record.name, date=date, reason=reason)
     for each in payments if date != record.paid_at else ():
         notify(ledger, context, each, notices.SENT)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from fractions import Fraction
+from functools import lru_cache
 from typing import NamedTuple
 
 from super_node.ledger.measurement.uptime import percent
@@ -75,14 +76,17 @@ class Calculation:
     def why_less(self, line: Line) -> str:
         """Return in plain words why a service has earned less than it could; "" if it has not. The sentence
         follows the service's name."""
-        plan, factor, reasons = self._plan, Fraction(line.factor), []
+        plan, factor, reasons = self._plan, to_units(line.factor, FACTOR_DECIMALS), []
         if line.flagged:
             return "earned nothing, because too little of its time could be measured."
         if self._budgets[line.group].pool == "0":
             return "earned nothing, because the plan has no budget for its group."
-        if factor < 1 and line.enrolled_ms:
+        if line.factor != "1" and line.enrolled_ms:
             steps = self._budgets[line.group].steps
-            missed = next((each.uptime_percent for each in steps if Fraction(each.factor) > factor), None)
+            missed = next(
+                (each.uptime_percent for each in steps if to_units(each.factor, FACTOR_DECIMALS) > factor),
+                None,
+            )
             reasons.append(
                 f"it was down for {_length(line.down_ms)}, so its uptime was {self.uptime(line)}"
                 + f", below the {missed}% that the plan requires for {'more' if factor else 'any pay'}"
@@ -202,6 +206,7 @@ def _length(ms: int) -> str:
     return duration(str(ms // 1000)) if ms >= 1000 else "less than a second"
 
 
+@lru_cache(maxsize=256)  # the period's length, weights and factors recur
 def number(dividend: int, divisor: int, decimals: int | None = None) -> str:
     """Return a quotient that is cut after so many decimals. By default it keeps at least _DIGITS digits, and
     ends with an ellipsis if it has more."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 
 _DECIMAL = re.compile(r"([0-9]+)(?:\.([0-9]+))?")
 
@@ -35,6 +36,7 @@ def trimmed(amount: str, keep: int = 0) -> str:
     return f"{whole}.{fraction}" if fraction else whole
 
 
+@lru_cache(maxsize=256)  # a statement shows most amounts several times
 def display(amount: str, currency: str = "") -> str:
     """Return the exact amount for people: "5,000.00 EUR". It omits trailing zeros after two decimals."""
     whole, point, fraction = trimmed(amount.removeprefix("-"), keep=2).partition(".")

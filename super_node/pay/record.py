@@ -22,6 +22,7 @@ import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
+from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import UNOWNED, BackPay, Line, Money, Share, Sums, Text, Unsigned
 from super_node.pay.compute import Payee, PlanError, Result, compute
 from super_node.pay.plan import Plan
@@ -129,7 +130,7 @@ class Anonymous(NamedTuple):
 def anonymous(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) -> Anonymous:
     """Return the record for the owners. The numbers follow the amounts, so they tell nothing about an id."""
     by_amount = sorted(
-        result.payments, key=lambda each: [*map(Fraction, (each.earned, each.amount, each.carried))]
+        result.payments, key=lambda each: [*map(exact, (each.earned, each.amount, each.carried))]
     )
     owners = _numbered("owner", (each.owner for each in by_amount if not each.owner.startswith(UNOWNED)))
     lines = sorted(result.lines, key=lambda each: (owners.get(each.owner, ""), each.weight_ms, each.up_ms))

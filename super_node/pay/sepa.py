@@ -12,6 +12,8 @@ import unicodedata
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from decimal import Decimal
+from functools import cache
+from html import escape
 from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
 from anyascii import anyascii
@@ -151,20 +153,34 @@ def encode(order: Order, part: int, payments: Sequence[Transfer]) -> bytes:
         f"DbtrAgt/FinInstnId/{'BICFI' if bic else 'Othr/Id'}": bic or "NOTPROVIDED",
         "ChrgBr": "SLEV",
     }
-    batch, note = _add(message, "PmtInf", fields), latin(order.note, _NOTE_LENGTH)
-    for each in payments:
-        fields = {
-            "PmtId/EndToEndId": identifier(_ID_LENGTH, order.payout, each.owner),
-            "Amt/InstdAmt": f"{Decimal(each.amount):.2f}",
-            **_party("Cdtr", recipient(each) or latin(f"Owner {each.owner}", _NAME_LENGTH), each.address),
-            "CdtrAcct/Id/IBAN": each.account,
-            "RmtInf/Ustrd": note,
-        }
-        _add(batch, "CdtTrfTxInf", fields)
-    for amount in batch.iter("InstdAmt"):
-        amount.set("Ccy", "EUR")
+    _add(message, "PmtInf", fields)
     indent(document)
-    return f'<?xml version="1.0" encoding="UTF-8"?>\n{tostring(document, encoding="unicode")}\n'.encode()
+    head, end, tail = tostring(document, encoding="unicode").rpartition("\n    </PmtInf>")
+    note = latin(order.note, _NOTE_LENGTH)
+    transfers = "".join(_transfer(order, each, note) for each in payments)
+    return f'<?xml version="1.0" encoding="UTF-8"?>\n{head}{transfers}{end}{tail}\n'.encode()
+
+
+def _transfer(order: Order, payment: Transfer, note: str) -> str:
+    name = recipient(payment) or latin(f"Owner {payment.owner}", _NAME_LENGTH)
+    fields = {
+        "PmtId/EndToEndId": identifier(_ID_LENGTH, order.payout, payment.owner),
+        "Amt/InstdAmt": f"{Decimal(payment.amount):.2f}",
+        **_party("Cdtr", name, payment.address),
+        "CdtrAcct/Id/IBAN": payment.account,
+        "RmtInf/Ustrd": note,
+    }
+    return _template(*fields).format(*(escape(text, quote=False) for text in fields.values()))
+
+
+@cache
+def _template(*paths: str) -> str:
+    """Return a transfer's XML with {} for each field. It is several times as fast as a tree of all
+    transfers."""
+    transfer = _add(Element("PmtInf"), "CdtTrfTxInf", dict.fromkeys(paths, "{}"))
+    next(transfer.iter("InstdAmt")).set("Ccy", "EUR")
+    indent(transfer, level=3)
+    return f"\n      {tostring(transfer, encoding='unicode')}"
 
 
 def _party(tag: str, name: str, address: Address | None, organisation: str | None = None) -> dict[str, str]:

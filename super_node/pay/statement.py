@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
+from functools import lru_cache
 from html import escape
 from typing import NamedTuple
 
@@ -129,6 +130,7 @@ class Renderer:
     def __init__(self, payout: Payout) -> None:
         self._payout, self._plan, self._period = payout, payout.plan, payout.period
         self._zone = zone_named(payout.period.zone)
+        self._time = lru_cache(maxsize=256)(self._format_time)  # every statement has the period's times
         self._calculation = Calculation(payout.plan, payout.period.length_ms, payout.result)
 
     def render(self, statement: Statement) -> str:
@@ -335,7 +337,7 @@ class Renderer:
     def _money(self, amount: str) -> str:
         return f"{display(amount).replace('-', '−')}\u00a0{escape(self._plan.currency)}"
 
-    def _time(self, at_ms: int) -> str:
+    def _format_time(self, at_ms: int) -> str:
         moment = datetime.fromtimestamp(min(at_ms, LAST_MS) // 1000, self._zone)
         return f"{moment:%Y-%m-%d %H:%M:%S %Z}"
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from operator import attrgetter
 from typing import Any
 
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
@@ -62,6 +63,9 @@ class PeriodReader:
 
     def payable_parts(self, follower: Follower, figures: Figures) -> list[tuple[str, int]]:
         """Divide the payable points among the owners of the parts, newest first: claims took the oldest."""
+        if len(figures.parts) == 1:  # nearly always
+            part = figures.parts[0]
+            return [(part.owner, max(0, min(part.points, self.payable_points(follower, figures))))]
         room: dict[str, int] = {}
         for part in reversed(figures.parts):
             room[part.owner] = room.get(part.owner, 0) + part.points
@@ -84,8 +88,8 @@ class PeriodReader:
             by_owner.setdefault(part.owner, []).append(part)
         shares, divided = [], self.payable_parts(follower, figures)
         for owner, parts in by_owner.items():
-            sums: dict[str, Any] = {name: sum(getattr(each, name) for each in parts) for name in _SUMMED}
-            sums["weight_ms"] = sum(each.exact_weight_ms for each in parts)
+            totals = map(sum, zip(*map(_summed, parts), strict=True))
+            sums: dict[str, Any] = dict(zip(("weight_ms", *_SUMMED), totals, strict=True))
             if full:
                 group = parts[0].group
                 sums["group"] = self._ledger.terms.of(follower.id).group if group is None else group
@@ -109,3 +113,4 @@ class PeriodReader:
 
 
 _SUMMED = ("up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "points")
+_summed = attrgetter("exact_weight_ms", *_SUMMED)

@@ -79,6 +79,8 @@ class Figures(msgspec.Struct, array_like=True, gc=False):
 
     def gained(self) -> int:
         """Return Cut.gained at the period's end. One owner's loss does not reduce another owner's points."""
+        if len(self.parts) == 1:  # nearly always
+            return self.gained_before + max(0, self.parts[0].points)
         by_owner: Counter[str] = Counter()
         for part in self.parts:
             by_owner[part.owner] += part.points

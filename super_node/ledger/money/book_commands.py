@@ -273,7 +273,7 @@ def _payment(ledger: Ledger, raw: bytes) -> BookedPayment:
 def approve(ledger: Ledger, context: Context, words: Words) -> Reply:
     book = _live_book(ledger, words[2])
     name, fingerprint = book.opened.payout, booking.fingerprint(ledger, book)
-    if context.actor.user == book.opened.user:
+    if context.actor.user == book.opened.user and not book.is_imported:
         raise RefusedError(f"ERR {book.opened.user} has made payout '{name}': another user must approve it")
     if words[3] != fingerprint.encode():
         raise RefusedError(f"ERR an account in payout '{name}' has just changed: review it again")
@@ -347,9 +347,9 @@ def export(ledger: Ledger, context: Context, words: Words) -> Reply:
     if sorted(prepared) != [*range(pages)]:
         raise RefusedError("ERR the run has not prepared these pages")
     booking.require_approval(ledger, context, book)
-    rows, owners = [row for page in prepared.values() for row in page.accounts], ledger.owners
+    rows, owners = [row for page in range(pages) for row in prepared[page].accounts], ledger.owners
     if any(first.owner >= second.owner for (first, _), (second, _) in pairwise(rows)):
-        raise RefusedError("ERR the pages must be prepared in order, and name each owner once")
+        raise RefusedError("ERR the recipients must be sorted by owner, and name each owner once")
     for payment, account in () if book.is_imported else rows:
         if account != owners[payment.owner].account or not _may_export(payment, account):
             raise _changed(book)

@@ -190,7 +190,7 @@ def verify(data: bytes) -> Verdict:
 
 def _record(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) -> Record:
     inputs = _Inputs(
-        [Share(**{name: getattr(line, name) for name in Share.__struct_fields__}) for line in result.lines],
+        [*map(_share_of, result.lines)],
         [_Payee(each.owner, bool(each.account), each.carried_in, each.debt) for each in result.payments],
         list(result.back_pay),
     )
@@ -212,6 +212,22 @@ def _record(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) ->
         or any(each.from_unspent != "0" for each in result.back_pay)
     )
     return Record(FORMAT, VERSIONS[is_newer], payout_name, period, plan, inputs_sha256, results, inputs)
+
+
+def _share_of(line: Line) -> Share:
+    return Share(
+        follower=line.follower,
+        owner=line.owner,
+        weight_ms=line.weight_ms,
+        up_ms=line.up_ms,
+        down_ms=line.down_ms,
+        maintenance_ms=line.maintenance_ms,
+        unmeasured_ms=line.unmeasured_ms,
+        points=line.points,
+        payable_points=line.payable_points,
+        excused_ms=line.excused_ms,
+        group=line.group,
+    )
 
 
 def _encoded(record: Record) -> bytes:

@@ -128,9 +128,10 @@ class Page(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
     def pack(self) -> bytes:
         """Return the page as the ledger keeps it, without the names of the fields."""
         tables = _packed(Line, self.lines), _packed(BackPay, self.back_pay), _packed(Payment, self.payments)
-        for row in tables[0]:
-            if row[_WEIGHT_MS] > MAX_LONG:  # msgpack cannot hold it
-                row[_WEIGHT_MS] = str(row[_WEIGHT_MS])
+        for at, line in enumerate(self.lines):
+            if line.weight_ms > MAX_LONG:  # msgpack cannot hold it
+                row = tables[0][at]
+                tables[0][at] = (*row[:_WEIGHT_MS], str(line.weight_ms), *row[_WEIGHT_MS + 1 :])
         return bytes(memoryview(msgspec.msgpack.encode(tables)))
 
     @staticmethod
@@ -152,16 +153,16 @@ _WEIGHT_MS = Line.__struct_fields__.index("weight_ms")
 
 
 @cache
-def _layout(kind: type[msgspec.Struct]) -> tuple[list[str], list[Any]]:
+def _layout(kind: type[msgspec.Struct]) -> tuple[list[str], tuple[Any, ...]]:
     """Return the names of a packed row's fields, those with defaults last, and these defaults."""
     fields = sorted(msgspec.structs.fields(kind), key=lambda each: not each.required)
-    return [each.name for each in fields], [each.default for each in fields if not each.required]
+    return [each.name for each in fields], tuple(each.default for each in fields if not each.required)
 
 
-def _packed(kind: type[_Row], rows: Sequence[_Row]) -> list[list[Any]]:
+def _packed(kind: type[_Row], rows: Sequence[_Row]) -> list[tuple[Any, ...]]:
     names, defaults = _layout(kind)
     required = len(names) - len(defaults)
-    packed = map(list, map(attrgetter(*names), rows))
+    packed = map(attrgetter(*names), rows)
     return [each[:required] if each[required:] == defaults else each for each in packed]
 
 

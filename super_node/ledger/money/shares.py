@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from operator import attrgetter
-from typing import Any
 
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.measurement.uptime import Outage
@@ -83,20 +81,29 @@ class PeriodReader:
     def shares(self, follower: Follower, figures: Figures, *, full: bool = False) -> list[Share]:
         """Return one share for each owner that the follower had, the latest owner first. full: with the
         fields of Rules.BOOKS."""
-        by_owner: dict[str, list[Part]] = {}
+        by_owner: dict[str, Part] = {}
         for part in reversed(figures.parts):
-            by_owner.setdefault(part.owner, []).append(part)
-        shares, divided = [], self.payable_parts(follower, figures)
-        for owner, parts in by_owner.items():
-            totals = map(sum, zip(*map(_summed, parts), strict=True))
-            sums: dict[str, Any] = dict(zip(("weight_ms", *_SUMMED), totals, strict=True))
-            if full:
-                group = parts[0].group
-                sums["group"] = self._ledger.terms.of(follower.id).group if group is None else group
-                sums["excused_ms"] = sum(each.excused_ms for each in parts)
-            payable = sum(points for its_owner, points in divided if its_owner == owner)
-            shares.append(Share(follower=follower.id, owner=owner, payable_points=payable, **sums))
-        return shares
+            by_owner[part.owner] = by_owner[part.owner].plus(part) if part.owner in by_owner else part
+        payable = dict.fromkeys(by_owner, 0)
+        for owner, points in self.payable_parts(follower, figures):
+            payable[owner] += points
+        group = self._ledger.terms.of(follower.id).group  # for a part from before the books
+        return [
+            Share(
+                follower=follower.id,
+                owner=owner,
+                weight_ms=part.exact_weight_ms,
+                up_ms=part.up_ms,
+                down_ms=part.down_ms,
+                maintenance_ms=part.maintenance_ms,
+                unmeasured_ms=part.unmeasured_ms,
+                points=part.points,
+                payable_points=payable[owner],
+                excused_ms=part.excused_ms if full else 0,
+                group=(group if part.group is None else part.group) if full else "",
+            )
+            for owner, part in by_owner.items()
+        ]
 
     def outages(self, follower: Follower, figures: Figures) -> Iterator[tuple[str, Outage]]:
         """Yield the kept outages, clipped to each part, with the part's owner."""
@@ -110,7 +117,3 @@ class PeriodReader:
                 if first < last:
                     yield part.owner, Outage(first, last, outage.reason)
             begin = part.until
-
-
-_SUMMED = ("up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "points")
-_summed = attrgetter("exact_weight_ms", *_SUMMED)

@@ -64,6 +64,15 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         total = self.exact_weight_ms + more
         self.weight_ms, self.large_weight_ms = min(total, MAX_LONG), str(total) if total > MAX_LONG else ""
 
+    def plus(self, earlier: Part) -> Part:
+        """Return this part with the figures of an earlier one added."""
+        added = "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "points", "excused_ms"
+        both = msgspec.structs.replace(
+            self, **{name: getattr(self, name) + getattr(earlier, name) for name in added}
+        )
+        both.add_weight_ms(earlier.exact_weight_ms)
+        return both
+
     def packed(self) -> tuple[object, ...]:
         """Return the fields for a tally. Under older rules, it must not have the last three."""
         fields = msgspec.structs.astuple(self)

@@ -117,8 +117,10 @@ def claim_of(ledger: Ledger, follower: Follower, name: str) -> Claim | None:
     """What a payout has claimed for a follower. Older rules do not tell it from the follower's own claim."""
     if name not in ledger.payouts:
         return None
-    claim_id = free_id(ledger, follower, name) if name in ledger.payout_records else name
-    return ledger.claims.get(key(follower.id, claim_id))
+    found = ledger.claims.get(key(follower.id, name))
+    if type(found) in (Claim, OwnClaim) and name in ledger.payout_records:  # the follower's own has that id
+        return ledger.claims.get(key(follower.id, free_id(ledger, follower, name)))
+    return found
 
 
 def free_id(ledger: Ledger, follower: Follower, wanted: str, ending: str = OF_PAYOUT) -> str:

@@ -44,6 +44,7 @@ STAGES = {
         "tests/raft/test_node.py",
         "tests/proof/nodes/test_hung_disk.py",
     ),
+    "ledger/money": ("tests/cli/payouts/test_books.py", "tests/ledger", "tests/operations"),
     "ledger": ("tests/ledger", "tests/machine"),
     "database": ("tests/database",),
 }

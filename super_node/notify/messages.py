@@ -12,6 +12,7 @@ from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT
 from super_node.ledger.measurement.findings import Saw
 from super_node.ledger.measurement.uptime import split_reason
 from super_node.ledger.measurement.why import REDIRECT_STATUSES
+from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.notification import notices, watch
 from super_node.notify.alerts import Alert
@@ -152,11 +153,6 @@ def _link(site: str, event: Event) -> str:
     if event.kind == notices.UNDONE:
         return f"{site}/o/{payee}"
     return f"Statement: {site}/o/{payee}/{quote(event.about, safe='')}"
-
-
-def is_zero(amount: str) -> bool:
-    """Return whether a decimal string, such as "0.00", is zero."""
-    return not amount.strip("0.")
 
 
 def _title(cluster: str, what: str, others: int) -> str:

@@ -6,10 +6,11 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from super_node.ledger.money.journal import is_zero
 from super_node.ledger.notification.notices import PAYOUT
 from super_node.notify.addresses import Addresses
 from super_node.notify.marks import Marks
-from super_node.notify.messages import Event, FollowerState, Payment, is_zero
+from super_node.notify.messages import Event, FollowerState, Payment
 
 
 class _Line(NamedTuple):

@@ -11,7 +11,7 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from super_node.ledger.money.journal import MOST_DECIMALS, exact
+from super_node.ledger.money.journal import MOST_DECIMALS, exact, rounded_down
 from super_node.ledger.money.payments import UNOWNED, BackPay, Share, Sums
 from super_node.pay.books import PeriodPlan, read_balances, read_period_plan
 from super_node.pay.compute import Payee, Result, back_pay_of, charged, compute
@@ -136,7 +136,7 @@ class Settlement:
             changed_at = owner.account_changed_at if is_recent else None
             payees[owner.id] = Payee(owner.id, owner.name, owner.account, changed_at)
         for payee, balance in owed.items():
-            if units := balance // 10 ** (MOST_DECIMALS - plan.decimals):
+            if units := rounded_down(balance, plan.decimals):
                 field = "carried_in" if units > 0 else "debt"
                 payees[payee] = replace(payees[payee], **{field: to_money(abs(units), plan.decimals)})
         return payees
@@ -177,7 +177,7 @@ class Settlement:
 
 def _funded(back_pay: Iterable[BackPay], plan: Plan, unspent: int) -> Iterator[BackPay]:
     """Charge the back pay to what its own period has left unspent. A budget without a pool covers all."""
-    budgets, unspent = plan.by_group(), max(0, unspent) // 10 ** (MOST_DECIMALS - plan.decimals)
+    budgets, unspent = plan.by_group(), rounded_down(max(0, unspent), plan.decimals)
     for each in back_pay:
         units = to_units(each.amount, plan.decimals)
         if budgets[each.group].pool is not None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import gc
 import os
 import re
 import sys
@@ -12,6 +11,7 @@ from fractions import Fraction
 from pathlib import Path
 
 from super_node.cli.fleet.plan_text import as_json, print_plan, print_problems, summary
+from super_node.cli.gc_pause import gc_paused
 from super_node.cli.options import add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, step_bar
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
@@ -93,11 +93,8 @@ def _encoding(name: str) -> str:
 
 def run(options: argparse.Namespace) -> int:
     """Apply the file, and return the exit code. Raises ClusterError and ConfigError."""
-    gc.disable()  # a large file makes a million objects that all stay in use
-    try:
+    with gc_paused():  # a large file makes a million objects that all stay in use
         return _run(options)
-    finally:
-        gc.enable()
 
 
 def _run(options: argparse.Namespace) -> int:

@@ -4,10 +4,9 @@ period_payout.py."""
 from __future__ import annotations
 
 import argparse
-import gc
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 
+from super_node.cli.gc_pause import gc_paused
 from super_node.cli.options import (
     Between,
     add_config,
@@ -101,7 +100,7 @@ def run(options: argparse.Namespace) -> int:
     try:
         _check_options(options)
         warn_if_empty(options.config, settings)
-        with _without_collections(), connect(settings, RETRY_S) as cluster:
+        with gc_paused(), connect(settings, RETRY_S) as cluster:
             known = find_payout(cluster, name)
             if not (options.undo or options.paid or options.approve):
                 _warn_of_similar_names(cluster, name)
@@ -125,18 +124,6 @@ def run(options: argparse.Namespace) -> int:
     except (SpreadsheetError, PlanError, PaymentFileError, StatementError) as error:
         return failed("payout", printable(str(error)))
     return 0
-
-
-@contextmanager
-def _without_collections() -> Iterator[None]:
-    """A large payout creates many objects and no cycles, so the garbage collector would only cost time."""
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if was_enabled:
-            gc.enable()
 
 
 class _UsageError(Exception):

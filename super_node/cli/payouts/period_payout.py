@@ -27,7 +27,7 @@ from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import percent
-from super_node.ledger.money.journal import as_decimal, exact
+from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import Line
 from super_node.operations.payouts import exports, money_list, runs
 from super_node.operations.payouts.owed_payout import pay_owed
@@ -100,13 +100,12 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
             exports.approve(cluster, payout, progress)
         _print_lines(options, [f"approved payout {name}"])
     export = _write_payment_files(cluster, settings, options, payout) if request.names else None
-    if (options.approve or export) and (
-        options.json or options.csv or options.xlsx
-    ):  # the lists have the new states
+    has_lists = options.json or options.csv or options.xlsx
+    if has_lists and (options.approve or export):  # the lists must have the new states
         payout = with_books(cluster, payout)._replace(warnings=payout.warnings)
-    written = _write_lists(cluster, settings, options, kind, payout) | (
-        {"payment_files": export} if export else {}
-    )
+    written = _write_lists(cluster, settings, options, kind, payout)
+    if export:
+        written["payment_files"] = export
     if options.json:
         shown = run_as_json(name, payout.run, serial=payout.serial)
         shown |= {
@@ -269,12 +268,12 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
     paid = counted(sum(1 for each in result.payments if _unless_zero(each.amount)), "owner")
     print(f"to pay: {display(totals.total, totals.currency)} to {paid}")
     used = {"to pay": totals.total, "carried": totals.carried, "remainder": totals.remainder}
-    if withheld := exact(totals.budget) + exact(totals.carried_in) - sum(map(exact, used.values())):
-        used["withheld"] = as_decimal(withheld, plan.decimals)
+    if totals.withheld:
+        used["withheld"] = totals.withheld
     if period.name:
         sums = " + ".join(f"{display(amount)} {what}" for what, amount in used.items())
         print(f"{sums} = {display(totals.budget)} for the period + {display(totals.carried_in)} carried in")
 
 
 def _unless_zero(amount: str) -> str:
-    return display(amount) if amount.strip("0.") else ""
+    return "" if is_zero(amount) else display(amount)

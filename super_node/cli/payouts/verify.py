@@ -10,7 +10,6 @@ from pathlib import Path
 import msgspec
 
 from super_node.cli.output import failed, print_json, print_table, printable, progress_bar
-from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.ledger.money.payments import Sums
 from super_node.pay.money import display
 from super_node.pay.record import NOT_A_RECORD, NotARecordError, PeriodInfo, verify
@@ -120,9 +119,8 @@ def _print(report: Report, *, compared: bool) -> None:
         ("carried forward", totals.carried),
         ("remainder", totals.remainder),
     ]
-    given = exact(totals.budget) + exact(totals.carried_in)
-    if withheld := given - sum(map(exact, (totals.total, totals.carried, totals.remainder))):
-        rows.append(("withheld for negative balances", as_decimal(withheld, decimals_of(totals.total))))
+    if totals.withheld:
+        rows.append(("withheld for negative balances", totals.withheld))
     shown = [(name, display(amount, totals.currency)) for name, amount in rows]
     print_table(("total", "amount"), shown, right=("amount",))
     print(f"sha256 {report.sha256}")

@@ -27,6 +27,7 @@ from super_node.ledger.money.journal import (
     Transaction,
     credit,
     exact,
+    is_zero,
 )
 from super_node.ledger.money.payments import UNOWNED, Page, Payment
 from super_node.ledger.notification import notices
@@ -190,11 +191,11 @@ def _entries(ledger: Ledger, opened: Transaction, of_period: OfPeriod, row: Paym
             earned = journal.as_decimal(max(lacking, 0) if of_period.period else 0, opened.decimals)
         if carried := lacking - exact(earned):
             entries.append(credit(journal.CARRIED, owner, CLEARING, carried, opened.decimals))
-    if earned.strip("0."):
+    if not is_zero(earned):
         entries.append(Entry(journal.EARNED, owner, BUDGET, OWED, earned))
-    if row.back_pay.strip("0."):
+    if not is_zero(row.back_pay):
         entries.append(Entry(journal.BACK_PAY, owner, BUDGET, OWED, row.back_pay))
-    if row.amount.strip("0."):
+    if not is_zero(row.amount):
         payment_id = journal.identifier(journal.ID_LENGTH, opened.payout, owner)
         entries.append(Entry(DUE, owner, OWED, PENDING, row.amount, payment_id, row.account, row.name))
     return entries

@@ -11,7 +11,7 @@ from itertools import pairwise
 
 from super_node.commands import RefusedError
 from super_node.ledger.money.books import CheckedPage
-from super_node.ledger.money.journal import as_decimal, exact
+from super_node.ledger.money.journal import as_decimal, exact, is_zero
 from super_node.ledger.money.payments import UNOWNED, Payment, Sums
 from super_node.ledger.money.plans import Plan, read_plan
 from super_node.ledger.money.shares import payouts_by_period
@@ -51,7 +51,7 @@ def _check_payee(ledger: Ledger, row: Payment) -> None:
     owner = ledger.owners.get(row.owner)
     if owner is None and not (row.owner.startswith(UNOWNED) and row.owner.isascii()):
         raise RefusedError("ERR a payment names an owner that does not exist")
-    if row.amount.strip("0.") and not (owner and owner.account and owner.account == row.account):
+    if not is_zero(row.amount) and not (owner and owner.account and owner.account == row.account):
         raise RefusedError(
             f"ERR the payment to {row.owner} does not go to that owner's account: run the payout again"
         )

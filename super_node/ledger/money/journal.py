@@ -127,6 +127,16 @@ def as_decimal(units: int, decimals: int) -> str:
     return f"{'-' * (units < 0)}{digits[:-MOST_DECIMALS]}{'.' * bool(fraction)}{fraction}"
 
 
+def rounded_down(units: int, decimals: int) -> int:
+    """Convert what exact() has read to the smallest unit of a currency with this many decimals."""
+    return units // int(10 ** (MOST_DECIMALS - decimals))
+
+
+def is_zero(amount: str) -> bool:
+    """Return whether a decimal string, such as "0.00", is zero."""
+    return not amount.strip("0.")
+
+
 def decimals_of(amount: str) -> int:
     """Return how many decimals an amount is written with."""
     return len(amount.partition(".")[2])

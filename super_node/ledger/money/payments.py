@@ -15,6 +15,7 @@ import msgspec
 from msgspec import Meta
 
 from super_node.ledger.field_types import MAX_LONG, Long
+from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.runtime.rules import Rules
 
 LAST_MS = 253_370_764_800_000  # 9999-01-01: Python has no dates after that year
@@ -104,7 +105,7 @@ class Payment(_Fields, frozen=True, kw_only=True):
 
 
 class Sums(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknown_fields=True):
-    """The sums of a payout: total + carried + remainder = budget + carried_in − what repays debts.
+    """The sums of a payout: total + carried + remainder = budget + carried_in − withheld.
 
     budget: the pools, what is earned without a pool, and the back pay that earlier budgets cover. Other back
     pay is taken from the pool before the rest is shared."""
@@ -116,6 +117,13 @@ class Sums(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknown_f
     total: Money
     carried: Money
     remainder: Money
+
+    @property
+    def withheld(self) -> str:
+        """The amount that repays debts; "" if there is none."""
+        used = sum(map(exact, (self.total, self.carried, self.remainder)))
+        units = exact(self.budget) + exact(self.carried_in) - used
+        return as_decimal(units, decimals_of(self.total)) if units else ""
 
 
 class Page(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):

@@ -94,27 +94,25 @@ def _mark_paid(ledger: Ledger, context: Context, listed: PeriodList) -> None:
         _take_back(ledger, context, returned, f"the list of payout {name} has it as returned")
     if ledger.payout_records[name].paid_at is not None:
         return
-    if (
-        book is not None and listed.unpaid
-    ):  # the mark covers the exported payments, so the list stands in for a file
-        sent = [each for each in book.in_order if each.state == DUE and each.owner not in listed.unpaid]
-        entries = [
-            msgspec.structs.replace(booking.change(ledger, each, DUE), kind=journal.PREPARED) for each in sent
-        ]
-        for page, begin in enumerate(range(0, len(entries) or 1, ENTRIES_A_PAGE)):
-            booking.post(
-                ledger,
-                context,
-                journal.PREPARE,
-                entries[begin : begin + ENTRIES_A_PAGE],
-                payout=name,
-                key="list",
-                page=page,
-            )
-        file = journal.PaymentFile("list", "(restored from its list)", "0000-00-00", "")
-        booking.post(ledger, context, journal.EXPORT, payout=name, key="list", file=file)
+    if book is not None and listed.unpaid:
+        _export_list(
+            ledger,
+            context,
+            name,
+            [it for it in book.in_order if it.state == DUE and it.owner not in listed.unpaid],
+        )
     payouts.keep(ledger, context, ledger.payout_records[name], paid_at=context.at_ms)
     complete_books(ledger, context)
+
+
+def _export_list(ledger: Ledger, context: Context, name: str, sent: Sequence[BookedPayment]) -> None:
+    """Record the list as the payout's file, because marking a payout as paid covers the exported payments."""
+    entries = [msgspec.structs.replace(booking.change(ledger, it, DUE), kind=journal.PREPARED) for it in sent]
+    for page, begin in enumerate(range(0, len(entries) or 1, ENTRIES_A_PAGE)):
+        some = entries[begin : begin + ENTRIES_A_PAGE]
+        booking.post(ledger, context, journal.PREPARE, some, payout=name, key="list", page=page)
+    file = journal.PaymentFile("list", "(restored from its list)", "0000-00-00", "")
+    booking.post(ledger, context, journal.EXPORT, payout=name, key="list", file=file)
 
 
 def _return_repaid(ledger: Ledger, context: Context, listed: PeriodList) -> None:

@@ -116,7 +116,25 @@ def draft_files(
     unrecorded = [
         _file(request, order, name) for name, its in files.transfers.items() if its and name not in repeated
     ]
-    if unrecorded and books.lacks_approval:
+    if unrecorded:
+        _require_approval(books)
+        if not books.exports:
+            _recompute(cluster, payout, progress)
+        files.risks.extend(_overdrawn(cluster, payout, files))
+    for name, each in ((name, each) for name, each in latest.items() if files.transfers[name]):
+        files.export.warnings.extend(
+            _repeat_warnings(payout, _file(request, order, name), each, is_same=name in repeated)
+        )
+    if recorded.paid_at and any(each.format not in latest for each in unrecorded):
+        files.risks.append(
+            f"payout {payout.name} is marked as paid, so its owners may have been paid by hand: upload the "
+            "file only if they have not"
+        )
+    return Draft(payout, request, files, unrecorded)
+
+
+def _require_approval(books: PayoutState) -> None:
+    if books.lacks_approval:
         why = (
             "an account has changed since the approval" if books.approved else "the plan requires an approval"
         )
@@ -125,20 +143,6 @@ def draft_files(
             f"no file was written, because {why}: a user other than {books.opened.user} must run `payout "
             "NAME --approve`; then repeat this command" + fix * (books.opened.user == "default")
         )
-    if unrecorded and not books.exports:
-        _recompute(cluster, payout, progress)
-    for name, each in ((name, each) for name, each in latest.items() if files.transfers[name]):
-        files.export.warnings.extend(
-            _repeat_warnings(payout, _file(request, order, name), each, is_same=name in repeated)
-        )
-    if unrecorded:
-        files.risks.extend(_overdrawn(cluster, payout, files))
-    if recorded.paid_at and any(each.format not in latest for each in unrecorded):
-        files.risks.append(
-            f"payout {payout.name} is marked as paid, so its owners may have been paid by hand: upload the "
-            "file only if they have not"
-        )
-    return Draft(payout, request, files, unrecorded)
 
 
 def _overdrawn(cluster: Asker, payout: PeriodPayout, files: PaymentFiles) -> Iterator[str]:

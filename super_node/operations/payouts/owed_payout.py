@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 import msgspec
 
-from super_node.ledger.money.journal import MOST_DECIMALS, decimals_of, exact
+from super_node.ledger.money.journal import decimals_of, exact, rounded_down
 from super_node.operations.books import choose_currency, owner_id
 from super_node.operations.payouts import money_list, payment_files, runs
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
 from super_node.operations.payouts.period_payout import PeriodPayout, record_result, with_books
-from super_node.pay.books import read_balances
+from super_node.pay.books import Balance, read_balances
 from super_node.pay.compute import Payee, Result, compute
 from super_node.pay.money import display, to_money
 from super_node.pay.plan import Plan
-from super_node.pay.reading import Period, find_payout, frozen_plan, list_periods, read_owners
+from super_node.pay.reading import Owner, Period, find_payout, frozen_plan, list_periods, read_owners
 from super_node.pay.record import sha256_of
 from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError
@@ -52,9 +52,13 @@ def pay_owed(
         payout = runs.settle_payments(cluster, name, progress) if mark_paid else known
         run, plan, warnings = runs.standing(payout), frozen_plan(payout), list[str]()
     else:
-        plan = frozen_plan(known) if known else _plan(cluster, settings, currency, owners)
+        all_owners = read_owners(cluster)
+        balances = _owed_to(cluster, {owner_id(all_owners, each) for each in owners})
+        plan = (
+            frozen_plan(known) if known else _plan(cluster, settings, currency, balances, named=bool(owners))
+        )
         payment_files.check(files, settings, plan)
-        result, warnings = _owed(cluster, plan, owners)
+        result, warnings = _payments(cluster, plan, all_owners, balances)
         warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, ""))
         if dry_run:
             return PeriodPayout(name, runs.DRY_RUN, _NO_PERIOD, plan, result, warnings)
@@ -75,33 +79,35 @@ def pay_owed(
     )
 
 
-def _plan(cluster: Asker, settings: PayoutSettings, typed: str | None, owners: Collection[str]) -> Plan:
+def _owed_to(cluster: Asker, wanted: Collection[str]) -> list[Balance]:
+    """Return the positive balances of these owners, or of all owners if none is given."""
+    positive = (each for each in read_balances(cluster, "OWED") if exact(each.owed) > 0)
+    return [each for each in positive if each.owner in wanted or not wanted]
+
+
+def _plan(
+    cluster: Asker, settings: PayoutSettings, typed: str | None, owed: Sequence[Balance], *, named: bool
+) -> Plan:
     """Named owners also get what an earlier plan has credited below today's smallest unit."""
-    known = read_owners(cluster)
-    wanted = {owner_id(known, each) for each in owners}
-    owed = [
-        each
-        for each in read_balances(cluster, "OWED")
-        if exact(each.owed) > 0 and (each.owner in wanted or not wanted)
-    ]
     owed_in = {each.currency for each in owed}
     if typed is None and len(owed_in) > 1:
         raise ClusterError(f"money is owed in {' and '.join(sorted(owed_in))}: choose one with --currency")
     currency, decimals = choose_currency(cluster, settings, typed or next(iter(owed_in), None))
     decimals = max(
-        [decimals, *(decimals_of(each.owed) for each in owed if wanted and each.currency == currency)]
+        [decimals, *(decimals_of(each.owed) for each in owed if named and each.currency == currency)]
     )
     return Plan(currency=currency, decimals=decimals, pool=to_money(0, decimals))
 
 
-def _owed(cluster: Asker, plan: Plan, typed: Collection[str]) -> tuple[Result, list[str]]:
+def _payments(
+    cluster: Asker, plan: Plan, all_owners: Collection[Owner], owed: Sequence[Balance]
+) -> tuple[Result, list[str]]:
     """Return the payments, and a warning about the balances that have no account to go to."""
     since = next((each.begins_at for each in list_periods(cluster) if each.payout), 0)  # as in that payout
-    owners = {each.id: each for each in read_owners(cluster)}
-    wanted, payees, stuck = {owner_id(owners.values(), each) for each in typed}, {}, []
-    for balance in read_balances(cluster, "OWED"):
-        units = exact(balance.owed) // 10 ** (MOST_DECIMALS - plan.decimals)
-        if balance.currency != plan.currency or units <= 0 or (wanted and balance.owner not in wanted):
+    owners, payees, stuck = {each.id: each for each in all_owners}, {}, []
+    for balance in owed:
+        units = rounded_down(exact(balance.owed), plan.decimals)
+        if balance.currency != plan.currency or not units:
             continue
         amount, owner = to_money(units, plan.decimals), owners.get(balance.owner)
         if owner and owner.account:

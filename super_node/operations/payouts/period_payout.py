@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.ledger.money.journal import DUE, OPEN_STATES
+from super_node.ledger.money.journal import DUE, OPEN_STATES, is_zero
 from super_node.ledger.money.payments import ROWS_A_PAGE, Page
 from super_node.operations.payouts import money_list, payment_files, runs
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
@@ -180,10 +180,9 @@ def with_books(cluster: Asker, payout: PeriodPayout) -> PeriodPayout:
     if (books := read_payout_state(cluster, payout.name)) is None:
         return payout
     payments = read_payments(cluster, "PAYOUT", payout.name)
-    wanted = {each.owner: each.amount for each in payout.result.payments if each.amount.strip("0.")}
-    if payout.is_checked and wanted != {
-        each.owner: each.amount for each in payments
-    }:  # the ledger cannot check a result's hash
+    wanted = {each.owner: each.amount for each in payout.result.payments if not is_zero(each.amount)}
+    booked = {each.owner: each.amount for each in payments}
+    if payout.is_checked and booked != wanted:  # the ledger cannot check a result's hash
         raise ClusterError(f"another run has recorded other amounts for payout {payout.name}: run this again")
     is_paid = bool(payout.recorded and payout.recorded.paid_at)
     warnings = [*payout.warnings, *money_list.payment_warnings(payout.result, payments, is_paid=is_paid)]

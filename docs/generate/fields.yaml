@@ -778,8 +778,8 @@ commands:
     errors: *invalid
   PERIOD RECORD:
     notes: >-
-      The ledger rejects a payment that names an unknown owner, goes to another account than the owner's, earns more than
-      the plan's `cap`, or pays more than the owner is owed. The payments must be sorted by owner.
+      Each payment must name an existing owner and that owner's account. `earned` must not exceed the plan's `cap`, and
+      `amount` must not exceed what the owner is owed. The payments must be sorted by owner.
     arguments:
       sha256: &sha256 The SHA-256 of the payout's record file, in lower-case hexadecimal digits.
       page: The page's number, from 0.
@@ -799,8 +799,8 @@ commands:
     errors: *invalid
   PERIOD PAGE:
     notes: >-
-      The command is for programs that were written for release 0.9.0; use `MONEY PAGE` instead. It is rejected while the
-      payout lacks a required approval.
+      Kept for compatibility with release 0.9.0. New programs should use `MONEY PAGE`. If the payout requires approval,
+      this command fails until the payout is approved.
     reply: page
     fields:
       page: (string) The JSON that `PERIOD RECORD` has stored, without the fields that release 0.10.0 has added

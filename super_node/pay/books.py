@@ -18,7 +18,7 @@ from super_node.runtime.progress import Progress, quiet
 
 
 class Change(msgspec.Struct, frozen=True):
-    """Who has set a plan, and when. period: the first one that it applies to."""
+    """Who set a plan, and when. period: the first one that it applies to."""
 
     at: int
     user: str

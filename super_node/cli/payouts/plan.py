@@ -27,8 +27,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the subcommands of `super-node plan`."""
     parser.description = "Show or change the pay plan. Each period keeps the plan under which it ran."
     subcommands = parser.add_subparsers(dest="subcommand", required=True, metavar="SUBCOMMAND")
-    show = subcommands.add_parser("show", help="show a period's plan, and who has set it")
-    show.description = "Show a period's plan, and who has set it."
+    show = subcommands.add_parser("show", help="show a period's plan, and who set it")
+    show.description = "Show a period's plan, and who set it."
     show.add_argument("--period", metavar="PERIOD", help="such as 2026-12 (default: the running period)")
     change = subcommands.add_parser("set", help="change the plan without a restart")
     change.description = "Replace the whole plan from a period on, until a plan that begins later."

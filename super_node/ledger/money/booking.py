@@ -168,7 +168,7 @@ def _book_page(ledger: Ledger, context: Context, book: PayoutBook, of_period: Of
 
 
 def _released(ledger: Ledger, opened: Transaction) -> list[Entry]:
-    """Clear the balances of services without an owner. The imported payout says who has carried them in."""
+    """Clear the balances of services without an owner. The imported payout's `carried_in` replaces them."""
     balances = islice(ledger.books.unowned[opened.currency].values(), ENTRIES_A_PAGE)
     return [credit(journal.CARRIED, each.owner, CLEARING, -each.owed, opened.decimals) for each in balances]
 

@@ -1,7 +1,7 @@
 """Checks a payout's result before the ledger books it: each page as it is recorded, and then the sums.
 
 The ledger does not compute amounts. It makes sure that no result credits more than the budget, pays more than
-an owner is owed, or pays to another account than the owner's.
+an owner is owed, or pays to an account that is not the owner's.
 """
 
 from __future__ import annotations

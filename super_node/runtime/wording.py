@@ -1,0 +1,55 @@
+"""Words a message of an operation for its reader, as gettext does for a language.
+
+By default a message is for the command line: it names options, ids and UTC, and programs may depend on its
+text. Inside `on_page` it names what a browser offers, and uses display names and the plan's time zone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import NamedTuple
+
+from super_node.runtime.formatting import utc_minute
+
+
+class PageWords(NamedTuple):
+    """How a page shows a moment in ms, an owner's id and a service's id."""
+
+    moment: Callable[[int], str]
+    owner: Callable[[str], str]
+    service: Callable[[str], str]
+
+
+_page: ContextVar[PageWords | None] = ContextVar("page", default=None)
+
+
+@contextmanager
+def on_page(words: PageWords) -> Iterator[None]:
+    """Word this thread's messages for a web page."""
+    token = _page.set(words)
+    try:
+        yield
+    finally:
+        _page.reset(token)
+
+
+def worded(terminal: str, *, page: str) -> str:
+    """Return the text for the current reader."""
+    return page if _page.get() else terminal
+
+
+def moment_label(at_ms: int) -> str:
+    """Return a moment for the current reader."""
+    return words.moment(at_ms) if (words := _page.get()) else utc_minute(at_ms)
+
+
+def owner_label(owner: str) -> str:
+    """Return an owner's id, or on a page the owner's name."""
+    return words.owner(owner) if (words := _page.get()) else owner
+
+
+def service_label(follower: str) -> str:
+    """Return a service's id, or on a page its name."""
+    return words.service(follower) if (words := _page.get()) else follower

@@ -305,6 +305,7 @@ _NOT_IN_REDIS = (
     b"RAFT",
     b"FLEET",
     b"OWNER",
+    b"REQUEST",
     b"MONEY",
     b"PLAN",
 )

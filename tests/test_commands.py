@@ -60,6 +60,7 @@ OWN = (
     b"RAFT",
     b"FLEET",
     b"OWNER",
+    b"REQUEST",
     b"MONEY",
     b"PLAN",
 )  # Redis does not have them

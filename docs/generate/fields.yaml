@@ -848,6 +848,13 @@ commands:
         `recipient`. That is the array
         for `MONEY PREPARE`, or null if no new file may have the payment
     errors: *invalid
+  MONEY ENTRIES:
+    arguments:
+      cursor: *json_cursor
+    reply: page
+    fields:
+      page: (string) JSON as from `MONEY JOURNAL`, with one entry in each transaction
+    errors: *invalid
   MONEY FIND:
     arguments:
       payment: &payment_id A payment's id. Only its last 16 characters count, in either case.
@@ -1012,6 +1019,7 @@ commands:
       | `pardon` | An admin lifted a ban | follower | | | the reason |
       | `payout`, `paid`, `undone` | A payout was completed, paid or undone | payout | | | its period; `none` for a payout of what is owed; empty for a payout of points |
       | `sent`, `returned` | One payment was paid after its payout was marked as paid, or was returned; `address` is the recipient | the owner's name | | | the amount, the currency and the payout, separated by spaces |
+      | `request` | A request was made or closed; `address` is the owner's | the owner's name | | | the request as JSON, with an abbreviated account |
       | `excused` | Too many followers missed several intervals in a row | | interval | intervals in a row | the excuse |
       | `counted` | Misses count again | | interval | | |
       | `unmeasured` | Services cannot be measured | the [cause](../guides/notifications.md#services-that-cannot-be-measured) | affected services | probed services | up to five ids |
@@ -1027,7 +1035,7 @@ commands:
       serial: (integer) The notice's serial number, from 1 and without gaps
       at: (integer) When the event happened
       kind: >-
-        (`down`, `flapping`, `up`, `stable`, `certificate`, `warning`, `ban`, `ban over`, `pardon`, `payout`, `paid`,
+        (`down`, `flapping`, `up`, `stable`, `certificate`, `warning`, `ban`, `ban over`, `pardon`, `request`, `payout`, `paid`,
         `undone`, `sent`, `returned`, `excused`, `counted`, `unmeasured`, `measured`, `outbox`, `expired`, `account` or
         `email`) The kind of event
       about: (string) The follower, payout, owner or cause; otherwise empty
@@ -1058,6 +1066,66 @@ commands:
       excused: (integer) Total excused turns
       points: (integer) The balance plus all points ever claimed
     errors: *invalid
+  FOLLOWER OUTAGES:
+    reply: outages
+    fields:
+      outages: >-
+        (string) A JSON array, newest first, with `from`, `until`, `ongoing`, `code`, `reason` and `probes`. A probe has
+        `opened_at`, and `seen` as in `FOLLOWER INFO`
+    errors:
+      ERR: The name is invalid.
+      NOFOLLOWER: The follower is unknown.
+  REQUEST DISPUTE:
+    notes: Only the owner's login or an admin can make or withdraw a request.
+    arguments:
+      id: &request_id 1 to 64 letters, digits, `_` or `-`. Repeating a request with the same id has no effect.
+      from: A time as in `FLEET EXCUSE`. Use absolute times if you may repeat the command.
+    reply: OK
+    errors: &request_errors
+      ERR: An argument is invalid, nothing would change, a request about the same is open, or a limit is reached.
+  REQUEST ACCOUNT:
+    arguments:
+      id: *request_id
+      holder: The account holder; empty if that is the owner.
+    reply: OK
+    errors: *request_errors
+  REQUEST URL:
+    arguments:
+      id: *request_id
+      url: A URL without a user or password. The check keeps its options.
+    reply: OK
+    errors: *request_errors
+  REQUEST WITHDRAW:
+    reply: OK
+    errors: &closing_errors
+      ERR: An argument is invalid, or the request is unknown or was closed in another way.
+  REQUEST ACCEPT:
+    notes: The same log entry runs `FLEET EXCUSE`, `OWNER SET` or `FOLLOWER SET`. The command is idempotent.
+    reply: OK
+    errors:
+      ERR: The request is unknown, was closed in another way, or has an `obstacle` in `REQUEST LIST`.
+  REQUEST REJECT:
+    reply: OK
+    errors: *closing_errors
+  REQUEST LIST:
+    arguments:
+      cursor: *json_cursor
+    reply: page
+    fields:
+      page: >-
+        (string) JSON with `cursor`, `total` and `requests`. A request has `id`, `serial`, `kind` (`dispute`, `account` or
+        `url`), `state` (`open`, `accepted`, `rejected` or `withdrawn`), `owner`, `owner_name`, `at`, `user`, the service's
+        `name`, the `obstacle` to accepting it, the spans of `downtime` to excuse, and `probes` as in `FOLLOWER OUTAGES`.
+        If they are set, it also has `follower`, `note`, `from`, `until`, the proposed `value` and `holder`, `old`,
+        `old_holder`, `closed_at`, `closed_by` and `reason`
+    errors: *invalid
+  NOTICE CONTEXT:
+    reply: "[zone, pays_for_time, operators, names]"
+    fields:
+      zone: (string) The time zone of the running period
+      pays_for_time: (integer) 1 if the running period has a plan under which points do not affect money
+      operators: (array) The email addresses of the operators who log in with a browser
+      names: (array) Each follower's display name; empty if it has none
   NOTICE FAILING:
     notes: >-
       A notifier uses this list to combine the services of a shared outage into one message. The latest outages come
@@ -2013,6 +2081,8 @@ since:
     PERIOD COMMIT, PERIOD HELP, PERIOD LIST, PERIOD PAGE, PERIOD RECORD, PERIOD SHARES, PERIOD START,
   ]
   0.10.0: [
+    FOLLOWER OUTAGES, MONEY ENTRIES, NOTICE CONTEXT, REQUEST ACCEPT, REQUEST ACCOUNT, REQUEST DISPUTE, REQUEST HELP,
+    REQUEST LIST, REQUEST REJECT, REQUEST URL, REQUEST WITHDRAW,
     MONEY ADJUST, MONEY APPROVE, MONEY BALANCES, MONEY BOOK, MONEY CONFIRM, MONEY EXPORT, MONEY FIND, MONEY HELP,
     MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,

@@ -25,7 +25,16 @@ from super_node.database import later
 from super_node.database import xlsx as workbook
 from super_node.fleet import calendar
 from super_node.ledger import arguments, outbox, times
-from super_node.ledger.enrollment import audit, followers, owner_commands, roster, services, terms
+from super_node.ledger.enrollment import (
+    audit,
+    followers,
+    owner_commands,
+    request_commands,
+    requests,
+    roster,
+    services,
+    terms,
+)
 from super_node.ledger.measurement import (
     away,
     check_types,
@@ -123,6 +132,13 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Length of a window, and time until it begins", _time(times.YEAR_S), _REJECTED),
         ("Length of a weekly window", _time(windows.MAX_WEEKLY_S), _REJECTED),
         ("Corrections by `fleet excuse`", correction_commands.MAX_CORRECTIONS, _REJECTED),
+        ("Open requests of one owner", requests.MAX_OPEN_EACH, _REJECTED),
+        ("Requests of one owner in 24 hours", requests.MAX_A_DAY, _REJECTED),
+        ("Open requests of all owners", requests.MAX_OPEN, _REJECTED),
+        ("Kept requests of one owner", requests.MAX_KEPT_EACH, "The oldest closed request is dropped"),
+        ("Kept requests of all owners", requests.MAX_KEPT, "The oldest closed request is dropped"),
+        ("Bytes in the note of a request", request_commands.MAX_NOTE_BYTES, _REJECTED),
+        ("Outages of a service with each node's first result", why.KEPT_FAILURES, "Only MongoDB has more"),
     ],
     "Names and texts": [
         ("Follower id", _longest(arguments._FOLLOWER_ID, b"a"), _REJECTED),

@@ -80,8 +80,16 @@ def _owner_set(connection: Connection, words: Words) -> Error | None:
     has_details = not fields.keys().isdisjoint(owner_commands.PAYEE_FIELDS)
     if has_details and connection.server.backend.known_rules() < Rules.PAYEE_DETAILS:
         return _NO_PAYEE_DETAILS
+    return _checksum(fields.get("account", ""))
+
+
+def _request_account(_connection: Connection, words: Words) -> Error | None:
+    return _checksum(owner_commands.parse_account(words[4]))
+
+
+def _checksum(account: str) -> Error | None:
     try:
-        accounts.verify(fields.get("account", ""))
+        accounts.verify(account)
     except ValueError as error:
         return Error(f"ERR {error}")
     return None
@@ -100,5 +108,6 @@ _VERIFIERS: dict[bytes, Callable[[Connection, Words], Error | None]] = {
     b"FOLLOWER CHECK": _follower_check,
     b"FOLLOWER SET": _follower_set,
     b"OWNER SET": _owner_set,
+    b"REQUEST ACCOUNT": _request_account,
     b"FLEET ANNOUNCE": _fleet_announce,
 }

@@ -3,7 +3,7 @@
 Everything here is a function of the sequence of (context, command) alone. It uses no clock, configuration,
 randomness or I/O, so all nodes that have applied the same log entries hold the same ledger, byte for byte.
 
-    enrollment/    followers and their terms, owners, the audit trail
+    enrollment/    followers and their terms, owners and their requests, the audit trail
     measurement/   intervals, what the nodes observed, uptime and maintenance
     points/        rewards, penalties, balances and claims
     money/         pay periods, the owners' shares, and the recorded payouts

@@ -22,6 +22,7 @@ from super_node.ledger.enrollment.followers import (
     Followers,
 )
 from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.requests import Request, Requests
 from super_node.ledger.enrollment.terms import AllTerms, AwayRules, Terms, Window, audited
 from super_node.ledger.events import Events
 from super_node.ledger.field_types import Spans
@@ -133,6 +134,7 @@ REPLICATED: dict[str, Any] = {
     "periods.in_order": list[Period],
     "periods.swept": Annotated[int, Rules.PERIODS],
     "pay_pages": dict[str, PageRow],
+    "requests.by_id": dict[str, Request],
     "plans.changes": list[PlanChange],
     "plans.files": dict[str, PlanFile],
     "books.journal": list[Transaction],
@@ -214,6 +216,7 @@ class Ledger:
         self.books = Books()
         self.terms = AllTerms()
         self.owners: dict[str, Owner] = {}  # by id, for ever
+        self.requests = Requests()
         self.audit_trail = AuditTrail()
         self.corrections: dict[str, Correction] = {}  # by id, for ever
         self.fleet_lease: Lease | None = None
@@ -622,6 +625,7 @@ class Ledger:
         """Everything REPLICATED has been read from a snapshot: make the rest. Raises InvariantError."""
         self.followers.restored()
         self.terms.restored()
+        self.requests.restored()
         self.own_claims.restored(self.claims.in_order)
         self.periods.restored()
         self.books.restored()

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 from urllib.parse import quote
 
+import msgspec
+
 from super_node.ledger.arguments import MEMBER_PREFIX
+from super_node.ledger.enrollment import requests
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT
 from super_node.ledger.measurement.findings import Saw
 from super_node.ledger.measurement.uptime import split_reason
@@ -17,8 +20,9 @@ from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.notification import notices, watch
 from super_node.notify.alerts import Alert
 from super_node.notify.delivery import Message
+from super_node.notify.network import Network
 from super_node.remote.reports import UnmeasuredServices, explain_unmeasured
-from super_node.runtime.formatting import counted, duration, utc_minute
+from super_node.runtime.formatting import counted, duration
 from super_node.runtime.program import PROGRAM
 
 DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how many
@@ -90,10 +94,27 @@ class Event(NamedTuple):
             return self.text == notices.IN_OUTAGE
         return self.kind in (notices.BAN, notices.BAN_OVER) and bool(self.of)
 
-    def is_wanted(self, bans: bool | None) -> bool:
+    @property
+    def request(self) -> requests.Request:
+        """What a notice of the kind REQUEST is about."""
+        return msgspec.json.decode(self.text, type=requests.Request)
+
+    @property
+    def follower(self) -> str:
+        """The id of the follower that the message names, if any."""
+        if self.payment is not None:
+            payee = self.payment.payee
+            return payee.removeprefix(UNOWNED) if payee.startswith(UNOWNED) else self.payment.follower
+        if self.kind == notices.REQUEST:
+            return self.request.follower
+        return self.about if self.kind in (*notices.OF_FOLLOWER, *notices.OF_PAYOUT) else ""
+
+    def is_wanted(self, bans: bool | None, network: Network) -> bool:
         """Whether to send this event. bans: the setting notify.bans."""
         if bans or not self.is_part_of_outage:
             return True
+        if network.pays_for_time and self.checked:  # the probes continue, so the ban costs no money
+            return False
         return bans is None and self.kind != notices.WARNING and self.of != notices.REPEATED_BAN
 
 
@@ -109,7 +130,7 @@ class FollowerState(NamedTuple):
     sums: Sums
 
 
-def of_events(cluster: str, site: str, events: Sequence[Event]) -> Message:
+def of_events(cluster: str, site: str, events: Sequence[Event], network: Network) -> Message:
     """Return one message for all events. site: the URL of the pages, without a trailing slash."""
     # A changed account comes first, so that no number of other events can hide it.
     events = sorted(events, key=lambda each: (each.kind != notices.ACCOUNT, each.kind != notices.EMAIL))
@@ -117,9 +138,9 @@ def of_events(cluster: str, site: str, events: Sequence[Event]) -> Message:
     latest = {(each.about, each.kind, each.payment): each for each in listed}.values()
     lines = []
     for event in listed:
-        what, more = _told(event)
-        lines.append(f"{utc_minute(event.at)}: {what}.")
-        if event.kind in OF_OWNER or (len(latest) <= IN_FULL and event in latest):
+        what, more = _told(event, network)
+        lines.append(f"{network.minute(event.at)}: {what}.")
+        if event.kind in (*OF_OWNER, notices.REQUEST) or (len(latest) <= IN_FULL and event in latest):
             lines += [*filter(None, (*more, _link(site, event))), ""]
         elif event in latest:
             lines[-1] = f"{lines[-1]} {_link(site, event)}".rstrip()
@@ -130,21 +151,33 @@ def of_events(cluster: str, site: str, events: Sequence[Event]) -> Message:
     current = [each for each in events if each.kind not in _OF_MANY or health[each.about] is each]
     recovered = {name for name, each in health.items() if each.kind in (watch.UP, watch.STABLE)}
     current = [each for each in current if not (each.is_part_of_outage and each.about in recovered)]
-    what, covered = _headline(current)
+    what, covered = _headline(current, network)
     alarming = any(each.kind in _ALARMING for each in current)
-    return Message(_title(cluster, what, len(events) - covered), "\n".join(lines).strip(), alarming)
+    body = network.signed("\n".join(lines).strip())
+    return Message(_title(cluster, what, len(events) - covered), body, alarming)
 
 
-def _headline(events: Sequence[Event]) -> tuple[str, int]:
+def named_followers(events: Sequence[Event]) -> Iterator[str]:
+    """Yield the ids of the followers whose names a message for these events needs."""
+    for each in events:
+        if each.kind == notices.UNMEASURED:
+            yield from each.text.split()
+        elif each.kind not in notices.OF_HEALTH and each.follower:
+            yield each.follower
+
+
+def _headline(events: Sequence[Event], network: Network) -> tuple[str, int]:
     """Return the most urgent news, and how many events it covers."""
     worst = next((each for kind in _FOR_TITLE for each in events if each.kind == kind), events[0])
     alike = sum(each.kind == worst.kind for each in events)
     if alike > 1 and worst.kind in _OF_MANY:
         return f"{alike:,} services {_OF_MANY[worst.kind]}", alike
-    return _told(worst)[0], 1
+    return _told(worst, network)[0], 1
 
 
 def _link(site: str, event: Event) -> str:
+    if event.kind == notices.REQUEST:
+        return f"{site}/requests/{event.request.id}"
     if event.payment is None:
         return f"{site}/f/{event.about}" if event.kind in (*notices.OF_FOLLOWER, *notices.OF_PAYOUT) else ""
     payee = event.payment.payee
@@ -175,13 +208,16 @@ def _advice(event: Event) -> str:
     return "Check that its program is running and can reach the cluster. After a ban, it must JOIN again."
 
 
-def _told(event: Event) -> tuple[str, list[str]]:
+def _told(event: Event, network: Network) -> tuple[str, list[str]]:
     """Return what has happened, and further lines on why and what to do."""
     if event.payment is not None:
-        return _told_about_payment(event, event.payment)
+        return _told_about_payment(event, event.payment, network)
+    if event.kind == notices.REQUEST:
+        return _told_about_request(event, network)
     if event.kind in notices.OF_HEALTH:
-        return _told_about_health(event)
-    name, text, points = as_text(event.about), as_text(event.text), counted(event.number, "point")
+        return _told_about_health(event, network)
+    name, text = as_text(network.name(event.about)), as_text(event.text)
+    points = counted(event.number, "point")
     why = f"What the nodes saw: {as_text(event.why)}." if event.why else ""
     member, cure = event.about.startswith(MEMBER_PREFIX), _advice(event)
     by_itself = event.checked or member
@@ -195,7 +231,8 @@ def _told(event: Event) -> tuple[str, list[str]]:
     )
     match event.kind:
         case notices.WARNING:
-            rule = f"Each missed turn costs points, and {event.of} misses in a row lead to a ban."
+            cost = "counts as downtime" if network.pays_for_time else "costs points"
+            rule = f"Each missed turn {cost}, and {event.of} misses in a row lead to a ban."
             return f"{name} has missed {event.number} turns in a row", [why, rule, cure]
         case notices.BAN:
             cause = "It has missed too many turns in a row."
@@ -203,7 +240,9 @@ def _told(event: Event) -> tuple[str, list[str]]:
                 cause, why = "It has reported out of turn too often.", ""
                 cure = "Its program must report only the interval that the last OK reply named."
             effect = f"It earns nothing until then; afterwards {back}."
-            return f"{name} is banned until {utc_minute(event.number)}", [cause, why, effect, cure]
+            if network.pays_for_time and by_itself:
+                effect = "The ban affects only points. Pay depends on uptime, which is still measured."
+            return f"{name} is banned until {network.minute(event.number)}", [cause, why, effect, cure]
         case notices.BAN_OVER:
             return f"the ban of {name} has ended", [now or f"Now {back}."]
         case notices.PARDON:
@@ -219,7 +258,7 @@ def _told(event: Event) -> tuple[str, list[str]]:
         case notices.UNDONE:
             what = f"payout {text} was undone, which returns {points} to {name}"
             return what, ["A later payout will pay them."]
-    return _told_about_owner(event) if event.kind in OF_OWNER else _told_to_operator(event)
+    return _told_about_owner(event) if event.kind in OF_OWNER else _told_to_operator(event, network)
 
 
 def _reason(event: Event) -> str:
@@ -233,19 +272,21 @@ def _reason(event: Event) -> str:
     return _REASONS.get(code, event.why)
 
 
-def _told_about_health(event: Event) -> tuple[str, list[str]]:
+def _told_about_health(event: Event, network: Network) -> tuple[str, list[str]]:
     name, why, advice = as_text(event.text or event.about), as_text(_reason(event)), _advice(event)
     if split_reason(event.of)[0] in (Saw.CERTIFICATE_ENDS, Saw.BAD_CERTIFICATE):
         advice = "Install a new certificate. The service counts as down until then, even if it responds."
     waits = "After a long outage, it has to wait before it earns points again. Its page shows how long."
-    suspended = waits if event.state == BANNED else ""
+    suspended = waits if event.state == BANNED and not network.pays_for_time else ""
+    cost = "can reduce your pay" if network.pays_for_time else "costs points"
     match event.kind:
         case watch.DOWN:
-            since = f"It has been down since {utc_minute(event.number)}. Downtime costs points."
+            since = f"It has been down since {network.minute(event.number)}. Downtime {cost}."
             return f"{name} is down: {why}", [since, advice, "You will be notified when it is up again."]
         case watch.UP:
             length = duration(str(round(event.of / 1000)))
-            span = f"It was down from {utc_minute(event.number)} to {utc_minute(event.number + event.of)}."
+            begin, end = network.minute(event.number), network.minute(event.number + event.of)
+            span = f"It was down from {begin} to {end}."
             return f"{name} is up again after {length}", [span, suspended]
         case watch.FLAPPING:
             return f"{name} is flapping: it keeps going down and up", [
@@ -254,22 +295,22 @@ def _told_about_health(event: Event) -> tuple[str, list[str]]:
                 "You will be notified when it stays up or stays down, and not of each change.",
             ]
         case watch.STABLE:
-            since = f"It has been up since {utc_minute(event.number)}."
+            since = f"It has been up since {network.minute(event.number)}."
             return f"{name} is up, and has stopped flapping", [since, suspended]
     left = counted(event.number, "day") if event.number else "less than a day"
     return f"the certificate of {name} expires soon: renew it within {left}", [
-        "The service is up. Once the certificate expires, the service counts as down, which costs points."
+        f"The service is up. Once the certificate expires, the service counts as down, which {cost}."
     ]
 
 
-def _told_about_payment(event: Event, payment: Payment) -> tuple[str, list[str]]:
+def _told_about_payment(event: Event, payment: Payment, network: Network) -> tuple[str, list[str]]:
     payout = f"payout {as_text(event.about)}"
-    payee = as_text(payment.name or payment.payee.removeprefix(UNOWNED))
+    payee = as_text(network.name(event.follower) if event.follower else payment.name or payment.payee)
     money, period = f"{payment.amount} {as_text(payment.currency)}", f"Period: {event.text}."
     if event.text == notices.NO_PERIOD:
         period = "It pays your balance."
     if payment.follower:
-        earned = f"{as_text(payment.follower)} has earned {money}"
+        earned = f"{payee} has earned {money}"
         if event.kind == notices.PAYOUT:
             return f"{earned} in {payout}", [period]
         return f"{payout}, in which {earned}, was {'paid' if event.kind == notices.PAID else 'canceled'}", [
@@ -299,7 +340,7 @@ def _told_about_owner(event: Event) -> tuple[str, list[str]]:
         return f"the payment of {money} to {name} did not arrive", [
             f"It was part of payout {as_text(payout)}. You are owed the amount again, and a later payout "
             "pays it.",
-            "If your account has changed, tell the fleet's operator now.",
+            "If your account has changed, propose the new account on your page, or tell the operator.",
         ]
     advice = "If you did not ask for this change, contact the fleet's operator now, before the next payout."
     if event.kind == notices.ACCOUNT:
@@ -308,22 +349,54 @@ def _told_about_owner(event: Event) -> tuple[str, list[str]]:
     return f"the email address of {name} was changed", [f"It was changed {change}. {effect}", advice]
 
 
-def _told_to_operator(event: Event) -> tuple[str, list[str]]:
+def _told_about_request(event: Event, network: Network) -> tuple[str, list[str]]:
+    """Only the owner's event has an address."""
+    request, owner = event.request, as_text(event.about)
+    service, detail = as_text(network.name(request.follower)), f"Proposed: {as_text(request.value)}"
+    if request.kind == requests.DISPUTE:
+        made, subject = f"disputes an outage of {service}", f"the dispute about {service}"
+        detail = f"Disputed: {network.minute(request.begins_at)} to {network.minute(request.until)}."
+        effect = "This time no longer counts as downtime."
+    elif request.kind == requests.ACCOUNT:
+        made, subject = "proposes a new payment account", f"the new account of {owner}"
+        detail += f", held by {as_text(request.holder) or owner}."
+        effect = "Payments that are not yet in a payment file go to this account."
+    else:
+        made, subject = f"proposes a new URL for {service}", f"the new URL of {service}"
+        effect = "The nodes now probe this URL."
+    if request.state != requests.OPEN:
+        reason = request.reason and f"The operator's reason: {as_text(request.reason)}"
+        effect = effect if request.state == requests.ACCEPTED else "Nothing has changed."
+        return f"{subject} was {request.state}", [detail, reason, effect]
+    advice = "Nothing changes until an operator accepts it."
+    if event.address:
+        advice += " If you did not make this request, contact the operator now."
+    return f"{owner} {made}", [detail, request.note and f"The owner's note: {as_text(request.note)}", advice]
+
+
+def _told_to_operator(event: Event, network: Network) -> tuple[str, list[str]]:
     match event.kind:
         case notices.EXCUSED:
+            effect = "They get no penalty for now, and earn nothing."
+            if network.pays_for_time:
+                effect = "Confirmed failures still count as downtime."
             return f"many services have been down at once for {event.of} intervals", [
-                f"Interval {event.number}: {event.text}. They get no penalty for now, and earn nothing.",
+                f"Interval {event.number}: {event.text}. {effect}",
                 "Check whether the services and the nodes can reach each other.",
             ]
         case notices.COUNTED:
-            return f"downtime costs points again, starting with interval {event.number}", [
+            what = "misses are no longer excused" if network.pays_for_time else "downtime costs points again"
+            return f"{what}, starting with interval {event.number}", [
                 "The services are up again, or have been down for too long to be excused."
             ]
         case notices.UNMEASURED:
-            names = [*map(as_text, event.text.split())]
+            names = [as_text(network.name(each)) for each in event.text.split()]
             others = f" and {event.number - len(names):,} more" * (event.number > len(names))
+            effect = "They earn no points until they are measured."
+            if network.pays_for_time:
+                effect = "A service that is measured for too little of a period earns nothing."
             return UnmeasuredServices(event.about, event.number, event.of).problem(), [
-                f"Affected: {', '.join(names)}{others}. They earn no points until they are measured.",
+                f"Affected: {', '.join(names)}{others}. {effect}",
                 f"{explain_unmeasured(event.about)[1]}.",
             ]
         case notices.MEASURED:
@@ -364,6 +437,7 @@ def of_day(
     followers: Sequence[FollowerState],
     before: Mapping[str, Sums],
     since_ms: int | None,
+    network: Network,
 ) -> Message:
     """before: the sums of the last summary, which was made at since_ms."""
     rows = []
@@ -374,17 +448,18 @@ def of_day(
         turns = f"{counted(answered, 'check')} passed, {missed:,} failed, {excused:,} not counted"
         ever = " since it joined" if since_ms and each.name not in before else ""
         state = "" if each.state == ACTIVE else f"; {each.state}"
-        line = f"{as_text(each.name)}: {turns}, {points:+,} points{ever}; balance {each.balance:,}{state}"
+        rest = ever if network.pays_for_time else f", {points:+,} points{ever}; balance {each.balance:,}"
+        line = f"{as_text(network.name(each.name))}: {turns}{rest}{state}"
         rows.append((-missed, f"{line}. {site}/f/{each.name}"))
-    banned = sum(each.state == BANNED for each in followers)
+    banned = 0 if network.pays_for_time else sum(each.state == BANNED for each in followers)
     title = f"daily summary of {counted(len(followers), 'service')}" + f", {banned:,} banned" * bool(banned)
     lines = [
-        f"Since {utc_minute(since_ms)}."
+        f"Since {network.minute(since_ms)}."
         if since_ms
         else "Since they joined. The next summary will cover one day.",
-        f"Balance: {sum(each.balance for each in followers):,} points.",
+        *[f"Balance: {sum(each.balance for each in followers):,} points."] * (not network.pays_for_time),
         "",
         *(line for _, line in sorted(rows)),
         *[f"And {len(followers) - LISTED:,} more, which joined later."] * (len(followers) > LISTED),
     ]
-    return Message(f"{cluster}: {title}", "\n".join(lines))
+    return Message(f"{cluster}: {title}", network.signed("\n".join(lines)))

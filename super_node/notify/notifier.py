@@ -25,6 +25,7 @@ from super_node.ledger.notification.notices import (
     OF_FOLLOWER,
     OF_PAYOUT,
     PLACE_MARK,
+    REQUEST,
 )
 from super_node.ledger.notification.watch import DOWN_AFTER
 from super_node.ledger.outbox import DAY_MS
@@ -36,6 +37,7 @@ from super_node.notify.mail import Account
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
 from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
 from super_node.notify.messages import Event, FollowerState, Sums
+from super_node.notify.network import Network
 from super_node.remote.cluster import ClusterError
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.formatting import counted, numbered
@@ -118,6 +120,7 @@ class Notifier:
         self.addresses = Addresses()
         self._alerts = alerts
         self.site = ""
+        self.network = Network()
         self.settings = NotifySettings()
         self.problem: str | None = None
         self._state = ""  # as the log last told it
@@ -262,6 +265,8 @@ class Notifier:
         if reread:
             after = min([place, *map(int, marks.named("waits").values())])
         found, newest = self._events_after(after, place)
+        if named := [name for events in found.values() for name in messages.named_followers(events)]:
+            self.network.read(marks, named)
         if reread:
             for address, queue in self._queues.items():
                 queue.events = []
@@ -291,6 +296,8 @@ class Notifier:
                         found.setdefault(address, []).append(
                             Event(last_lost, self._now_ms(), messages.DROPPED, "", lost)
                         )
+            if page:
+                self.network.read(self._marks)
             for notice in page:
                 for address, event in self._addressed(notice):
                     if event.serial > self._got(address, place):
@@ -312,16 +319,25 @@ class Notifier:
         return int(self._marks.values.get(f"waits {key_of(address)}", place))
 
     def _addressed(self, notice: Event) -> Iterator[tuple[str, Event]]:
-        if not notice.is_wanted(self.settings.bans):
+        if not notice.is_wanted(self.settings.bans, self.network):
             return
         if notice.kind in OF_FOLLOWER:
             yield from ((address, notice) for address in self.addresses.of(notice.about, notice.address))
         elif notice.kind in OF_PAYOUT:
             yield from self._payees(notice)
+        elif notice.kind == REQUEST:
+            yield from self._both_sides(notice)
         elif notice.kind in messages.OF_OWNER:
             yield notice.address, notice
         else:
             yield from ((address, notice) for address in self.addresses.operators)
+
+    def _both_sides(self, notice: Event) -> Iterable[tuple[str, Event]]:
+        """Return an event for the owner and for each operator. No mailbox gets two."""
+        found = {notice.address.lower(): (notice.address, notice)} if notice.address else {}
+        for each in (*self.addresses.operators, *self.network.operators):
+            found.setdefault(each.lower() if _is_mail(each) else each, (each, notice._replace(address="")))
+        return found.values()
 
     def _payees(self, notice: Event) -> Iterable[tuple[str, Event]]:
         if notice.text:
@@ -343,6 +359,9 @@ class Notifier:
             for address, daily in self.addresses.of(each.name, each.address, bool(each.daily)).items():
                 if daily:
                     wanted.setdefault(address, []).append(each)
+        if wanted:
+            listed = (each.name for followers in wanted.values() for each in followers[: messages.LISTED])
+            self.network.read(self._marks, listed)
         if unused - self._unused:
             lines = numbered("line", sorted(row.line for row in unused)[:MOST_FAILING])
             self._say(f"no follower matches {lines} of the address file")
@@ -435,11 +454,11 @@ class Notifier:
             if not self._marks.may_send:
                 break
             if queue.events:
-                message = messages.of_events(self._name, self.site, queue.events)
+                message = messages.of_events(self._name, self.site, queue.events, self.network)
                 done = partial(self._events_sent, address, queue.events[-1].serial)
             elif queue.day:
                 last = self._last_summary(address)
-                message = messages.of_day(self._name, self.site, queue.day, last.sums, last.at)
+                message = messages.of_day(self._name, self.site, queue.day, last.sums, last.at, self.network)
                 done = partial(self._day_sent, address, _Summary.of(self._day_at, queue.day))
             else:
                 continue
@@ -502,7 +521,7 @@ def _is_mail(address: str) -> bool:
 
 def _whose(event: Event) -> str:
     """Names the recipient of an event, for the log and for alerts."""
-    if event.kind in messages.OF_OWNER:
+    if event.kind in messages.OF_OWNER or (event.kind == REQUEST and event.address):
         return f"the owner {messages.as_text(event.about)}"
     if event.payment is not None:
         return f"the owner {event.payment.payee}"

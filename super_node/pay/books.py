@@ -180,6 +180,12 @@ def read_journal(
         progress("reading the books", cursor or 0, 0)
 
 
+def read_entries(cluster: Asker, owner: str) -> Iterator[tuple[Transaction, Entry]]:
+    """Yield an owner's entries with their transactions, oldest first."""
+    for page in ask_pages(cluster, _Journal, "MONEY", "ENTRIES", options=[owner]):
+        yield from ((each, each.entries[0]) for each in page.transactions)
+
+
 def read_exported(cluster: Asker, export: Transaction) -> list[Entry]:
     """Return the payments of an export, with their recipients."""
     pages = (page for serial in export.pages for page in read_journal(cluster, serial - 1, serial))

@@ -53,6 +53,8 @@ class Rules(IntEnum):
 
     PAYEE_DETAILS = 10  # an owner has an account holder and a postal address
 
+    REQUESTS = 10  # owners' disputes and proposals; the first failed probe of each outage is kept
+
     LARGE_WEIGHTS = 10  # a weight may be as large as a stake
     OWN_POINTS = 10  # a new owner gets neither the points nor the history of a former owner
 

@@ -16,6 +16,7 @@ from super_node.notify.alerts import Alert, cluster_alerts
 from super_node.notify.daemon import AddressFile
 from super_node.notify.delivery import AddressError, Message, send, service_for
 from super_node.notify.messages import Event, of_events
+from super_node.notify.network import Network
 from super_node.remote.reports import NodeReport, judge, parse_info
 from super_node.settings import Member
 from tests.support.cluster import Cluster
@@ -197,7 +198,9 @@ def test_a_url_cannot_follow_redirects_or_hide_a_failure() -> None:
 
 @pytest.mark.parametrize("kind", ["pardon", "payout", "paid", "undone"])
 def test_what_people_wrote_is_no_markup_and_calls_nobody(kind: str) -> None:
-    message = of_events("c", "", [Event(1, 0, kind, "_w_", text="@all `[x](http://x) <!here> a@b.org")])
+    message = of_events(
+        "c", "", [Event(1, 0, kind, "_w_", text="@all `[x](http://x) <!here> a@b.org")], Network()
+    )
     assert "`@\u200ball '[x](http://x) <\u200b!here> a@b.org`" in message.body
     assert "`_w_`" in message.title and "@all" not in message.title
 

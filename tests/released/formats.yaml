@@ -2511,6 +2511,7 @@ state in a snapshot 12:
   ledger.periods.in_order: list[Period]
   ledger.periods.swept: int
   ledger.pay_pages: dict[str, PageRow]
+  ledger.requests.by_id: dict[str, Request]
   ledger.plans.changes: list[PlanChange]
   ledger.plans.files: dict[str, PlanFile]
   ledger.books.journal: list[Transaction]
@@ -2943,6 +2944,26 @@ state in a snapshot 12:
     excuse_above_percent: int
     outcomes: str
     turn_every: int
+  Request:
+    id: str
+    kind: str
+    owner: str
+    serial: int
+    at: int
+    user: str
+    note: str
+    follower: str
+    from: int
+    until: int
+    evidence: tuple[bytes, ...]
+    value: str
+    holder: str
+    old: str
+    old_holder: str
+    state: str
+    closed_at: int
+    closed_by: str
+    reason: str
   Session:
   - last_ms int
   - size int
@@ -2984,6 +3005,7 @@ state in a snapshot 12:
   - latest tuple[bytes, ...]
   - last_miss bytes
   - points bytes
+  - first_failures tuple[bytes, ...]
   Transaction:
   - tag transaction
   - serial int

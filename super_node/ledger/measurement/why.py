@@ -6,7 +6,7 @@ import struct
 from collections.abc import Sequence
 from functools import lru_cache
 from operator import itemgetter
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
 
@@ -14,6 +14,7 @@ from super_node.ledger.measurement.findings import FINDING, PASSED, Fault, Saw, 
 from super_node.runtime.rules import NEWEST, Rules
 
 KEPT_TURNS = 10  # of each follower; MongoDB has the earlier ones
+KEPT_FAILURES = 20  # outages of each follower whose first failed turn is kept
 REDIRECT_STATUSES = (301, 302, 303, 307, 308)
 _DAY_MS, _QUARTER_MS = 86_400_000, 900_000
 # Some turns: when the first opened; how many they are, were missed, and have a time; its sum; the longest.
@@ -192,11 +193,17 @@ def _listed(*nodes: int) -> str:
 
 class Trail(msgspec.Struct, array_like=True, gc=False):
     """What the ledger keeps of one follower's explained turns. latest, last_miss: packed Whys, the newest
-    first. points: the last day, the oldest first."""
+    first. points: the last day, the oldest first. first_failures: a packed Why of each recent outage."""
 
     latest: tuple[bytes, ...] = ()
     last_miss: bytes = b""
     points: bytes = b""
+    first_failures: Annotated[tuple[bytes, ...], Rules.REQUESTS] = ()
+
+    def keep_failure(self, down_since: int) -> None:
+        """Keep the latest turn as evidence, unless the current outage has some already."""
+        if not self.first_failures or Why.decode(self.first_failures[-1]).opened_at < down_since:
+            self.first_failures = (*self.first_failures[1 - KEPT_FAILURES :], self.latest[0])
 
     def add(self, why: Why, *, missed: bool) -> bytes:
         """Keep one more turn. Returns it packed."""

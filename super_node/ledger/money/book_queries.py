@@ -19,6 +19,7 @@ from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 ROWS_A_PAGE, _MAX_EXAMINED = 1000, 50_000
+OWN_ENTRIES_A_PAGE = 100
 _Row = TypeVar("_Row", Balance, BookedPayment)
 
 _read = partial(
@@ -165,6 +166,22 @@ def read_journal(ledger: Ledger, context: Context, words: Words) -> Reply:
         page.append(transactions[cursor].head() | {"entries": entries})
         cursor, size = cursor + 1, size + len(entries) + 1
     return msgspec.json.encode({"cursor": cursor if cursor < last else None, "transactions": page})
+
+
+@_read(
+    "MONEY ENTRIES cursor owner",
+    words=4,
+    reach=Reach.FLEET,
+    help="Returns up to 100 of an owner's entries as JSON, oldest first",
+)
+def list_entries(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """The cost does not depend on the number of other owners."""
+    _require_readable(ledger, context)
+    begin, owner = arguments.integer(words[2], "cursor", low=0), words[3].decode("latin-1")
+    found = ledger.books.entries_of(context.actor.owner or owner, begin, begin + OWN_ENTRIES_A_PAGE)
+    page = [transaction.head() | {"entries": [entry]} for transaction, entry in found]
+    cursor = begin + len(page) if len(page) == OWN_ENTRIES_A_PAGE else None
+    return msgspec.json.encode({"cursor": cursor, "transactions": page})
 
 
 def _require_readable(ledger: Ledger, context: Context) -> None:

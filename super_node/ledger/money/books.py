@@ -6,8 +6,10 @@ snapshot and a restore.
 
 from __future__ import annotations
 
-from collections import Counter
+from array import array
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -160,6 +162,8 @@ class Books:
         self.payments: list[BookedPayment] = []
         self._by_hash: dict[str, BookedPayment] = {}
         self.by_key: dict[str, Transaction] = {}  # ADJUST and MOVE
+        # By owner: each entry's transaction and its place there, as pairs of numbers.
+        self._places: defaultdict[str, array[int]] = defaultdict(partial(array, "I"))
         for transaction in self.journal:
             self.apply(transaction, transaction.entries())
 
@@ -171,6 +175,12 @@ class Books:
     def payment(self, payment_id: str) -> BookedPayment | None:
         """Return the payment with this id."""
         return self._by_hash.get(journal.hash_in(payment_id))
+
+    def entries_of(self, owner: str, begin: int, end: int) -> list[tuple[Transaction, Entry]]:
+        """Return a slice of an owner's entries, oldest first."""
+        places = self._places.get(owner, array("I"))[2 * begin : 2 * end]
+        transactions = (self.journal[serial - 1] for serial in places[::2])
+        return [(each, each.entry(place)) for each, place in zip(transactions, places[1::2], strict=True)]
 
     def apply(self, transaction: Transaction, entries: Sequence[Entry]) -> None:
         """Bring the derived state up to date with the journal's next transaction."""
@@ -190,7 +200,8 @@ class Books:
     def _move(self, transaction: Transaction, entries: Iterable[Entry]) -> None:
         currency = transaction.currency
         balances, unowned = self.balances.setdefault(currency, {}), self.unowned.setdefault(currency, {})
-        for entry in entries:
+        for place, entry in enumerate(entries):
+            self._places[entry.owner].extend((transaction.serial, place))
             balance = balances.get(entry.owner)
             if balance is None:
                 balance = balances[entry.owner] = Balance(entry.owner, currency)

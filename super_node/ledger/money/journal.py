@@ -100,6 +100,10 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="t
         """Return the entries."""
         return _decode(self.content)
 
+    def entry(self, place: int) -> Entry:
+        """Return one entry, without the cost of decoding the others."""
+        return msgspec.msgpack.decode(_split(self.content)[place], type=Entry)
+
     def head(self) -> dict[str, object]:
         """Return the fields that replies have besides the entries."""
         hidden = "content", "applied_index"
@@ -107,6 +111,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="t
 
 
 _decode = msgspec.msgpack.Decoder(list[Entry]).decode
+_split = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
 
 def pack(entries: Sequence[Entry]) -> bytes:

@@ -115,6 +115,12 @@ class Plans:
         change = self.at(at_ms)
         return change is not None and change.approval
 
+    def pays_for_time(self, at_ms: int) -> bool:
+        """Whether a plan is in force under which points do not affect money."""
+        change = self.at(at_ms)
+        plan = read_plan(change.plan) if change else None
+        return plan is not None and plan.basis == "time"
+
     @property
     def configured(self) -> PlanFile:
         """The latest file that a majority of the members has had."""

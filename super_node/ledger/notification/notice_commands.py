@@ -213,6 +213,26 @@ def list_payments(ledger: Ledger, _context: Context, words: Words) -> Reply:
 
 
 @_command(
+    "NOTICE CONTEXT [name ...]",
+    READ,
+    words=(2, 2 + NOTICES_A_PAGE),
+    slow=True,
+    nested=False,
+    rules=Rules.REQUESTS,
+    granted_with="notice|list",
+    help="Returns the time zone, the operators' addresses, and the display names of up to 200 followers",
+)
+def show_context(ledger: Ledger, context: Context, words: Words) -> Reply:
+    periods = ledger.periods.begun(context.at_ms)
+    return [
+        periods[-1].zone if periods else "UTC",
+        int(ledger.plans.pays_for_time(context.at_ms)),
+        [],
+        [ledger.terms.of(each.decode("latin-1")).name for each in words[2:]],
+    ]
+
+
+@_command(
     "NOTICE LEASE run milliseconds",
     WRITE,
     words=4,

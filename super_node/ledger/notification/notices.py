@@ -21,6 +21,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     measured   a cause
     outbox     -
     expired    a period  how many periods are kept
+    request    an owner's name                                    JSON: the request, when made or closed
     account    an owner's name                                    from and to which account, abbreviated
     email      an owner's name                                    to which address, abbreviated
     sent       an owner's name                                    amount, currency, payout; also `returned`
@@ -70,6 +71,7 @@ NO_PERIOD = "none"  # of a payout that only pays what is owed
 SENT, RETURNED = "sent", "returned"
 EXPIRED = "expired"
 ACCOUNT, EMAIL = "account", "email"
+REQUEST = "request"
 UNMEASURED, MEASURED = "unmeasured", "measured"
 BY_PROBE, BY_RETIREMENT = "probe", "retirement"  # what has ended a ban
 OF_HEALTH = (DOWN, FLAPPING, UP, STABLE, CERTIFICATE)

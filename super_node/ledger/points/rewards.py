@@ -28,6 +28,7 @@ from super_node.ledger.enrollment.followers import (
 from super_node.ledger.measurement import health
 from super_node.ledger.measurement.findings import Findings
 from super_node.ledger.measurement.intervals import PIECE, ClosedInterval, OpenInterval, Verdict
+from super_node.ledger.measurement.uptime import DOWN
 from super_node.ledger.outbox import ExplainedOutcome, PackedOutcome, day_of
 from super_node.ledger.points.policy import Policy
 from super_node.ledger.state import OUTBOX_FULL, Context, Ledger
@@ -376,6 +377,8 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
         if measured is not None:
             ledger.count_until(follower, context, closed.closed_at, measured)
             ledger.notices.turn_measured(context, follower, ledger.terms, measured, findings)
+            if findings and measured.health == DOWN and context.rules >= Rules.REQUESTS:
+                ledger.trails[name].keep_failure(ledger.timesheet_of(follower).since)
         balance = ledger.followers.balances[follower.ordinal] = follower.balance = follower.balance + delta
         follower.remember(interval.number, closed.closed_at, outcome, delta)
         follower.updated_at = context.at_ms

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from super_node.ledger.enrollment import requests
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.followers import (
     ACTIVE,
@@ -202,6 +203,8 @@ def _take_records(ledger: Ledger, later: Later) -> None:
         ledger.terms.put_window(window)
     for entry in later.audit:
         ledger.audit_trail.add(entry)
+        if entry.action == requests.AUDITED and entry.owner in ledger.owners:
+            ledger.requests.recover(entry)
         name = entry.follower or ""
         if entry.action == "correction" and (not name or name in ledger.followers.by_id):
             # The id stays taken. A retry begins again, and finds only what is not excused yet.

@@ -1,0 +1,131 @@
+"""Makes, reads and decides the owners' requests. All functions raise ClusterError, and are idempotent."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+import msgspec
+
+from super_node.checks.guard import Guard, address_of
+from super_node.commands import RefusedError
+from super_node.ledger.enrollment import requests
+from super_node.ledger.measurement.check_types import parse_check
+from super_node.ledger.measurement.findings import FAILED, Saw
+from super_node.runtime.asking import Asker, ClusterError, OldRulesError, Paged, ask_json
+
+
+class Finding(msgspec.Struct, frozen=True):
+    """What one node saw. saw: a description. ms: how long the probe took."""
+
+    node: int
+    code: str
+    saw: str
+    ms: int | None = None
+
+    @property
+    def failed(self) -> bool:
+        """Whether the node found the service down."""
+        return Saw.__members__.get(self.code.upper()) in FAILED
+
+
+class Probe(msgspec.Struct, frozen=True):
+    """The nodes' findings in one turn."""
+
+    opened_at: int
+    seen: list[Finding]
+
+
+class Outage(msgspec.Struct, frozen=True):
+    """A row of FOLLOWER OUTAGES."""
+
+    begins_at: int = msgspec.field(name="from")
+    until: int
+    ongoing: bool
+    reason: str
+    probes: list[Probe]
+
+
+class Request(requests.Request, frozen=True, kw_only=True):
+    """A row of REQUEST LIST. name: the service's. obstacle: why it cannot be accepted now. downtime: the
+    spans that accepting it would excuse."""
+
+    owner_name: str
+    name: str
+    obstacle: str
+    downtime: list[tuple[int, int]]
+    probes: list[Probe]
+
+
+class Requests(Paged):
+    """A reply to REQUEST LIST. total: on all pages."""
+
+    total: int
+    requests: list[Request]
+
+
+def read_requests(cluster: Asker, *options: str, cursor: int = 0, most: int | None = None) -> Requests:
+    """Return a page of what the options of REQUEST LIST select, newest first."""
+    try:
+        page = ask_json(cluster, Requests, "REQUEST", "LIST", str(cursor), *options)
+    except OldRulesError:  # nobody can have made a request yet
+        return Requests(None, 0, [])
+    if most is not None and len(page.requests) > most:
+        return Requests(page.requests[most - 1].serial, page.total, page.requests[:most])
+    return page
+
+
+def find_request(cluster: Asker, request_id: str) -> Request | None:
+    """Return a request, if it exists and the user may read it."""
+    return next(iter(read_requests(cluster, "ID", request_id).requests), None)
+
+
+def open_disputes(cluster: Asker, begins_at: int, until: int) -> list[Request]:
+    """Return the undecided disputes that reach into this time, newest first."""
+    found: list[Request] = []
+    cursor: int | None = 0
+    while cursor is not None:
+        page = read_requests(cluster, "OPEN", cursor=cursor)
+        disputes = (each for each in page.requests if each.kind == requests.DISPUTE)
+        found += (each for each in disputes if each.begins_at < until and begins_at < each.until)
+        cursor = page.cursor
+    return found
+
+
+def read_outages(cluster: Asker, follower: str) -> list[Outage]:
+    """Return the outages that a service's owner can dispute, newest first."""
+    return ask_json(cluster, list[Outage], "FOLLOWER", "OUTAGES", follower)
+
+
+def dispute(cluster: Asker, request_id: str, follower: str, begins_at: int, until: int, note: str) -> None:
+    """Ask the operator to excuse a service's downtime between two moments."""
+    cluster.ask("REQUEST", "DISPUTE", request_id, follower, str(begins_at), str(until), note)
+
+
+def propose_account(
+    cluster: Asker, request_id: str, owner: str, account: str, holder: str, note: str
+) -> None:
+    """Propose an account. holder: "" if the account is in the owner's name."""
+    cluster.ask("REQUEST", "ACCOUNT", request_id, owner, account, holder, note)
+
+
+def propose_url(
+    cluster: Asker, request_id: str, follower: str, url: str, note: str, networks: Iterable[str]
+) -> None:
+    """Propose a URL for a service's check. networks: the setting checks.networks.
+
+    A host name is not resolved here, because the result would tell an owner about the nodes' network."""
+    with suppress(ValueError, RefusedError):  # a name; or an invalid URL, which the ledger explains
+        if not Guard(networks).allows(address_of(parse_check(url.encode(), []).target.host)):
+            raise ClusterError("the nodes may not probe this address: give the service's public address")
+    cluster.ask("REQUEST", "URL", request_id, follower, url, note)
+
+
+def withdraw(cluster: Asker, request_id: str) -> None:
+    """Withdraw an open request."""
+    cluster.ask("REQUEST", "WITHDRAW", request_id)
+
+
+def decide(cluster: Asker, request_id: str, reason: str, *, accept: bool) -> None:
+    """Accept a request, which makes its change, or reject it. A rejection requires a reason."""
+    cluster.ask("REQUEST", "ACCEPT" if accept else "REJECT", request_id, reason)

@@ -1,0 +1,61 @@
+"""Both sides hear of a request, and messages use the network's names, time zone, plan and contact."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+import msgspec
+import pytest
+
+from super_node.fleet.calendar import due_plan
+from super_node.notify.addresses import OPERATOR
+from super_node.pay.plan import file_of
+from super_node.settings import PayoutSettings
+from tests.ledger.findings_support import check, judge
+from tests.notify.test_notifier import DAY_S, World
+
+IBAN, ANN = "DE89370400440532013000", "ann@example.org"
+
+
+def network(basis: str = "time") -> World:
+    world = World()
+    book, settings = world.book, PayoutSettings(timezone="Asia/Tokyo", currency="EUR", pool="9", basis=basis)
+    book.ok(*due_plan(book.ledger.periods, settings, book.at_ms))
+    book.ok("PLAN SET", book.ledger.periods.in_order[0].name, msgspec.json.encode(file_of(settings)))
+    check(book, "web-1")
+    book.ok("OWNER SET", "o-1", "NAME", "Ann Müller", "EMAIL", ANN)
+    book.ok("FOLLOWER SET", "web-1", "NAME", "Shop", "OWNER", "o-1")
+    world.rows = [(OPERATOR, "ops", False), (OPERATOR, ANN.title(), False), ("web-1", "hook", True)]
+    world.start().network.contact = "help@example.org"
+    return world
+
+
+def test_both_sides_get_one_message_for_a_request_and_one_for_its_decision() -> None:
+    world = network()
+    judge(world.book, **{"web-1": "555"})
+    local = f"{datetime.fromtimestamp(world.now(), ZoneInfo('Asia/Tokyo')):%H:%M} JST"
+    for words, expected in [
+        (("DISPUTE", "d", "web-1", "-2s", "now", "your DNS"), ("Ann Müller", "Shop", "your DNS", local)),
+        (("REJECT", "d", "ours was fine"), ("rejected", "ours was fine", "http://n/requests/d")),
+        (("ACCOUNT", "a", "o-1", IBAN, ""), ("DE89...3000", "help@example.org")),
+    ]:
+        world.got.clear()
+        world.book.ok("REQUEST", *words)
+        world.wait()
+        assert sorted(address for address, _ in world.got) == [ANN, "ops"]
+        assert all(part in message.body for _, message in world.got for part in expected)
+
+
+@pytest.mark.parametrize("basis", ["time", "points"])
+def test_points_and_bans_appear_only_if_they_affect_money(basis: str) -> None:
+    world = network(basis)
+    for seen in ["555"] * 5 + ["+++"] * 3:
+        judge(world.book, **{"web-1": seen})
+        world.wait()
+    world.wait(DAY_S + 7200, 3600)
+    messages = [each for address, each in world.got if address == "hook"]
+    text = " ".join(each.title + each.body for each in messages).replace("/f/web-1", "")
+    assert "daily summary" in text
+    assert "web-1" not in text
+    assert ("points" in text, "is banned" in text) == (basis == "points",) * 2

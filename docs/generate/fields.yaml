@@ -813,6 +813,7 @@ commands:
       file: >-
         JSON with `unit` (`month`, `week` or `day`), `approval` (a boolean) and `plan`. `plan` is a string that contains
         the plan as JSON, as [`plan show --json`](cli.md#plan-show) prints it.
+      changes: The field `changes` of `PLAN SHOW`. The command is rejected if any plan has changed since.
     reply: OK
     errors: *invalid
   PLAN SHOW:
@@ -821,7 +822,8 @@ commands:
       plan: >-
         (string) JSON with `period`, `change` (as in [`plans`](mongodb.md#plans), or null), `next_period` (with which
         another plan begins, or null), `approval` (whether it is required now), `configured` (the latest `payouts` that a
-        majority of the members has had) and `differing` (the members whose config.yaml differs from that)
+        majority of the members has had), `differing` (the members whose config.yaml differs from that), `changes` (how
+        often any plan was changed) and `coming` (the planned periods after the running one)
     errors: *invalid
 
   MONEY BALANCES:

@@ -17,6 +17,7 @@ from super_node.pay.plan import currency_of, typed_amount
 from super_node.pay.reading import Owner, list_periods, read_owners
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 
@@ -47,7 +48,7 @@ def owner_id(owners: Collection[Owner], typed: str) -> str:
         fix = (
             f"give one of the ids {', '.join(named)}"
             if named
-            else "`money balances` and `fleet list` have the ids"
+            else worded("`money balances` and `fleet list` have the ids", page="check the spelling")
         )
         raise ClusterError(
             f"{'several owners have' if named else 'no owner has'} the id or name {typed!r}: {fix}"
@@ -97,6 +98,11 @@ def read_totals(
             shown = (as_decimal(each, decimals.get(it.currency, 0)) for each in units)
             totals.append(Totals(it.owner, names.get(it.owner, it.owner), it.currency, *shown))
     return totals
+
+
+def amount_columns(year: int | None) -> tuple[str, ...]:
+    """Return the fields of Totals that a report of all time, or of a year, shows."""
+    return ("opening", "credited", "paid", "closing") if year else ("credited", "owed", "pending", "paid")
 
 
 def _of_year(cluster: Asker, year: int, progress: Progress) -> Iterator[tuple[int, Balance]]:

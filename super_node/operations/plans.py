@@ -17,6 +17,7 @@ from super_node.pay.reading import list_periods, read_groups
 from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import worded
 from super_node.settings import ConfigError, PayoutSettings, settings_from
 
 
@@ -51,8 +52,11 @@ def choose_plan(
             return Chosen(plan_of(settings, pool), settings.period, warnings)
         warnings.append(
             f"config.yaml has another plan, but period {planned.period} is paid under its own: "
-            f"{in_words(plan, planned.change.unit)} `plan set FILE --from {planned.period}` changes it, and "
-            "previews that with --dry-run"
+            + in_words(plan, planned.change.unit)
+            + worded(
+                f" `plan set FILE --from {planned.period}` changes it, and previews that with --dry-run",
+                page="",
+            )
         )
     return Chosen(with_pool(plan, pool), planned.change.unit, warnings)
 
@@ -87,12 +91,13 @@ class Effect(msgspec.Struct, frozen=True):
 
 
 class PlanUpdate(NamedTuple):
-    """The outcome of `set_plan`. effects: only of a dry run for a period that has begun."""
+    """The outcome of `set_plan`. effects: only of a dry run, by the figures of the period `sample`."""
 
     before: PeriodPlan
     file: PlanFile
     effects: list[Effect]
     warnings: list[str]
+    sample: str = ""
 
     @property
     def is_change(self) -> bool:
@@ -108,11 +113,13 @@ def set_plan(
     typed: str | None = None,
     *,
     dry_run: bool = False,
+    changes: int | None = None,
     progress: Progress = quiet,
 ) -> PlanUpdate:
     """Make the section `payouts` of a YAML file the plan from a period on; by default from the running one.
 
-    source: the file's name, for errors. Also raises ConfigError and PlanError."""
+    source: the file's name, for errors. changes: refuse unless PeriodPlan.changes is still this number.
+    Also raises ConfigError and PlanError."""
     section = tree.get("payouts")
     if not isinstance(section, Mapping):
         raise ConfigError("payouts", "is missing: put the plan below a line `payouts:`", source)
@@ -132,7 +139,10 @@ def set_plan(
         raise ConfigError(error.key, error.problem.removesuffix("; or give --pool"), source) from error
     update = PlanUpdate(before, file, [], differing_files(before))
     if before.change and before.change.approval and not file.approval:
-        update.warnings.append(f"{source} lacks `approval: true`, so payouts no longer require a second user")
+        update.warnings.append(
+            worded(f"{source} lacks `approval: true`, so ", page="")
+            + "payouts no longer require a second user"
+        )
     if local := [key for key in section if key.startswith(("payer_", "paypal_", "token"))]:
         update.warnings.append(
             f"these keys are not part of the plan, and stay in config.yaml: {', '.join(local)}"
@@ -140,12 +150,16 @@ def set_plan(
     groups = read_groups(cluster) if plan.budgets else set()
     if unused := [each.group for each in plan.budgets or () if each.group not in groups]:
         update.warnings.append(f"no service is in these groups: {', '.join(unused)}")
-    period = next((each for each in periods if each.name == before.period), None)
+    # A coming period has no figures, so the latest closed period stands in, or else the running one.
+    stand_in = next((each for each in periods if each.state == "closed"), periods[0])
+    period = next((each for each in periods if each.name == before.period), stand_in)
     if not dry_run:
-        cluster.ask("PLAN", "SET", before.period, msgspec.json.encode(file).decode())
-    elif period is not None and period.state != "expired":
+        condition = [] if changes is None else [str(changes)]
+        cluster.ask("PLAN", "SET", before.period, msgspec.json.encode(file).decode(), *condition)
+    elif period.state != "expired" and period.kind == unit:
+        update = update._replace(sample=period.name)
         update.effects.extend(_effects(Settlement(cluster, period, progress), before.plan, plan))
-        if period.payout:
+        if period.payout and period.name == before.period:
             update.warnings.append(
                 f"period {period.name} has the payout '{period.payout}', so its plan is fixed"
             )

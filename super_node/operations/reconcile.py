@@ -6,6 +6,7 @@ listed for the user. Replies may be read in any order, and more than once.
 
 from __future__ import annotations
 
+import hashlib
 from collections import defaultdict
 from collections.abc import Sequence
 from decimal import Decimal
@@ -16,12 +17,14 @@ import msgspec
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_commands import is_news
 from super_node.ledger.money.journal import CANCELLED, ENTRIES_A_PAGE, PAID, RETURNED, exact, hash_in
+from super_node.operations.payouts.runs import ChangedError
 from super_node.pay import bank_replies, books
 from super_node.pay.bank_replies import Report
 from super_node.pay.books import PaymentState
 from super_node.pay.reading import list_payouts
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import worded
 
 # In the order in which they count: a payment is debited before it can come back.
 _ACTIONS = {"debited": journal.DEBIT, "rejected": journal.REJECT, "returned": journal.RETURN}
@@ -58,11 +61,23 @@ class Reconciliation(msgspec.Struct):
     known: int = 0
     ignored: int = 0
 
+    @property
+    def fingerprint(self) -> str:
+        """A hash of the changes."""
+        return hashlib.sha256(msgspec.json.encode(self.changes)).hexdigest()
+
 
 def reconcile(
-    cluster: Asker, content: bytes, *, dry_run: bool = False, progress: Progress = quiet
+    cluster: Asker,
+    content: bytes,
+    *,
+    dry_run: bool = False,
+    reviewed: str | None = None,
+    progress: Progress = quiet,
 ) -> Reconciliation:
-    """Record what a pain.002, camt.053 or camt.054 reports. Raises BankReplyError and ClusterError."""
+    """Record what a pain.002, camt.053 or camt.054 reports. Raises BankReplyError and ClusterError.
+
+    reviewed: record only changes with this fingerprint."""
     progress("reading the bank's reply", 0, 0)
     reply = bank_replies.parse(content)
     matcher = _Matcher(cluster, reply)
@@ -71,6 +86,8 @@ def reconcile(
         reply.reports, key=lambda each: order.index(each.outcome) if each.outcome in order else len(order)
     ):
         matcher.take(report)
+    if matcher.found.changes and reviewed not in (None, matcher.found.fingerprint):
+        raise ChangedError("the payments have changed since the preview: check it again")
     batches: dict[tuple[str, str], list[str]] = defaultdict(list)
     for each in () if dry_run else matcher.found.changes:
         batches[each.action, each.reason].append(each.id)
@@ -105,9 +122,8 @@ class _Matcher:
         elif report.outcome == "returned" and bank_replies.DUPLICATE.search(report.reason):
             why = "it came back as a duplicate: ask the bank whether the first transfer has arrived"
         elif report.outcome == "other":
-            why = (
-                "it does not say what became of the money: ask the bank, and use `money confirm` or `money "
-                "return`"
+            why = "it does not say what became of the money: ask the bank, and " + worded(
+                "use `money confirm` or `money return`", page="mark the payment as paid or returned"
             )
         elif report.whole_file:
             why = self._take_file(report)
@@ -120,14 +136,13 @@ class _Matcher:
 
     def _take_payment(self, report: Report, payment: PaymentState) -> str:
         if not _agrees(report, payment.amount, payment.currency):
-            fix = "if the bank has kept a fee, use `money return` and `money adjust`" * (
-                report.outcome == "returned"
-            )
+            deduct = worded("`money adjust`", page="add a deduction")
+            fix = f"if the bank has kept a fee, {_return_it()} and {deduct}" * (report.outcome == "returned")
             return f"payment {payment.id} is of {payment.amount} {payment.currency}{': ' * bool(fix)}{fix}"
         if report.outcome == "debited":
             if payment.id in self._debited:
-                return (
-                    f"payment {payment.id} is debited twice: ask the bank, or deduct it with `money adjust`"
+                return f"payment {payment.id} is debited twice: ask the bank, or " + worded(
+                    "deduct it with `money adjust`", page="add a deduction"
                 )
             self._debited.add(payment.id)
         return self._change(report, payment)
@@ -141,8 +156,8 @@ class _Matcher:
             return conflict
         if action == journal.REJECT and payment.exports > 1:
             return (
-                f"payment {payment.id} is in {payment.exports} files: if the bank has accepted none, use "
-                "`money return`"
+                f"payment {payment.id} is in {payment.exports} files: if the bank has accepted none, "
+                + _return_it()
             )
         state = PAID if action == journal.DEBIT else RETURNED
         reason = report.reason or f"{report.outcome} by the bank{' on ' * bool(report.date)}{report.date}"
@@ -160,14 +175,13 @@ class _Matcher:
             what = {journal.REJECT: "rejected", journal.TAKE_BACK: "returned by hand"}.get(
                 payment.action, CANCELLED
             )
-            return (
-                f"payment {payment.id} was {what}: if its owner has the money all the same, use `money "
-                "confirm --reason`"
+            return f"payment {payment.id} was {what}: if its owner has the money all the same, " + worded(
+                "use `money confirm --reason`", page="mark it as paid"
             )
         if payment.action == journal.REVIVE:
             return (
-                f"payment {payment.id} was confirmed by hand after a return: if it has failed after all, use "
-                "`money return`"
+                f"payment {payment.id} was confirmed by hand after a return: if it has failed after all, "
+                + _return_it()
             )
         if payment.state == PAID:
             return f"the bank has already debited payment {payment.id}, so this concerns another upload"
@@ -179,16 +193,16 @@ class _Matcher:
             return _NOT_OURS
         versions = self._versions(name)
         if not versions:
-            return (
-                f"the books do not know which payments of payout {name} the file had: use `payout NAME "
-                "--paid` or `money return`"
+            return f"the books do not know which payments of payout {name} the file had: " + worded(
+                "use `payout NAME --paid` or `money return`", page="mark them as paid or returned"
             )
         if report.outcome == "debited":  # a bank books a batch with or without the payments that it rejected
             versions += [[it for it in each if it.action != journal.REJECT] for each in versions]
         elif len(versions) > 1:
             return (
-                f"payout {name} was exported {len(versions)} times with this id: use `money return` if none "
-                "was accepted"
+                f"payout {name} was exported {len(versions)} times with this id: "
+                + worded("use `money return`", page="mark its payments as returned")
+                + " if none was accepted"
             )
         fitting = [each for each in versions if each and _agrees(report, _total(each), each[0].currency)]
         if (
@@ -235,9 +249,7 @@ class _Matcher:
             return ""
         alike = self._by_amount.get(Decimal(report.amount), [])
         ids = [each.id for each in alike if report.account in ("", each.account)][-3:]
-        return (
-            f"; {' or '.join(ids)} has the same amount: if it is that one, use `money return`" if ids else ""
-        )
+        return f"; {' or '.join(ids)} has the same amount: if it is that one, {_return_it()}" if ids else ""
 
     @cached_property
     def _by_amount(self) -> dict[Decimal, list[PaymentState]]:
@@ -246,6 +258,10 @@ class _Matcher:
             if each.state not in (RETURNED, CANCELLED):
                 found[Decimal(each.amount)].append(each)
         return found
+
+
+def _return_it() -> str:
+    return worded("use `money return`", page="mark it as returned")
 
 
 def _total(payments: Sequence[PaymentState]) -> str:

@@ -39,6 +39,8 @@ class PeriodPlan(msgspec.Struct, frozen=True):
     approval: bool
     configured: PlanFile
     differing: list[str]
+    changes: int = 0  # how often any plan was changed
+    coming: list[str] = []  # the planned periods after the running one
 
     @property
     def plan(self) -> Plan | None:

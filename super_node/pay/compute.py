@@ -21,6 +21,7 @@ import msgspec
 from super_node.ledger.money.payments import UNOWNED, BackPay, Line, Money, Payment, Share, Sums
 from super_node.ledger.money.plans import Budget, Plan
 from super_node.pay.money import display, to_money, to_units, trimmed
+from super_node.runtime.wording import worded
 
 FACTOR_DECIMALS = 18
 _ONE = 10**18  # the factor 1
@@ -283,9 +284,9 @@ def _price(plan: Plan, budget: Budget, length_ms: int, all_scores: int, back_pay
         if left < 0:
             owed = display(to_money(back_pay, plan.decimals), plan.currency)
             fix = (
-                f"raise the budget of group {budget.group} with `plan set`"
+                f"raise the budget of group {budget.group}" + worded(" with `plan set`", page=" in the plan")
                 if budget.group
-                else "give a larger pool with --pool"
+                else "give a larger pool" + worded(" with --pool", page="")
             )
             raise PlanError(
                 f"the back pay for earlier periods, {owed}, exceeds the pool of "

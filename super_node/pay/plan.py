@@ -14,6 +14,7 @@ from super_node.ledger.money.plans import MAX_PLAN_BYTES, Budget, PlanFile
 from super_node.ledger.money.plans import Plan as Plan
 from super_node.ledger.money.plans import Step as Step
 from super_node.pay.money import display, to_money, to_units
+from super_node.runtime.wording import worded
 from super_node.settings import (
     ConfigError,
     PayoutSettings,
@@ -61,8 +62,11 @@ def plan_of(payouts: PayoutSettings, pool: str | None = None) -> Plan:
     if (pool, payouts.pool, payouts.rate, payouts.budgets) == (None, None, None, None):
         raise ConfigError(
             "payouts.pool",
-            "is missing: add `pool`, the amount to share in each period, or `rate`, the amount for each unit "
-            "of weight or each point; or give --pool",
+            worded(
+                "is missing: add `pool`, the amount to share in each period, or `rate`, the amount for "
+                "each unit of weight or each point; or give --pool",
+                page="is missing: enter a pool, a rate or a group's budget",
+            ),
         )
 
     def money(typed: str, key: str) -> str:
@@ -70,7 +74,13 @@ def plan_of(payouts: PayoutSettings, pool: str | None = None) -> Plan:
 
     def budget(group: str, key: str, its: PayoutSettings, steps: tuple[Step, ...]) -> Budget:
         if group and its.pool is None and its.rate is None:
-            raise ConfigError(key, "has no amount: add `pool`, `rate` or both")
+            raise ConfigError(
+                key,
+                worded(
+                    "has no amount: add `pool`, `rate` or both",
+                    page="has no amount: enter a pool, a rate or both",
+                ),
+            )
         rate = its.rate and exact_amount(its.rate, its, is_rate=True)
         own_steps = tuple(Step(*step) for step in steps_of(its))
         return Budget(group, its.pool and money(its.pool, f"{key}.pool"), rate, own_steps or steps)
@@ -166,7 +176,10 @@ def currency_of(name: str, decimals: int | None) -> tuple[str, int]:
     if decimals is None:
         raise ConfigError(
             "payouts.decimals",
-            f"is missing: ISO 4217 defines no decimals for {name}. Correct payouts.currency, or add the "
-            "number of decimals, such as `decimals: 18`",
+            f"is missing: ISO 4217 defines no decimals for {name}. "
+            + worded(
+                "Correct payouts.currency, or add the number of decimals, such as `decimals: 18`",
+                page="Correct the currency, or enter its decimals, such as 18",
+            ),
         )
     return name, decimals

@@ -11,8 +11,9 @@ from decimal import Decimal
 
 from super_node.ledger.enrollment.owner_commands import ETHEREUM
 from super_node.pay.money import display
-from super_node.pay.transfers import Order, Transfer, total_of
+from super_node.pay.transfers import Order, PayerError, Transfer, total_of
 from super_node.runtime.rules import Rules
+from super_node.runtime.wording import worded
 from super_node.settings import PayoutSettings, iso_currency
 
 ACCOUNT = ETHEREUM
@@ -47,7 +48,7 @@ def check(settings: PayoutSettings, currency: str, _decimals: int) -> None:
         )
     if not settings.token:
         coin = f", or `{NATIVE}` if {currency} is the chain's own coin" * _may_be_coin(settings, currency)
-        raise ValueError(f"payouts.token is not set: give {_right_token(currency)}{coin}")
+        raise PayerError("token", f"is not set: give {_right_token(currency)}{coin}")
 
 
 def _other_unit(settings: PayoutSettings, currency: str) -> str:
@@ -65,9 +66,10 @@ def wrong_unit(settings: PayoutSettings, currency: str) -> str:
     """Return why the token is not the payout's currency; "" if it may be."""
     if not (sent := _other_unit(settings, currency)):
         return ""
+    token = worded("payouts.token", page="the token")
     return (
-        f"the payout is in {currency}, but payouts.token is {sent}, and nothing is converted: "
-        f"set payouts.token to {_right_token(currency)}"
+        f"the payout is in {currency}, but {token} is {sent}, and nothing is converted: "
+        f"set {token} to {_right_token(currency)}"
     )
 
 

@@ -20,7 +20,7 @@ from anyascii import anyascii
 
 from super_node.ledger.enrollment.owner_commands import IBAN
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, COUNTRIES, Address
-from super_node.pay.transfers import Order, Transfer, identifier
+from super_node.pay.transfers import Order, PayerError, Transfer, identifier
 from super_node.settings import PayoutSettings
 
 ACCOUNT = IBAN
@@ -66,19 +66,20 @@ def check(settings: PayoutSettings, currency: str, decimals: int) -> None:
     if decimals > 2:
         raise ValueError(f"SEPA does not take EUR with {decimals} decimals: set payouts.decimals to 2")
     if not latin(settings.payer_name or "", _NAME_LENGTH):
-        raise ValueError("payouts.payer_name is missing: give the name of the paying account's holder")
+        raise PayerError("payer_name", "is missing: give the name of the paying account's holder")
     if not settings.payer_iban:
-        raise ValueError("payouts.payer_iban is missing: give the IBAN of the paying account")
+        raise PayerError("payer_iban", "is missing: give the IBAN of the paying account")
     if compact(settings.payer_iban)[:2] not in _IN_EEA:
-        raise ValueError("payouts.payer_iban is outside SEPA: give the IBAN of an account in a SEPA country")
+        raise PayerError("payer_iban", "is outside SEPA: give the IBAN of an account in a SEPA country")
     if settings.payer_bic and not settings.payer_bic[4:6].isalpha():
-        raise ValueError(
-            "payouts.payer_bic has no country code as its 5th and 6th characters: correct or remove it"
+        raise PayerError(
+            "payer_bic", "has no country code as its 5th and 6th characters: correct or remove it"
         )
     if settings.payer_id and latin(settings.payer_id, _ID_LENGTH) != settings.payer_id:
-        raise ValueError(
-            "payouts.payer_id is not a valid SEPA id: use letters, digits and ? : ( ) . , ' + -, "
-            "and single spaces or slashes only between them"
+        raise PayerError(
+            "payer_id",
+            "is not a valid SEPA id: use letters, digits and ? : ( ) . , ' + -, "
+            "and single spaces or slashes only between them",
         )
     if address := _payer_address(settings):
         _check_payer_address(address)
@@ -92,17 +93,18 @@ def _payer_address(settings: PayoutSettings) -> Address | None:
 
 def _check_payer_address(address: Address) -> None:
     if address.lacking:
-        raise ValueError(
-            f"payouts.payer_{address.lacking[0]} is missing: an address requires a town and a country"
+        raise PayerError(
+            f"payer_{address.lacking[0]}", "is missing: an address requires a town and a country"
         )
     if address.country not in COUNTRIES:
-        raise ValueError("payouts.payer_country is not a country: give its ISO 3166 code, such as DE or GB")
+        raise PayerError("payer_country", "is not a country: give its ISO 3166 code, such as DE or GB")
     for part, length in ADDRESS_LENGTHS.items():
         text = getattr(address, part)
         if text and not 0 < len(latin(text, sys.maxsize)) <= length:
-            raise ValueError(
-                f"payouts.payer_{part} does not fit a SEPA file: give up to {length} characters, "
-                "counted in Latin letters, with at least one letter or digit"
+            raise PayerError(
+                f"payer_{part}",
+                f"does not fit a SEPA file: give up to {length} characters, "
+                "counted in Latin letters, with at least one letter or digit",
             )
 
 

@@ -31,6 +31,7 @@ from super_node.pay.reading import (
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import worded
 
 _MOST_NAMED = 5  # owners in a warning
 
@@ -117,7 +118,10 @@ class Settlement:
                     others[each.currency] += 1
             self.warnings += (
                 f"what is owed to {counted(count, 'owner')} waits for a payout in {currency}: "
-                f"`payout NAME --owed --currency {currency}` pays it"
+                + worded(
+                    f"`payout NAME --owed --currency {currency}` pays it",
+                    page="pay it from the list of payouts",
+                )
                 for currency, count in others.items()
             )
         elif previous := next((each for each, totals in earlier if totals.currency == plan.currency), None):
@@ -154,7 +158,9 @@ class Settlement:
             if period.state == "expired" or not all(each.sha256 for each in earlier[: at + 1]):
                 self.warnings.append(
                     f"period {period.name} was corrected, but it has expired or was restored: no back pay; "
-                    "`money adjust` can credit the difference"
+                    + worded(
+                        "`money adjust` can credit the difference", page="a bonus can make up the difference"
+                    )
                 )
                 continue
             paid, its_plan = self.recorded(payout), frozen_plan(payout)

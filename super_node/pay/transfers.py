@@ -15,6 +15,14 @@ from super_node.ledger.money.journal import identifier as identifier
 from super_node.settings import PayoutSettings
 
 
+class PayerError(ValueError):
+    """One of the payer's details is missing or invalid. key: of the section `payouts`."""
+
+    def __init__(self, key: str, problem: str) -> None:
+        super().__init__(f"payouts.{key} {problem}")
+        self.key, self.problem = key, problem
+
+
 class Transfer(msgspec.Struct, frozen=True, gc=False):
     """One row of a payment file. name: of the account's holder."""
 

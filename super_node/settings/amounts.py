@@ -14,6 +14,7 @@ from decimal import Decimal
 from msgspec.structs import asdict, replace
 
 from super_node.runtime.numbers import has_two_readings, parse_decimal, parse_number
+from super_node.runtime.wording import worded
 from super_node.settings.keys import ConfigError, PayoutSettings
 
 _AMOUNTS = ("pool", "rate", "minimum", "cap")
@@ -54,8 +55,9 @@ def exact_amount(typed: str, payouts: PayoutSettings, *, is_rate: bool = False) 
     The comma in 2,500 separates thousands unless the amount can have three decimals, as any rate can."""
     number, _, currency = read_amount(typed).partition(" ")
     if currency and currency.upper() != (payouts.currency or "").upper():
+        key = worded("payouts.currency", page="the currency")
         raise ValueError(
-            f"is in {currency}, but payouts.currency is {payouts.currency or 'missing'}, and nothing is "
+            f"is in {currency}, but {key} is {payouts.currency or 'missing'}, and nothing is "
             "converted: correct the amount or the currency"
         )
     is_grouped = "," in number and (number.endswith(",000") or not (is_rate or _has_thousandths(payouts)))

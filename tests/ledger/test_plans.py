@@ -67,3 +67,11 @@ def test_approval_alone_leaves_a_set_plan_in_force(three: Driver) -> None:
     for number in (1, 2, 3):
         three.ok("~PLAN", f"node-{number}", '{"approval": true}')
     assert (pools(three, 1), three.json("PLAN SHOW", 0)["approval"]) == (["50"], True)
+
+
+def test_a_conditional_change_can_be_retried_but_overwrites_no_newer_plan(three: Driver) -> None:
+    seen = three.json("PLAN SHOW", 0)["changes"]
+    three.ok("PLAN SET", 0, file(50), seen)
+    three.ok("PLAN SET", 0, file(50), seen)
+    three.do("PLAN SET", 0, file(70), seen)
+    assert pools(three, 1) == ["50"]

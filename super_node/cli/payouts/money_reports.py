@@ -27,11 +27,7 @@ def balances(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
         check_target(options.xlsx, title)
     with step_bar() as progress:
         totals = books.read_totals(cluster, options.owner, options.year, progress)
-    amounts = (
-        ("opening", "credited", "paid", "closing")
-        if options.year
-        else ("credited", "owed", "pending", "paid")
-    )
+    amounts = books.amount_columns(options.year)
     head = ("owner", "name", "currency", *amounts)
     rows = [([it.owner, it.name, it.currency], [getattr(it, name) for name in amounts]) for it in totals]
     if options.json:

@@ -9,8 +9,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import msgspec
-
 from super_node.cli.options import command_line
 from super_node.cli.output import print_json, print_table, printable, step_bar
 from super_node.cli.payouts import payment_files, statements
@@ -30,6 +28,7 @@ from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import Line
 from super_node.operations.payouts import exports, money_list, runs
+from super_node.operations.payouts.downloads import list_notes
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import Export
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period, with_books
@@ -204,12 +203,7 @@ def _write_lists(
     if options.csv:
         print_csv(to_csv(money_list.HEAD, rows(typed=False)))
     if options.xlsx is not None:
-        notes = [
-            (kind, name),
-            ("state", payout.run.note),
-            ("period", period.span() if period.name else "none"),
-        ]
-        notes += msgspec.structs.asdict(result.totals).items()
+        notes = list_notes(kind, payout)
         write_xlsx(options.xlsx, f"{kind} {name}", money_list.HEAD, rows(typed=True), notes, private=True)
     if options.statements is not None:
         with step_bar() as progress:

@@ -112,7 +112,7 @@ def _print_update(update: PlanUpdate, options: argparse.Namespace) -> None:
         (each.name, display(each.before) if each.before else "", display(each.after))
         for each in update.effects
     ]
-    title = f"earned in {before.period} by its figures so far" if rows else ""
+    title = f"earned in {update.sample} by its figures so far" if rows else ""
     print_table(("owner", "before", "after"), rows, right=("before", "after"), title=title)
     print(
         "dry run, nothing changed"

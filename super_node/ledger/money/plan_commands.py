@@ -64,19 +64,22 @@ def differing_members(ledger: Ledger) -> list[str]:
 
 
 @_plan(
-    "PLAN SET period file",
+    "PLAN SET period file [changes]",
     WRITE,
-    words=4,
+    words=(4, 5),
     admin=True,
     help="Sets the pay plan from a period on, until a plan that begins later",
 )
 def set_plan(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """changes: as PLAN SHOW has returned it. If another change has been made since, this one is refused."""
     period, file = _period(ledger, words[2]), arguments.json(words[3], PlanFile, "file")
     if file.plan and read_plan(file.plan) is None:
         raise RefusedError("ERR invalid plan: the JSON does not have the documented fields")
     before = ledger.plans.at(period.begins_at)
     if before is not None and before.file == file:
         return OK
+    if words[4:] and arguments.integer(words[4], "changes", low=0) != len(ledger.plans.changes):
+        raise RefusedError("ERR the plan was changed in the meantime: review your change again")
     payouts, until = payouts_by_period(ledger), _next_change(ledger, period)
     for each in ledger.periods.in_order[period.number :]:
         if each.name in payouts and (until is None or each.begins_at < until.begins_at):
@@ -132,6 +135,10 @@ def show_plan(ledger: Ledger, context: Context, words: Words) -> Reply:
             "approval": ledger.plans.requires_approval(context.at_ms),
             "configured": ledger.plans.configured,
             "differing": differing_members(ledger),
+            "changes": len(ledger.plans.changes),
+            "coming": [
+                each.name for each in ledger.periods.in_order[ledger.periods.number_at(context.at_ms) + 1 :]
+            ],
         }
     )
 

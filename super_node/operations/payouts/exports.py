@@ -30,8 +30,8 @@ from super_node.pay.reading import read_owners
 from super_node.pay.settlement import Settlement
 from super_node.pay.transfers import Order, Transfer
 from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
-from super_node.runtime.formatting import utc_minute
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import moment_label, owner_label, worded
 from super_node.settings import PayoutSettings
 
 # The keys of `payouts` that each format's files depend on.
@@ -108,7 +108,8 @@ def draft_files(
         LeftOut(
             each.owner,
             each.amount,
-            f"it is {each.state}" + "; `payout NAME --owed` pays it" * (each.state == RETURNED),
+            f"it is {each.state}"
+            + worded("; `payout NAME --owed` pays it", page=", and owed again") * (each.state == RETURNED),
         )
         for each in waiting
         if each.recipient is None
@@ -140,8 +141,9 @@ def _require_approval(books: PayoutState) -> None:
         )
         fix = ". A cluster without users has only that one: create users, or set `approval: false`"
         raise PaymentFileError(
-            f"no file was written, because {why}: a user other than {books.opened.user} must run `payout "
-            "NAME --approve`; then repeat this command" + fix * (books.opened.user == "default")
+            f"no file was written, because {why}: a user other than {books.opened.user} must "
+            + worded("run `payout NAME --approve`; then repeat this command", page="approve the payout")
+            + fix * (books.opened.user == "default")
         )
 
 
@@ -152,26 +154,35 @@ def _overdrawn(cluster: Asker, payout: PeriodPayout, files: PaymentFiles) -> Ite
     negative = {each.owner: each.owed for each in balances if each.owed.startswith("-")}
     in_files = {each.owner for its in files.transfers.values() for each in its} & negative.keys()
     if named := [
-        f"{it.owner} {negative[it.owner]} ({it.id})" for it in payout.payments if it.owner in in_files
+        f"{owner_label(it.owner)} {negative[it.owner]} ({it.id})"
+        for it in payout.payments
+        if it.owner in in_files
     ]:
         yield (
             f"these owners now have a negative balance: {money_list.some(named)}. To set the payment off "
-            "against it, run `money return PAYMENT --reason TEXT` before the export"
+            + worded(
+                "against it, run `money return PAYMENT --reason TEXT` before the export",
+                page="against it, mark the payment as returned before you download the file",
+            )
         )
 
 
 def _refuse_replaced_accounts(reissued: Iterable[PaymentState]) -> None:
     """A new file must not have such a payment, and without it, --paid would mark what was never sent."""
     replaced = [
-        f"{each.owner} ({each.id})"
+        f"{owner_label(each.owner)} ({each.id})"
         for each in reissued
         if each.recipient is None and (each.state == EXPORTED or each.action == SETTLE)
     ]
     if replaced:
         raise PaymentFileError(
             f"these accounts were replaced after the export: {money_list.some(replaced)}. If the bank has "
-            "not executed the first file, run `money return PAYMENT --reason TEXT` for each, and repeat this "
-            "command; `payout NAME --owed` then pays them"
+            "not executed the first file, "
+            + worded(
+                "run `money return PAYMENT --reason TEXT` for each, and repeat this command; "
+                "`payout NAME --owed` then pays them",
+                page="mark each of these payments as returned first, and then pay what is owed",
+            )
         )
 
 
@@ -194,8 +205,13 @@ def _transfers(payments: Iterable[PaymentState]) -> list[Transfer]:
     ]
 
 
+def setting_keys(form: str) -> tuple[str, ...]:
+    """Return the keys of `payouts` that a format's files depend on."""
+    return *_OF_0_9[form], *_NEWER[form]
+
+
 def _file(request: FileRequest, order: Order, form: str) -> PaymentFile:
-    settings = {key: getattr(order.settings, key) for key in (*_OF_0_9[form], *_NEWER[form])}
+    settings = {key: getattr(order.settings, key) for key in setting_keys(form)}
     name = request.names[form].encode(errors="replace").decode()[-1024:]
     return PaymentFile(form, name, order.execute_on.isoformat(), msgspec.json.encode(settings).decode())
 
@@ -207,7 +223,8 @@ def _as_recorded(cluster: Asker, order: Order, export: Transaction) -> tuple[Ord
         order = order._replace(settings=settings, execute_on=date.fromisoformat(export.file.execute_on))
     except (msgspec.MsgspecError, ValueError) as problem:
         raise PaymentFileError(
-            f"the recorded settings of {export.file.name} are invalid: add --reissue"
+            f"the recorded settings of {export.file.name} are invalid: "
+            + worded("add --reissue", page="reissue the file")
         ) from problem
     entries = read_exported(cluster, export)
     return order, [
@@ -219,12 +236,14 @@ def _repeat_warnings(
     payout: PeriodPayout, file: PaymentFile, earlier: Transaction, *, is_same: bool
 ) -> Iterator[str]:
     assert earlier.file is not None
-    first = f"the export that {earlier.user} made on {utc_minute(earlier.at)} ({earlier.file.name})"
+    first = f"the export that {earlier.user} made on {moment_label(earlier.at)} ({earlier.file.name})"
     yield f"{file.name} {'repeats' if is_same else 'replaces'} {first}: the bank must execute it only once"
     if is_same and file.settings != earlier.file.settings:
-        yield f"{file.name} keeps the payer's details of that export: --reissue takes those of config.yaml"
+        yield f"{file.name} keeps the payer's details of that export" + worded(
+            ": --reissue takes those of config.yaml", page=""
+        )
     changed = [
-        f"{each.owner} ({each.state if each.state in (PAID, RETURNED) else 'account replaced'})"
+        f"{owner_label(each.owner)} ({each.state if each.state in (PAID, RETURNED) else 'account replaced'})"
         for each in payout.payments
         if _is_in(file.format, each) and each.recipient is None
     ]
@@ -249,14 +268,14 @@ def _draft_as_0_9(
     accounts = {each.id: each.account for each in read_owners(cluster)}
     in_files = [each for its in files.transfers.values() for each in its]
     if replaced := [
-        each.owner for each in in_files if accounts.get(each.owner, each.account) != each.account
+        owner_label(each.owner) for each in in_files if accounts.get(each.owner, each.account) != each.account
     ]:
         files.risks.append(
             f"the accounts of these owners were replaced after the payout: {money_list.some(replaced)}. The "
             "file has the former accounts, as release 0.9.0 wrote it. If it was never uploaded, undo the "
             "payout and make it again"
         )
-    if returned := [each.owner for each in payout.payments if each.state == RETURNED]:
+    if returned := [owner_label(each.owner) for each in payout.payments if each.state == RETURNED]:
         files.risks.append(f"do not upload a file with these returned payments: {money_list.some(returned)}")
     known = [
         msgspec.structs.replace(it.file, name="")

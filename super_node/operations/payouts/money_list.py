@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any
 
@@ -19,7 +19,8 @@ from super_node.pay.compute import Result
 from super_node.pay.money import display
 from super_node.pay.plan import Plan, thresholds
 from super_node.pay.reading import Period
-from super_node.runtime.formatting import counted, utc_minute
+from super_node.runtime.formatting import counted
+from super_node.runtime.wording import moment_label, owner_label, service_label, worded
 
 HEAD = (
     "payout",
@@ -102,14 +103,15 @@ def warnings(period: Period, plan: Plan, result: Result) -> Iterator[str]:
         part = (period.until - period.begins_at) / period.length_ms
         yield (
             f"period {period.name} has only {math.floor(1000 * part) / 10}% of its full length, but the "
-            "pool is not reduced; --pool sets another amount"
+            "pool is not reduced" + worded("; --pool sets another amount", page="")
         )
     budgets, groups = plan.by_group(), {line.group for line in result.lines}
     if unused := [group for group in budgets if group and group not in groups]:
         yield f"no service is in these groups, so their budgets stay unspent: {some(unused)}"
     if budgets[""].pool == "0" and (outside := [line.follower for line in result.lines if not line.group]):
         yield (
-            f"{counted(len(outside), 'service')} in no group with a budget, and so not paid: {some(outside)}"
+            f"{counted(len(outside), 'service')} in no group with a budget, and so not paid: "
+            + some(outside, service_label)
         )
     if debts := [f"{each.name} {display(each.debt)}" for each in result.payments if each.debt != "0"]:
         yield f"negative balances are withheld from this payout: {some(debts)}"
@@ -118,25 +120,36 @@ def warnings(period: Period, plan: Plan, result: Result) -> Iterator[str]:
             yield f"the step at {step.uptime_percent}% uptime pays a service that is almost always down"
     if flagged := [line for line in result.lines if line.flagged]:
         named = (
-            f"{each.follower} ({100 * (each.up_ms + each.down_ms + each.excused_ms) // each.enrolled_ms}%)"
+            f"{service_label(each.follower)} "
+            f"({100 * (each.up_ms + each.down_ms + each.excused_ms) // each.enrolled_ms}%)"
             for each in flagged
         )
         yield (
             f"{counted(len(flagged), 'service')} flagged and not paid, because too little time was measured "
-            f"(payouts.min_measured_percent is {plan.min_measured_percent}): {some([*named])}"
+            + worded(
+                f"(payouts.min_measured_percent is {plan.min_measured_percent})",
+                page=f"(the plan requires {plan.min_measured_percent}%)",
+            )
+            + f": {some([*named])}"
         )
     for each in result.payments:
         if each.account_changed_at and Decimal(each.amount):
-            when = utc_minute(each.account_changed_at)
+            when = moment_label(each.account_changed_at)
             yield f"the account of {each.name} changed on {when}: confirm {each.account} with the owner"
     held = [each.owner for each in result.payments if each.held == "no account"]
     if unowned := [each.removeprefix(UNOWNED) for each in held if each.startswith(UNOWNED)]:
-        yield f"{counted(len(unowned), 'service')} without an owner; the money is carried: {some(unowned)}"
+        yield (
+            f"{counted(len(unowned), 'service')} without an owner; the money is carried: "
+            + some(unowned, service_label)
+        )
     if owners := [each for each in held if not each.startswith(UNOWNED)]:
-        yield f"{counted(len(owners), 'owner')} without an account; the money is carried: {some(owners)}"
+        yield (
+            f"{counted(len(owners), 'owner')} without an account; the money is carried: "
+            + some(owners, owner_label)
+        )
     if taken := [each.follower for each in result.lines if each.payable_points < each.points]:
         effect = "are not paid again" if plan.basis == "points" else "this payout pays in full all the same"
-        yield f"other claims have taken points of this period, which {effect}: {some(taken)}"
+        yield f"other claims have taken points of this period, which {effect}: {some(taken, service_label)}"
 
 
 def payment_warnings(result: Result, payments: Sequence[PaymentState], *, is_paid: bool) -> Iterator[str]:
@@ -152,12 +165,16 @@ def payment_warnings(result: Result, payments: Sequence[PaymentState], *, is_pai
     if waiting:
         named = [f"{rows[it.owner].name} {display(it.amount, it.currency)} ({it.id})" for it in waiting]
         yield (
-            f"in no payment file, and so still due: {some(named)}. If you have paid one by hand, run `money "
-            "confirm PAYMENT`; to pay it with a later payout, run `money return PAYMENT --reason TEXT`"
+            f"in no payment file, and so still due: {some(named)}. If you have paid one by hand, "
+            + worded(
+                "run `money confirm PAYMENT`; to pay it with a later payout, run `money return PAYMENT "
+                "--reason TEXT`",
+                page="mark it as paid; to pay it with a later payout, mark it as returned",
+            )
         )
 
 
-def some(names: Sequence[str]) -> str:
+def some(names: Sequence[str], label: Callable[[str], str] = str) -> str:
     """Return the first names for a warning, and how many more there are."""
-    more = f", and {len(names) - _MOST_NAMED:,} more (see --json)" if len(names) > _MOST_NAMED else ""
-    return ", ".join(names[:_MOST_NAMED]) + more
+    more = f", and {len(names) - _MOST_NAMED:,} more" + worded(" (see --json)", page="")
+    return ", ".join(map(label, names[:_MOST_NAMED])) + more * (len(names) > _MOST_NAMED)

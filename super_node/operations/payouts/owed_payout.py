@@ -20,6 +20,7 @@ from super_node.pay.record import sha256_of
 from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import owner_label, worded
 from super_node.settings import PayoutSettings
 
 _NO_PERIOD = Period.unknown("", None)
@@ -35,6 +36,7 @@ def pay_owed(
     files: FileRequest = NO_FILES,
     dry_run: bool = False,
     mark_paid: bool = False,
+    reviewed: str | None = None,
     progress: Progress = quiet,
 ) -> PeriodPayout:
     """Preview, make or resume a payout of the whole balances, whatever the plan's minimum.
@@ -46,7 +48,8 @@ def pay_owed(
         runs.check_exists(known, name)
     if known and (known.period or not known.pays_money or known.undone is not None):
         raise ClusterError(
-            f"payout '{name}' exists ({known.state}): give --owed a new name, such as '{name}-2'"
+            f"payout '{name}' exists ({known.state}): "
+            + worded(f"give --owed a new name, such as '{name}-2'", page="review the amounts again")
         )
     if known and known.complete_at:
         payout = runs.settle_payments(cluster, name, progress) if mark_paid else known
@@ -62,9 +65,15 @@ def pay_owed(
         warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, ""))
         if dry_run:
             return PeriodPayout(name, runs.DRY_RUN, _NO_PERIOD, plan, result, warnings)
+        runs.check_reviewed(result, reviewed)
         if not (result.payments or known):
             raise ClusterError(
-                "; ".join([f"nothing in {plan.currency} can be paid: see `money balances`", *warnings])
+                "; ".join(
+                    [
+                        f"nothing in {plan.currency} can be paid" + worded(": see `money balances`", page=""),
+                        *warnings,
+                    ]
+                )
             )
         payout, run = runs.start(cluster, "MONEY", "OWED", name, msgspec.json.encode(plan).decode())
         if payout.period or not payout.pays_money:
@@ -114,7 +123,7 @@ def _payments(
             changed_at = owner.account_changed_at if (owner.account_changed_at or 0) >= since else None
             payees[owner.id] = Payee(owner.id, owner.name, owner.account, changed_at, amount)
         else:
-            stuck.append(f"{balance.owner} ({display(amount)})")
-    advice = "give each an account, or use `money move`"
+            stuck.append(f"{owner_label(balance.owner)} ({display(amount)})")
+    advice = worded("give each an account, or use `money move`", page="an operator must give each an account")
     warnings = [f"without an account, and so not paid: {money_list.some(stuck)}; {advice}"] * bool(stuck)
     return compute(plan, 1, (), payees), warnings

@@ -13,7 +13,8 @@ import msgspec
 from super_node.clients import accounts
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.plan import Plan
-from super_node.pay.transfers import Format, Order, Transfer, parts, total_of
+from super_node.pay.transfers import Format, Order, PayerError, Transfer, parts, total_of
+from super_node.runtime.wording import owner_label, worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 
@@ -94,15 +95,16 @@ def check(
     needs_unit = len(request.names) == 1 and not any_unit
     for name in (each for each in request.names if each not in skip):
         try:
-            FORMATS[name].check(settings, plan.currency, plan.decimals)
-            if needs_unit and (problem := FORMATS[name].wrong_unit(settings, plan.currency)):
-                raise ValueError(problem)
-            _check_checksum(name, settings)
+            check_format(name, settings, plan, needs_unit=needs_unit)
         except ValueError as error:
-            raise PaymentFileError(f"--{name}: {error}") from error
+            raise PaymentFileError(worded(f"--{name}: {error}", page=str(error))) from error
 
 
-def _check_checksum(name: str, settings: PayoutSettings) -> None:
+def check_format(name: str, settings: PayoutSettings, plan: Plan, *, needs_unit: bool) -> None:
+    """Raise ValueError if a format cannot express the plan, or PayerError for one of the payer's details."""
+    FORMATS[name].check(settings, plan.currency, plan.decimals)
+    if needs_unit and (problem := FORMATS[name].wrong_unit(settings, plan.currency)):
+        raise ValueError(problem)
     key, account = {
         "sepa": ("payer_iban", sepa.compact(settings.payer_iban)),
         "safe": ("token", settings.token or ""),
@@ -110,7 +112,7 @@ def _check_checksum(name: str, settings: PayoutSettings) -> None:
     try:
         accounts.verify(account)
     except ValueError:
-        raise ValueError(f"payouts.{key} has an invalid checksum: copy it again from its source") from None
+        raise PayerError(key, "has an invalid checksum: copy it again from its source") from None
 
 
 def assemble(
@@ -130,7 +132,13 @@ def assemble(
         or ("" if name in request.names else f"its account requires --{name}")
         for name, form in FORMATS.items()
     }
-    unfit |= {name: f"the --{name} file was written without it: see `money return`" for name in settled}
+    unfit |= {
+        name: worded(
+            f"the --{name} file was written without it: see `money return`",
+            page="the file was made without it",
+        )
+        for name in settled
+    }
     if any_unit and "safe" in request.names:
         unfit["safe"] = ""
         risks += filter(None, [safe.unit_warning(order, request.names["safe"], safe.payable(payments))])
@@ -155,7 +163,9 @@ def _add_files(files: PaymentFiles, name: str, first: str, order: Order, *, is_b
     if is_blank:
         export.warnings.append(f"{first} has only its header: correct payouts.token, and repeat the command")
     elif not transfers:
-        export.warnings.append(f"{first} was not written: no payment fits --{name}")
+        export.warnings.append(
+            worded(f"{first} was not written: no payment fits --{name}", page="no payment fits this file")
+        )
 
 
 def _assign(
@@ -178,9 +188,12 @@ def _assign(
 def _sepa_warnings(order: Order, payments: Sequence[Transfer]) -> Iterator[str]:
     if payments and (abroad := sepa.outside_eea(order, payments)):
         yield (
-            "a SEPA transfer from or to a bank outside the EEA requires the payer's postal address: set "
-            "payouts.payer_town and payouts.payer_country, or ask your bank whether it adds the address. "
-            f"This concerns: {', '.join(each.owner for each in abroad)}"
+            "a SEPA transfer from or to a bank outside the EEA requires the payer's postal address: "
+            + worded(
+                "set payouts.payer_town and payouts.payer_country", page="enter the town and the country"
+            )
+            + ", or ask your bank whether it adds the address. "
+            f"This concerns: {', '.join(owner_label(each.owner) for each in abroad)}"
         )
     if nameless := [each.owner for each in payments if not sepa.recipient(each)]:
         yield f"the SEPA file has the id instead of a name without letters or digits: {', '.join(nameless)}"

@@ -30,6 +30,7 @@ from super_node.pay.reading import (
 from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import worded
 from super_node.settings import ConfigError, PayoutSettings, ambiguities
 
 
@@ -89,13 +90,16 @@ def pay_period(
     files: FileRequest = NO_FILES,
     dry_run: bool = False,
     mark_paid: bool = False,
+    reviewed: str | None = None,
     progress: Progress = quiet,
 ) -> PeriodPayout:
     """Preview, make or resume a payout. For a complete payout, return its recorded amounts again.
 
     period_name: may be omitted for an existing payout. pool: replaces the plan's pool. files: those that will
     be exported; a payout that they cannot express is not begun. mark_paid: first record that an existing
-    payout's money is sent. Raises ClusterError, ConfigError, PlanError and PaymentFileError."""
+    payout's money is sent. reviewed: record only amounts with this runs.fingerprint.
+
+    Raises ClusterError, ConfigError, PlanError and PaymentFileError."""
     # Refuse every fault that is known before anything is claimed.
     known = find_payout(cluster, name)
     if mark_paid:
@@ -119,6 +123,7 @@ def pay_period(
         warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, period.name))
         # A plan or a login that fails does so before anything is claimed.
         first = _Computed(_inputs(cluster, name), plan, settlement.compute(plan))
+        runs.check_reviewed(first.result, reviewed)
         payout, run = runs.start(cluster, "PERIOD", "START", name, period.name, _json(plan))
         if payout.period != period.name:
             raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")
@@ -126,7 +131,7 @@ def pay_period(
     # Claim the points, and record the amounts. Another run may have begun the payout under another plan.
     plan, result = frozen_plan(payout), None
     if not payout.complete_at:
-        payout, result = _complete(cluster, settlement, payout, first, progress)
+        payout, result = _complete(cluster, settlement, payout, first, reviewed, progress)
 
     is_checked, result = result is not None, result or settlement.recorded(payout)
     notes = run.note, runs.PAY_ONCE * (run.state == "continued"), _plan_note(settlement, settings, pool, plan)
@@ -144,7 +149,12 @@ def pay_period(
 
 
 def _complete(
-    cluster: Asker, settlement: Settlement, payout: Payout, first: _Computed | None, progress: Progress
+    cluster: Asker,
+    settlement: Settlement,
+    payout: Payout,
+    first: _Computed | None,
+    reviewed: str | None,
+    progress: Progress,
 ) -> tuple[Payout, Result | None]:
     """Return the complete payout, and its result unless another run has recorded another one."""
     name, plan = payout.name, frozen_plan(payout)
@@ -155,6 +165,7 @@ def _complete(
         if first and is_valid and first.inputs == _inputs(cluster, name)
         else settlement.compute(plan)
     )
+    runs.check_reviewed(result, reviewed)
     sha256 = record.sha256_of(record.encode(name, settlement.period.info, plan, result))
     payout = record_result(cluster, name, sha256, result, progress)
     return payout, result if payout.sha256 == sha256 else None
@@ -233,11 +244,14 @@ def _payable_period(
         pays = f"period {known.period}" if known.period else "balances, not a period"
         raise ClusterError(f"payout '{known.name}' exists and pays {pays}: choose another name")
     if period.payout not in (None, name):
-        raise ClusterError(f"period {period.name} already has the payout '{period.payout}': use that name")
+        raise ClusterError(
+            f"period {period.name} already has the payout '{period.payout}'"
+            + worded(": use that name", page="")
+        )
     if period.state == "running" and not known:
         raise ClusterError(
             f"period {period.name} runs until {period.local(period.until)} ({period.zone}): "
-            "pay it then, or add --dry-run to preview the amounts so far"
+            + worded("pay it then, or add --dry-run to preview the amounts so far", page="pay it then")
         )
     return period
 
@@ -249,8 +263,11 @@ def _wrong_length(unit: str, pool: str | None, period: Period, plan: Plan) -> li
         return []
     problem = (
         f"period {period.name} is a {period.kind}, but the plan's amounts are for a {unit}: give it a plan "
-        f"with `period: {period.kind}`, using `plan set FILE --from {period.name}`. The nodes take a new "
-        "payouts.period when they restart"
+        + worded(
+            f"with `period: {period.kind}`, using `plan set FILE --from {period.name}`. The nodes take a new "
+            "payouts.period when they restart",
+            page="of its own",
+        )
     )
     return [problem]
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import secrets
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
@@ -12,11 +13,13 @@ import msgspec
 from super_node.ledger.money.journal import CANCELLED, DUE, EXPORTED
 from super_node.operations.payouts.periods import period_name
 from super_node.pay.books import finish_booking, read_payout_state
+from super_node.pay.compute import Result
 from super_node.pay.money import display
 from super_node.pay.reading import Payout, as_payout, find_payout, list_payouts, totals_of
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import counted, utc_minute
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import moment_label, worded
 
 Claim = tuple[str, int]  # follower, points
 _Decoded = TypeVar("_Decoded")
@@ -37,6 +40,24 @@ class Run(NamedTuple):
 
 
 DRY_RUN = Run("dry run", None, "dry run, nothing claimed")
+
+
+class ChangedError(ClusterError):
+    """What the user has reviewed is out of date."""
+
+
+def fingerprint(result: Result) -> str:
+    """Return a hash of the amounts and accounts that a user reviews."""
+    digest = hashlib.sha256(msgspec.json.encode(result.totals))
+    for each in result.payments:
+        digest.update(msgspec.json.encode(each))
+    return digest.hexdigest()
+
+
+def check_reviewed(result: Result, reviewed: str | None) -> None:
+    """Raise ChangedError unless the result has this fingerprint. None accepts any result."""
+    if reviewed is not None and reviewed != fingerprint(result):
+        raise ChangedError("the amounts or accounts have changed since your review: check them again")
 
 
 def start(cluster: Asker, *command: str) -> tuple[Payout, Run]:
@@ -100,7 +121,7 @@ def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
         if books is None or not books.states[DUE] + books.states[EXPORTED] + books.states[CANCELLED]:
             continue
         files = [
-            f"{each.file.name} (written by {each.user} on {utc_minute(each.at)})"
+            f"{each.file.name} (written by {each.user} on {moment_label(each.at)})"
             for each in books.exports
             if each.file
         ]
@@ -109,9 +130,13 @@ def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
         if files:
             warnings.append(
                 f"payout {payout.name} has been exported to {', '.join(files)}. If a file was uploaded, a "
-                "new payout pays its owners twice. To pay one owner again, use `money return` and `payout "
-                "NAME --owed` instead; to record a transfer that was made all the same, use `money confirm "
-                "--reason`"
+                "new payout pays its owners twice. To pay one owner again, "
+                + worded(
+                    "use `money return` and `payout NAME --owed` instead; to record a transfer that was "
+                    "made all the same, use `money confirm --reason`",
+                    page="mark that payment as returned and pay what is owed instead. If a cancelled "
+                    "payment was sent all the same, mark it as paid",
+                )
             )
     return warnings
 

@@ -15,8 +15,9 @@ from super_node.pay import record
 from super_node.pay.facts import Facts
 from super_node.pay.statement import PREVIEW_FILE, RECORD_FILE
 from super_node.runtime.asking import Asker
-from super_node.runtime.formatting import counted, utc_minute
+from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import moment_label, worded
 from super_node.settings import Settings
 
 
@@ -66,7 +67,7 @@ def assemble_statements(
     warnings = _complete_outages(facts, open_records)
     if facts.changes_from:
         warnings.append(
-            f"the statements lack the changes before {utc_minute(facts.changes_from)}: "
+            f"the statements lack the changes before {moment_label(facts.changes_from)}: "
             "see MongoDB's collection audit"
         )
     return Statements(
@@ -115,5 +116,9 @@ def _complete_outages(facts: Facts, open_records: Callable[[], Records]) -> list
     examples = ", ".join(line.follower for line in lines[:5]) + ", …" * (len(lines) > 5)
     return [
         f"some downtime of {counted(len(lines), 'service')} ({examples}) is not itemized. The amounts "
-        f"are not affected. Repeat the command when MongoDB is up to date: {why}"
+        "are not affected. "
+        + worded(
+            f"Repeat the command when MongoDB is up to date: {why}",
+            page="Download the statements again when MongoDB is up to date",
+        )
     ]

@@ -1,0 +1,155 @@
+"""A payout's files as single downloads, and the payer's details that a payment file requires."""
+
+from __future__ import annotations
+
+import io
+import re
+import zipfile
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from datetime import date
+from itertools import chain
+from typing import Any, NamedTuple
+
+import msgspec
+
+from super_node.database.xlsx import Cell, to_xlsx
+from super_node.operations.payouts import money_list
+from super_node.operations.payouts.exports import setting_keys
+from super_node.operations.payouts.payment_files import (
+    FORMATS,
+    FileRequest,
+    PaymentFileError,
+    PaymentFiles,
+    check_format,
+)
+from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.payouts.statements import Statements
+from super_node.pay.books import PayoutState, Transaction, read_payout_state
+from super_node.pay.reading import list_payouts, totals_of
+from super_node.pay.statement import ANONYMOUS_FILE
+from super_node.pay.transfers import PayerError, Transfer
+from super_node.runtime.asking import Asker
+from super_node.settings import ConfigError, PayoutSettings, settings_from
+
+XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
+_MOST_SEARCHED = 24  # payouts, for the payer's details
+
+
+class Download(NamedTuple):
+    """A file for a browser."""
+
+    name: str
+    content: bytes
+    media_type: str
+
+
+def file_name(payout: PeriodPayout, ending: str) -> str:
+    """Return a name that every file system takes."""
+    return f"payout-{re.sub('[^A-Za-z0-9]+', '-', payout.name).strip('-')}-{ending}"
+
+
+def latest_export(books: PayoutState | None, form: str) -> Transaction | None:
+    """Return a payout's latest export in a format."""
+    exports = reversed(books.exports) if books else ()
+    return next((each for each in exports if each.file and each.file.format == form), None)
+
+
+def format_for(transfer: Transfer, currency: str) -> str:
+    """Return the format that can carry a transfer; "" if it must be paid by hand."""
+    for name, form in FORMATS.items():
+        if form.ACCOUNT.fullmatch(transfer.account):
+            return "" if form.wrong_unit(PayoutSettings(), currency) or form.why_not(transfer) else name
+    return ""
+
+
+def known_details(cluster: Asker, settings: PayoutSettings, form: str, currency: str) -> dict[str, Any]:
+    """Return the payer's details for a format: those of config.yaml if it has the paying account or the
+    token, or else those of the latest export in this currency."""
+    if (settings.currency or "").upper() != currency.upper():
+        settings = msgspec.structs.replace(settings, token=None)  # it is worth one unit of another currency
+    decisive = {"sepa": settings.payer_iban, "safe": settings.token, "paypal": settings.paypal_decimal_comma}
+    for each in () if decisive[form] else list_payouts(cluster)[:_MOST_SEARCHED]:
+        if (totals := totals_of(each)) and totals.currency == currency:
+            export = latest_export(read_payout_state(cluster, each.name), form)
+            if export and export.file:
+                with suppress(msgspec.MsgspecError):
+                    settings = msgspec.json.decode(export.file.settings, type=PayoutSettings)
+                    break
+    return {key: getattr(settings, key) for key in setting_keys(form)}
+
+
+def with_details(
+    settings: PayoutSettings, payout: PeriodPayout, form: str, typed: Mapping[str, Any]
+) -> PayoutSettings:
+    """Return the settings for a file with these details of the payer. Raises ConfigError, which names the
+    key, and PaymentFileError."""
+    section = {key: typed[key] for key in setting_keys(form) if typed.get(key)}
+    section |= {
+        "timezone": settings.timezone,
+        "currency": payout.plan.currency,
+        "decimals": payout.plan.decimals,
+    }
+    found = settings_from({"payouts": section}).payouts
+    try:
+        check_format(form, found, payout.plan, needs_unit=False)
+    except PayerError as error:
+        raise ConfigError(f"payouts.{error.key}", error.problem) from error
+    except ValueError as error:
+        raise PaymentFileError(str(error)) from error
+    return found
+
+
+def file_request(payout: PeriodPayout, form: str, execute_on: date | None, *, reissue: bool) -> FileRequest:
+    """Return the request for one format."""
+    return FileRequest(
+        {form: file_name(payout, f"{form}.{'xml' if form == 'sepa' else 'csv'}")}, execute_on, reissue
+    )
+
+
+def payment_file(payout: PeriodPayout, form: str, recorded: PaymentFiles) -> Download:
+    """Return a recorded file, or an archive if it has several parts. Raises PaymentFileError."""
+    if not recorded.transfers[form]:
+        raise PaymentFileError("no payment is left for this file")
+    parts = [*recorded.contents[form].items()]
+    if len(parts) > 1:
+        return _archive(file_name(payout, f"{form}.zip"), parts)
+    return Download(*parts[0], "application/xml" if form == "sepa" else "text/csv")
+
+
+def list_notes(kind: str, payout: PeriodPayout) -> list[tuple[str, Cell]]:
+    """Return the second sheet of a payout's list. kind: `payout` or `dry run of payout`."""
+    return [
+        (kind, payout.name),
+        ("state", payout.run.note),
+        ("period", payout.period.span() if payout.period.name else "none"),
+        *msgspec.structs.asdict(payout.result.totals).items(),
+    ]
+
+
+def list_file(payout: PeriodPayout) -> Download:
+    """Return the list as a workbook, which `restore` can read."""
+    content = io.BytesIO()
+    rows = money_list.rows(
+        payout.name, payout.period, payout.listed, payout.serial, payout.states, typed=True
+    )
+    to_xlsx(content, f"payout {payout.name}", money_list.HEAD, rows, list_notes("payout", payout))
+    ending = "list-not-approved.xlsx" if payout.needs_approval else "list.xlsx"
+    return Download(file_name(payout, ending), content.getvalue(), XLSX)
+
+
+def statements_file(payout: PeriodPayout, statements: Statements) -> Download:
+    """Return an archive of the statements and both records, with any warnings in a text file."""
+    files = [(statements.record_name, statements.record), (ANONYMOUS_FILE, statements.anonymous)]
+    if statements.warnings:
+        files.append(("WARNINGS.txt", "\n".join(statements.warnings).encode()))
+    pages = ((each.name, each.content) for each in statements.files)
+    return _archive(file_name(payout, "statements.zip"), chain(files, pages))
+
+
+def _archive(name: str, files: Iterable[tuple[str, bytes]]) -> Download:
+    content = io.BytesIO()
+    with zipfile.ZipFile(content, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
+        for each in files:
+            archive.writestr(*each)
+    return Download(name, content.getvalue(), "application/zip")

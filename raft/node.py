@@ -73,6 +73,8 @@ from super_node.raft.peers.messages import (
     Ping,
     Pong,
     Published,
+    TrialReply,
+    TrialRequest,
 )
 from super_node.raft.storage.errors import HungDiskError
 from super_node.raft.worker.clock import JUMP_MS, Clock, SystemClock
@@ -464,8 +466,8 @@ class RaftNode:
                 self.parts.relay.on_published(sender, message)
             elif isinstance(message, Delivered):
                 self.parts.relay.on_delivered(sender, message, self.now)
-            elif isinstance(message, Found | Configured):
-                self.fleet.message(sender, message)
+            elif isinstance(message, Found | Configured | TrialRequest | TrialReply):
+                self.fleet.message(sender, message, self.now)
             else:
                 self._receive_for_core(sender, message)
         except ProtocolViolation as violation:

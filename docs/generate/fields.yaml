@@ -619,7 +619,7 @@ commands:
     fields:
       page: >-
         (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email`, `account` and `account_changed_at`,
-        and since rules version 10 `holder`, `street`, `building`, `postcode`, `town` and `country`
+        and since rules version 10 `holder`, `street`, `building`, `postcode`, `town` and `country`, and `edits` as in `FLEET LIST`
     errors: *invalid
 
   REWARD BALANCE:
@@ -1285,7 +1285,9 @@ commands:
         (string) JSON with `cursor` and `followers`, without the cluster's own nodes. Each follower has `id`, `name`,
         `group`, `owner`, `weight`, `state`, `retired`, `removed`, `health`, `health_since`, `uptime_percent` and `check`
         as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets.
-        `max_weight` is the highest weight that the cluster accepts; it is missing until all nodes are upgraded to 0.10.0
+        `max_weight` is the highest weight that the cluster accepts; it is missing until all nodes are upgraded to 0.10.0.
+        A follower with [values from a browser form](../guides/fleet.md#changes-made-in-the-browser) has `edits`, each with
+        `field`, `user`, `at` and the `former` names
     errors: *invalid
   FLEET AUDIT:
     notes: The ledger keeps [the latest entries](limits.md#history). [The audit trail](../guides/audit.md) lists the actions.
@@ -1343,6 +1345,23 @@ commands:
       weekly: (string or null) The time zone of a weekly window
       reason: (string) The announced reason
       next: (integer or null) When the current or next occurrence begins; null until the leader has computed it
+  FLEET POST:
+    notes: >-
+      The [status page](../guides/status-page.md) and its feed show the announcement to anybody. The command is idempotent.
+      The number and length of announcements are [limited](limits.md#the-fleet).
+    arguments:
+      id: 1 to 64 letters, digits, `_` and `-`. An existing id corrects that announcement.
+      text: Plain text, which may be empty or have several lines.
+    reply: OK
+    errors: *invalid
+  FLEET UNPOST:
+    notes: An unknown id is not an error.
+    reply: OK
+    errors: *invalid
+  FLEET POSTS:
+    reply: page
+    fields:
+      page: (string) JSON with `announcements`, newest first. Each has `id`, `title`, `text`, `posted_at` and `updated_at`
   FLEET LEASE:
     notes: "`fleet apply` takes this lease before it reads the fleet, so that two runs do not mix their changes."
     arguments:
@@ -1374,6 +1393,23 @@ commands:
       note: (string or null) Why the node could not probe, such as the address that `checks.networks` does not allow
     errors:
       BUSY: The node is already running 8 of these commands.
+      NOFOLLOWER: The follower has never joined.
+      ERR: An argument is invalid, or the follower has no health check.
+  FLEET TESTALL:
+    notes: This node has every member run `FLEET TEST`, and replies when all results have arrived or are overdue.
+    arguments:
+      name: The follower. With `CHECK`, it need not exist.
+      KEEPSECRETS: Adds the follower's stored headers and credentials to `CHECK`, as `FOLLOWER SET` does.
+    reply: "[map, ...]"
+    fields:
+      node: (integer) The member's id
+      voter: (integer) 1 if the member votes; otherwise 0
+      code: (string) As in `FLEET TEST`, or `unreachable` or `error` if the member has not probed
+      saw: (string) The result in words
+      ms: (integer or null) As in `FLEET TEST`
+      note: (string or null) As in `FLEET TEST`
+    errors:
+      BUSY: This node is already running 8 such probes.
       NOFOLLOWER: The follower has never joined.
       ERR: An argument is invalid, or the follower has no health check.
   RAFT TRANSFER:
@@ -1754,6 +1790,7 @@ collections:
       old:
       new:
       applied_index: *index
+      in_browser: (boolean) Whether a browser form made the change; false for an uploaded sheet
   corrections:
     for: each follower whose downtime a correction has excused
     notes: >-
@@ -1781,6 +1818,7 @@ collections:
       from: (date) When the first occurrence begins
       seconds: (int32) The length
       zone: (string) The time zone of a weekly window; empty if the window is not repeated, or was canceled
+      changed_at: (date or null) When the window was announced or canceled; null before 0.10.0
       next_week: (int32) The first repetition that is not in `spans` yet, in weeks since `from`
       spans: (array) The occurrences of the last 35 days and of the next two weeks
       spans[].from: *span_from
@@ -2085,6 +2123,7 @@ since:
   0.10.0: [
     FOLLOWER OUTAGES, MONEY ENTRIES, NOTICE CONTEXT, REQUEST ACCEPT, REQUEST ACCOUNT, REQUEST DISPUTE, REQUEST HELP,
     REQUEST LIST, REQUEST REJECT, REQUEST URL, REQUEST WITHDRAW,
+    FLEET POST, FLEET POSTS, FLEET TESTALL, FLEET UNPOST,
     MONEY ADJUST, MONEY APPROVE, MONEY BALANCES, MONEY BOOK, MONEY CONFIRM, MONEY EXPORT, MONEY FIND, MONEY HELP,
     MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,

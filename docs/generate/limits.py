@@ -27,6 +27,7 @@ from super_node.fleet import calendar
 from super_node.ledger import arguments, outbox, times
 from super_node.ledger.enrollment import (
     audit,
+    edits,
     followers,
     owner_commands,
     request_commands,
@@ -45,7 +46,7 @@ from super_node.ledger.measurement import (
     windows,
 )
 from super_node.ledger.money import book_commands, periods, plan_commands, plans
-from super_node.ledger.notification import notice_commands, notices
+from super_node.ledger.notification import announcement_commands, announcements, notice_commands, notices
 from super_node.machine import scripts, sessions, strings, users
 from super_node.notify import mail_servers, messages, notifier
 from super_node.pay import bank_replies, paypal, safe, sepa
@@ -131,6 +132,13 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         ("Length of a window, and time until it begins", _time(times.YEAR_S), _REJECTED),
         ("Length of a weekly window", _time(windows.MAX_WEEKLY_S), _REJECTED),
+        ("Public announcements", announcements.MAX_ANNOUNCEMENTS, "The oldest is removed"),
+        ("Text of an announcement", _size(announcement_commands.MAX_TEXT_BYTES), _REJECTED),
+        (
+            "Former names by which a file finds a follower or an owner that was renamed in the browser",
+            edits.MAX_FORMER_NAMES,
+            "The most recent former name is replaced",
+        ),
         ("Corrections by `fleet excuse`", correction_commands.MAX_CORRECTIONS, _REJECTED),
         ("Open requests of one owner", requests.MAX_OPEN_EACH, _REJECTED),
         ("Requests of one owner in 24 hours", requests.MAX_A_DAY, _REJECTED),

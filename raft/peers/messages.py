@@ -119,7 +119,27 @@ class Configured(msgspec.Struct, frozen=True, array_like=True, tag="cf", gc=Fals
     file: bytes
 
 
+class TrialRequest(msgspec.Struct, frozen=True, array_like=True, tag="tr"):
+    """Asks for one probe now (fleet/trials.py). Only to a node that knows version 10 of the rules.
+
+    words: the FLEET TESTALL command."""
+
+    number: int
+    words: list[bytes]
+
+
+class TrialReply(msgspec.Struct, frozen=True, array_like=True, tag="trr", gc=False):
+    """Answer to TrialRequest, with the fields of FLEET TEST's reply."""
+
+    number: int
+    code: str
+    saw: str
+    ms: int | None = None
+    note: str | None = None
+
+
+FleetMessage: TypeAlias = Found | Configured | TrialRequest | TrialReply
 NodeMessage: TypeAlias = (
-    Ping | Pong | Forward | ForwardReply | DigestReport | Published | Delivered | Found | Configured
+    Ping | Pong | Forward | ForwardReply | DigestReport | Published | Delivered | FleetMessage
 )
 PeerMessage: TypeAlias = Message | NodeMessage

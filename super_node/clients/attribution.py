@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from super_node.clients.connection import Connection
 from super_node.commands import COMMANDS, READ, WRITE, Command, Reach, Words, lookup
-from super_node.ledger.state import ADMIN, OWNER, USER, Ledger
+from super_node.ledger.state import ADMIN, IN_BROWSER, OWNER, USER, Ledger
 from super_node.machine.users import UserTable
 from super_node.runtime.rules import Rules
 from super_node.security.users import User
@@ -51,8 +51,15 @@ def is_wrapped(connection: Connection, found: Command, words: Words) -> bool:
     return bool(can_wrap) and concerns_ledger(connection, found, words)
 
 
-def wrapped(user: User, words: Words, *, logged: bool) -> Words:
+def is_in_browser(connection: Connection) -> bool:
+    """Whether to tell the ledger that a page sends the commands: see ledger/enrollment/edits.py."""
+    return connection.is_page and connection.server.backend.rules_in_force() >= Rules.BROWSER_EDITS
+
+
+def wrapped(user: User, words: Words, *, logged: bool, in_browser: bool = False) -> Words:
     """Return the command with its user. An admin is a user who may retire followers."""
     role = ADMIN if user.may_run(COMMANDS[b"FOLLOWER RETIRE"]) else USER
     role = f"{OWNER}{user.owner}" if user.owner else role
+    if in_browser:
+        role = IN_BROWSER + role
     return [b"~BY" if logged else b"~FOR", user.name.encode(), role.encode(), *words]

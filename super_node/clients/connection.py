@@ -63,6 +63,7 @@ class Connection:
         self.parser = RequestParser(server.settings.limits.max_request_bytes)
         self.created_s = self.last_s = monotonic()
         self.last_command = b""  # its name in the command table, in any case; empty: none, or an unknown one
+        self.is_page = False  # a page of this node sends the commands: see clients/asker.py
         self.wrong_secrets = 0
         self.lookups = 0  # how often the node has caught up for it since it last had a user
         self.caught_up: Reply = None  # OK or an error: see clients/catching_up.py
@@ -328,7 +329,7 @@ class ServerState:
         if request is None:
             return
         took_s, count = monotonic() - connection.last_s, request.count
-        if took_s >= SLOW_S and name_of(request.commands[0]) == b"FLEET TEST":
+        if took_s >= SLOW_S and name_of(request.commands[0]) in (b"FLEET TEST", b"FLEET TESTALL"):
             return  # a service was slow, not this node
         times = meter.writes if request.writes else meter.reads
         times.add(took_s, count)

@@ -138,7 +138,12 @@ class _Plan:
         if self._keys_read:
             self._invalidation = tracking.invalidate(connection, self._keys_read)
         for at in self._wrapped:
-            self._asked[at] = attribution.wrapped(self._user, self._asked[at], logged=self._writes)
+            self._asked[at] = attribution.wrapped(
+                self._user,
+                self._asked[at],
+                logged=self._writes,
+                in_browser=attribution.is_in_browser(connection),
+            )
         request = connection.request = Request(self._asked, self._writes, connection.protocol, self._answered)
         if self._user.mark and not self._writes:
             request.stays, request.on_done = True, self._answered_unless_changed

@@ -146,6 +146,7 @@ class ClientServer:
                 self._state.meter.clients_accepted += 1
                 connection = Connection(sock, shown, self._state)
                 connection.user = user or connection.user
+                connection.is_page = user is not None
                 self._state.connections[connection.number] = connection
                 connection.poke()
                 return

@@ -14,7 +14,7 @@ from super_node.fleet.summary import LedgerSummary
 from super_node.fleet.trials import Trials
 from super_node.raft.core.configuration import Server
 from super_node.raft.core.state import Role
-from super_node.raft.peers.messages import Configured, Found
+from super_node.raft.peers.messages import Configured, FleetMessage, Found
 from super_node.raft.worker.parts import Parts
 from super_node.settings import Settings
 
@@ -40,7 +40,7 @@ class Fleet:
         parts.router.takers[LedgerSummary] = self._summary.take
         self.board = BoardScan(parts.machine)
         parts.router.takers[BoardScan] = self.board.take
-        self._trials = Trials(parts.machine, tester, settings.rewards.interval_ms)
+        self._trials = Trials(parts, tester, settings.rewards.interval_ms)
         parts.router.takers[Trials] = self._trials.take
 
     def became_leader(self, now: float, at_ms: int) -> None:
@@ -55,16 +55,19 @@ class Fleet:
         """Record a configuration that was committed while this node leads."""
         self.intervals.members_changed(members)
 
-    def message(self, sender: int, message: Found | Configured) -> None:
+    def message(self, sender: int, message: FleetMessage, now: float) -> None:
         """Handle a peer's message. Raises ProtocolViolation."""
         if isinstance(message, Found):
             self.health_checks.on_found(sender, message)
-        else:
+        elif isinstance(message, Configured):
             self._plan_files.receive(sender, message)
+        else:
+            self._trials.receive(sender, message, now)
 
     def disconnected(self, peer: int) -> None:
         """Note that messages in flight to the peer may be lost."""
         self.health_checks.disconnected(peer)
+        self._trials.disconnected(peer)
 
     def stalled(self) -> None:
         """Note that this process was paused, so followers may have been unable to report."""

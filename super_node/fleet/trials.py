@@ -1,4 +1,4 @@
-"""FLEET TEST: this node probes a service now and replies with what it saw.
+"""FLEET TEST: this node probes a service now and replies with what it saw. FLEET TESTALL: every node does.
 
 Such a *trial* runs in the same process as the scheduled probes, under the same `checks.networks`. Its result
 goes only to the client, so it changes no state and needs no leader.
@@ -7,7 +7,9 @@ goes only to the client, so it changes no state and needs no leader.
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from concurrent.futures import Future
+from functools import partial
 from itertools import count
 from typing import NamedTuple
 
@@ -15,50 +17,134 @@ from super_node.checks.rounds import MOST_TRIALS, Tester, Trial, Tried
 from super_node.clients.request import NEVER, Request
 from super_node.commands import ANY, NODE, Error, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
+from super_node.ledger.enrollment.roster import split_settings
+from super_node.ledger.enrollment.services import checked_id
 from super_node.ledger.measurement.check_types import SYNTAX, Check, parse_check
 from super_node.ledger.measurement.findings import Saw, pack
 from super_node.ledger.measurement.why import Why
-from super_node.machine.machine import Machine
+from super_node.operations.fleet.trial import ERROR, UNREACHABLE
+from super_node.raft.core.invariants import ProtocolViolation
+from super_node.raft.peers.messages import TrialReply, TrialRequest
+from super_node.raft.worker.parts import Parts
+from super_node.runtime.rules import Rules
 
 LIMIT_S = 15.0  # besides WITHIN: for the probe's timeout, and for the probing process to start
+_TRANSIT_MS = 2000  # for a request to another node and its reply
 
 _FULL = Error(f"BUSY this node is running {MOST_TRIALS} FLEET TEST commands: try again when one has ended")
+_SILENT = TrialReply(0, UNREACHABLE, "this node did not reply")
 _NO_RESULT = Tried(
     0, pack(Saw.BUSY, 0, 0, 0), "the probing process did not reply in time; see the node's log"
 )
 
 
 class _Waiting(NamedTuple):
-    request: Request
+    """A probe of this node. number: for its TrialReply."""
+
+    number: int
+    deliver: Callable[[TrialReply], object]
     result: Future[Tried]
     deadline_ms: float
+
+
+class _Survey(NamedTuple):
+    """A FLEET TESTALL. replies: by node; None while the node's reply is awaited."""
+
+    request: Request
+    replies: dict[int, TrialReply | None]
+    deadline_ms: float
+
+    @property
+    def due_ms(self) -> float:
+        return 0.0 if all(self.replies.values()) else self.deadline_ms
 
 
 class Trials:
     """Owned by the worker. interval_ms: applies until the ledger has a policy."""
 
-    def __init__(self, machine: Machine, tester: Tester | None, interval_ms: int) -> None:
-        self._machine, self._tester, self._interval_ms = machine, tester, interval_ms
+    def __init__(self, parts: Parts, tester: Tester | None, interval_ms: int) -> None:
+        self._machine, self._network, self._state = parts.machine, parts.network, parts.core.state
+        self._tester, self._interval_ms = tester, interval_ms
         self._waiting: list[_Waiting] = []
+        self._surveys: dict[int, _Survey] = {}
         self._numbers = count(1)
 
     def take(self, request: Request, now: float) -> None:
-        """Start the probe, or reply why it cannot start."""
+        """Start the probes of either command, or reply why they cannot start."""
+        words = request.commands[0]
         try:
-            name, check = self._check_of(request.commands[0])
+            if words[1].upper() == b"TESTALL":
+                self._survey(request, now)
+            else:
+                self._probe(0, *self._check_of(words), lambda reply: request.answer([_fields(reply)]), now)
         except RefusedError as refused:
             request.fail(refused.error)
-            return
+
+    def _probe(
+        self, number: int, name: str, check: Check, deliver: Callable[[TrialReply], object], now: float
+    ) -> float:
+        """Start a probe on this node, and return its deadline. Raises RefusedError."""
         if self._tester is None:
-            request.fail(Error("ERR this node runs no probes"))
-        elif len(self._waiting) >= MOST_TRIALS:
-            request.fail(_FULL)
-        else:
-            policy = self._machine.ledger.policy
-            length_ms = self._interval_ms if policy is None else policy.interval_ms
-            limit_s = LIMIT_S + (check.within_ms or 0) / 1000
-            trial = Trial(next(self._numbers), name, check, length_ms, time.monotonic() + limit_s)
-            self._waiting.append(_Waiting(request, self._tester.probe_now(trial), now + 1000 * limit_s))
+            raise RefusedError("ERR this node runs no probes")
+        if len(self._waiting) >= MOST_TRIALS:
+            raise RefusedError(_FULL)
+        policy = self._machine.ledger.policy
+        length_ms = self._interval_ms if policy is None else policy.interval_ms
+        limit_s = LIMIT_S + (check.within_ms or 0) / 1000
+        trial = Trial(next(self._numbers), name, check, length_ms, time.monotonic() + limit_s)
+        self._waiting.append(_Waiting(number, deliver, self._tester.probe_now(trial), now + 1000 * limit_s))
+        return self._waiting[-1].deadline_ms
+
+    def _survey(self, request: Request, now: float) -> None:
+        words, own = request.commands[0], self._state.node_id
+        # The clock keeps a reply from before a restart from matching a new request.
+        number = max(int(now), max(self._surveys, default=0) + 1)
+        deadline_ms = self._probe(number, *self._draft_of(words), partial(self._collect, own), now)
+        replies: dict[int, TrialReply | None] = {own: None}
+        for peer in self._state.configuration.peers(own):
+            replies[peer] = self._ask(peer, TrialRequest(number, words))
+        self._surveys[number] = _Survey(request, replies, deadline_ms + _TRANSIT_MS)
+
+    def _ask(self, peer: int, message: TrialRequest) -> TrialReply | None:
+        """Send a request to a peer, or return why it will not reply."""
+        if not self._network.connected(peer):
+            return _SILENT
+        if self._network.newest_rules(peer) < Rules.SHARED_TRIALS:
+            return TrialReply(0, ERROR, "this node runs an older release: upgrade it")
+        return None if self._network.send(peer, message) else _SILENT
+
+    def receive(self, sender: int, message: TrialRequest | TrialReply, now: float) -> None:
+        """Probe for a peer, or note a peer's result. Raises ProtocolViolation."""
+        if isinstance(message, TrialReply):
+            self._collect(sender, message)
+            return
+        if len(message.words) < 3:
+            raise ProtocolViolation("its request for a probe names no service")
+        deliver = partial(self._network.send, sender)
+        try:
+            self._probe(message.number, *self._draft_of(message.words), deliver, now)
+        except RefusedError as refused:
+            deliver(TrialReply(message.number, ERROR, refused.error.partition(" ")[2]))
+
+    def _collect(self, node: int, reply: TrialReply) -> None:
+        if (survey := self._surveys.get(reply.number)) and node in survey.replies:
+            survey.replies[node] = reply
+
+    def disconnected(self, peer: int) -> None:
+        """Stop waiting for a peer's results."""
+        for survey in self._surveys.values():
+            if peer in survey.replies:
+                survey.replies[peer] = survey.replies[peer] or _SILENT
+
+    def _draft_of(self, words: Words) -> tuple[str, Check]:
+        """Return what _check_of does, for FLEET TESTALL. Raises RefusedError."""
+        name, (options, given) = checked_id(words[2]), split_settings(words)
+        if options.keys() - {"keepsecrets"}:
+            raise RefusedError("ERR invalid option: use KEEPSECRETS or CHECK")
+        if not given:
+            return self._check_of(words[:3])
+        check = parse_check(given[0], given[1:])
+        return "", check.keeping_secrets(self._machine.ledger.terms.of(name).check) if options else check
 
     def _check_of(self, words: Words) -> tuple[str, Check]:
         """Return the follower's id, or "" for a URL, and the check. Raises RefusedError."""
@@ -80,18 +166,30 @@ class Trials:
         """Reply for the probes that have ended or are overdue."""
         for each in [each for each in self._waiting if each.result.done() or each.deadline_ms <= now]:
             self._waiting.remove(each)
-            each.request.answer([_reply(each.result.result() if each.result.done() else _NO_RESULT)])
+            each.deliver(_reply(each.number, each.result.result() if each.result.done() else _NO_RESULT))
+        for number in [number for number, each in self._surveys.items() if each.due_ms <= now]:
+            survey, voters = self._surveys.pop(number), self._state.configuration.voters
+            results: list[Reply] = [
+                {"node": node, "voter": int(node in voters), **_fields(survey.replies[node] or _SILENT)}
+                for node in sorted(survey.replies)
+            ]
+            survey.request.answer([results])
 
     def next_deadline(self) -> float:
         """Return the monotonic time at which advance() has work."""
-        if not self._waiting:
+        if not self._waiting and not self._surveys:
             return NEVER
-        return min(0.0 if each.result.done() else each.deadline_ms for each in self._waiting)
+        own = [0.0 if each.result.done() else each.deadline_ms for each in self._waiting]
+        return min(own + [each.due_ms for each in self._surveys.values()])
 
 
-def _reply(tried: Tried) -> Reply:
+def _reply(number: int, tried: Tried) -> TrialReply:
     (seen,) = Why(0, 0, None, {0: tried.finding}, []).seen()
-    return {"code": seen["code"], "saw": seen["saw"], "ms": seen["ms"], "note": tried.note or None}
+    return TrialReply(number, seen["code"], seen["saw"], seen["ms"], tried.note or None)
+
+
+def _fields(reply: TrialReply) -> dict[str, Reply]:
+    return {"code": reply.code, "saw": reply.saw, "ms": reply.ms, "note": reply.note}
 
 
 command(
@@ -102,4 +200,13 @@ command(
     admin=True,
     group="followers",
     help="Probes a follower or a URL from this node now; the result does not count",
+)(Trials.take)
+command(
+    "FLEET TESTALL name [KEEPSECRETS] [CHECK url [option ...]]",
+    NODE,
+    on=Trials,
+    words=(3, ANY),
+    admin=True,
+    group="followers",
+    help="Probes a follower's stored or proposed check from every node now; the results do not count",
 )(Trials.take)

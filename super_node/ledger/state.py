@@ -12,6 +12,7 @@ import msgspec
 from super_node.commands import LEAST, MOST, OK, WRITE, Error, RefusedError, Reply, Simple, Words, command
 from super_node.ledger.arguments import integer, whole
 from super_node.ledger.enrollment.audit import AuditEntry, AuditTrail
+from super_node.ledger.enrollment.edits import FOLLOWER, Edit, Edits
 from super_node.ledger.enrollment.followers import (
     ACTIVE,
     BANNED,
@@ -56,6 +57,7 @@ from super_node.ledger.money.payments import PageRow
 from super_node.ledger.money.periods import Period, Periods
 from super_node.ledger.money.plans import PlanChange, PlanFile, Plans
 from super_node.ledger.money.tally import FiguresRow, Tally, counted_until
+from super_node.ledger.notification.announcements import Announcement, Announcements
 from super_node.ledger.notification.notices import Lease, Notice, Notices
 from super_node.ledger.notification.watch import Watch
 from super_node.ledger.outbox import (
@@ -135,6 +137,8 @@ REPLICATED: dict[str, Any] = {
     "periods.swept": Annotated[int, Rules.PERIODS],
     "pay_pages": dict[str, PageRow],
     "requests.by_id": dict[str, Request],
+    "edits.by_subject": dict[str, tuple[Edit, ...]],
+    "announcements.by_id": dict[str, Announcement],
     "plans.changes": list[PlanChange],
     "plans.files": dict[str, PlanFile],
     "books.journal": list[Transaction],
@@ -154,6 +158,7 @@ class InvariantError(Exception):
 
 
 ADMIN, USER, OWNER = "admin", "user", "owner:"  # roles; the last one is followed by an owner's id
+IN_BROWSER = "browser:"  # precedes the role in ~BY, if a page sends the command
 
 
 class Actor(msgspec.Struct, frozen=True, gc=False):
@@ -161,6 +166,7 @@ class Actor(msgspec.Struct, frozen=True, gc=False):
 
     user: str = "default"
     role: str = USER
+    in_browser: bool = False
 
     @property
     def owner(self) -> str:
@@ -186,6 +192,12 @@ class Context(msgspec.Struct, frozen=True, gc=False):
     def by(self, user: str) -> Context:
         """Return the same entry as the work of another user."""
         return msgspec.structs.replace(self, actor=Actor(user))
+
+    def with_origin(self, *, in_browser: bool) -> Context:
+        """Return the same entry as a change that a browser form has made, or has not made."""
+        if self.actor.in_browser == in_browser:
+            return self
+        return msgspec.structs.replace(self, actor=msgspec.structs.replace(self.actor, in_browser=in_browser))
 
     def whole(self, raw: bytes, name: str, low: int = LEAST, high: int = MOST) -> int:
         """Return an integer argument that people type, as this version reads it. Raises RefusedError."""
@@ -218,6 +230,8 @@ class Ledger:
         self.owners: dict[str, Owner] = {}  # by id, for ever
         self.requests = Requests()
         self.audit_trail = AuditTrail()
+        self.edits = Edits()
+        self.announcements = Announcements()
         self.corrections: dict[str, Correction] = {}  # by id, for ever
         self.fleet_lease: Lease | None = None
         self.trails: dict[str, Trail] = {}  # by follower
@@ -288,6 +302,7 @@ class Ledger:
             self.notices.forget(follower)
             self.refused_claims.pop(follower.id, None)
             self.terms.forget(follower.id)
+            self.edits.forget(FOLLOWER, follower.id)
             self.trails.pop(follower.id, None)
         return place
 
@@ -560,9 +575,16 @@ class Ledger:
             *(follower, owner or self.terms.of(follower or "").owner or None),
             *(bytes(memoryview(msgspec.json.encode(old))), bytes(memoryview(msgspec.json.encode(new)))),
             context.index,
+            context.actor.in_browser and context.rules >= Rules.BROWSER_EDITS,
         )
-        self.audit_trail.add(entry)
+        self.add_audit_entry(entry)
         self.for_mongodb(entry)
+
+    def add_audit_entry(self, entry: AuditEntry) -> None:
+        """Append a new or restored entry to the audit trail, and update the state that follows the trail."""
+        self.audit_trail.add(entry)
+        self.edits.note(entry)
+        self.announcements.note(entry)
 
     def for_mongodb(self, row: Row) -> None:
         """Have MongoDB get a row."""

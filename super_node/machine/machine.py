@@ -37,9 +37,9 @@ from super_node.commands import (
 from super_node.ledger.enrollment import audit_commands, owner_commands, request_commands, roster, services  # noqa: F401
 from super_node.ledger.measurement import away, correction_commands  # noqa: F401
 from super_node.ledger.money import book_queries, booking, period_payouts, plan_commands  # noqa: F401
-from super_node.ledger.notification import notice_commands  # noqa: F401
+from super_node.ledger.notification import announcement_commands, notice_commands  # noqa: F401
 from super_node.ledger.points import own_claims, payouts, rewards  # noqa: F401
-from super_node.ledger.state import UNNAMED, Actor, Context, Ledger
+from super_node.ledger.state import IN_BROWSER, UNNAMED, Actor, Context, Ledger
 from super_node.ledger.state import InvariantError as InvariantError  # Machine.digest raises it
 from super_node.ledger.views import pages  # noqa: F401
 from super_node.machine import keyspace, script_table, snapshot  # noqa: F401  # keyspace describes commands
@@ -163,7 +163,8 @@ class Machine:
 
     def run_as(self, words: Words, *, logged: bool) -> Reply:
         """Carry out the command in ~BY or ~FOR."""
-        self._actor = Actor(words[1].decode("latin-1"), words[2].decode("latin-1"))
+        user, role = words[1].decode("latin-1"), words[2].decode("latin-1")
+        self._actor = Actor(user, role.removeprefix(IN_BROWSER), role.startswith(IN_BROWSER))
         try:
             return self._carry_out(self._logged if logged else self._reads, words[3:])
         finally:

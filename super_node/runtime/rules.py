@@ -54,6 +54,9 @@ class Rules(IntEnum):
     PAYEE_DETAILS = 10  # an owner has an account holder and a postal address
 
     REQUESTS = 10  # owners' disputes and proposals; the first failed probe of each outage is kept
+    BROWSER_EDITS = 10  # the ledger records which values were last set in a browser form
+    ANNOUNCEMENTS = 10  # public announcements; a window records when it was announced or canceled
+    SHARED_TRIALS = 10  # a node probes a service at once when another node asks
 
     LARGE_WEIGHTS = 10  # a weight may be as large as a stake
     OWN_POINTS = 10  # a new owner gets neither the points nor the history of a former owner

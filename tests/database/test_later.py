@@ -28,7 +28,7 @@ from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.enrollment.followers import KEPT_OUTCOMES, FollowerRow
 from super_node.ledger.points.claims import PayoutRow
 from super_node.ledger.restore.roll_forward import apply_history
-from super_node.ledger.state import Context, Ledger
+from super_node.ledger.state import Actor, Context, Ledger
 from super_node.machine.machine import Machine
 from super_node.runtime.rules import NEWEST
 from super_node.settings import DatabaseSettings
@@ -130,6 +130,18 @@ terms = st.one_of(
     st.tuples(st.sampled_from(["FOLLOWER BACK", "FOLLOWER RETIRE"]), owners),
 )
 sequences = st.lists(steps | payouts | terms | administration, max_size=60)
+
+
+def test_a_restore_recovers_announcements_and_browser_edits(server: EmbeddedServer, client: Any) -> None:
+    lost = Projected(server.uri, client)
+    lost.do([("OWNER SET", "ann"), ("FLEET POST", "gone", "Old", ""), ("FLEET POST", "a", "Typo", "")])
+    backup = lost.backup()
+    lost.run.book.actor = Actor("olga", "admin", in_browser=True)
+    lost.do([("OWNER SET", "ann", "NAME", "Ann"), ("FLEET UNPOST", "gone"), ("FLEET POST", "a", "New", "x")])
+    lost.project()
+    restored = lost.restore(backup)
+    assert [(each.field, each.user) for each in restored.edits.of("owner", "ann")] == [("name", "olga")]
+    assert restored.announcements.by_id == {"a": lost.ledger.announcements.by_id["a"]}
 
 
 @few

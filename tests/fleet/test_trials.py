@@ -10,6 +10,7 @@ from super_node.checks.rounds import MOST_TRIALS, Trial, Tried
 from super_node.commands import COMMANDS
 from super_node.fleet.trials import LIMIT_S
 from super_node.ledger.measurement.findings import Saw, pack
+from super_node.raft.peers.messages import TrialReply, TrialRequest
 from super_node.runtime.rules import NEWEST
 from tests.fleet.test_health_checks import Rounds, leader
 from tests.raft.worker.runtime_support import INTERVAL_MS, Bench, is_error
@@ -73,6 +74,41 @@ def test_a_refusal_probes_nothing_and_repeats_no_secret(arguments: bytes, code: 
     bench = leader(tester := Trying(), NEWEST)
     answer = bench.ask([b"FLEET", b"TEST", *arguments.split()]).answer
     assert is_error(answer, code) and b"s3cret" not in answer and not tester.trials
+
+
+def test_all_nodes_are_asked_and_a_silent_node_is_reported() -> None:
+    bench = leader(tester := Trying(), NEWEST)
+    waiter = bench.submit([b"FLEET", b"TESTALL", b"web"])
+    bench.turn()
+    (asked,), ((trial, result),) = bench.network.take(TrialRequest, 2), tester.trials
+    result.set_result(Tried(trial.number, pack(Saw.WRONG_STATUS, 503, 0, 84)))
+    stale = TrialReply(asked.number - 1, "status", "stale")
+    bench.turn((2, TrialReply(asked.number, "refused", "from two")), (3, stale), after_ms=10)
+    assert waiter.answer is None
+    bench.turn(after_ms=2000 * LIMIT_S)
+    assert (
+        waiter.answer.index(b"503") < waiter.answer.index(b"from two") < waiter.answer.index(b"unreachable")
+    )
+
+
+def test_an_older_node_gets_no_message_that_it_does_not_know() -> None:
+    bench = leader(Trying())
+    bench.submit([b"FLEET", b"TESTALL", b"web"])
+    bench.turn()
+    assert not bench.network.take(TrialRequest)
+
+
+def test_a_peer_gets_stored_secrets_probed_only_at_their_origin() -> None:
+    bench = leader(tester := Trying(), NEWEST)
+    bench.ask([b"FOLLOWER", b"CHECK", b"web", URL, b"HEADER", b"X-Key", b"s3cret"])
+    bench.settle()
+    for number, url in enumerate((b"http://other.example/", URL + b"new")):
+        bench.turn((2, TrialRequest(number, [b"FLEET", b"TESTALL", b"web", b"KEEPSECRETS", b"CHECK", url])))
+    ((trial, result),) = tester.trials
+    assert (trial.check.target.path, trial.check.headers) == ("/new", (("X-Key", "s3cret"),))
+    result.set_result(Tried(trial.number, pack(Saw.STATUS, 200, 0, 84)))
+    bench.turn(after_ms=10)
+    assert [(it.number, it.code) for it in bench.network.take(TrialReply, 2)] == [(0, "error"), (1, "status")]
 
 
 def test_it_is_for_admins() -> None:

@@ -71,6 +71,7 @@ SINCE = {
         ("Period", "PageRow", "OfPeriod", "Sums", "FiguresRow", "Figures", "Part", "Cut", "Tally"), 9
     ),
     **dict.fromkeys(("Page", "Line", "BackPay", "Payment"), 9),
+    **dict.fromkeys(("Edit", "Announcement"), 10),
     **dict.fromkeys(("Watch", "Unmeasured"), 9),
     **dict.fromkeys(
         ("Transaction", "Entry", "Address", "PaymentFile", "CheckedPage", "ledger.books.queue"), 10

@@ -568,6 +568,17 @@ messages between nodes 2:
   - tag tn
   - term int
   - manual bool = False
+  TrialReply:
+  - tag trr
+  - number int
+  - code str
+  - saw str
+  - ms int | None = None
+  - note str | None = None
+  TrialRequest:
+  - tag tr
+  - number int
+  - words list[bytes]
   Welcome:
     node_id: int
     run_id: str
@@ -2512,6 +2523,8 @@ state in a snapshot 12:
   ledger.periods.swept: int
   ledger.pay_pages: dict[str, PageRow]
   ledger.requests.by_id: dict[str, Request]
+  ledger.edits.by_subject: dict[str, tuple[Edit, ...]]
+  ledger.announcements.by_id: dict[str, Announcement]
   ledger.plans.changes: list[PlanChange]
   ledger.plans.files: dict[str, PlanFile]
   ledger.books.journal: list[Transaction]
@@ -2547,6 +2560,12 @@ state in a snapshot 12:
   - balance int
   - applied_index int
   - id str
+  Announcement:
+    id: str
+    title: str
+    text: str
+    posted_at: int
+    updated_at: int
   AuditEntry:
   - tag audit
   - serial int
@@ -2558,6 +2577,7 @@ state in a snapshot 12:
   - old bytes
   - new bytes
   - applied_index int
+  - in_browser bool
   Away:
   - from int
   - until int
@@ -2678,6 +2698,11 @@ state in a snapshot 12:
   - findings Findings
   - cut_off list[int]
   - banned dict[str, int]
+  Edit:
+    field: str
+    user: str
+    at: int
+    former: tuple[str, ...]
   Entry:
   - kind str
   - owner str
@@ -3069,5 +3094,6 @@ state in a snapshot 12:
   - next_week int
   - spans tuple[tuple[int, int], ...]
   - applied_index int
+  - changed_at int | None
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]

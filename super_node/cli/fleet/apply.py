@@ -5,24 +5,23 @@ from __future__ import annotations
 import argparse
 import contextlib
 import os
-import re
 import sys
 from fractions import Fraction
 from pathlib import Path
 
-from super_node.cli.fleet.plan_text import as_json, print_plan, print_problems, summary
+from super_node.cli.fleet.plan_text import as_json, conflict_problem, print_plan, print_problems, summary
 from super_node.cli.gc_pause import gc_paused
 from super_node.cli.options import add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, step_bar
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
+from super_node.operations.fleet.conflicts import Overwrite
 from super_node.operations.fleet.plan import Plan
 from super_node.operations.fleet.roster import RETRY_S
-from super_node.operations.fleet.sheet import Sheet, SheetError, read_sheet
+from super_node.operations.fleet.sheet import Sheet, SheetError, parse_factor, read_sheet
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import BatchAsker
 from super_node.runtime.formatting import counted
-from super_node.runtime.numbers import parse_number, parse_whole
 from super_node.settings import Settings
 from super_node.tables.reader import TableError, read_file
 
@@ -65,20 +64,19 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         metavar="OWNER",
         help="let this owner share an account or e-mail address with a follower's former owner (repeatable)",
     )
+    parser.add_argument(
+        "--browser-changes",
+        choices=("keep", "overwrite"),
+        help="what to do where the file differs from a value that was set in the browser (default: an error)",
+    )
     add_json(parser)
 
 
 def _factor(text: str) -> Fraction:
     try:
-        factor = Fraction(parse_whole(text))
-    except ValueError:
-        try:
-            factor = Fraction(text) if re.fullmatch(r"1[eE][+-]?[0-9]{1,2}", text) else parse_number(text)
-        except ValueError as problem:
-            raise argparse.ArgumentTypeError(f"{text!r} {problem}") from None
-    if factor <= 0:
-        raise argparse.ArgumentTypeError(f"must be a positive number such as 100, 0.5 or 1e-9, got {text!r}")
-    return factor
+        return parse_factor(text)
+    except ValueError as problem:
+        raise argparse.ArgumentTypeError(str(problem)) from None
 
 
 def _encoding(name: str) -> str:
@@ -149,10 +147,16 @@ def _read(options: argparse.Namespace) -> Sheet:
 def _dry_run(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluster: BatchAsker) -> Plan:
     with step_bar() as bar:
         plan = plan_sheet(
-            cluster, settings, sheet, prune=options.prune, sharing=options.allow_shared, progress=bar
+            cluster,
+            settings,
+            sheet,
+            prune=options.prune,
+            sharing=options.allow_shared,
+            overwrite=_overwrite(options),
+            progress=bar,
         )
     if not plan.errors:
-        _print_changes(options, sheet, plan)
+        _review(options, sheet, plan)
     return plan
 
 
@@ -166,7 +170,7 @@ def _apply(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluste
     def on_plan(plan: Plan) -> None:
         nonlocal bar, has_begun
         bars.close()  # a bar would capture what is printed
-        _print_changes(options, sheet, plan)
+        _review(options, sheet, plan)
         bar, has_begun = bars.enter_context(step_bar()), True
 
     try:
@@ -177,6 +181,7 @@ def _apply(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluste
                 sheet,
                 prune=options.prune,
                 sharing=options.allow_shared,
+                overwrite=_overwrite(options),
                 progress=progress,
                 on_wait=lambda: print(_WAITING, file=sys.stderr, flush=True),
                 on_plan=on_plan,
@@ -187,8 +192,15 @@ def _apply(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluste
         raise
 
 
-def _print_changes(options: argparse.Namespace, sheet: Sheet, plan: Plan) -> None:
-    if not options.json:
+def _overwrite(options: argparse.Namespace) -> Overwrite:
+    return lambda _conflict: options.browser_changes == "overwrite"
+
+
+def _review(options: argparse.Namespace, sheet: Sheet, plan: Plan) -> None:
+    """Add the conflicts to the plan's problems, and print the plan unless they are errors."""
+    problems = plan.warnings if options.browser_changes else plan.errors
+    problems += [conflict_problem(each, is_decided=bool(options.browser_changes)) for each in plan.conflicts]
+    if not options.json and not plan.errors:
         print_plan(plan, prune=options.prune)
         if sheet.variables:
             print(f"Environment variables used: {', '.join(sorted(sheet.variables))}", flush=True)

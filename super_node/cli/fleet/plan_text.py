@@ -8,9 +8,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TextIO
 
 from super_node.cli.output import printable
+from super_node.operations.fleet.conflicts import Conflict
 from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
 from super_node.operations.fleet.sheet import Problem
-from super_node.runtime.formatting import counted
+from super_node.runtime.formatting import counted, utc_minute
 
 ON_A_TERMINAL = 20  # lines of a section
 _ACCOUNTS, _TRANSFERS = "! Changed payment accounts", "! Transfers to another owner"
@@ -87,6 +88,19 @@ def summary(plan: Plan, *, prune: bool) -> str:
     if plan.missing and not prune:
         parts.append(f"{len(plan.missing):,} missing from the file")
     return ", ".join(parts)
+
+
+def conflict_problem(conflict: Conflict, *, is_decided: bool) -> Problem:
+    """Return the error or warning for a value that differs from a change in the browser."""
+    steps = "; ".join(
+        f"{column} {now or '(none)'}, but the file has {wanted or '(none)'}"
+        for column, (now, wanted) in conflict.fields.items()
+    )
+    outcome = "Update the file, or add --browser-changes with keep or overwrite"
+    if is_decided:
+        outcome = f"The change is {'kept' if conflict.is_kept else 'overwritten'}"
+    who = f"{conflict.edit.user} changed {conflict.name!r} in the browser on {utc_minute(conflict.edit.at)}"
+    return Problem(conflict.row, None, f"{who}: {steps}. {outcome}")
 
 
 def print_problems(prefix: str, problems: Sequence[Problem], headers: Mapping[str, str]) -> None:

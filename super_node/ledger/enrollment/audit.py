@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from operator import attrgetter
+from typing import Annotated
 
 import msgspec
 
 from super_node.ledger.field_types import Long, Time
+from super_node.runtime.rules import Rules
 
 MAX_AUDIT_ENTRIES = 250_000  # in the ledger; MongoDB keeps all
 _DROPPED_AT_ONCE = 5000
@@ -29,6 +31,7 @@ class AuditEntry(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="au
     old: bytes
     new: bytes
     applied_index: Long
+    in_browser: Annotated[bool, Rules.BROWSER_EDITS] = False  # by a form, and not by an uploaded sheet
 
 
 class AuditTrail:

@@ -15,6 +15,7 @@ import msgspec
 
 from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
+from super_node.ledger.enrollment.edits import OWNER, Edit
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, COUNTRIES, Owner
 from super_node.ledger.notification import notices
 from super_node.ledger.outbox import DAY_MS
@@ -187,9 +188,16 @@ def list_owners(ledger: Ledger, context: Context, words: Words) -> Reply:
         {"id": each.id, "name": each.name or each.id, "email": each.email, "account": each.account}
         | {"account_changed_at": each.account_changed_at}
         | {name: getattr(each, name) for name in details}
+        | listed_edits(ledger, context, OWNER, each.id)
         for each in page
     ]
     return msgspec.json.encode({"cursor": end if end < len(ledger.owners) else None, "owners": owners})
+
+
+def listed_edits(ledger: Ledger, context: Context, kind: str, its_id: str) -> dict[str, tuple[Edit, ...]]:
+    """Return the field `edits` of a list's item, if it has any. An owner's login does not get the field."""
+    edits = ledger.edits.of(kind, its_id)
+    return {"edits": edits} if edits and not context.actor.owner else {}
 
 
 def known_owner(ledger: Ledger, raw: bytes) -> str:

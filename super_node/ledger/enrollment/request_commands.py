@@ -213,6 +213,7 @@ def _close(ledger: Ledger, context: Context, request: Request, state: str, reaso
 
 
 def _carry_out(ledger: Ledger, context: Context, request: Request) -> None:
+    context = context.with_origin(in_browser=True)  # an older fleet file must not revert it: see edits.py
     if request.kind == DISPUTE:
         correction = f"dispute {request.serial} {request.id}", request.begins_at, request.until
         words = _words("FLEET", "EXCUSE", *correction, request.reason or "dispute accepted")

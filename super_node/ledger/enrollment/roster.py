@@ -21,7 +21,7 @@ from super_node.commands import (
     lookup,
 )
 from super_node.ledger import arguments
-from super_node.ledger.enrollment import admission, owner_commands, services
+from super_node.ledger.enrollment import admission, edits, owner_commands, services
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
 from super_node.ledger.measurement.check_types import Check, parse_check
@@ -188,6 +188,7 @@ def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) 
         "uptime_percent": timesheet.totals.percentages(context.rules)["uptime_percent"],
         "check": check and check.shown(context.rules),
         "secrets": check.secrets_digest(follower.id) if check and not context.actor.owner else None,
+        **owner_commands.listed_edits(ledger, context, edits.FOLLOWER, follower.id),
     }
 
 
@@ -247,5 +248,5 @@ def apply(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError("LEASE this run does not have the fleet's lease: begin again with FLEET LEASE")
     if held.until < context.at_ms + RENEWED_MS:
         ledger.fleet_lease = Lease(held.run, held.turn, context.at_ms + RENEWED_MS)
-    reply: Reply = inner.function(ledger, context, words[3:])
+    reply: Reply = inner.function(ledger, context.with_origin(in_browser=False), words[3:])
     return reply

@@ -62,6 +62,7 @@ class Window(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="window
     next_week: int  # the first repetition that is not in `spans` yet, counted from begins_at
     spans: Spans  # the recent and coming occurrences
     applied_index: Long = 0
+    changed_at: Annotated[Time | None, Rules.ANNOUNCEMENTS] = None  # when it was announced or canceled
 
     def is_over(self, at_ms: int) -> bool:
         """Whether no occurrence lasts beyond this moment."""

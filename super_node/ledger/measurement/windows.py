@@ -87,7 +87,7 @@ def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
     ledger.terms.forget_windows(context.at_ms - KEPT_MS)
     if before is None and len(ledger.terms.windows) >= MAX_WINDOWS:
         raise RefusedError(f"ERR {MAX_WINDOWS} windows are announced or have ended lately: no more are kept")
-    _keep(ledger, context, window)
+    _keep(ledger, context, _dated(window, context))
     ledger.audit(context, "window", None, _shown(window))
     return OK
 
@@ -100,7 +100,7 @@ def cancel(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError("ERR there is no window with that id: FLEET WINDOWS lists them")
     if not window.is_over(now_ms):
         spans = tuple((begin, min(end, now_ms)) for begin, end in window.spans if begin < now_ms)
-        _keep(ledger, context, msgspec.structs.replace(window, spans=spans, zone=""))
+        _keep(ledger, context, _dated(msgspec.structs.replace(window, spans=spans, zone=""), context))
         ledger.audit(context, "window", _shown(window), None)
     return OK
 
@@ -161,6 +161,11 @@ def _shown(window: Window) -> dict[str, Any]:
         "weekly": window.zone or None,
         "reason": window.reason,
     }
+
+
+def _dated(window: Window, context: Context) -> Window:
+    changed_at = context.at_ms if context.rules >= Rules.ANNOUNCEMENTS else None
+    return msgspec.structs.replace(window, changed_at=changed_at)
 
 
 def _keep(ledger: Ledger, context: Context, window: Window) -> None:

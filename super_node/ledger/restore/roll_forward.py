@@ -202,7 +202,7 @@ def _take_records(ledger: Ledger, later: Later) -> None:
     for window in later.windows:
         ledger.terms.put_window(window)
     for entry in later.audit:
-        ledger.audit_trail.add(entry)
+        ledger.add_audit_entry(entry)
         if entry.action == requests.AUDITED and entry.owner in ledger.owners:
             ledger.requests.recover(entry)
         name = entry.follower or ""

@@ -13,6 +13,7 @@ from functools import partial
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.enrollment.terms import MOST_POINTS
+from super_node.operations.fleet.conflicts import Overwrite, keep_all
 from super_node.operations.fleet.lease import Lease, RejectedError
 from super_node.operations.fleet.plan import Plan, make_plan
 from super_node.operations.fleet.roster import read_roster
@@ -40,12 +41,13 @@ def plan_sheet(
     *,
     prune: bool = False,
     sharing: Collection[str] = (),
+    overwrite: Overwrite = keep_all,
     progress: Progress = quiet,
 ) -> Plan:
     """Return what apply_sheet would do now, and change nothing. Raises ClusterError.
 
-    prune: retire the followers that are not in the file. sharing: see make_plan."""
-    plan = _compare(cluster, settings, sheet, prune, sharing, progress)
+    prune: retire the followers that are not in the file. sharing, overwrite: see make_plan."""
+    plan = _compare(cluster, settings, sheet, prune, sharing, overwrite, progress)
     _warn_of_addresses(plan, settings)
     return plan
 
@@ -57,6 +59,7 @@ def apply_sheet(
     *,
     prune: bool = False,
     sharing: Collection[str] = (),
+    overwrite: Overwrite = keep_all,
     progress: Progress = quiet,
     on_wait: Callable[[], None] = lambda: None,
     on_plan: Callable[[Plan], None] = lambda _plan: None,
@@ -64,18 +67,22 @@ def apply_sheet(
     """Plan as plan_sheet does, apply the plan unless it has errors, and return it.
 
     on_wait: called when another run must finish first. on_plan: called before the first change, and may raise
-    to cancel the run. Raises PartlyAppliedError, or another ClusterError if nothing has changed."""
+    or add an error to cancel the run. Raises PartlyAppliedError, or another ClusterError if nothing has
+    changed."""
     with Lease(cluster) as lease:
 
         def renewing(step: str, done: int, total: int) -> None:
             lease.renew()
             progress(step, done, total)
 
-        plan = lease.hold(partial(_compare, cluster, settings, sheet, prune, sharing, renewing), on_wait)
+        compare = partial(_compare, cluster, settings, sheet, prune, sharing, overwrite, renewing)
+        plan = lease.hold(compare, on_wait)
         if plan.errors:
             return plan
         _warn_of_addresses(plan, settings)
         on_plan(plan)
+        if plan.errors:
+            return plan
         commands = [each.command for each in plan.changes]
         try:
             lease.apply(commands, begin_step(progress, "applying", len(commands)))
@@ -94,13 +101,22 @@ def _compare(
     sheet: Sheet,
     prune: bool,
     sharing: Collection[str],
+    overwrite: Overwrite,
     progress: Progress,
 ) -> Plan:
     advance = begin_step(progress, "reading the cluster's fleet")
     uncapped, roster = _highest_uncapped_weight(cluster, settings), read_roster(cluster, advance)
     max_weight = roster.max_weight or min(MAX_WEIGHT_9, uncapped)
     advance = begin_step(progress, "comparing", len(sheet.entries))
-    plan = make_plan(sheet, roster, prune=prune, max_weight=max_weight, sharing=sharing, advance=advance)
+    plan = make_plan(
+        sheet,
+        roster,
+        prune=prune,
+        max_weight=max_weight,
+        sharing=sharing,
+        overwrite=overwrite,
+        advance=advance,
+    )
     if (
         not plan.errors
         and any((each.weight or 0) > uncapped for each in sheet.entries)

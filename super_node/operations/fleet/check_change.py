@@ -10,6 +10,7 @@ from super_node.operations.fleet.cells import SECRET_COLUMNS, UNCHANGED, Values,
 from super_node.operations.fleet.roster import Follower
 from super_node.operations.fleet.sheet import Entry, as_bytes, reason
 from super_node.runtime.rules import NEWEST
+from super_node.runtime.wording import worded
 
 HIDDEN = "(not shown)"
 _SECRET_FIELDS = ("headers", "credentials", "secrets_lost")
@@ -38,7 +39,7 @@ def check_change(entry: Entry, current: Follower) -> CheckChange:
     url, before = entry.fields.get("url", current.url), current.check or {}
     if not url:
         if column := next(filter(entry.options.get, entry.options), None):
-            raise CheckError(column, "requires a URL: add one, or clear this cell")
+            raise CheckError(column, f"requires a URL: add one, or {_clear()}")
         if not before:
             return CheckChange(None, [], {})
         return CheckChange(None, ["CHECK", "OFF"], {"url": (PRIVATE_FIELDS["url"](current.url), None)})
@@ -63,6 +64,10 @@ def check_change(entry: Entry, current: Follower) -> CheckChange:
     return CheckChange(check, ["KEEPSECRETS"] * keeps + ["CHECK", url, *_words(options)], fields)
 
 
+def _clear() -> str:
+    return worded("clear this cell", page="remove this value")
+
+
 def _words(options: dict[str, list[Values]]) -> list[str]:
     return [word for column, uses in options.items() for values in uses for word in (column.upper(), *values)]
 
@@ -78,7 +83,7 @@ def _parse(url: str, options: dict[str, list[Values]]) -> Check:
 def _refuse_foreign_options(entry: Entry, scheme: str, options: dict[str, list[Values]]) -> None:
     for column in options:
         if column.upper() not in TYPES[scheme].options:
-            fix = "clear this cell"
+            fix = _clear()
             if column not in entry.options:
                 fix = f"add an empty column {column} to remove it from the current check"
             raise CheckError(column, f"{scheme}:// does not support the option {column}: {fix}")
@@ -93,12 +98,16 @@ def _keeps_secrets(entry: Entry, bare: Check, headers: list[Values], before: dic
         return False
     column = "header" if kept else "url"
     if not had_credentials and not before.get("headers"):
-        raise CheckError(column, f"the cluster has no secret for {UNCHANGED}: use a variable like ${{TOKEN}}")
+        fix = worded("use a variable like ${TOKEN}", page="enter the value itself")
+        raise CheckError(column, f"the cluster has no secret for {UNCHANGED}: {fix}")
     if TYPES[bare.target.scheme].web and not bare.has_origin_of(before["url"]):
         raise CheckError(
             "url",
             "changes the scheme, host or port, and stored secrets are not sent to a new address: enter them "
-            "again, as in ${TOKEN}, or remove them with an empty cell in the column header",
+            + worded(
+                "again, as in ${TOKEN}, or remove them with an empty cell in the column header",
+                page=f"again in place of {UNCHANGED}, or remove them",
+            ),
         )
     if (
         len(kept) < len(headers)
@@ -110,8 +119,8 @@ def _keeps_secrets(entry: Entry, bare: Check, headers: list[Values], before: dic
         stored = [f"the header {name}" for name in before["headers"]] + ["credentials"] * had_credentials
         raise CheckError(
             column,
-            f"a check's secrets are kept or replaced together, and this one has {', '.join(stored)}: in the "
-            f"columns url and header, either write {UNCHANGED} for exactly these, or enter all values",
+            f"a check's secrets are kept or replaced together, and this one has {', '.join(stored)}: in "
+            f"the URL and the headers, either write {UNCHANGED} for exactly these, or enter all values",
         )
     return True
 

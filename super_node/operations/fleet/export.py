@@ -44,13 +44,26 @@ def export(roster: Roster, suffix: str) -> bytes:
     for follower in roster.followers.values():
         if not follower.retired:
             owner = roster.owner_of(follower) or Owner("")
-            rows.append(_cells(follower, owner, owner.id if names[folded(owner.name)] > 1 else ""))
+            rows.append(cells_of(follower, owner, owner.id if names[folded(owner.name)] > 1 else ""))
     optional = {"owner id", *PAYEE_COLUMNS} | (OPTION_COLUMNS.keys() if _WRITERS[suffix] is _yaml else set())
     head = [column for column in COLUMNS if column not in optional or any(row.get(column) for row in rows)]
     return _WRITERS[suffix](head, [[row.get(column, "") for column in head] for row in rows])
 
 
-def _cells(follower: Follower, owner: Owner, owner_id: str) -> Cells:
+def example_file() -> bytes:
+    """Return a CSV file that shows the usual columns."""
+    head = ["name", "url", "owner", "email", "account", "group", "weight"]
+    ann = ["Ann Meyer", "ann@example.org", "DE89 3704 0044 0532 0130 00"]
+    rows: list[list[str | int]] = [
+        ["Town Hall roof", "https://hall.example.org/health", *ann, "North", 2],
+        ["Library", "https://library.example.org/", *ann, "North", 1],
+        ["Harbor mast", "tcp://harbor.example.org:22", "Bob Novak", "bob@example.org", "", "South", 1],
+    ]
+    return _csv(head, rows)
+
+
+def cells_of(follower: Follower, owner: Owner, owner_id: str = "") -> Cells:
+    """Return a follower's row by column, without the options that its check lacks."""
     check = follower.check or {}
     scheme, slashes, rest = follower.url.partition("//")
     rest += "#" * rest.endswith(" ")  # the ledger strips spaces first, and then the fragment

@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from super_node.operations.fleet.roster import Follower, Owner, Roster, folded
 from super_node.operations.fleet.sheet import Problem
+from super_node.runtime.wording import worded
 
 # A row's number, its follower as the cluster has it, and its owner as the file has it.
 Move = tuple[int, Follower | None, Owner | None]
@@ -29,10 +30,13 @@ def inherited(moves: Collection[Move], roster: Roster, sharing: Collection[str])
         for column, noun in _DETAILS.items():
             theirs = {getattr(each, column).lower() for each in (seller, in_file.get(seller.id, seller))}
             if (value := _new_value(buyer, roster, column)) and value in theirs:
+                allow = worded(
+                    f"add --allow-shared {shlex.quote(buyer.name)} once",
+                    page=f"enter {buyer.name} as “Owners who share an account” under “More options”",
+                )
                 message = (
                     f"{buyer.name!r} would get the {noun} of the former owner {seller.name!r}: enter the new "
-                    f"owner's {noun}, or clear the cell. If both use it, add --allow-shared "
-                    f"{shlex.quote(buyer.name)} once"
+                    f"owner's {noun}, or clear the cell. If both use it, {allow}"
                 )
                 if seller.id not in in_file:
                     message += f". If the owner is only renamed, enter {seller.id} in the column owner id"

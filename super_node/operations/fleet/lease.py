@@ -88,6 +88,6 @@ class Lease:
                     continue
                 if str(reply).startswith("LEASE"):
                     self._asked_at = None
-                    raise ClusterError("this run stalled, and another `fleet apply` took over")
+                    raise ClusterError("this run stalled, and another change of the fleet took over")
                 raise RejectedError(position, str(reply))
             advance(len(batch))

@@ -47,6 +47,7 @@ class Known(NamedTuple):
     name: str
     trait: str
     retired: bool = False
+    former_names: tuple[str, ...] = ()
 
 
 class Matching:
@@ -68,6 +69,7 @@ class Matching:
         self._by_id()
         self._by_name(str)
         self._by_name(folded)
+        self._by_former_name()
         self._refuse_altered_numbers()
         self._by_trait()
         self._refuse_similar_names(prune)
@@ -108,6 +110,14 @@ class Matching:
                 self.errors.append(Problem(row, self._kind.name_column, message))
             if found:
                 self._match(at, found[0])
+
+    def _by_former_name(self) -> None:
+        """A file from before a rename in the browser would otherwise add a duplicate."""
+        renamed = {folded(name): each for each in self.absent.values() for name in each.former_names}
+        for at in self._unmatched() if renamed else ():
+            known = renamed.get(folded(self._wanted[at].name))
+            if known and known.id in self.absent:
+                self._match(at, known)
 
     def _refuse_altered_numbers(self) -> None:
         """A spreadsheet saves 0042 as 42, and 1.10 as 1.1."""

@@ -5,17 +5,23 @@ Each change is one atomic, idempotent command. After any prefix of them, plannin
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Callable, Collection, Iterable
 
 import msgspec
 
 from super_node.ledger import arguments
+from super_node.ledger.enrollment.edits import ADDRESS, ENROLLED, RETIRED
+from super_node.ledger.enrollment.edits import FOLLOWER as FOLLOWER
+from super_node.ledger.enrollment.edits import OWNER as OWNER
 from super_node.ledger.enrollment.followers import LEFT
 from super_node.ledger.enrollment.owner_commands import MAX_OWNERS
+from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
-from super_node.operations.fleet.check_change import CheckError, Fields, check_change
+from super_node.operations.fleet.check_change import HIDDEN, CheckError, Fields, check_change
+from super_node.operations.fleet.conflicts import Conflict, Conflicts, Overwrite, former_names, keep_all
 from super_node.operations.fleet.handover import (
     inherited,
     inherited_details,
@@ -35,11 +41,11 @@ from super_node.operations.fleet.matching import (
 )
 from super_node.operations.fleet.payees import payee_fields
 from super_node.operations.fleet.roster import Follower, Owner, Roster
-from super_node.operations.fleet.sheet import STEP, Entry, Problem, Sheet
+from super_node.operations.fleet.sheet import STEP, Entry, Problem, Sheet, follower_noun
 from super_node.runtime.formatting import counted
+from super_node.runtime.wording import worded
 from super_node.tables.encodings import SAVE_AS_UTF_8, depends_on_guess
 
-FOLLOWER, OWNER = "follower", "owner"
 ADD, CHANGE, ENROLL, RETIRE, FREE = "add", "change", "enroll", "retire", "remove_check"
 _FOLLOWERS = Kind(FOLLOWER, "name", "id", "URL", arguments.outside_id)
 _OWNERS = Kind(OWNER, "owner", "owner id", "e-mail address", arguments.owner_id)
@@ -69,6 +75,16 @@ class Plan(msgspec.Struct):
     unchanged: int = 0  # rows
     errors: list[Problem] = []
     warnings: list[Problem] = []
+    conflicts: list[Conflict] = []  # `changes` lacks those that are kept
+
+    def digest(self) -> str:
+        """Return a hash that differs if the plan sets, replaces or keeps any other value."""
+        digest = hashlib.sha256()
+        for change in self.changes:
+            digest.update(msgspec.json.encode([change.command, change.fields]))
+        for conflict in self.conflicts:
+            digest.update(msgspec.json.encode(conflict))
+        return digest.hexdigest()
 
 
 class _Row(msgspec.Struct, gc=False):
@@ -79,6 +95,7 @@ class _Row(msgspec.Struct, gc=False):
     current: Follower | None
     owner: Owner | None
     matched_by_url: bool  # neither the id nor the name has matched
+    stays_retired: bool = False
 
 
 def make_plan(
@@ -88,14 +105,17 @@ def make_plan(
     prune: bool = False,
     max_weight: int = MAX_WEIGHT,
     sharing: Collection[str] = (),
+    overwrite: Overwrite = keep_all,
     advance: Callable[[int], None] = lambda _count: None,
 ) -> Plan:
     """Return the plan, with the sheet's own errors and warnings. `advance` counts rows.
 
-    sharing: the names or ids of owners that may get the account or e-mail address of a former owner."""
+    sharing: the names or ids of owners that may get the account or e-mail address of a former owner.
+    overwrite: decides which changes from the browser the file replaces."""
     plan = Plan(errors=list(sheet.errors), warnings=list(sheet.warnings))
+    conflicts = Conflicts(plan.conflicts, overwrite)
     entries = [each for each in sheet.entries if each.fields.get("name") or each.fields.get("id")]
-    owners = _plan_owners(plan, entries, roster, sharing)
+    owners = plan_owners(plan, entries, roster, sharing, overwrite)
     advance(0)
     matching = _match_followers(plan, entries, roster, prune=prune)
     _refuse_wrong_sheet(plan, sheet, [each in roster.followers for each in matching.ids], prune=prune)
@@ -103,6 +123,11 @@ def make_plan(
         _Row(entry, follower_id, roster.followers.get(follower_id), owner, at in matching.by_trait)
         for at, (entry, follower_id, owner) in enumerate(zip(entries, matching.ids, owners, strict=True))
     ]
+    for row in rows:
+        if row.current and row.current.edits:
+            _keep_edits(row, row.current, roster, conflicts)
+    if prune:
+        _keep_additions(plan, matching, conflicts)
     _check_transfers(plan, rows, roster, sharing)
     _refuse_similar_groups(plan, rows, roster, prune=prune)
     changes = _plan_followers(plan, rows, roster, max_weight, advance)
@@ -121,10 +146,46 @@ def _match_followers(plan: Plan, entries: list[Entry], roster: Roster, *, prune:
     wanted = [
         Wanted(each.row, each.fields.get("id", ""), each.fields.get("name", ""), each.url) for each in entries
     ]
-    known = (Known(each.id, each.name, each.url, each.retired) for each in roster.followers.values())
-    matching = _note(plan, Matching(_FOLLOWERS, wanted, known, prune=prune))
+    known = (
+        Known(each.id, each.name, each.url, each.retired, former_names(each))
+        for each in roster.followers.values()
+    )
+    matching = _note(plan, Matching(_FOLLOWERS._replace(noun=follower_noun()), wanted, known, prune=prune))
     plan.missing = [roster.followers[each.id] for each in matching.absent.values() if not each.retired]
     return matching
+
+
+def _keep_edits(row: _Row, current: Follower, roster: Roster, conflicts: Conflicts) -> None:
+    """Remove the cells from a row that must not replace a change from the browser."""
+    row.entry = entry = msgspec.structs.replace(row.entry, fields=dict(row.entry.fields))
+    trial = Plan()
+    change = _plan_follower(trial, row, roster)
+    if change.action == ENROLL:
+        row.stays_retired = conflicts.keeps(current, RETIRED, entry.row, {"state": (RETIRED, ENROLLED)})
+
+    def keeps(field: str) -> bool:
+        step = change.fields.pop(field, None)
+        return conflicts.keeps(current, field, entry.row, {field: step} if step else {})
+
+    for column in filter(keeps, ("name", "group")):
+        del entry.fields[column]
+    if keeps("owner"):
+        row.owner = roster.owner_of(current)
+    if keeps("weight"):
+        entry.weight = None
+    # The other fields are the check's. After an error, the row's cells do not fit the current check.
+    check: Fields = {"check": (HIDDEN, HIDDEN)} if trial.errors else change.fields
+    if conflicts.keeps(current, "check", entry.row, check):
+        entry.fields.pop("url", None)
+        entry.options, entry.bare_check, entry.keeps_credentials = {}, None, False
+
+
+def _keep_additions(plan: Plan, matching: Matching, conflicts: Conflicts) -> None:
+    """Exempt the followers that were enrolled in the browser from retirement."""
+    for each in plan.missing:
+        if conflicts.keeps(each, ENROLLED, None, {"state": (ENROLLED, RETIRED)}):
+            del matching.absent[each.id]
+    plan.missing = [each for each in plan.missing if each.id in matching.absent]
 
 
 def _check_transfers(plan: Plan, rows: list[_Row], roster: Roster, sharing: Collection[str]) -> None:
@@ -145,7 +206,8 @@ def _plan_followers(
         if row.matched_by_url and current and current.owner and "owner" in change.fields:
             message = (
                 f"{change.name!r} has the URL of {current.name!r}, but a different owner. To rename and "
-                f"transfer that follower, enter {current.id} in the column id; to add one, enter a new id"
+                f"transfer that {follower_noun()}, enter {current.id} in the column id; "
+                "to add one, enter a new id"
             )
             plan.errors.append(Problem(entry.row, "name", message))
         if "weight" in change.fields and (entry.weight or 0) > max_weight:
@@ -161,21 +223,23 @@ def _plan_followers(
 
 def _refuse_wrong_sheet(plan: Plan, sheet: Sheet, known: list[bool], *, prune: bool) -> None:
     """Refuse a table that is probably not the fleet. known: whether each row is an existing follower."""
+    option, noun = worded("--prune", page="“Retire missing services”"), follower_noun()
     if prune and plan.missing and not sheet.entries:
-        message = "has no rows, so --prune would retire every follower: list the followers to keep"
+        message = f"has no rows, so {option} would retire every {noun}: list the {noun}s to keep"
         plan.errors.append(Problem(None, None, message))
     if not sheet.rivals or 2 * sum(known) > len(known):
         return
     best = max(sheet.rivals, key=lambda name: _fleet_columns(sheet.rivals[name]))
     own, other = _fleet_columns(sheet.headers), _fleet_columns(sheet.rivals[best])
     if prune and len(plan.missing) > sum(known) and other >= own:
-        doubt = f"would retire {counted(len(plan.missing), FOLLOWER)}"
+        doubt = f"would retire {counted(len(plan.missing), noun)}"
     elif any(other) and not any(own):
         doubt = "has neither URLs nor owners"
     else:
         return
     message = f"the sheet {sheet.name!r} comes first and {doubt}, so the fleet may be on the sheet {best!r}"
-    plan.errors.append(Problem(None, None, f"{message}: choose one with --sheet NAME"))
+    fix = worded("choose one with --sheet NAME", page="enter the “Worksheet” under “More options”")
+    plan.errors.append(Problem(None, None, f"{message}: {fix}"))
 
 
 def _fleet_columns(columns: Collection[str]) -> tuple[bool, bool]:
@@ -187,11 +251,12 @@ def _refuse_guessed_letters(plan: Plan) -> None:
     """Refuse to store text in a doubtful encoding. Text that the cluster already has does no harm."""
     change = next((each for each in plan.changes if depends_on_guess("".join(each.command))), None)
     if change is not None:
+        choose = worded("add --encoding with", page="under “More options” enter the encoding")
         shown = (repr(new) for _, new in change.fields.values() if depends_on_guess(str(new)))
         message = (
             f"{next(shown, 'its check')} may be misread, because the file does not declare its encoding: "
-            f"{SAVE_AS_UTF_8}, or add --encoding with windows-1250 (Central European), windows-1254 "
-            "(Turkish), windows-1257 (Baltic) or windows-1252 (Western European)"
+            f"{SAVE_AS_UTF_8}, or {choose} windows-1250 (Central European), "
+            "windows-1254 (Turkish), windows-1257 (Baltic) or windows-1252 (Western European)"
         )
         plan.errors.append(Problem(change.row, None, message))
 
@@ -211,8 +276,8 @@ def _note(plan: Plan, matching: Matching) -> Matching:
     return matching
 
 
-def _plan_owners(
-    plan: Plan, entries: list[Entry], roster: Roster, sharing: Collection[str]
+def plan_owners(
+    plan: Plan, entries: list[Entry], roster: Roster, sharing: Collection[str], overwrite: Overwrite
 ) -> list[Owner | None]:
     """Add the owners' changes to the plan, and return each entry's owner as it will be."""
     with_ids = grouped((each for each in entries if each.fields.get("owner id")), _owner_name)
@@ -232,7 +297,10 @@ def _plan_owners(
     ]
     # An owner that shares an e-mail address is not the address's other owner under a new name.
     wanted = [it._replace(trait="") if may_share(Owner(it.id, it.name), sharing) else it for it in wanted]
-    known = (Known(each.id, each.name, each.email.lower()) for each in roster.owners.values())
+    known = (
+        Known(each.id, each.name, each.email.lower(), former_names=former_names(each))
+        for each in roster.owners.values()
+    )
     matching = _note(plan, Matching(_OWNERS, wanted, known, prune=False))
     if len(roster.owners.keys() | matching.ids) > MAX_OWNERS:
         plan.errors.append(
@@ -247,6 +315,8 @@ def _plan_owners(
             "account": given.get("account", old.account),
             **payee_fields(rows_of[key], old, plan.warnings),
         }
+        if old.edits:
+            values = _without_kept(values, old, each.row, Conflicts(plan.conflicts, overwrite))
         owners[key] = new = msgspec.structs.replace(old, **values)
         if owner_id in roster.owners:
             plan.warnings += renamed(each.row, old, new)
@@ -256,6 +326,18 @@ def _plan_owners(
             command = ["OWNER", "SET", owner_id, *_words(fields)]
             plan.changes.append(Change(OWNER, action, owner_id, new.name, command, fields, each.row))
     return [owners.get(identity(each)) for each in entries]
+
+
+def _without_kept(values: dict[str, str], old: Owner, row: int, conflicts: Conflicts) -> dict[str, str]:
+    """Return an owner's new values without those that must not replace a change from the browser."""
+    changed = _differences(old, {**values})
+    by_field = grouped(changed, lambda name: ADDRESS if name in ADDRESS_LENGTHS else name)
+    return {
+        name: values[name]
+        for field, names in by_field.items()
+        if not conflicts.keeps(old, field, row, {name: changed[name] for name in names})
+        for name in names
+    }
 
 
 def _owner_name(entry: Entry) -> str:
@@ -294,7 +376,8 @@ def _words(fields: Fields) -> list[str]:
 def _plan_follower(plan: Plan, row: _Row, roster: Roster) -> Change:
     entry, follower_id, current, owner = row.entry, row.id, row.current, row.owner
     old, cells = current or Follower(follower_id), entry.fields
-    action = ADD if current is None else ENROLL if old.retired and not old.removed else CHANGE
+    returns = old.retired and not old.removed and not row.stays_retired
+    action = ADD if current is None else ENROLL if returns else CHANGE
     name = cells.get("name") or old.name
     owner_id = owner.id if owner else "" if "owner" in cells or "owner id" in cells else None
     new = {"name": name, "group": cells.get("group"), "owner": owner_id, "weight": entry.weight}
@@ -304,12 +387,13 @@ def _plan_follower(plan: Plan, row: _Row, roster: Roster) -> Change:
     if "owner" in fields:
         former = roster.owner_of(old)
         fields["owner"] = (former and former.name, owner and owner.name)
-    if action == CHANGE and (old.removed or old.state == LEFT):
+    if action == CHANGE and not row.stays_retired and (old.removed or old.state == LEFT):
         how = "was removed by an admin" if old.removed else "has left"
         command_name = "PARDON" if old.removed else "CHECK" if old.check else "JOIN"
-        message = (
-            f"{name!r} {how} and is not scored: to reinstate it, send FOLLOWER {command_name} {follower_id} …"
+        fix = worded(
+            f"send FOLLOWER {command_name} {follower_id} …", page="choose “Enroll again” in its form"
         )
+        message = f"{name!r} {how} and is not scored: to reinstate it, {fix}"
         plan.warnings.append(Problem(entry.row, None, message))
     try:
         if not entry.has_invalid_url:
@@ -353,7 +437,10 @@ def _order(
     absent = [roster.followers[each] for each in matching.absent]
     spare = [each for each in absent if each.check and (prune or each.retired)]
     if excess > len(spare):
-        fix = "split the fleet" if prune else "add --prune to retire followers that are not in the file"
+        retire = worded(
+            "add --prune to retire followers that are not in the file", page="retire some services"
+        )
+        fix = "split the fleet" if prune else retire
         needed = MAX_CHECKS + excess - len(spare)
         message = f"the cluster would have {needed:,} checks, but the limit is {MAX_CHECKS:,}: {fix}"
         plan.errors.append(Problem(None, None, message))

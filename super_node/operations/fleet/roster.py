@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from super_node.ledger.enrollment.edits import Edit
 from super_node.runtime.asking import Asker, ClusterError, Paged, ask_pages
 
 RETRY_S = 15.0  # for each command: enough for an election
@@ -32,6 +33,7 @@ class Owner(msgspec.Struct, gc=False):
     postcode: str = ""
     town: str = ""
     country: str = ""
+    edits: tuple[Edit, ...] = ()
 
     def __post_init__(self) -> None:
         self.name = self.name or self.id
@@ -54,6 +56,7 @@ class Follower(msgspec.Struct, gc=False):
     uptime_percent: float | None = None
     check: dict[str, Any] | None = None  # Check.shown
     secrets: str | None = None  # Check.secrets_digest
+    edits: tuple[Edit, ...] = ()
 
     def __post_init__(self) -> None:
         self.name = self.name or self.id

@@ -39,7 +39,9 @@ from super_node.operations.fleet.cells import (
     split_option,
 )
 from super_node.operations.fleet.roster import did_you_mean
+from super_node.runtime.numbers import parse_number, parse_whole
 from super_node.runtime.progress import Progress, begin_step, quiet
+from super_node.runtime.wording import worded
 from super_node.tables.numbers import number_reader
 from super_node.tables.reader import Row, Table, TableError, check_size, column_of, parse_table
 
@@ -123,6 +125,20 @@ def read_sheet(
     return validate(table, variables, weight_factor, advance, round_weights=round_weights)
 
 
+def parse_factor(text: str) -> Fraction:
+    """Return the factor for weights that a user has typed. Raises ValueError."""
+    try:
+        factor = Fraction(parse_whole(text))
+    except ValueError:
+        try:
+            factor = Fraction(text) if re.fullmatch(r"1[eE][+-]?[0-9]{1,2}", text) else parse_number(text)
+        except ValueError as problem:
+            raise ValueError(f"{text!r} {problem}") from None
+    if factor <= 0:
+        raise ValueError(f"must be a positive number such as 100, 0.5 or 1e-9, got {text!r}")
+    return factor
+
+
 def read_fleet_table(
     content: bytes, file_name: str, sheet_name: str | None = None, encoding: str | None = None
 ) -> Table:
@@ -151,7 +167,7 @@ def validate(
     sheet.name, sheet.rivals, sheet.is_doubtful = table.sheet, table.rivals, table.is_doubtful
     sheet.warnings += [Problem(None, None, _why_ignored(header, table)) for header in table.unknown]
     if dividers := {row.line for row in table.rows if _DIVIDER.fullmatch("".join(row.cells.values()))}:
-        message = "is skipped as a dividing line: if it is a follower, give it an id"
+        message = f"is skipped as a dividing line: if it is a {follower_noun()}, give it an id"
         sheet.warnings += [Problem(line, None, message) for line in dividers]
         table = table._replace(rows=[row for row in table.rows if row.line not in dividers])
     if (urls := sum(bool(row.cells.get("url")) for row in table.rows)) > MAX_CHECKS:
@@ -179,6 +195,11 @@ def _why_ignored(header: str, table: Table) -> str:
         word for name, others in COLUMNS.items() if name not in table.columns for word in (name, *others)
     ]
     return f"the column {header[:80]!r} is unknown and ignored{did_you_mean(header, lacking)}"
+
+
+def follower_noun() -> str:
+    """Return what a message calls a row's subject."""
+    return worded("follower", page="service")
 
 
 def reason(error: RefusedError | ValueError) -> str:
@@ -241,9 +262,9 @@ class _RowReader:
                 entry.has_invalid_url |= column == "url"
         cells = row.cells
         if not cells.get("name") and not cells.get("id"):
-            self._reject(entry, "name", "is empty: give the follower a name, or delete the row")
+            self._reject(entry, "name", f"is empty: give the {follower_noun()} a name, or delete the row")
         elif entry.fields.get("name") == "" and not cells.get("id"):
-            self._reject(entry, "name", "has only spaces: give the follower a name")
+            self._reject(entry, "name", f"has only spaces: give the {follower_noun()} a name")
         elif _TOTAL.fullmatch(cells.get("name", "")) and not cells.get("url") and not cells.get("id"):
             self._reject(entry, "name", "looks like a row of totals: delete the row, or give it an id")
         if self._has_owners and not cells.get("owner") and not cells.get("owner id"):
@@ -299,7 +320,13 @@ class _RowReader:
         if f"${{{name}}}" == UNCHANGED:
             raise ValueError(f"{UNCHANGED} can replace only a header's whole value, or user:password")
         if not self._variables.get(name):
-            raise ValueError(f"the environment variable {name} is not set, or is empty: set it")
+            raise ValueError(
+                worded(
+                    f"the environment variable {name} is not set, or is empty: set it",
+                    page=f"has the variable ${{{name}}}, which does not work in a browser: enter the value "
+                    f"itself, or {UNCHANGED} to keep a stored header value or user:password",
+                )
+            )
         self._sheet.variables.add(name)
         return self._variables[name]
 
@@ -312,8 +339,9 @@ def _no_variable(name: str) -> str:
 
 def _read_weights(table: Table, sheet: Sheet, factor: Fraction | int, rounded: bool) -> None:
     """Give each entry its weight, multiplied by `factor`, and then rounded if asked. An empty cell is 1."""
+    option = worded("--scale-weights", page="the upload option “Weight factor”")
     if factor != 1 and "weight" not in table.columns:
-        sheet.errors.append(Problem(None, None, "has no column weight: add it, or omit --scale-weights"))
+        sheet.errors.append(Problem(None, None, f"has no column weight: add it, or omit {option}"))
     read, numbers = number_reader(table, "weight"), {}
     cells: list[tuple[Entry, str, Fraction]] = []
     for row, entry in zip(table.rows, sheet.entries, strict=True):
@@ -327,14 +355,14 @@ def _read_weights(table: Table, sheet: Sheet, factor: Fraction | int, rounded: b
             cells.append((entry, cell, numbers[key]))
         except ValueError as error:
             sheet.errors.append(Problem(row.line, "weight", f"{cell[:40]!r} {error}"))
-    fix = _how_to_scale({number for _, _, number in cells} or {Fraction(1)})
-    scaled = " after --scale-weights" if factor != 1 else ""
+    fix = _how_to_scale({number for _, _, number in cells} or {Fraction(1)}, option)
+    scaled = f" after {option}" if factor != 1 else ""
     for entry, cell, number in cells:
         weight = math.floor(factor * number + Fraction(1, 2)) if rounded else factor * number
         if weight > MAX_WEIGHT:
             problem = f"exceeds {MAX_WEIGHT:,}{scaled}: {fix}"
         elif weight == 0:
-            problem = "is rounded to 0: raise --scale-weights, or remove the row"
+            problem = f"is rounded to 0: raise {option}, or remove the row"
         elif weight.denominator != 1:
             problem = f"is not an integer{scaled}: {fix}"
         else:
@@ -343,11 +371,11 @@ def _read_weights(table: Table, sheet: Sheet, factor: Fraction | int, rounded: b
         sheet.errors.append(Problem(entry.row, "weight", f"{cell[:40]!r} {problem}"))
 
 
-def _how_to_scale(numbers: Collection[Fraction]) -> str:
+def _how_to_scale(numbers: Collection[Fraction], option: str) -> str:
     """Return the advice that makes valid weights of these positive numbers: exact weights if possible."""
     needed, largest = math.lcm(*(each.denominator for each in numbers)), max(numbers)
     if needed * largest <= MAX_WEIGHT:
-        return f"use --scale-weights {needed}" if needed > 1 else "omit --scale-weights"
+        return f"use {option} {needed}" if needed > 1 else f"omit {option}"
     # Not up to the limit: stakes can then grow a thousandfold under the same factor.
     exponent = _SPREADSHEET_DIGITS - 1 - math.floor(math.log10(largest))
-    return f"use --scale-weights 1e{exponent} --round-weights"
+    return f"use {option} 1e{exponent} " + worded("--round-weights", page="with “Round weights”")

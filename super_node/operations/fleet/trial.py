@@ -1,6 +1,7 @@
 """Interprets the replies to FLEET TEST, with which a node probes a service at once.
 
-An Asker reaches only one node, so the caller collects the replies: see remote/trials.py.
+FLEET TESTALL collects the replies of all nodes. The command line asks each node itself (remote/trials.py),
+which also works with older nodes, and with nodes that cannot reach each other.
 """
 
 from __future__ import annotations
@@ -40,6 +41,12 @@ def checked_follower(cluster: Asker, name: str) -> str:
     if follower.check is None:
         raise ClusterError(f"{follower.name!r} has no health check: specify a URL instead")
     return follower.id
+
+
+def probe_from_all(cluster: Asker, follower_id: str, check: Sequence[str] = ()) -> list[Seen]:
+    """Return each node's result. check: CheckChange.words, or else the stored check. Raises ClusterError."""
+    replies = map(fields, cluster.ask("FLEET", "TESTALL", follower_id, *check))
+    return [as_seen(each["node"], bool(each["voter"]), each) for each in replies]
 
 
 def as_seen(node: int, voter: bool, reply: Any) -> Seen:

@@ -15,6 +15,7 @@ from contextlib import suppress
 from super_node.checks.guard import Address, Guard, address_of
 from super_node.checks.names import NO_SUCH_NAME, ascii_host, resolve
 from super_node.ledger.measurement.check_types import Check
+from super_node.runtime.wording import worded
 
 LIMIT_S = 1.5  # for all lookups together
 THREADS = 16
@@ -51,7 +52,8 @@ def address_warnings(
     if unchecked:
         warnings.append(
             f"checks.networks was not verified for {_services(unchecked)}, because this machine's "
-            f"resolver did not finish within {limit_s:g} s; `fleet test NAME` asks the nodes"
+            f"resolver did not finish within {limit_s:g} s; "
+            + worded("`fleet test NAME` asks the nodes", page="“Test” in a service's form asks the nodes")
         )
     return warnings
 

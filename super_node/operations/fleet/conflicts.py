@@ -1,0 +1,61 @@
+"""Finds the values of a fleet file that would replace a change made in a browser form.
+
+A file does not say how old it is, so every such value is a conflict. ledger/enrollment/edits.py records the
+changes. A health check counts as one value, and so does a postal address.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from super_node.ledger.enrollment.edits import FOLLOWER, OWNER, Edit
+from super_node.operations.fleet.check_change import Fields
+from super_node.operations.fleet.roster import Follower, Owner
+
+
+class Conflict(NamedTuple):
+    """fields: the cluster's value and the file's value, by column, without secrets."""
+
+    kind: str
+    id: str
+    name: str
+    row: int | None
+    edit: Edit
+    fields: Fields
+    is_kept: bool = True
+
+    @property
+    def key(self) -> str:
+        """Identifies the edit, so that a decision about it does not apply to a later edit."""
+        return f"{self.kind}/{self.id}/{self.edit.field}/{self.edit.at}"
+
+
+Overwrite = Callable[[Conflict], bool]  # whether the file's value wins
+
+
+def keep_all(_conflict: Conflict) -> bool:
+    """Overwrite nothing."""
+    return False
+
+
+class Conflicts:
+    """Decides the conflicts of one plan, and appends them to `found`."""
+
+    def __init__(self, found: list[Conflict], overwrite: Overwrite) -> None:
+        self._found, self._overwrite = found, overwrite
+
+    def keeps(self, current: Follower | Owner, field: str, row: int | None, fields: Fields) -> bool:
+        """Return whether the plan must leave out these changes to a field."""
+        edit = next((each for each in current.edits if each.field == field), None)
+        if edit is None or not fields:
+            return False
+        kind = OWNER if isinstance(current, Owner) else FOLLOWER
+        conflict = Conflict(kind, current.id, current.name, row, edit, fields)
+        self._found.append(conflict._replace(is_kept=not self._overwrite(conflict)))
+        return self._found[-1].is_kept
+
+
+def former_names(current: Follower | Owner) -> tuple[str, ...]:
+    """Return the names that were replaced in a browser."""
+    return tuple(name for each in current.edits for name in each.former)

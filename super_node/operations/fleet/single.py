@@ -1,0 +1,142 @@
+"""Changes one service or owner, with the validation and the plan of a fleet file that has one row.
+
+Values are cells by column, as in an export. The commands are not sent inside FLEET APPLY, so the ledger
+records them as edits (conflicts.py). All functions that take a cluster raise ClusterError.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+
+from super_node.ledger import arguments
+from super_node.ledger.enrollment.followers import ACTIVE
+from super_node.ledger.enrollment.services import MAX_WEIGHT_9
+from super_node.operations.fleet.cells import OPTION_COLUMNS, PAYEE_COLUMNS
+from super_node.operations.fleet.check_change import CheckError, check_change
+from super_node.operations.fleet.export import cells_of
+from super_node.operations.fleet.handover import newly_shared
+from super_node.operations.fleet.ids import new_ids
+from super_node.operations.fleet.lease import Lease
+from super_node.operations.fleet.plan import Plan, make_plan, plan_owners
+from super_node.operations.fleet.roster import Follower, NotFoundError, Owner, Roster, folded
+from super_node.operations.fleet.sheet import Problem, Sheet, validate
+from super_node.operations.fleet.trial import Seen, probe_from_all
+from super_node.runtime.asking import Asker, BatchAsker
+from super_node.tables.reader import Row, Table
+
+CHECK_COLUMNS = ("url", *OPTION_COLUMNS)
+SERVICE_COLUMNS = ("name", "owner", "group", "weight", *CHECK_COLUMNS)
+OWNER_COLUMNS = ("owner", "email", "account", *PAYEE_COLUMNS)
+_DRAFT = Follower("draft")  # stands in where a row needs a service
+
+Cells = Mapping[str, str]
+
+
+class CellsError(Exception):
+    """Some cells are invalid, and nothing has changed."""
+
+    def __init__(self, *problems: Problem) -> None:
+        super().__init__(*(each.message for each in problems))
+        self.problems = problems
+
+
+def service_cells(service: Follower, roster: Roster) -> dict[str, str]:
+    """Return a service's SERVICE_COLUMNS. They have ${unchanged} in place of each secret."""
+    cells = cells_of(service, roster.owner_of(service) or Owner(""))
+    return {column: str(cells.get(column, "")) for column in SERVICE_COLUMNS}
+
+
+def owner_cells(owner: Owner) -> dict[str, str]:
+    """Return an owner's OWNER_COLUMNS."""
+    cells = cells_of(_DRAFT, owner)
+    return {column: str(cells[column]) for column in OWNER_COLUMNS}
+
+
+def new_service_id(roster: Roster, name: str) -> str:
+    """Return the id for a service to be added. Raises CellsError if the name is taken."""
+    key = folded(name)
+    for each in roster.followers.values():
+        if folded(each.name) == key:
+            fix = "enroll that retired service again" if each.retired else "edit that service"
+            raise CellsError(Problem(1, "name", f"{each.name!r} already exists: {fix}, or use another name"))
+    return new_ids([name], roster.followers, arguments.outside_id)[0]
+
+
+def plan_service(roster: Roster, service_id: str, changed: Cells, *, new_owner: bool = False) -> Plan:
+    """Return the plan that adds a service, or that changes only these cells. Raises CellsError.
+
+    new_owner: whether an unknown name in the cell `owner` adds an owner, instead of being an error."""
+    cells, problems = {"id": service_id, **changed}, []
+    if current := roster.followers.get(service_id):
+        cells = _check_cells(current) | cells
+        # An edit does not enroll a retired service again, as a file's row does.
+        enrolled = msgspec.structs.replace(current, retired=False, removed=False, state=ACTIVE)
+        roster = msgspec.structs.replace(roster, followers=roster.followers | {service_id: enrolled})
+    if cells.get("owner") and not new_owner:
+        try:
+            cells["owner id"] = roster.owner(cells.pop("owner")).id
+        except NotFoundError as error:
+            problems.append(Problem(1, "owner", str(error)))
+    elif new_owner:  # the new owner may have a name that another owner had before
+        owners = {its_id: msgspec.structs.replace(each, edits=()) for its_id, each in roster.owners.items()}
+        roster = msgspec.structs.replace(roster, owners=owners)
+    max_weight = roster.max_weight or MAX_WEIGHT_9
+    plan = make_plan(_sheet(cells), roster, max_weight=max_weight, overwrite=lambda _conflict: True)
+    if problems or plan.errors:
+        raise CellsError(*problems, *plan.errors)
+    return plan
+
+
+def plan_owner(roster: Roster, owner_id: str, changed: Cells) -> Plan:
+    """Return the plan that changes only these cells of an owner. Raises CellsError."""
+    sheet = _sheet({"id": _DRAFT.id, "owner id": owner_id, **changed})
+    plan = Plan(errors=sheet.errors, warnings=sheet.warnings)
+    (owner,) = plan_owners(plan, sheet.entries, roster, (), lambda _conflict: True)
+    if problems := plan.errors + [each for each in plan.warnings if each.column in PAYEE_COLUMNS]:
+        raise CellsError(*problems)
+    plan.warnings = list(newly_shared([(1, None, owner)], roster, ()))
+    return plan
+
+
+def save(cluster: BatchAsker, plan: Plan) -> None:
+    """Apply a plan of this module, after any file that is being applied."""
+    with Lease(cluster) as lease:
+        lease.hold(lambda: [cluster.ask(*each.command) for each in plan.changes], lambda: None)
+
+
+def probe_service(cluster: Asker, current: Follower | None, changed: Cells) -> list[Seen]:
+    """Probe a service from every node as if the cells were saved. Raises CellsError."""
+    service = current or _DRAFT
+    cells = {column: changed.get(column, cell) for column, cell in _check_cells(service).items()}
+    sheet = _sheet({"id": service.id, **cells})
+    if sheet.errors:
+        raise CellsError(*sheet.errors)
+    if not cells["url"]:
+        raise CellsError(Problem(1, "url", "is empty: enter the URL to test"))
+    try:
+        words = check_change(sheet.entries[0], service).words
+    except CheckError as error:
+        raise CellsError(Problem(1, error.column, str(error))) from None
+    return probe_from_all(cluster, service.id, words)
+
+
+def retire_service(cluster: Asker, service_id: str) -> None:
+    """End a service's enrollment. It keeps its history and what it has earned."""
+    cluster.ask("FOLLOWER", "RETIRE", service_id)
+
+
+def enroll_service(cluster: Asker, service_id: str) -> None:
+    """Enroll a service again that was retired or removed, or that has left."""
+    cluster.ask("FOLLOWER", "SET", service_id)  # fails for an unknown id, which ENROLL would add
+    cluster.ask("FOLLOWER", "SET", service_id, "ENROLL")
+
+
+def _check_cells(service: Follower) -> dict[str, str]:
+    cells = cells_of(service, Owner(""))
+    return {column: str(cells.get(column, "")) for column in CHECK_COLUMNS}
+
+
+def _sheet(cells: dict[str, str]) -> Sheet:
+    return validate(Table({column: column for column in cells}, [], [Row(1, cells)]), {})

@@ -1,0 +1,84 @@
+"""An older file does not silently revert what a browser form has changed."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from super_node.operations.fleet.export import export
+from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, Admin, LocalCluster
+
+OLD = f"""name,url,owner,email,account,owner town,owner country,group,weight
+Roof,HOST/roof,Ann,ann@example.org,{IBAN},Bonn,DE,north,2
+Barn,HOST/barn,Bob,,,,,,1
+"""
+KEEP, OVERWRITE = ("--browser-changes", "keep"), ("--browser-changes", "overwrite")
+EDITS = [
+    f"OWNER SET Ann ACCOUNT {OTHER_IBAN}",
+    f"OWNER SET Ann NAME Anna EMAIL anna@example.org ACCOUNT {OTHER_IBAN}",
+    "OWNER SET Ann TOWN Bern COUNTRY CH",
+    f"OWNER SET Bob ACCOUNT {OTHER_IBAN}",
+    "FOLLOWER SET Roof WEIGHT 5 GROUP south",
+    "FOLLOWER SET Roof OWNER Bob",
+    "FOLLOWER SET Roof CHECK OFF",
+    f"FOLLOWER SET Roof NAME Tower CHECK {HOST}/tower",
+    f"FOLLOWER CHECK Roof {HOST}/roof?key=s3cret",
+    "FOLLOWER SET mill ENROLL",
+    "FOLLOWER RETIRE Barn",
+]
+
+
+@pytest.fixture
+def admin(tmp_path: Path) -> Admin:
+    made = Admin(tmp_path, LocalCluster())
+    made.apply(OLD)
+    return made
+
+
+def in_browser(admin: Admin, command: str) -> None:
+    admin.cluster.ok("~BY", "olga", "browser:admin", *command.split())
+
+
+def exported(admin: Admin) -> str:
+    return export(admin.cluster.roster(), ".csv").decode()
+
+
+@pytest.mark.parametrize("edit", EDITS)
+def test_an_older_file_is_refused_until_the_operator_decides(admin: Admin, edit: str) -> None:
+    before = exported(admin)
+    in_browser(admin, edit)
+    assert admin.apply(exported(admin), "--prune") == {}  # a newer file does not end the protection
+    for options in ((), ("--dry-run",)):
+        messages = admin.errors(OLD, "--prune", *options).values()
+        assert all("olga" in each and "UTC" in each and "s3cret" not in each for each in messages)
+    assert admin.apply(OLD, "--prune", *KEEP) == {}
+    assert admin.apply(OLD, "--prune", *OVERWRITE) and exported(admin) == before
+
+
+@pytest.mark.parametrize("edit", [EDITS[0], EDITS[4], *EDITS[-2:]])
+def test_the_same_command_from_a_script_is_reverted_as_before(admin: Admin, edit: str) -> None:
+    admin.cluster.ok("~BY", "olga", "admin", *edit.split())
+    assert admin.apply(OLD, "--prune")
+
+
+def test_other_cells_apply_and_overwriting_ends_the_protection(admin: Admin) -> None:
+    in_browser(admin, "FOLLOWER SET Roof WEIGHT 5")
+    assert admin.apply(OLD.replace("north", "east"), *KEEP) == {
+        ("change", "Roof"): {"group": ("north", "east")}
+    }
+    admin.apply(OLD, *OVERWRITE)
+    assert admin.apply(OLD.replace(",2", ",3")) == {("change", "Roof"): {"weight": (2, 3)}}
+
+
+def test_an_export_whose_secrets_have_moved_is_a_conflict(admin: Admin) -> None:
+    admin.apply("name,header\nRoof,X-Key: one")
+    old = exported(admin)
+    in_browser(admin, "FOLLOWER SET Roof CHECK http://127.0.0.1:10 HEADER X-Key two")
+    assert admin.apply(old, *KEEP) == {}
+
+
+def test_the_first_name_is_known_after_many_renames(admin: Admin) -> None:
+    for number in range(20):
+        in_browser(admin, f"OWNER SET Bob NAME Bob{number}")
+    assert admin.apply(OLD, *KEEP) == {}

@@ -88,7 +88,8 @@ reference: setup  ## regenerate docs/reference/ from the code
 
 # The source package, and the wheel that pip builds from it, as it does for a user: compiled if there is a C compiler.
 dist: $(STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' -o -name '*.pth' \) ! -path 'tests/*' ! -path 'bench/*') \
-      pyproject.toml requirements.txt config.yaml super_node/web/openapi.json $(wildcard super_node/web/static/* deploy/*)
+      pyproject.toml requirements.txt config.yaml super_node/web/openapi.json $(wildcard super_node/web/static/* deploy/*) \
+      $(shell find super_node/templates -type f)
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && export PIP_COMPILE=0 && \
 	$(BIN)/python -m build --quiet --sdist --outdir "$$directory/dist" && \
 	$(BIN)/pip wheel --quiet --disable-pip-version-check --no-cache-dir --no-deps --wheel-dir "$$directory/dist" "$$directory"/dist/*.tar.gz && \

@@ -220,13 +220,21 @@ security:
 
 # The pages on the HTTP port.
 web:
-  # The address at which people open the pages, such as `https://fleet.example.org`, without a path. Notifications and
-  # access files link to it, and the nodes accept its host name in requests. With `null`, links use a node's `host` and
-  # `http_port`.
+  # The address at which people open the pages, such as `https://fleet.example.org` or `https://example.org/fleet`.
+  # Login links, notifications and access files use it, and the nodes accept its host name in requests. With `null`,
+  # links use a node's `host` and `http_port`.
   url: null
   # `true` serves the status page `/public` and `/api/v1/public` without a login. They show each service's name, group,
   # health, uptime and outages, and no URL, owner or balance.
   public: false
+  # The network's name on the pages and in mails. `null` uses `cluster.name`.
+  title: null
+  # How owners reach the operator, such as an email address. The pages and mails show it, also without a login.
+  contact: null
+  # A PNG, JPEG, WebP or SVG file of up to 1 MiB, which the pages show beside the title.
+  logo: null
+  # The sites that may show `/public` in a frame, such as `[https://example.org]`. `["*"]` allows every site.
+  embed: []
 
 # Per-node limits for clients. A client that exceeds a limit receives an error.
 limits:

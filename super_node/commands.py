@@ -306,6 +306,7 @@ _NOT_IN_REDIS = (
     b"FLEET",
     b"OWNER",
     b"REQUEST",
+    b"LOGIN",
     b"MONEY",
     b"PLAN",
 )

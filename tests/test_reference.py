@@ -50,8 +50,8 @@ from super_node.runtime.program import ROOT
 from super_node.runtime.rules import Rules
 from super_node.status import NodeStatus
 from super_node.web import pages
-from super_node.web.computations import WorkerAsker
 from super_node.web.metric_table import METRICS, PREFIX
+from super_node.web.reader import WorkerAsker
 from tests.ledger.ledger_driver import Driver
 from tests.support.mongodb import need_mongod
 from tests.support.nodes import Nodes, through
@@ -148,6 +148,9 @@ PERIOD LIST / PERIOD SHARES 2026-01 0 OUTAGES FULL / {payout} / REWARD START p 1
 FOLLOWER SET web OWNER b / FOLLOWER OUTAGES web / FOLLOWER OUTAGES no / NOTICE CONTEXT web / MONEY ENTRIES 0 a
 REQUEST DISPUTE d{round} web -1h now a / REQUEST REJECT d{round} a / REQUEST URL u web {url}a
 REQUEST WITHDRAW u / REQUEST ACCOUNT a b b@example.org B / REQUEST ACCEPT a / REQUEST LIST 0
+LOGIN ADD u other u@example.org / LOGIN INVITE u / LOGIN REVOKE u / LOGIN RESTORE u / LOGIN LIST 0
+LOGIN LINK u 0000000000000000000000000000000000000000000000000000000000000000 60
+NOTICE LINK u 0000000000000000000000000000000000000000000000000000000000000000 u@example.org
 NOTICE FAILING 0 / FOLLOWER SET tls OWNER a / NOTICE PAYMENTS 0 p
 MONEY PAGE p 0 / PLAN SHOW 2026-01 / MONEY BOOK / MONEY PAYOUT p / MONEY APPROVE p a / {export}
 MONEY RECONCILE DEBIT a {payment} / MONEY RETURN {payment} a / MONEY CONFIRM {payment} a

@@ -275,8 +275,8 @@ routes:
   /cluster: The cluster's members, load and recent problems.
   /f/{id}: The page of one service.
   /o/{owner}: >-
-    The [page of one owner](../guides/owners.md#the-owners-page), by their id or name. Users also need
-    `PERIOD SHARES`. That owner's login needs only `FLEET LIST`.
+    The [page of one owner](../guides/owners.md#the-owners-page), by their id or name.
+    That owner's login needs only `FLEET LIST`.
   /o/{owner}/{payout}: The owner's statement of a period's payout, for the same users.
   /public: The [public status page](../guides/status-page.md). Returns 404 unless `web.public` is true.
   /static/{file}: The scripts and styles of the pages.
@@ -620,6 +620,44 @@ commands:
       page: >-
         (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email`, `account` and `account_changed_at`,
         and since rules version 10 `holder`, `street`, `building`, `postcode`, `town` and `country`, and `edits` as in `FLEET LIST`
+    errors: *invalid
+
+  LOGIN ADD:
+    notes: >-
+      The `LOGIN` commands manage [logins to the pages](../guides/logins.md), and also work without a users file. Those that
+      grant or revoke access also require the permission for `ACL SETUSER`.
+    arguments:
+      role: "`operator`, `treasurer`, `owner` or `other`. It is only a label, but operators get the mails about requests."
+      email: The address for login links. Empty for an owner, whose address `OWNER SET` changes.
+    reply: OK
+    errors: &login_errors
+      ERR: An argument is invalid, or the user is revoked.
+  LOGIN INVITE:
+    reply: mailed
+    fields:
+      mailed: (integer) 1, or 0 if the user is revoked, has no address, or was mailed a link that is still valid
+    errors: *invalid
+  LOGIN LINK:
+    arguments:
+      hash: &link_hash The SHA-256 of the secret in the link `/login/USER/SECRET`, in hexadecimal.
+      seconds: How long the link is valid, up to 86400.
+    reply: OK
+    errors: *login_errors
+  LOGIN REVOKE:
+    notes: The user's passwords and address are removed. A user of the users file is only logged out, and loses its address.
+    reply: OK
+    errors: *invalid
+  LOGIN RESTORE:
+    reply: OK
+    errors: *invalid
+  LOGIN LIST:
+    arguments:
+      cursor: *json_cursor
+    reply: page
+    fields:
+      page: >-
+        (string) JSON with `cursor`, `mailing` (whether `notify` runs with a mail server) and `logins`. Each login has `user`,
+        `name`, `role`, `email`, `state` (`active`, `revoked`, or `none` for an owner without a user), `invited` and `logged_in_at`
     errors: *invalid
 
   REWARD BALANCE:
@@ -1186,6 +1224,14 @@ commands:
       stored: (integer) 1 if the marks were stored; 0 if another notifier has taken the lease
     errors:
       ERR: An argument is invalid, or there would be [too many marks](limits.md#notifications).
+  NOTICE LINK:
+    notes: The permission for `NOTICE MARK` includes this command.
+    arguments:
+      hash: *link_hash
+    reply: stored
+    fields:
+      stored: (integer) 1 if the link is valid; 0 if none was requested, or the user or the address has changed since
+    errors: *invalid
   NOTICE MARKS:
     arguments:
       cursor: *cursor
@@ -2124,6 +2170,7 @@ since:
     FOLLOWER OUTAGES, MONEY ENTRIES, NOTICE CONTEXT, REQUEST ACCEPT, REQUEST ACCOUNT, REQUEST DISPUTE, REQUEST HELP,
     REQUEST LIST, REQUEST REJECT, REQUEST URL, REQUEST WITHDRAW,
     FLEET POST, FLEET POSTS, FLEET TESTALL, FLEET UNPOST,
+    LOGIN ADD, LOGIN HELP, LOGIN INVITE, LOGIN LINK, LOGIN LIST, LOGIN RESTORE, LOGIN REVOKE, NOTICE LINK,
     MONEY ADJUST, MONEY APPROVE, MONEY BALANCES, MONEY BOOK, MONEY CONFIRM, MONEY EXPORT, MONEY FIND, MONEY HELP,
     MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,

@@ -15,7 +15,9 @@ from docs.generate.fields import (
     types_of,
 )
 from docs.generate.markdown import Blocks, code, link, listed, sentence, table
-from super_node.web.site import ANY_USER, needed
+from super_node.web.app import route_of
+from super_node.web.routes import PUBLIC, Needs
+from super_node.web.views import ROUTES
 
 BASE: str = OPENAPI["servers"][0]["url"]
 OPERATIONS: dict[str, Tree] = {BASE + path: each["get"] for path, each in OPENAPI["paths"].items()}
@@ -23,8 +25,9 @@ OPERATIONS: dict[str, Tree] = {BASE + path: each["get"] for path, each in OPENAP
 _INTRODUCTION = """\
 # HTTP API reference
 
-Every node serves these routes on its `http_port`, with HTTPS if `security.client_tls` is set. All routes are
-read-only: any method other than GET and HEAD returns 405. Requests have [limits](limits.md#http).
+Every node serves these routes on its `http_port`, with HTTPS if `security.client_tls` is set. Except for the
+[pages with forms](#pages-with-forms), they are read-only: any method other than GET and HEAD returns 405.
+Requests have [limits](limits.md#http).
 
 ```sh
 curl http://127.0.0.1:7301/api/v1/followers/node-1
@@ -41,6 +44,12 @@ Without a users file, the routes that list a permission require the `Host` heade
 `localhost`, a node's host name or the host of `web.url`, and return 421 otherwise. This prevents DNS
 rebinding. A reverse proxy must send one of these as `Host`."""
 
+_FORMS = """\
+## Pages with forms
+
+These pages are for browsers, and their fields are not an API. Each one that lists a permission requires a
+[login](../guides/logins.md), even without a users file. Every POST requires the CSRF token of its form."""
+
 
 def page() -> Blocks:
     yield _INTRODUCTION
@@ -52,6 +61,12 @@ def page() -> Blocks:
     ]
     yield table(("Path", "Description", "Permission"), rows)
     yield _AUTHENTICATION
+    yield _FORMS
+    forms = [each for routes in ROUTES.values() for each in routes if not each.dashboard]
+    yield table(
+        ("Path", "Methods", "Permission", "An owner's login"),
+        ((code(it.rule), ", ".join(it.methods), _needed(it.needs), _for_owner(it.needs)) for it in forms),
+    )
     yield "## GET /status"
     yield "Returns this node's local state as JSON, with or without a leader. Log indexes begin at 1."
     yield field_table(of_entry(DATA["shared"]["status"]))
@@ -107,7 +122,12 @@ def _collapsed(fields: Fields) -> Fields:
 
 
 def _permission(path: str) -> str:
-    words = needed(path)
-    if words == ANY_USER:
-        return "any user"
-    return code(b" ".join(words).decode()) if words else "none"
+    return _needed(route_of(path)[0].needs)
+
+
+def _needed(needs: Needs) -> str:
+    return "none" if needs is PUBLIC else ", ".join(map(code, needs.commands)) or "any user"
+
+
+def _for_owner(needs: Needs) -> str:
+    return "yes" if needs is PUBLIC else "no" if needs.owner is None else "its own"

@@ -47,7 +47,7 @@ from super_node.ledger.measurement import (
 )
 from super_node.ledger.money import book_commands, periods, plan_commands, plans
 from super_node.ledger.notification import announcement_commands, announcements, notice_commands, notices
-from super_node.machine import scripts, sessions, strings, users
+from super_node.machine import logins, scripts, sessions, strings, users
 from super_node.notify import mail_servers, messages, notifier
 from super_node.pay import bank_replies, paypal, safe, sepa
 from super_node.raft.worker import admin, forwarding, relay
@@ -55,7 +55,8 @@ from super_node.security import pem, rights
 from super_node.security import users as users_file
 from super_node.settings import files
 from super_node.tables import cells, reader, xlsx
-from super_node.web import api, earnings, fleet_view, public, server
+from super_node.web import app, earnings, fleet_view, forms, gate, history, jobs, lanes, pages, public, server
+from super_node.web.views import api, login
 
 _INTRODUCTION = """\
 # Limits reference
@@ -399,6 +400,25 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             "The client is disconnected",
         ),
     ],
+    "Logins": [
+        (
+            "Validity of a login link",
+            _time(logins.LINK_S),
+            "Request another. `login-link --valid` extends it",
+        ),
+        ("Length of a session", _time(logins.SESSION_S), "Log in again"),
+        ("Unused links of a user", logins.MOST_LINKS, "The oldest stops working"),
+        ("Sessions of a user", logins.MOST_SESSIONS, "The oldest ends"),
+        (f"Mailed links for a user in {_time(logins.LINK_S)}", logins.MOST_MAILS, "No mail is sent"),
+        (
+            "Wrong passwords on the login page, or requests for a link, in a minute on one node",
+            f"{login.OF_CLIENT} from a client, and {login.OF_PEER} through one proxy",
+            "Status 429",
+        ),
+        ("Requests for a link from all clients, in a minute on one node", login.MAILS_OF_ALL, "Status 429"),
+        ("Forms of a user in a minute on one node", gate.FORMS_A_MINUTE, "Status 429"),
+        ("Completed forms that are remembered for a user", logins.MOST_FORMS, "The oldest is forgotten"),
+    ],
     "HTTP": [
         (
             "Connections to one node",
@@ -406,18 +426,24 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             "The connection that has been without a response for longest is closed",
         ),
         (
-            "Time for a request, or between two requests",
+            f"Time for a request, between two requests, or for {_size(server.PROGRESS_BYTES)} of a file",
             _time(server.DEADLINE_S),
             "The connection is closed",
         ),
         ("Request line and headers", _size(server.MAX_HEAD_BYTES), "Status 431 if they are still incomplete"),
         (
             f"Request body. Each chunk counts as at least {_size(server.LEAST_CHUNK_BYTES)}",
-            _size(server.MAX_BODY_BYTES),
+            _size(pages.MAX_BODY_BYTES),
             "Status 413",
         ),
+        ("Request body with an upload, after a login", _size(pages.MAX_UPLOAD_BYTES), "Status 413"),
+        ("Uploaded file", _size(forms.MAX_FILE_BYTES), "The form is refused"),
+        ("Uploads in progress on one node", server.MAX_UPLOADS, "Status 503"),
+        ("Requests in progress on one node", app.MOST_REQUESTS, "Status 503, except for `/health/`"),
+        ("Imports, payouts and other long work on one node", lanes.MOST_SLOW, "Further work waits"),
+        ("Time for which the result of long work is kept", _time(jobs.KEPT_S), "Open the page again"),
         ("Rows on a page of the API", api.MOST, "Status 400"),
-        ("Followers in a downloaded report", api.MOST_LINES, "Status 400. Use `super-node rewards`"),
+        ("Followers in a downloaded report", history.MOST_LINES, "Status 400. Use `super-node rewards`"),
         (
             "Services in the dashboard's table",
             f"{fleet_view.MOST_PAGES} pages of {fleet_view.PAGE}",

@@ -34,6 +34,7 @@ from super_node.commands import (
     Words,
     lookup,
 )
+from super_node.machine.logins import FROM_PAGES
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import (
     MAX_NAME_BYTES,
@@ -437,6 +438,8 @@ def may_be_logged(words: Words, rules: int = NEWEST) -> bool:
     if words[:1] == [b"~BY"]:
         is_plain = words[3:4] not in ([b"~AS"], [b"~BY"])
         return rules >= INTERNAL[b"~BY"].rules and is_plain and may_be_logged(words[3:], rules)
+    if words and words[0] in FROM_PAGES:
+        return rules >= INTERNAL[words[0]].rules
     found = lookup(words)
     if not isinstance(found, Command) or found.kind not in (READ, WRITE) or found.rules > rules:
         return False

@@ -201,8 +201,7 @@ class Applier:
         """Apply committed entries, answer their requests and tell their news, up to the turn's bounds.
         Returns whether more is left."""
         machine, inflight, commands = self._machine, self._proposals.inflight, 0
-        followed = self._users.of_cluster
-        if followed is not None and followed is not machine.users.lines:  # a snapshot was installed
+        if self._users.replicated is not machine.users.lines:  # a snapshot was installed
             self._users.follow(machine.users.lines)
         while machine.applied_index < self._state.commit_index and commands < COMMANDS_PER_TURN:
             if not inflight or inflight[0].index > machine.applied_index + 1:

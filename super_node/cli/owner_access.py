@@ -11,13 +11,13 @@ from msgspec.structs import replace
 from super_node.cli.follower_access import Login, add_output_options, give_access
 from super_node.cli.options import add_config
 from super_node.follower.access_file import Access
+from super_node.ledger.enrollment.logins import OWNER_PREFIX
 from super_node.operations.fleet.roster import read_roster
+from super_node.operations.people import owner_rules
 from super_node.remote.cluster import ClusterClient
 from super_node.settings import ConfigError
 
 _COMMAND = "owner-access"
-# No channels: a pattern cannot name an owner's followers.
-_RULES = ("+@connection", "+@followers", "+@rewards", "+once", "+fleet|list", "+fleet|audit", "+owner|list")
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -45,5 +45,5 @@ def _logins(options: argparse.Namespace, cluster: ClusterClient, shared: Access)
     owners = roster.owners if options.all else {each.id: each for each in map(roster.owner, options.names)}
     for owner in owners.values():
         page = f"{shared.page.removesuffix('f/')}o/{owner.id}"
-        access = replace(shared, user=f"owner.{owner.id}", owner=owner.name, page=page)
-        yield Login(owner.name, access, ["on", f"~owner:{owner.id}", *_RULES])
+        access = replace(shared, user=OWNER_PREFIX + owner.id, owner=owner.name, page=page)
+        yield Login(owner.name, access, owner_rules(owner.id))

@@ -1,7 +1,7 @@
 """Tells the ledger who sends a command, for the audit trail, an admin's removal and an owner's login.
 
 The node wraps such a command as `~BY user role COMMAND…`, or as `~FOR …` in a request that only reads. A node
-without a users file wraps nothing, and the ledger then records the user `default`.
+without a users file wraps only the commands from its pages, and the ledger records the others as `default`.
 
 Owner: the worker.
 """
@@ -11,6 +11,7 @@ from __future__ import annotations
 from super_node.clients.connection import Connection
 from super_node.commands import COMMANDS, READ, WRITE, Command, Reach, Words, lookup
 from super_node.ledger.state import ADMIN, IN_BROWSER, OWNER, USER, Ledger
+from super_node.machine.logins import Directory
 from super_node.machine.users import UserTable
 from super_node.runtime.rules import Rules
 from super_node.security.users import User
@@ -18,7 +19,7 @@ from super_node.security.users import User
 
 def concerns_ledger(connection: Connection, found: Command, words: Words) -> bool:
     """Whether the ledger should know this command's user."""
-    if not connection.server.users.digest:
+    if not connection.server.users.digest and not connection.user.mark:
         return False
     if connection.queue is not None:
         inner = [lookup(each) for each in connection.queue.commands] if found.name == b"EXEC" else []
@@ -30,7 +31,11 @@ def concerns_ledger(connection: Connection, found: Command, words: Words) -> boo
 def _needs_user(user: User, found: Command) -> bool:
     if user.owner and found.on is Ledger and found.kind in (READ, WRITE):
         return True
-    return found.kind is WRITE and found.on in (Ledger, UserTable) and found.name != b"FOLLOWER REPORT"
+    return (
+        found.kind is WRITE
+        and found.on in (Ledger, UserTable, Directory)
+        and found.name != b"FOLLOWER REPORT"
+    )
 
 
 def may_be_behind(connection: Connection, found: Command, words: Words) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from super_node.checks.jsonpath import compile_path
 from super_node.clients import accounts
 from super_node.clients.connection import Connection
-from super_node.commands import Command, Error, Reach, RefusedError, Words, lookup
+from super_node.commands import COMMANDS, Command, Error, Reach, RefusedError, Words, lookup
 from super_node.ledger.enrollment import owner_commands, roster
 from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.check_types import MOST_WORDS_8, Check, parse_check, parse_check_8
@@ -104,7 +104,19 @@ def _fleet_announce(_connection: Connection, words: Words) -> Error | None:
     return None
 
 
+def _login(connection: Connection, words: Words) -> Error | None:
+    """Whoever hands out logins can become any user, so `+@all -acl` must not permit it."""
+    if denied := connection.user.refusal(COMMANDS[b"ACL SETUSER"], words):
+        return denied
+    if words[5:] and words[2].decode("latin-1") in connection.server.users.by_name:
+        return Error(f"ERR the user {words[2].decode()} already exists in the users file")
+    if any(rule.startswith((b">", b"<")) for rule in words[5:]):  # it must not reach the log
+        return Error("ERR LOGIN ADD takes no password: use ACL SETUSER")
+    return None
+
+
 _VERIFIERS: dict[bytes, Callable[[Connection, Words], Error | None]] = {
+    **dict.fromkeys((b"LOGIN ADD", b"LOGIN LINK", b"LOGIN REVOKE", b"LOGIN RESTORE"), _login),
     b"FOLLOWER CHECK": _follower_check,
     b"FOLLOWER SET": _follower_set,
     b"OWNER SET": _owner_set,

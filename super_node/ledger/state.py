@@ -22,6 +22,7 @@ from super_node.ledger.enrollment.followers import (
     Follower,
     Followers,
 )
+from super_node.ledger.enrollment.logins import Login, Logins
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.requests import Request, Requests
 from super_node.ledger.enrollment.terms import AllTerms, AwayRules, Terms, Window, audited
@@ -139,6 +140,8 @@ REPLICATED: dict[str, Any] = {
     "requests.by_id": dict[str, Request],
     "edits.by_subject": dict[str, tuple[Edit, ...]],
     "announcements.by_id": dict[str, Announcement],
+    "logins.by_user": dict[str, Login],
+    "logins.in_use": Annotated[bool, Rules.LOGINS],
     "plans.changes": list[PlanChange],
     "plans.files": dict[str, PlanFile],
     "books.journal": list[Transaction],
@@ -229,6 +232,7 @@ class Ledger:
         self.terms = AllTerms()
         self.owners: dict[str, Owner] = {}  # by id, for ever
         self.requests = Requests()
+        self.logins = Logins()
         self.audit_trail = AuditTrail()
         self.edits = Edits()
         self.announcements = Announcements()

@@ -43,6 +43,7 @@ from super_node.ledger.state import IN_BROWSER, UNNAMED, Actor, Context, Ledger
 from super_node.ledger.state import InvariantError as InvariantError  # Machine.digest raises it
 from super_node.ledger.views import pages  # noqa: F401
 from super_node.machine import keyspace, script_table, snapshot  # noqa: F401  # keyspace describes commands
+from super_node.machine.logins import Directory
 from super_node.machine.sessions import (
     SessionTable,
     batch_fingerprint,
@@ -52,7 +53,7 @@ from super_node.machine.sessions import (
     session_and_number,
 )
 from super_node.machine.strings import LONGEST_VALUE, KeyValue
-from super_node.machine.users import CHANGED, UserTable, audited_change
+from super_node.machine.users import CHANGED, UserTable
 from super_node.runtime.rules import FIRST, NEWEST, OtherReleaseError, Rules
 from super_node.security.rights import mark_of
 
@@ -128,6 +129,8 @@ class Machine:
                 function = partial(self._with_ledger, each)
             elif each.on is UserTable:
                 function = partial(self._with_users, each)
+            elif each.on is Directory:
+                function = partial(self._with_directory, each)
             else:
                 function = MethodType(each.function, self.kv if each.on is KeyValue else self)
             writes = each.kind is WRITE
@@ -157,8 +160,15 @@ class Machine:
         before = {name: lines.get(name) for name in (each.decode("latin-1") for each in names)}
         reply: Reply = found.function(self.users, words)
         for name, line in before.items():
-            if line != lines.get(name):
-                self.ledger.audit(self.context(), "user", *audited_change(name, line, lines.get(name)))
+            self.directory().note_change(name, line)
+        return reply
+
+    def directory(self) -> Directory:
+        """Return what the commands about logins work on."""
+        return Directory(self.ledger, self.users, self.context())
+
+    def _with_directory(self, found: Command, words: Words) -> Reply:
+        reply: Reply = found.function(self.directory(), words)
         return reply
 
     def run_as(self, words: Words, *, logged: bool) -> Reply:
@@ -439,6 +449,8 @@ def raise_rules(machine: Machine, words: Words) -> Reply:
     before, machine.rules = machine.rules, max(machine.rules, version)
     if before < Rules.BOOKS <= version:
         booking.catch_up(machine.ledger, machine.context())
+    if before < Rules.LOGINS <= version:
+        machine.directory().remember_deleted_owners()
     return OK
 
 

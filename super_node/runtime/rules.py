@@ -51,6 +51,8 @@ class Rules(IntEnum):
 
     BOOKS = 10  # the books of money, replicated pay plans, and each period's groups and excused time
 
+    LOGINS = 10  # login links and sessions for the pages
+
     PAYEE_DETAILS = 10  # an owner has an account holder and a postal address
 
     REQUESTS = 10  # owners' disputes and proposals; the first failed probe of each outage is kept

@@ -404,6 +404,7 @@ class Users:
         self.default, self.stranger = _stranger(), _stranger()
         self.by_name: dict[str, User] = {}
         self.of_cluster: Mapping[str, str] | None = None
+        self.replicated: Mapping[str, str] = {}  # the same, also where they do not count
         self._in_use: WeakValueDictionary[str, User] = WeakValueDictionary()  # of the cluster's
         self._in_use_lock = threading.Lock()
         self._path = path
@@ -444,11 +445,14 @@ class Users:
         changed.update(revoked.pop().name for _ in _with_pauses(range(len(revoked))))
         return _sorted_with_pauses(changed)
 
-    def named(self, name: str) -> User | None:
-        """The user of that name, also one that is off."""
+    def named(self, name: str, *, for_pages: bool = False) -> User | None:
+        """The user of that name, also one that is off. for_pages: count the cluster's users even without a
+        users file, because the pages change nothing without a login."""
+        if self.of_cluster is None and not for_pages:
+            return self.by_name.get(name)
         with self._in_use_lock:
             user = self.by_name.get(name) or self._in_use.get(name)
-            if user is None and self.of_cluster is not None and (stored := self.of_cluster.get(name)):
+            if user is None and (stored := self.replicated.get(name)):
                 user = self._in_use[name] = User([name], f"{name}:".encode(), stored=stored)
             return user
 
@@ -464,15 +468,14 @@ class Users:
 
     def follow(self, lines: Mapping[str, str], changed: Iterable[str] | None = None) -> None:
         """The worker hands over the cluster's users. changed: the names to check again; None: all."""
-        if self._path is not None:
-            self.of_cluster = lines
-            if self._revoke_changed(changed):
-                for tell in self.on_change:
-                    tell()
+        self.replicated, self.of_cluster = lines, None if self._path is None else lines
+        if self._revoke_changed(changed):
+            for tell in self.on_change:
+                tell()
 
     def _revoke_changed(self, names: Iterable[str] | None) -> bool:
         """Of the cluster's users that are in use. Returns whether there were any."""
-        lines, found = self.of_cluster or {}, False
+        lines, found = self.replicated, False
         with self._in_use_lock:
             for name in list(self._in_use) if names is None else names:
                 user = self._in_use.get(name)

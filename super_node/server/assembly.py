@@ -36,6 +36,7 @@ from super_node.server.reload import CertificateWatch
 from super_node.settings import Member
 from super_node.web.metrics import Metrics
 from super_node.web.server import HttpServer
+from super_node.web.site import Site
 
 log = logging.getLogger(__name__)
 
@@ -213,22 +214,20 @@ class Assembly:
             self._traffic,
             lambda: node.fleet.board.latest,
         )
-        return HttpServer(
+        site = Site(
             node.status,
-            self._host,
-            node.member.http_port,
-            node.on_fatal,
-            submit=node.submit,
-            asker_for=self.clients.asker_for,
-            meter=node.meter,
-            metrics=metrics.page,
-            users=node.users,
-            certificates=self._client_certificates,
-            records=records,
+            node.meter,
+            node.users,
+            metrics.page,
+            records,
+            node.settings,
+            node.submit,
+            self.clients.asker_for,
             board=lambda: node.fleet.board.latest,
-            web=node.settings.web,
-            payouts=node.settings.payouts,
+            has_logins=lambda: node.parts.machine.ledger.logins.in_use,
         )
+        port = node.member.http_port
+        return HttpServer(site, self._host, port, node.on_fatal, certificates=self._client_certificates)
 
     def _traffic(self) -> dict[int, tuple[int, int]]:
         statistics = self.network.peers.statistics()

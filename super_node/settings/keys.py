@@ -38,12 +38,18 @@ Reference = Annotated[
         description="a URL without a password, such as https://example.org/ or tcp://192.0.2.1:53",
     ),
 ]
-# The pages link to each other by absolute paths, so they cannot be served below a path.
 WebUrl = Annotated[
     str,
     Meta(
-        pattern=rf"^(?i:https?)://{_HOST}/?\Z",
-        description="a URL without a path or a password, such as https://fleet.example.org",
+        pattern=rf"^(?i:https?)://{_HOST}(/[A-Za-z0-9_~-][A-Za-z0-9._~-]*)*/?\Z",
+        description="a URL without a query or a password, such as https://fleet.example.org",
+    ),
+]
+Origin = Annotated[
+    str,
+    Meta(
+        pattern=rf"^((?i:https?)://{_HOST}/?|\*)\Z",
+        description="a URL without a path, such as https://example.org, or * for every site",
     ),
 ]
 # Numbers that never pass through a float. settings/amounts.py reads them.
@@ -272,10 +278,14 @@ class LimitSettings(Section, frozen=True):
 
 
 class WebSettings(Section, frozen=True):
-    """`web`: the address of the pages, and the public status page. A loaded `url` has no trailing slash."""
+    """`web`: the pages' address, appearance and audience. A loaded `url` has no trailing slash."""
 
     url: WebUrl | None = None
     public: bool = False
+    title: Text | None = None
+    contact: Text | None = None
+    logo: str | None = None
+    embed: Annotated[tuple[Origin, ...], Meta(max_length=32)] = ()
 
 
 class NotifySettings(Section, frozen=True):

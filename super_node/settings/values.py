@@ -29,6 +29,7 @@ _SECRETS = ("database.uri", "security.login.secret", "notify.mail_server")
 _PATHS = (
     "storage.data_dir",
     "checks.ca",
+    "web.logo",
     "security.users_file",
     "security.tls.cert",
     "security.tls.key",

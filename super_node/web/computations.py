@@ -12,53 +12,21 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass, field
-from queue import Empty, SimpleQueue
 from typing import Any, Generic, TypeVar
 
-from super_node.clients.request import BUSY, Request
-from super_node.commands import Error, RefusedError
-from super_node.runtime.asking import OldRulesError, is_unknown_command
-from super_node.web import api
+from super_node.commands import RefusedError
 from super_node.web.boards import MIN_FRESH_S, REST
-from super_node.web.pages import Later, Page, decoded, refusal
+from super_node.web.lanes import aside
+from super_node.web.pages import Page, PageError, refusal
 
 PATIENCE_S = 7.0  # of a request; the computation continues, and a later request gets its result
 BURST_CPU_S = 10.0  # what computations may cost before they are limited to 1 ÷ REST of the time
 MAX_FAILED_S = 10.0  # for which a failure is reused
-_REPLY_S = 10.0
 _UNFINISHED = "BUSY this node is still computing the page: try again"
 _TOO_MANY = "BUSY this node has computed too many other pages: try again in a few minutes"
 
 _Result = TypeVar("_Result")
 log = logging.getLogger(__name__)
-
-
-class _TooOldError(RefusedError, OldRulesError):
-    """A refusal that the readers in pay/ can do without, as they do on a client's connection."""
-
-
-class WorkerAsker:
-    """An Asker (runtime/asking.py) for results that all users share, on a thread that may wait.
-
-    It reads everything and changes nothing. To act for a user, see HttpServer.asker_for."""
-
-    def __init__(self, submit: Callable[[Request], bool]) -> None:
-        self._submit = submit
-
-    def ask(self, *command: str) -> Any:
-        """Return the reply to a read. Raises RefusedError."""
-        replies: SimpleQueue[list[bytes]] = SimpleQueue()
-        if not self._submit(Request([[word.encode() for word in command]], False, 3, replies.put)):
-            raise RefusedError(BUSY)
-        try:
-            reply = decoded(replies.get(timeout=_REPLY_S)[0])
-        except Empty:
-            raise RefusedError(api.LATE) from None
-        if isinstance(reply, Error) and is_unknown_command(reply.removeprefix("ERR ")):
-            raise _TooOldError(reply)
-        if isinstance(reply, Error):
-            raise RefusedError(reply)
-        return reply
 
 
 @dataclass
@@ -68,7 +36,7 @@ class _Entry:
 
 
 class Computations(Generic[_Result]):
-    """Keeps the results for the last `size` keys. Owned by the HTTP thread.
+    """Keeps the results for the last `size` keys. Any thread may use it.
 
     A result is reused for REST times the CPU time that the node used meanwhile, which includes the worker's
     part. Computations that share the lock `alone` run one at a time."""
@@ -85,27 +53,27 @@ class Computations(Generic[_Result]):
         self._alone, self._size, self._min_fresh_s = alone, size, min_fresh_s
         self._clock, self._cpu_clock = clock, cpu_clock
         self._entries: dict[str, _Entry] = {}  # the least recently used comes first
+        self._lock = threading.Lock()
         self._rested_at_s = 0.0  # when all computations so far will have had their rest
 
-    def with_result(
-        self, key: str, compute: Callable[[], _Result], page: Callable[[_Result], Page | Later]
-    ) -> Page | Later:
-        """Return page(result), after compute() unless a recent result exists. compute may raise
-        RefusedError."""
-        entry = self._entries.get(key)
-        if entry is None or entry.fresh_until_s <= self._clock():
-            entry = self._start(key, compute) or entry
-        if entry is None:
-            return refusal(_TOO_MANY)
-        self._entries.pop(key, None)
-        self._entries[key] = entry
-
-        def show(replies: list[Any]) -> Page | Later:
-            return replies[0] if isinstance(replies[0], Page) else page(replies[0])
-
-        if entry.future.done():
-            return show([entry.future.result()])
-        return Later([], show, lambda: refusal(_UNFINISHED), PATIENCE_S, future=entry.future)
+    def result(self, key: str, compute: Callable[[], _Result], patience_s: float = PATIENCE_S) -> _Result:
+        """Return a recent result, or that of compute(), which may raise RefusedError. Raises PageError."""
+        with self._lock:
+            entry = self._entries.get(key)
+            if entry is None or entry.fresh_until_s <= self._clock():
+                entry = self._start(key, compute) or entry
+            if entry is None:
+                raise PageError(refusal(_TOO_MANY))
+            self._entries.pop(key, None)
+            self._entries[key] = entry
+        try:
+            with aside():
+                result: _Result | Page = entry.future.result(patience_s)
+        except TimeoutError:
+            result = refusal(_UNFINISHED)
+        if isinstance(result, Page):
+            raise PageError(result)
+        return result
 
     def _start(self, key: str, compute: Callable[[], _Result]) -> _Entry | None:
         """Return None if the node cannot afford another computation now."""

@@ -82,7 +82,7 @@ def has_statements(payout: Payout) -> bool:
 
 
 class Earnings:
-    """All owners' figures at one moment. Only the HTTP thread uses them once they are read."""
+    """All owners' figures at one moment. Once they are read, only the shared lane uses them."""
 
     def __init__(self, cluster: Asker, board: Board, past: list[_Past], steps: Sequence[Fraction]) -> None:
         self._at = round(1000 * time.time())

@@ -9,6 +9,8 @@ from functools import cached_property, lru_cache
 from heapq import nlargest, nsmallest
 from typing import Any, NamedTuple
 
+from anyascii import anyascii
+
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.views.board import RETIRED, Board, Row, Summary
@@ -16,7 +18,7 @@ from super_node.pay.plan import thresholds
 from super_node.status import NodeStatus
 from super_node.web.boards import Boards
 from super_node.web.overview import cluster_troubles, is_measuring
-from super_node.web.pages import Later, Page, json_page, number
+from super_node.web.pages import Page, json_page, number
 
 PAGE = 100  # rows
 MOST_PAGES = 200  # a deeper page would mean one long sort, in which no other thread runs
@@ -34,6 +36,11 @@ _DIGITS = re.compile(r"[0-9]+")
 def naturally(text: str) -> str | None:
     """Return a key that sorts web-9 before web-10."""
     return _DIGITS.sub(lambda digits: digits[0].zfill(20), text.casefold()) or None
+
+
+def searchable(text: str) -> str:
+    """Return the text without case and accents, so that "muller" finds "Müller"."""
+    return (text if text.isascii() else anyascii(text)).lower()
 
 
 def newest_outages(rows: Sequence[Row]) -> list[Row]:
@@ -81,8 +88,8 @@ class Query(NamedTuple):
 
 
 class FleetView:
-    """Owned by the HTTP thread. steps: the thresholds of uptime in config.yaml, for a period without a
-    plan."""
+    """Use it in the shared lane (web/lanes.py). steps: the thresholds of uptime in config.yaml, for a
+    period without a plan."""
 
     def __init__(
         self, boards: Boards, status: Callable[[], NodeStatus], steps: tuple[Fraction, ...] = ()
@@ -95,7 +102,7 @@ class FleetView:
         self._scope = lru_cache(_KEPT)(_scope_of)
         self._result = lru_cache(_KEPT)(_result)
 
-    def answer(self, given: dict[str, str], own: str) -> Page | Later:
+    def answer(self, given: dict[str, str], own: str) -> Page:
         """Return the page for these parameters. own: the owner whose login asks, or "". Raises
         RefusedError."""
         query = Query.of(given)
@@ -103,7 +110,7 @@ class FleetView:
             raise RefusedError("NOPERM this login has access only to its owner's services")
         if own:
             query = query._replace(owner=own, scope="owner")
-        return self._boards.with_board(lambda board: self._page(board, query, for_owner=bool(own)))
+        return self._page(self._boards.recent(), query, for_owner=bool(own))
 
     def _page(self, board: Board, query: Query, *, for_owner: bool) -> Page:
         if board is not self._board:

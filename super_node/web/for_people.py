@@ -2,44 +2,48 @@
 
 from __future__ import annotations
 
-from html import escape
+from flask import Response, redirect, render_template, request, url_for
+from werkzeug import Response as BaseResponse
 
-from super_node.web.pages import Later, Page
+from super_node.web.forms import sentence
+from super_node.web.pages import HTML
+from super_node.web.visit import visit
 
-_FOR_PROGRAMS = ("/api/", "/health/", "/static/", "/status", "/metrics")
+_CHALLENGE = ("WWW-Authenticate", 'Basic realm="super node", charset="UTF-8"')
 _EXPLANATIONS = {
-    401: ("Please log in", "Reload this page, and enter the user and password from your access file."),
+    401: ("Please log in", "This page requires a login."),
     403: ("You do not have access to this page", "Your login gives access only to your own pages."),
     404: ("There is no such page", "Check the address. The service or the owner may have another id."),
     421: ("Unknown address", "Use a node's address, or set web.url in config.yaml to this one."),
-    503: ("The cluster is unavailable", "It has no leader, or is busy. This page reloads itself."),
+    503: ("The cluster is unavailable", "It has no leader, or is busy."),
 }
-_OTHER = ("This page cannot be shown", "Check the address. If it is right, the node's log has the cause.")
 _RELOAD_S = 10
-_SCRIPT = b'<script type="module" src="/static/frame.js"></script>'
 
 
-def is_asked_by_person(target: str, accept: str) -> bool:
-    """Return whether a browser opens a page. Some HTTP libraries accept HTML too, so the path counts."""
-    return "text/html" in accept and not target.startswith(_FOR_PROGRAMS)
+def explained(response: Response) -> BaseResponse:
+    """Return the response, with a refusal as HTML if a person has asked."""
+    code = response.status_code
+    if code == 401:
+        if not _uses_login_page():
+            response.headers.set(*_CHALLENGE)
+        elif visit.is_person and request.method != "POST":
+            return redirect(url_for("login.log_in", next=visit.url), 303)
+    if code < 400 or response.content_type == HTML or not visit.is_person:
+        return response
+    cause = sentence(response.json["error"]) if response.json else "The node's log has the cause."
+    title, advice = _EXPLANATIONS.get(code, ("That did not work", cause))
+    if code == 503 and request.method != "POST":
+        response.headers["Refresh"] = str(_RELOAD_S)
+    response.data = render_template("refused.html", code=code, heading=title, advice=advice)
+    response.content_type = HTML
+    return response
 
 
-def explained(page: Page | Later, template: Page, *, links: bool) -> Page | Later:
-    """Return the page, with a refusal as HTML. template: static/refused.html. links: whether to offer the
-    reader's other pages, which makes the browser ask for a login."""
-    if isinstance(page, Later):
-        later = page
-        return later._replace(
-            page=lambda replies: explained(later.page(replies), template, links=links),
-            late=lambda: explained(later.late(), template, links=links),
-        )
-    if page.code < 400 or page.kind == template.kind:
-        return page
-    title, advice = (escape(each).encode() for each in _EXPLANATIONS.get(page.code, _OTHER))
-    body = template.body.replace(b"{title}", title).replace(b"{advice}", advice)
-    if not links or page.code in (401, 421):
-        body = body.replace(_SCRIPT, b"")
-    headers = [*page.headers, *(each for each in template.headers if each[0].endswith("-Policy"))]
-    if page.code == 503:
-        headers.append(("Refresh", str(_RELOAD_S)))
-    return Page(page.code, template.kind, body, tuple(headers))
+def _uses_login_page() -> bool:
+    """Whether to spare a browser its own password dialog. A wall display with a password in its URL depends
+    on the challenge, so an upgrade alone must not remove it."""
+    site, headers = visit.site, visit.http.headers
+    is_browser = headers.keys() & {"sec-fetch-dest", "upgrade-insecure-requests"} or ":" in visit.token
+    is_page = visit.is_person or ":" in visit.token or headers.get("sec-fetch-dest") == "empty"
+    wants_basic = "basic" in request.args
+    return bool(is_browser) and is_page and not wants_basic and (site.has_logins() or not site.users.digest)

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Any
 
 import msgspec
 
-from super_node.commands import Error
+from super_node.commands import RefusedError
 from super_node.ledger.views.board import Board
 from super_node.runtime.formatting import counted
 from super_node.runtime.program import PROGRAM
@@ -27,7 +28,8 @@ from super_node.status import (
     why_not_ready,
 )
 from super_node.status.meter import Meter
-from super_node.web.pages import Later, Page, json_page
+from super_node.web.pages import Page, json_page
+from super_node.web.reader import WorkerAsker
 
 FRESH_S = 1.0
 PATIENCE_S = 0.5  # a worker that hangs: show what it said before
@@ -45,28 +47,26 @@ class Ledger(msgspec.Struct, frozen=True):
 
 
 class Overview:
-    """Owned by the HTTP thread. secure: whether the HTTP ports speak TLS."""
+    """Use it in the shared lane (web/lanes.py). secure: whether the HTTP ports speak TLS."""
 
-    def __init__(self, status: Callable[[], NodeStatus], meter: Meter, *, secure: bool = False) -> None:
+    def __init__(
+        self, status: Callable[[], NodeStatus], meter: Meter, reader: WorkerAsker, *, secure: bool = False
+    ) -> None:
         self._status = status
         self._meter = meter
+        self._reader = reader
         self._scheme = "https" if secure else "http"
         self._ledger = Ledger()
         self._told_s = 0.0  # when the worker told it, monotonic; 0: never
 
-    def answer(self, since: int) -> Page | Later:
+    def answer(self, since: int) -> Page:
         """The whole overview, with the history from sample `since` on. What the ledger says is no older than
         FRESH_S unless the worker hangs."""
-        if self._told_s and time.monotonic() - self._told_s < FRESH_S:
-            return self._page(since)
-
-        def told(replies: list[Any]) -> Page:
-            if not isinstance(replies[0], Error):  # else the node stops, or has too much to do
-                self._ledger = msgspec.json.decode(replies[0], type=Ledger)
-                self._told_s = time.monotonic()
-            return self._page(since)
-
-        return Later([[b"~LEDGER"]], told, lambda: self._page(since), PATIENCE_S, writes=True)
+        if not self._told_s or time.monotonic() - self._told_s >= FRESH_S:
+            with suppress(RefusedError):  # the node is stopping, or has too much to do
+                reply = self._reader.ask("~LEDGER", patience_s=PATIENCE_S)
+                self._ledger, self._told_s = msgspec.json.decode(reply, type=Ledger), time.monotonic()
+        return self._page(since)
 
     def _page(self, since: int) -> Page:
         status, now_s, ledger, history = self._status(), time.monotonic(), self._ledger, self._meter.history

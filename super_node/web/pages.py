@@ -13,18 +13,22 @@ from concurrent.futures import Future
 from typing import Any, NamedTuple
 from urllib.parse import parse_qsl
 
-import hiredis
 import msgspec
 
-from super_node.commands import Error, RefusedError
+from super_node.commands import RefusedError
 from super_node.status import NodeStatus, why_not_ready
 
 JSON = "application/json"
+HTML = "text/html; charset=utf-8"
 TEXT = "text/plain; charset=utf-8"
 PATHS = ("/", "/status", "/health/live", "/health/ready", "/metrics", "/api/v1/openapi.json")
 MAX_NUMBER = 2**62
-# Longer than a read takes between continents, with retransmissions, and below DEADLINE_S of web/server.py.
-PATIENCE_S = 8.0
+MAX_BODY_BYTES, MAX_UPLOAD_BYTES = 64 << 10, 32 << 20  # of a request; of one to a route that takes files
+# Scripts, styles and pictures of our own, in files of their own; nothing from elsewhere, and no frames.
+POLICY = (
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    "base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
+)
 _CODES = {
     "CLUSTERDOWN": 503,
     "BUSY": 503,
@@ -73,31 +77,25 @@ def page_number(query: str) -> int:
     return number(dict(parse_qsl(query, keep_blank_values=True)), "page", 1, 1)
 
 
-ONLY_READING = json_page({"error": "ERR only GET and HEAD are allowed"}, 405, ("Allow", "GET, HEAD"))
+NOT_FOUND = Page(404, TEXT, f"not found; the paths are {', '.join(PATHS)}\n".encode())
+INTERNAL_ERROR = Page(500, TEXT, b"internal error: see this node's log\n")
+
+
+class PageError(Exception):
+    """Ends a request with this page."""
+
+    def __init__(self, page: Page) -> None:
+        super().__init__(page.code)
+        self.page = page
 
 
 class Later(NamedTuple):
-    """An answer that needs the worker: commands of the client port, and what makes a page of their replies.
+    """An answer that another thread is making. late(): called every patience_s; a page that it returns is
+    sent instead."""
 
-    page(replies): a text is a str, a map a dict, an error a commands.Error; it may ask again. late(): the
-    page if the worker has not answered within patience_s. read: in place of commands, a function that may
-    wait, for MongoDB; it runs on a thread of its own, and what it returns is the one reply.
-    """
-
-    commands: list[list[bytes]]
-    page: Callable[[list[Any]], Page | Later]
-    late: Callable[[], Page | Later]
-    patience_s: float = PATIENCE_S
-    writes: bool = False  # True for a command for the worker itself
-    read: Callable[[], Any] | None = None
-    future: Future[Any] | None = None  # in place of commands: its result is the one reply
-
-
-def decoded(reply: bytes) -> Any:
-    """Decode one RESP3 reply into the values that Later.page receives."""
-    reader = hiredis.Reader(encoding="utf-8", errors="backslashreplace", replyError=Error)  # type: ignore[arg-type]
-    reader.feed(reply)
-    return reader.gets()
+    result: Future[Page]
+    patience_s: float
+    late: Callable[[], Page | None]
 
 
 def answer(path: str, status: NodeStatus, now_monotonic_s: float) -> Page:
@@ -109,7 +107,7 @@ def answer(path: str, status: NodeStatus, now_monotonic_s: float) -> Page:
     if path == "/health/ready":
         reason = why_not_ready(status)
         return Page(200, TEXT, b"ready\n") if reason is None else Page(503, TEXT, f"{reason}\n".encode())
-    return Page(404, TEXT, f"not found; the paths are {', '.join(PATHS)}\n".encode())
+    return NOT_FOUND
 
 
 def fields(status: NodeStatus, now_monotonic_s: float) -> dict[str, Any]:

@@ -26,11 +26,8 @@ from super_node.web.boards import Boards
 from super_node.web.computations import Computations
 from super_node.web.fleet_view import naturally, newest_outages
 from super_node.web.overview import is_measuring
-from super_node.web.pages import Later, Page, json_page, page_number, refusal
+from super_node.web.pages import Page, PageError, json_page
 
-PAGE_PATHS, DATA_PATH = ("/public", "/public/"), "/api/v1/public"
-PATHS = (*PAGE_PATHS, DATA_PATH)
-OFF = refusal("ERR the public status page is off: set web.public in config.yaml", 404)
 PAGE = 100  # services
 DAYS = 90
 OUTAGES = 20  # of each service
@@ -58,7 +55,7 @@ class _Fleet(NamedTuple):
 
 
 class PublicStatus:
-    """Owned by the HTTP thread. records: None is without MongoDB."""
+    """Use it in the shared lane (web/lanes.py). records: None is without MongoDB."""
 
     def __init__(
         self,
@@ -74,15 +71,13 @@ class PublicStatus:
         self._order: list[int] = []
         self._encoded = lru_cache(_KEPT)(self._encode)
 
-    def answer(self, query: str) -> Page | Later:
-        """Return the page that the query asks for."""
-        try:
-            page = page_number(query)
-        except RefusedError as refused:
-            return refusal(refused.error)
-        if self._fleet is not None and self._clock() < self._fleet.fresh_until_s:
-            return self._with_history(self._fleet, page)
-        return self._boards.with_board(lambda board: self._with_history(self._renewed(board), page))
+    def answer(self, page: int) -> Page:
+        """Return the page with this number. Raises RefusedError."""
+        fleet = self._fleet
+        if fleet is None or self._clock() >= fleet.fresh_until_s:
+            fleet = self._renewed(self._boards.recent())
+        page = min(page, fleet.summary["pages"])
+        return self._encoded(page, self._history(fleet, page))
 
     def _renewed(self, board: Board) -> _Fleet:
         fleet = self._fleet
@@ -112,26 +107,15 @@ class PublicStatus:
             self._labels, self._order = labels, sorted(range(len(keys)), key=keys.__getitem__)
         return [rows[place] for place in self._order]
 
-    def _with_history(self, fleet: _Fleet, page: int) -> Page | Later:
-        page = min(page, fleet.summary["pages"])
-        show = partial(self._encoded, page)
+    def _history(self, fleet: _Fleet, page: int) -> _History | None:
         if self._records is None or not fleet.rows:
-            return show(None)
+            return None
         names = [row.id for row in fleet.rows[(page - 1) * PAGE : page * PAGE]]
         read = partial(_read_history, self._records, names, _first_day(fleet.board))
-
-        def unless_refused(found: Page | Later) -> Page | Later:
-            return show(None) if isinstance(found, Page) and found.code != 200 else found
-
-        found = self._histories.with_result(str(page), read, show)
-        if isinstance(found, Page):
-            return unless_refused(found)
-        later = found
-        return later._replace(
-            page=lambda replies: unless_refused(later.page(replies)),
-            late=lambda: show(None),
-            patience_s=HISTORY_PATIENCE_S,
-        )
+        try:
+            return self._histories.result(str(page), read, HISTORY_PATIENCE_S)
+        except PageError:
+            return None
 
     def _encode(self, page: int, history: _History | None) -> Page:
         fleet = self._fleet

@@ -1,8 +1,8 @@
 """HttpServer: the HTTP port of a node, served by one thread.
 
-The thread never waits for the worker: what needs it is answered when its replies are there, and until then
-nothing more is read from that client. So one thread serves all connections, and what a client does not send
-or read costs memory only, which is bounded.
+The thread never waits for a page: web/app.py makes each on another thread, and until then nothing more is
+read from that client. So one thread serves all connections, and what a client does not send or read costs
+memory only, which is bounded.
 """
 
 from __future__ import annotations
@@ -21,51 +21,41 @@ from dataclasses import dataclass
 from email.utils import formatdate
 from functools import partial
 from http import HTTPStatus
-from typing import Any
 
 import h11
 
-from super_node.clients.asker import AskerFor, UserAsker
 from super_node.clients.connection import MOST_WRONG_SECRETS
-from super_node.clients.request import BUSY, Request
-from super_node.commands import INTERNAL, READ, Error, Words, lookup, unwrapped
-from super_node.database.report import Records
-from super_node.ledger.views.board import Board
 from super_node.runtime.sockets import Buffer, Poller, Stream, listen, receive_bytes
 from super_node.security import ports
 from super_node.security.quiet_log import QuietLog
 from super_node.security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
-from super_node.security.users import User, Users
-from super_node.settings import PayoutSettings, WebSettings
-from super_node.status import NodeStatus
-from super_node.status.meter import Meter
-from super_node.web.pages import TEXT, Later, Page, decoded
-from super_node.web.site import Header, Site
+from super_node.web.app import Application
+from super_node.web.pages import MAX_BODY_BYTES, MAX_UPLOAD_BYTES, TEXT, Later, Page, refusal
+from super_node.web.site import Site
+from super_node.web.wsgi import HttpRequest
 
 MAX_CONNECTIONS = 128
 DEADLINE_S = 10.0  # for a request and the reading of its answer, and between two requests
 MAX_HEAD_BYTES = 8 << 10  # request line and headers
-MAX_BODY_BYTES = 64 << 10  # of a request; nothing here wants one
+MAX_UPLOADS = 4  # at a time
+PROGRESS_BYTES = 64 << 10  # of a large request or response, which renew the deadline
 LEAST_CHUNK_BYTES = 64  # what a shorter chunk of a body counts as, because parsing it takes as long
 MAX_UNSENT_BYTES = 1 << 20  # answers to pipelined requests that the client does not read
 _BACKLOG = 64
 _READ_BYTES = 16 << 10
 _SEND_BYTES = 64 << 10
-_READERS = 4  # threads that wait for MongoDB, at most
+_JOINED = {"cookie": "; ", "x-forwarded-for": ","}  # a proxy may repeat these headers
 _ABSOLUTE_URL = re.compile(r"https?://(?P<host>[^/?#]+)/?(?P<rest>.*)", re.IGNORECASE)
 _CONTINUE = h11.InformationalResponse(status_code=100, headers=[], reason="Continue")
 
-Respond = Callable[[str, str, Header], Page | Later]
+Respond = Callable[[HttpRequest], Page | Later]
 log = logging.getLogger(__name__)
-
-_SCANS = ([[b"~BOARD"]], [[b"~LEDGER"]])  # marked as writes, but the worker only reads its ledger for them
-_NEEDS_USER = Error("NOPERM a page can run this command only as a user")
 
 
 class Exchange:
     """One HTTP connection without its socket: bytes in, bytes out.
 
-    respond(method, target, header) gives each answer, as Site.answer does. h11 knows the protocol, this
+    respond(request) gives each answer, as Application.begin does. h11 knows the protocol, this
     class the bounds. closing: nothing more is read; the connection ends once `unsent` is sent. refused: it is
     closing although the client may still be sending. later: the answer that is awaited; receive() must not be
     called before finish() has given it. Owned by the server's thread.
@@ -75,7 +65,8 @@ class Exchange:
         self._respond = respond
         self._protocol = h11.Connection(h11.SERVER, max_incomplete_event_size=MAX_HEAD_BYTES)
         self._request: h11.Request | None = None
-        self._body_bytes = 0
+        self._body, self._body_bytes = bytearray(), 0
+        self.is_uploading = False  # the site has admitted a large body
         self._wrong_secrets = 0
         self.unsent = bytearray()
         self.closing = self.refused = False
@@ -92,8 +83,8 @@ class Exchange:
             self.refuse(error.error_status_hint, str(error))
         self._take_requests()
 
-    def finish(self, page: Page | Later) -> None:
-        """Give the answer that was awaited (or what is to be awaited next), then go on with what has come."""
+    def finish(self, page: Page) -> None:
+        """Give the answer that was awaited, then go on with what has come."""
         self.later = None
         self._give(page)
         self._take_requests()
@@ -121,30 +112,42 @@ class Exchange:
                 self.unsent += self._protocol.send(_CONTINUE) or b""
         elif isinstance(event, h11.Data):
             self._body_bytes += max(len(event.data), LEAST_CHUNK_BYTES * event.chunk_start)
-            if self._body_bytes > MAX_BODY_BYTES:
+            self._body += event.data
+            if self._body_bytes > MAX_UPLOAD_BYTES:
                 self.refuse(413, "the request body is too large, or has too many chunks")
+            elif self._body_bytes > MAX_BODY_BYTES and not self.is_uploading:
+                self._answer(None)
         elif isinstance(event, h11.EndOfMessage):
-            self._answer()
+            body, self._body = bytes(self._body), bytearray()
+            self._answer(body)
         else:  # ConnectionClosed, or PAUSED behind a request that was the last one
             self.closing = True
         return True
 
-    def _answer(self) -> None:
+    def _answer(self, body: bytes | None) -> None:
         request = self._request
         assert request is not None  # h11: a message begins with its Request
         method, target = request.method.decode("ascii"), request.target.decode("latin-1")
-        url = _ABSOLUTE_URL.fullmatch(target)
-
-        def header(name: bytes) -> str:
-            """The host of an absolute URL replaces Host (RFC 9112, 3.2.2)."""
-            return url["host"] if url and name == b"host" else self._header(name)
-
-        self._give(self._respond(method, f"/{url['rest']}" if url else target, header))
+        headers: dict[str, str] = {}
+        for key, value in request.headers:
+            name, text = key.decode("ascii"), value.decode("latin-1")
+            if name in headers and name in _JOINED:
+                headers[name] += _JOINED[name] + text
+            headers.setdefault(name, text)
+        if url := _ABSOLUTE_URL.fullmatch(target):  # its host replaces Host (RFC 9112, 3.2.2)
+            target, headers["host"] = f"/{url['rest']}", url["host"]
+        self._give(self._respond(HttpRequest(method, target, headers, body)))
 
     def _give(self, page: Page | Later) -> None:
         if isinstance(page, Later):
             self.later = page
             return
+        if self._protocol.their_state is h11.SEND_BODY:
+            self.is_uploading = page.code == HTTPStatus.CONTINUE
+            if not self.is_uploading:
+                self._end_with(page)
+            return
+        self.is_uploading = False
         assert self._request is not None
         if page.code == 401 and self._header(b"authorization"):
             self._wrong_secrets += 1
@@ -160,9 +163,12 @@ class Exchange:
 
     def refuse(self, code: int, reason: str) -> None:
         """The client broke the protocol or a bound: say so if it can still be said, and end."""
+        self._end_with(Page(code, TEXT, f"{reason}\n".encode("utf-8", "replace")))
+
+    def _end_with(self, page: Page) -> None:
         self.closing = self.refused = True
         if self._protocol.our_state in (h11.IDLE, h11.SEND_RESPONSE):
-            self._send(Page(code, TEXT, f"{reason}\n".encode("utf-8", "replace"), (("Connection", "close"),)))
+            self._send(page._replace(headers=(*page.headers, ("Connection", "close"))))
 
     def _send(self, page: Page) -> None:
         headers = [
@@ -191,75 +197,32 @@ class _Client:
     answered: int = 0
     is_new: bool = True  # it has said nothing yet, so that TLS may begin
     lingers: bool = False  # it has been sent a refusal, and what it still sends is discarded
-    asked: Later | None = None  # what the worker was asked for
+    asked: Later | None = None  # the page that it waits for
+    moved: int = 0  # bytes, since its deadline was renewed
     patience_ends_s: float = 0.0
 
 
-def _submit_read(submit: Callable[[Request], bool], request: Request) -> bool:
-    """Submit a request, unless it could change something. The worker would not validate or attribute it."""
-    is_harmless = request.commands in _SCANS if request.writes else all(map(_is_read, request.commands))
-    if is_harmless:
-        return submit(request)
-    request.fail(_NEEDS_USER)
-    return True
-
-
-def _is_read(words: Words) -> bool:
-    words = unwrapped(words)
-    found = INTERNAL.get(words[0]) or lookup(words)
-    return not isinstance(found, Error) and found.kind is READ
-
-
-def _no_client_port(user: User, _address: str, _retry_s: float) -> UserAsker:
-    return UserAsker(user, socket.socket.close)
-
-
 class HttpServer:
-    """Listens on host:port (0: any free one). status(): the newest published snapshot; submit(request): has
-    the worker answer a request, False: too many are pending. Both from any thread.
-
-    Pages read through `submit` with the node's own permissions, after Site has checked the user's. It takes
-    no writes: a page changes something only through `asker_for`, as its user.
+    """Serves a site on host:port (0: any free one).
 
     At MAX_CONNECTIONS the one that has been without an answer for longest gives way to a new one, so that
-    clients that never finish keep no monitor out. metrics(): the page /metrics. users: who may see what;
-    None: all may see everything. certificates: for TLS, None is without. records: what MongoDB has.
-    board(): see Boards. start and stop may be called by any thread. on_fatal(thread name, exception): the
-    thread died.
+    clients that never finish keep no monitor out. certificates: for TLS, None is without. start and stop may
+    be called by any thread. on_fatal(thread name, exception): the thread died.
     """
 
     def __init__(
         self,
-        status: Callable[[], NodeStatus],
+        site: Site,
         host: str,
         port: int,
         on_fatal: Callable[[str, BaseException], None],
         *,
-        submit: Callable[[Request], bool] = lambda _request: False,
-        asker_for: AskerFor = _no_client_port,
-        meter: Meter | None = None,
-        metrics: Callable[[], Page] | None = None,
-        users: Users | None = None,
         certificates: Certificates | None = None,
-        records: Records | None = None,
-        web: WebSettings | None = None,
-        payouts: PayoutSettings | None = None,
-        board: Callable[[], Board | None] = lambda: None,
         deadline_s: float = DEADLINE_S,
         max_connections: int = MAX_CONNECTIONS,
     ) -> None:
-        self.asker_for = asker_for
-        self._submit = partial(_submit_read, submit)
-        self._status = status
-        self._users = users or Users()
-        self._site = Site(
-            *(status, meter or Meter(), self._users, metrics, records),
-            secure=certificates is not None,
-            web=web,
-            payouts=payouts,
-            submit=self._submit,
-            board=board,
-        )
+        self.site = site
+        self._application = Application(site)
         self._certificates = certificates
         self._buffer = Buffer(_READ_BYTES + RECORD_BYTES)
         self._quiet_log = QuietLog(log)
@@ -269,9 +232,8 @@ class HttpServer:
         self._deadline_s = deadline_s
         self._max_connections = max_connections
         self._clients: dict[int, _Client] = {}  # by descriptor; the one without an answer for longest first
-        self._waiting: dict[_Client, None] = {}  # for the worker, or for MongoDB
-        self._replies: deque[tuple[_Client, Later, list[Any]]] = deque()  # what they wait for
-        self._readers = threading.Semaphore(_READERS)
+        self._waiting: dict[_Client, None] = {}  # for their pages
+        self._replies: deque[tuple[_Client, Later]] = deque()  # what they wait for
         self._listener: socket.socket | None = None
         self._poller = Poller()
         self._stopping = False
@@ -350,10 +312,17 @@ class HttpServer:
         self._clients[sock.fileno()] = _Client(sock, host, exchange, deadline_s)
         self._poller.epoll.register(sock, select.EPOLLIN)
 
-    def _respond(self, fd: int, method: str, target: str, header: Header) -> Page | Later:
+    def _respond(self, fd: int, request: HttpRequest) -> Page | Later:
         client = self._clients[fd]
-        named = client.sock.user(self._status().cluster_name) if isinstance(client.sock, TlsSocket) else ""
-        return _unless_faulty(partial(self._site.answer, method, target, header, client.address, named))
+        if (
+            request.body is None
+            and sum(it.exchange.is_uploading for it in self._clients.values()) >= MAX_UPLOADS
+        ):
+            return refusal("BUSY this node is receiving too many files: try again")
+        if isinstance(client.sock, TlsSocket):
+            named = client.sock.user(self.site.status().cluster_name)
+            request = request._replace(certificate_user=named, secure=True)
+        return self._application.begin(request._replace(address=client.address))
 
     def _serve(self, client: _Client, events: int) -> None:
         """Something has happened to the client's socket."""
@@ -368,7 +337,8 @@ class HttpServer:
             if events & ~select.EPOLLOUT and not exchange.closing and exchange.later is None:
                 if client.is_new and self._certificates is not None:
                     self._begin_tls(client, self._certificates)
-                exchange.receive(receive_bytes(client.sock, self._buffer, _READ_BYTES))
+                exchange.receive(data := receive_bytes(client.sock, self._buffer, _READ_BYTES))
+                client.moved += len(data) * exchange.is_uploading
         except BlockingIOError:
             pass
         except OSError:
@@ -384,7 +354,7 @@ class HttpServer:
         if first == FIRST_BYTE:
             # A browser that is asked for a certificate may show one for other servers, and would be refused.
             contexts = certificates.current
-            context = contexts.clients if self._users.digest else contexts.anybody
+            context = contexts.clients if self.site.users.digest else contexts.anybody
             client.sock = TlsSocket(client.sock, context, server=True)
         elif certificates.migrating:
             text = "is served without TLS, which security.tls.migrating allows"
@@ -393,13 +363,15 @@ class HttpServer:
             client.exchange.refuse(400, "this port uses TLS: begin the address with https://")
 
     def _go_on(self, client: _Client, events: int = 0) -> None:
-        """Ask the worker, send what there is to send, and choose what to wait for."""
+        """Await the page, send what there is to send, and choose what to wait for."""
         exchange = client.exchange
         if exchange.later is not None and exchange.later is not client.asked:
-            self._ask(client, exchange.later)
+            self._await(client, exchange.later)
         try:
             while exchange.unsent:
-                del exchange.unsent[: client.sock.send(bytes(exchange.unsent[:_SEND_BYTES]))]
+                sent = client.sock.send(bytes(exchange.unsent[:_SEND_BYTES]))
+                del exchange.unsent[:sent]
+                client.moved += sent
         except BlockingIOError:
             pass
         except OSError:
@@ -411,7 +383,7 @@ class HttpServer:
         if exchange.closing and (not exchange.unsent or events & (select.EPOLLERR | select.EPOLLHUP)):
             self._close(client)
             return
-        if exchange.answered > client.answered and not exchange.unsent:
+        if (exchange.answered > client.answered and not exchange.unsent) or client.moved >= PROGRESS_BYTES:
             client.answered = exchange.answered
             self._renew_deadline(client)
         reading = 0 if exchange.later is not None else select.EPOLLIN
@@ -419,6 +391,7 @@ class HttpServer:
 
     def _renew_deadline(self, client: _Client) -> None:
         fd, client.deadline_s = client.sock.fileno(), time.monotonic() + self._deadline_s
+        client.moved = 0
         self._clients[fd] = self._clients.pop(fd)  # now the last in line
 
     def _linger(self, client: _Client) -> None:
@@ -444,7 +417,10 @@ class HttpServer:
         now = time.monotonic()
         for client in [each for each in self._waiting if each.patience_ends_s <= now]:
             assert client.asked is not None
-            self._finish(client, _unless_faulty(client.asked.late))
+            client.patience_ends_s = now + client.asked.patience_s
+            self._renew_deadline(client)
+            if page := client.asked.late():
+                self._finish(client, page)
         while self._clients:
             client = next(iter(self._clients.values()))
             if client.deadline_s > now:
@@ -458,64 +434,27 @@ class HttpServer:
             client.sock.shutdown(socket.SHUT_WR)
         client.sock.close()
 
-    # --- answers that need the worker -------------------------------------------------------------------
+    # --- answers from other threads ---------------------------------------------------------------------
 
-    def _ask(self, client: _Client, later: Later) -> None:
-        self._renew_deadline(client)  # the idle time before this request must not shorten the wait
+    def _await(self, client: _Client, later: Later) -> None:
+        def replied(_result: object) -> None:
+            self._replies.append((client, later))
+            self._poller.wake()
+
+        self._renew_deadline(client)  # the idle time before this request must not make it give way
         client.asked = later
         client.patience_ends_s = time.monotonic() + later.patience_s
         self._waiting[client] = None
-        if later.future is not None:
-            later.future.add_done_callback(lambda done: self._replied(client, later, [done.result()]))
-            return
-        if later.read is not None:
-            if self._readers.acquire(blocking=False):
-                threading.Thread(
-                    target=self._read, args=(client, later, later.read), name="http-reader", daemon=True
-                ).start()
-            else:
-                self._replied(client, later, [BUSY])
-            return
-        request = Request(later.commands, later.writes, 3, partial(self._replied, client, later))
-        if not self._submit(request):
-            request.fail(BUSY)
-
-    def _read(self, client: _Client, later: Later, read: Callable[[], Any]) -> None:
-        """The body of a thread of its own."""
-        try:
-            found = read()
-        except Exception:
-            log.exception("an HTTP request failed to read MongoDB")
-            found = Error("ERR internal error: see this node's log")
-        finally:
-            self._readers.release()
-        self._replied(client, later, [found])
-
-    def _replied(self, client: _Client, later: Later, replies: list[Any]) -> None:
-        """Hands the replies over to the HTTP thread. Any thread."""
-        self._replies.append((client, later, replies))
-        self._poller.wake()
+        later.result.add_done_callback(replied)
 
     def _take_replies(self) -> None:
         while self._replies:
-            client, later, replies = self._replies.popleft()
+            client, later = self._replies.popleft()
             if client in self._waiting and client.asked is later:  # else it is gone, or has its answer
-                self._finish(client, _unless_faulty(partial(_page_of, later, replies)))
+                self._finish(client, later.result.result())
 
-    def _finish(self, client: _Client, page: Page | Later) -> None:
+    def _finish(self, client: _Client, page: Page) -> None:
         del self._waiting[client]
+        self._renew_deadline(client)
         client.exchange.finish(page)
         self._go_on(client)
-
-
-def _page_of(later: Later, replies: list[Any]) -> Page | Later:
-    return later.page([decoded(reply) for reply in replies] if later.commands else replies)
-
-
-def _unless_faulty(make: Callable[[], Page | Later]) -> Page | Later:
-    """Return the page, or status 500 if making it raises. A fault in one page must not stop the node."""
-    try:
-        return make()
-    except Exception:
-        log.exception("a page cannot be served")
-        return Page(500, TEXT, b"internal error: see this node's log\n")

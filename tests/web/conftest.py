@@ -12,6 +12,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 from super_node.web.server import HttpServer
+from super_node.web.site import Site
 from tests.conftest import require_tool
 from tests.database.conftest import client, name  # noqa: F401 - fixtures
 from tests.web.web_support import status
@@ -34,9 +35,17 @@ def serve(fatal: Queue[BaseException]) -> Iterator[Serve]:
     """serve(options…): a server that has been started."""
     made: list[HttpServer] = []
 
-    def start(status: Any = status, **options: Any) -> HttpServer:
-        options = {"deadline_s": 30, "max_connections": 8, **options}
-        made.append(HttpServer(status, "127.0.0.1", 0, lambda _thread, error: fatal.put(error), **options))
+    def start(
+        status: Any = status,
+        certificates: Any = None,
+        deadline_s: float = 30,
+        max_connections: int = 8,
+        **parts: Any,
+    ) -> HttpServer:
+        options = {"certificates": certificates, "deadline_s": deadline_s, "max_connections": max_connections}
+        made.append(
+            HttpServer(Site(status, **parts), "127.0.0.1", 0, lambda _, error: fatal.put(error), **options)
+        )
         made[-1].start()
         return made[-1]
 

@@ -10,20 +10,18 @@ from typing import Any
 from msgspec.structs import replace
 
 from super_node.clients.request import Request
-from super_node.clients.resp import encode_reply
 from super_node.commands import OK, Reply, Words
 from super_node.database.report import Records
 from super_node.fleet.board import BoardScan
 from super_node.ledger.views.board import Board
 from super_node.security.users import Users
 from super_node.status.meter import Meter
-from super_node.web.pages import Later, Page
-from super_node.web.server import decoded
+from super_node.web.pages import Page
 from super_node.web.site import Site
 from tests.ledger.findings_support import allow_maintenance, judge
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.periods_support import plan
-from tests.web.web_support import status
+from tests.web.web_support import answer, status, worker
 
 SECRET = "a-secret-of-some-length"
 USERS = f"""
@@ -85,17 +83,17 @@ class ServedLedger:
             (directory / "users").write_text(users_file)
         users = Users(str(directory / "users") if directory else None)
         self._site = Site(
-            lambda: status(**self.status), Meter(), users, records=records, board=lambda: self._board
+            lambda: status(**self.status),
+            Meter(),
+            users,
+            records=records,
+            submit=worker(self._reply),
+            board=lambda: self._board,
         )
 
     def get(self, target: str, user: str = "", accept: str = "") -> Page:
         login = f"Basic {b64encode(f'{user}:{SECRET}'.encode()).decode()}" if user else ""
-        headers = {b"authorization": login, b"accept": accept}
-        page = self._site.answer("GET", target, lambda name: headers.get(name, ""))
-        while isinstance(page, Later):
-            replies = [decoded(encode_reply(self._reply(words), 3)) for words in page.commands]
-            page = page.page([page.read()] if page.read else replies)
-        return page
+        return answer(self._site, target, authorization=login, accept=accept)
 
     def json(self, target: str, user: str = "") -> Any:
         return json.loads(self.get(f"/api/v1/{target}", user).body)

@@ -11,17 +11,13 @@ import redis
 
 from super_node.clients.asker import UserAsker
 from super_node.clients.request import BUSY
-from super_node.commands import Error
+from super_node.commands import Error, RefusedError
 from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.rules import NEWEST
 from super_node.security.users import Users
-from super_node.web import api
-from super_node.web.pages import json_page
-from super_node.web.site import Site
 from tests.clients.clients_support import Harness
 from tests.support.policy import members_json, policy_json
 from tests.web.conftest import Serve
-from tests.web.web_support import get
 
 SECRET = "a-secret-of-some-length"
 IBAN, MISTYPED = "DE89370400440532013000", "DE89370400440532013001"
@@ -48,7 +44,7 @@ class Node:
         self.web = serve(submit=self.backend.submit, asker_for=self.port.server.asker_for)
 
     def asker(self, name: str, retry_s: float = 0.0) -> UserAsker:
-        return self.web.asker_for(self.users.named(name), "192.0.2.7:50000", retry_s)
+        return self.web.site.asker_for(self.users.named(name), "192.0.2.7:50000", retry_s)
 
 
 @pytest.fixture
@@ -117,15 +113,11 @@ def test_a_stopped_node_is_an_error(node: Node) -> None:
         asker.ask("GET", "key")
 
 
-@pytest.mark.parametrize("writes", [True, False])
 @pytest.mark.parametrize("prefix", ["", "~BY tina admin "])
-def test_a_page_cannot_write_without_a_user(
-    node: Node, monkeypatch: pytest.MonkeyPatch, prefix: str, writes: bool
-) -> None:
-    words = f"{prefix}OWNER SET ann ACCOUNT {MISTYPED}".encode().split()
-    form = api.ask(json_page, words)._replace(writes=writes)
-    monkeypatch.setattr(Site, "answer", lambda *_: form)
-    assert (get(node.web)[0], node.backend.logged) == (403, [])
+def test_a_page_cannot_write_without_a_user(node: Node, prefix: str) -> None:
+    with pytest.raises(RefusedError, match=r"^NOPERM"):
+        node.web.site.reader.ask(*f"{prefix}OWNER SET ann ACCOUNT {MISTYPED}".split())
+    assert node.backend.logged == []
 
 
 def test_a_pipeline_may_be_larger_than_the_socket_buffers(node: Node) -> None:

@@ -9,8 +9,9 @@ import pytest
 
 from super_node.commands import RefusedError
 from super_node.web.boards import REST
-from super_node.web.computations import BURST_CPU_S, MAX_FAILED_S, Computations, WorkerAsker
-from super_node.web.pages import TEXT, Later, Page
+from super_node.web.computations import BURST_CPU_S, MAX_FAILED_S, Computations
+from super_node.web.pages import TEXT, Page, PageError
+from super_node.web.reader import WorkerAsker
 
 
 class Node:
@@ -22,23 +23,16 @@ class Node:
             threading.Lock(), size, clock=lambda: self.now_s, cpu_clock=lambda: self.count
         )
 
-    def begin(self, key: str, work: Callable[[], object] = lambda: None) -> Page | Later:
+    def get(self, key: str, work: Callable[[], object] = lambda: None, patience_s: float = 30) -> Page:
         def compute() -> int:
             self.count += 1
             work()
             return self.count
 
-        return self.computations.with_result(key, compute, lambda result: Page(200, TEXT, b"%d" % result))
-
-    def get(self, key: str, work: Callable[[], object] = lambda: None) -> Page:
-        return finished(self.begin(key, work))
-
-
-def finished(page: Page | Later) -> Page:
-    if isinstance(page, Page):
-        return page
-    assert page.future is not None
-    return finished(page.page([page.future.result(timeout=30)]))
+        try:
+            return Page(200, TEXT, b"%d" % self.computations.result(key, compute, patience_s))
+        except PageError as refused:
+            return refused.page
 
 
 def test_a_result_is_reused_in_proportion_to_its_cost() -> None:
@@ -52,11 +46,10 @@ def test_a_result_is_reused_in_proportion_to_its_cost() -> None:
 
 def test_requests_share_a_running_computation_and_the_queue_is_bounded() -> None:
     node, go = Node(2), threading.Event()
-    waiting = [node.begin(key, lambda: go.wait(30)) for key in "aaab"]
-    assert isinstance(waiting[0], Later) and finished(waiting[0].late()).code == 503
+    assert [node.get(key, lambda: go.wait(30), 0).code for key in "aaab"] == [503] * 4
     assert node.get("c").code == 503
     go.set()
-    first, *again, other = (finished(each).body for each in waiting)
+    first, *again, other = (node.get(key).body for key in "aaab")
     assert again == [first] * 2 and {first, other} == {b"1", b"2"}
 
 

@@ -15,19 +15,15 @@ from playwright.sync_api import Page, Request, Route, expect
 from super_node.ledger.measurement.why import KEPT_TURNS
 from super_node.ledger.points.rewards import FEWEST_TURNS
 from super_node.runtime.rules import Rules
+from super_node.web.site import Site
 from tests.ledger.findings_support import allow_maintenance, judge
 from tests.ledger.ledger_driver import Driver
 from tests.support.cluster import running
 from tests.support.followers import join
+from tests.web import web_support
 
 pytestmark = pytest.mark.needs_tool("chromium")
 
-STATIC = Path(__file__).resolve().parents[2] / "super_node" / "web" / "static"
-POLICY = (
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
-    "base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
-)
-KINDS = {".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 NODE = "http://node.test"
 CLUSTER = f"{NODE}/cluster"
 EVIL = "<img src=x onerror=alert(1)>"
@@ -116,10 +112,9 @@ def serve(page: Page, answer: Callable[[str], dict[str, Any] | None]) -> None:
             else:
                 route.fulfill(body=json.dumps(found), content_type="application/json")
             return
-        names = {"/cluster": "cluster.html", "/f": "follower.html"}
-        file = STATIC / names.get("/f" if path.startswith("/f/") else path, path.removeprefix("/static/"))
-        headers = {"Content-Type": KINDS[file.suffix], "Content-Security-Policy": POLICY}
-        route.fulfill(body=file.read_bytes(), headers=headers)
+        # The real route refuses an id with markup, which the script must survive as well.
+        file = web_support.answer(Site(web_support.status), "/f/w-1" if path.startswith("/f/") else path)
+        route.fulfill(body=file.body, headers={"Content-Type": file.kind, **dict(file.headers)})
 
     page.route("**/*", fulfil)
 

@@ -9,17 +9,19 @@ import pytest
 from msgspec.structs import replace
 
 from super_node.clients.request import BUSY
+from super_node.commands import RefusedError
 from super_node.security.users import Users
 from super_node.status import Figures, Heard
 from super_node.status.meter import Meter
 from super_node.web.boards import REST, Boards
 from super_node.web.fleet_view import PAGE
 from super_node.web.overview import UNSTORED_MS
-from super_node.web.pages import JSON, TEXT, Later, Page
+from super_node.web.pages import JSON, TEXT
+from super_node.web.reader import WorkerAsker
 from super_node.web.site import Site
 from tests.ledger.ledger_driver import Driver
 from tests.web.served_ledger import ServedLedger, scanned, small_fleet
-from tests.web.web_support import status
+from tests.web.web_support import answer, status, worker
 
 BROWSER = "text/html,application/xhtml+xml,*/*;q=0.8"
 
@@ -143,21 +145,19 @@ def test_trouble_in_the_cluster_is_told() -> None:
 def test_a_costly_board_is_reused_for_longer(
     monkeypatch: pytest.MonkeyPatch, age_s: float, cpu_s: float, reused: bool
 ) -> None:
-    board, page = replace(scanned(small_fleet()), made_s=1000 - age_s, cpu_s=cpu_s), Page(200, TEXT, b"")
+    board, asked = replace(scanned(small_fleet()), made_s=1000 - age_s, cpu_s=cpu_s), []
     with monkeypatch.context() as patch:
         patch.setattr(time, "monotonic", lambda: 1000.0)
-        answer = Boards(lambda: board).with_board(lambda _board: page)
-        assert isinstance(answer, Page) is reused
-        assert (answer.late() if isinstance(answer, Later) else answer) is page  # the worker is busy
+        assert Boards(lambda: board, WorkerAsker(asked.append)).recent() is board  # the worker is busy
+    assert len(asked) == (not reused)
 
 
 @pytest.mark.parametrize("is_old", [False, True])
 def test_without_a_recent_board_the_client_is_asked_to_try_again(is_old: bool) -> None:
     board = replace(scanned(small_fleet()), made_s=time.monotonic() - 3600, cpu_s=0) if is_old else None
-    answer = Boards(lambda: board).with_board(lambda _board: Page(200, TEXT, b""))
-    assert isinstance(answer, Later)
-    for page in (answer.late(), answer.page([BUSY])):
-        assert isinstance(page, Page) and page.code == 503
+    for submit in (lambda _request: True, worker(lambda _words: BUSY)):
+        with pytest.raises(RefusedError, match=r"^BUSY"):
+            Boards(lambda: board, WorkerAsker(submit)).recent(0)
 
 
 @pytest.mark.parametrize(
@@ -183,8 +183,7 @@ def test_an_open_dashboard_does_not_open_the_owners_pages(tmp_path: Path, rule: 
 
 def test_a_page_that_is_unavailable_reloads_itself() -> None:
     site = Site(status, Meter(), Users())
-    later = site.answer("GET", "/o/ann/first", lambda name: BROWSER if name == b"accept" else "")
-    assert isinstance(later, Later) and isinstance(page := later.late(), Page)
+    page = answer(site, "/o/ann/first", accept=BROWSER)
     assert page.code == 503 and "Refresh" in dict(page.headers)
 
 

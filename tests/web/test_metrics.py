@@ -19,12 +19,11 @@ from super_node.raft import RaftNode
 from super_node.security.users import Users
 from super_node.status.meter import Meter
 from super_node.web.metrics import Metrics
-from super_node.web.pages import Later, Page
 from super_node.web.site import Site
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 from tests.web.served_ledger import scanned, small_fleet
-from tests.web.web_support import status
+from tests.web.web_support import answer, status
 
 MONITORING = Path(__file__).resolve().parents[2] / "deploy/monitoring"
 
@@ -103,12 +102,9 @@ def test_a_ban_is_counted_and_told(nodes: Nodes) -> None:
 def served_metrics(board: Board | None) -> dict[str, float]:
     """Return the fleet's samples of a node whose worker does not answer."""
     metrics = Metrics(status, Meter(), Users(), Ledger, dict, lambda: board)
-    later = Site(status, Meter(), Users(), metrics.page, board=lambda: board).answer(
-        "GET", "/metrics", lambda _: ""
-    )
-    assert isinstance(later, Later) and later.patience_s < 1
-    found = later.late()
-    assert isinstance(found, Page) and found.code == 200 and b"supernode_raft_term" in found.body
+    site = Site(status, Meter(), Users(), metrics.page, submit=lambda _request: True, board=lambda: board)
+    found = answer(site, "/metrics")
+    assert found.code == 200 and b"supernode_raft_term" in found.body
     return {name: value for name, value in samples(found.body).items() if "services" in name}
 
 

@@ -13,6 +13,7 @@ import pytest
 from super_node.status import Figures, Heard, why_not_ready
 from super_node.status.meter import Meter
 from super_node.web.overview import Overview, health
+from super_node.web.reader import WorkerAsker
 from tests.support.cluster import running
 from tests.support.waiting import eventually
 from tests.web.web_support import status
@@ -49,7 +50,7 @@ def test_the_sentence_on_health_agrees_with_the_probe(
 
 
 def members(**changes: object) -> dict[int, dict[str, Any]]:
-    overview = Overview(lambda: status(**changes), Meter(), secure=True)
+    overview = Overview(lambda: status(**changes), Meter(), WorkerAsker(lambda _request: False), secure=True)
     return {each["id"]: each for each in overview.members()}
 
 

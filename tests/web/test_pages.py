@@ -6,8 +6,10 @@ import json
 
 import pytest
 
+from super_node.web.app import Application
 from super_node.web.pages import Page, answer
 from super_node.web.server import MAX_BODY_BYTES, MAX_HEAD_BYTES, MAX_UNSENT_BYTES, Exchange
+from super_node.web.site import Site
 from tests.web.web_support import status
 
 
@@ -42,12 +44,12 @@ def test_others_are_told_what_there_is() -> None:
 
 
 def exchange() -> Exchange:
-    return Exchange(lambda _method, path, _header: answer(path, status(), 160.5))
+    return Exchange(Application(Site(status)).answer)
 
 
 def test_requests_may_come_in_pieces_and_follow_each_other() -> None:
     talk = exchange()
-    for byte in b"GET /health/live HTTP/1.1\r\nHost: x\r\n\r\n" * 2:
+    for byte in b"GET /health/live HTTP/1.1\r\nHost: h\r\n\r\n" * 2:
         talk.receive(bytes([byte]))
     assert talk.answered == 2 and not talk.closing
     assert bytes(talk.unsent).count(b"HTTP/1.1 200") == 2 and bytes(talk.unsent).endswith(b"\r\n\r\nlive\n")
@@ -55,7 +57,7 @@ def test_requests_may_come_in_pieces_and_follow_each_other() -> None:
 
 def test_head_has_the_length_but_no_body() -> None:
     talk = exchange()
-    talk.receive(b"HEAD /health/live HTTP/1.1\r\nHost: x\r\n\r\n")
+    talk.receive(b"HEAD /health/live HTTP/1.1\r\nHost: h\r\n\r\n")
     assert b"content-length: 5" in bytes(talk.unsent).lower() and bytes(talk.unsent).endswith(b"\r\n\r\n")
 
 
@@ -65,9 +67,9 @@ def test_head_has_the_length_but_no_body() -> None:
         (b"\x00\xff\x00\r\n\r\n", b" 400 "),
         (b"GET /status HTTP/1.1\r\n\r\n", b" 400 "),  # without Host
         (b"GET /" + b"a" * (MAX_HEAD_BYTES + 10), b" 431 "),
-        (b"POST /status HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999\r\n\r\n", b""),
+        (b"POST /status HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999999\r\n\r\n", b""),
         (
-            b"POST /status HTTP/1.1\r\nHost: x\r\nContent-Length: 999999\r\n\r\n"
+            b"POST /status HTTP/1.1\r\nHost: h\r\nContent-Length: 999999\r\n\r\n"
             + b"b" * (MAX_BODY_BYTES + 1),
             b" 413 ",
         ),
@@ -81,19 +83,19 @@ def test_what_breaks_the_protocol_or_a_bound_ends_the_connection(data: bytes, co
     assert talk.answered == 0
     before = bytes(talk.unsent)
     if talk.closing:
-        talk.receive(b"GET /status HTTP/1.1\r\nHost: x\r\n\r\n")
+        talk.receive(b"GET /status HTTP/1.1\r\nHost: h\r\n\r\n")
         assert bytes(talk.unsent) == before
 
 
 def test_answers_that_nobody_reads_are_bounded() -> None:
     talk = exchange()
-    talk.receive(b"GET /status HTTP/1.1\r\nHost: x\r\n\r\n" * 10_000)
+    talk.receive(b"GET /status HTTP/1.1\r\nHost: h\r\n\r\n" * 10_000)
     assert talk.closing and talk.answered < 10_000
     assert MAX_UNSENT_BYTES < len(talk.unsent) < MAX_UNSENT_BYTES + 10_000
 
 
 def test_the_client_ends_first() -> None:
     talk = exchange()
-    talk.receive(b"GET /health/live HTTP/1.1\r\nHost: x\r\n\r\n")
+    talk.receive(b"GET /health/live HTTP/1.1\r\nHost: h\r\n\r\n")
     talk.receive(b"")
     assert talk.closing and talk.answered == 1

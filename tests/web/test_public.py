@@ -16,17 +16,17 @@ from playwright.sync_api import Request, Route, expect
 from super_node.database.report import AwayError, Records
 from super_node.ledger.outbox import DAY_MS
 from super_node.security.users import Users
-from super_node.settings import DatabaseSettings, WebSettings
-from super_node.status.meter import Meter
+from super_node.settings import DatabaseSettings, Settings, WebSettings
 from super_node.web import public
 from super_node.web.boards import Boards
-from super_node.web.pages import Later, Page
+from super_node.web.pages import Page
 from super_node.web.public import PublicStatus
+from super_node.web.reader import WorkerAsker
 from super_node.web.site import Site
 from tests.ledger.findings_support import judge
 from tests.web.served_ledger import USERS, ServedLedger, scanned, small_fleet
 from tests.web.test_dashboard import EVIL, NODE
-from tests.web.web_support import status
+from tests.web.web_support import answer, status, worker
 
 
 class History(Records):
@@ -54,20 +54,21 @@ class Visited:
     def __init__(self) -> None:
         self.book, self.history, self.now_s, self.scans = small_fleet(), History(), 0.0, 0
         self.status: dict[str, object] = {}
-        boards = Boards(lambda: vars(self).pop("scanned", None))  # a board is never fresh by itself
+        # A board is never fresh by itself.
+        boards = Boards(lambda: vars(self).pop("scanned", None), WorkerAsker(worker(self._scan)))
         self.public = PublicStatus(boards, lambda: status(**self.status), self.history, lambda: self.now_s)
 
-    def step(self, later: Later) -> Page | Later:
-        if later.future is not None:
-            return later.page([later.future.result(60)])
+    def _scan(self, _words: object) -> str:
         self.scans, self.scanned = self.scans + 1, scanned(self.book)
-        return later.page(["OK"])
+        return "OK"
+
+    def site(self, **parts: Any) -> Site:
+        site = Site(status, settings=Settings(web=WebSettings(public=True)), **parts)
+        site.public = self.public
+        return site
 
     def get(self, query: str = "") -> Page:
-        found = self.public.answer(query)
-        while isinstance(found, Later):
-            found = self.step(found)
-        return found
+        return answer(self.site(), f"/api/v1/public?{query}")
 
     def json(self, query: str = "") -> Any:
         return json.loads(self.get(query).body)
@@ -161,12 +162,7 @@ def test_without_mongodb_it_shows_the_health_and_does_not_ask_again(visited: Vis
 
 def test_a_slow_mongodb_does_not_withhold_the_health(visited: Visited) -> None:
     visited.history.gate = gate = Future()
-    scan = visited.public.answer("")
-    assert isinstance(scan, Later)
-    read = visited.step(scan)
-    assert isinstance(read, Later)
-    late = read.late()
-    assert isinstance(late, Page) and json.loads(late.body)["counts"]["down"] == 1
+    assert visited.json()["counts"]["down"] == 1
     gate.set_result(None)
     assert visited.json()["first_day"] and visited.history.reads == 1
 
@@ -178,14 +174,12 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
     tmp_path: Path,
 ) -> None:
     (tmp_path / "users").write_text(USERS)
-    site = Site(status, Meter(), Users(str(tmp_path / "users")), web=WebSettings(public=True))
+    site = visited.site(users=Users(str(tmp_path / "users")))
     visited.book.ok("FOLLOWER SET", "db", "NAME", EVIL)
 
     def fulfill(route: Route, request: Request) -> None:
         target = request.url.removeprefix(NODE)
-        found = site.answer("GET", target, lambda _name: "")
-        if isinstance(found, Later):  # the site has admitted the request, and asks for a board
-            found = visited.get(target.partition("?")[2])
+        found = answer(site, target)
         route.fulfill(
             status=found.code, body=found.body, headers={"Content-Type": found.kind, **dict(found.headers)}
         )

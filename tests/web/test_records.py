@@ -16,12 +16,8 @@ import pytest
 
 from super_node.database.report import DAY, FollowerRecord, Records, ReportError
 from super_node.settings import DatabaseSettings
-from super_node.status.meter import Meter
-from super_node.web.api import Api
-from super_node.web.boards import Boards
-from super_node.web.fleet_view import FleetView
-from super_node.web.overview import Overview
-from super_node.web.pages import Later, Page
+from super_node.web.pages import Page
+from super_node.web.site import Site
 from tests.database.test_report import TODAY, Story
 from tests.ledger.findings_support import allow_maintenance, check, judge
 from tests.ledger.periods_support import finish, pay
@@ -31,7 +27,7 @@ from tests.support.ports import free_port
 from tests.support.waiting import eventually
 from tests.web.conftest import Serve
 from tests.web.served_ledger import SECRET, USERS, ServedLedger
-from tests.web.web_support import get, status
+from tests.web.web_support import answer, get, status
 
 pytestmark = pytest.mark.time_machine(TODAY + DAY / 2)
 
@@ -39,13 +35,8 @@ pytestmark = pytest.mark.time_machine(TODAY + DAY / 2)
 def ask(uri: str, database: str, path: str, query: str = "") -> Page:
     """The page at /api/v1/ + path, with MongoDB at that URI."""
     records = Records(DatabaseSettings(uri=uri, name=database), "test")
-    fleet = FleetView(Boards(lambda: None), status)
-    found = Api(Overview(status, Meter()), fleet, records).answer(path, query, addresses=False)
-    if isinstance(found, Later):
-        assert found.read is not None
-        found = found.page([found.read()])
+    found = answer(Site(status, records=records), f"/api/v1/{path}?{query}")
     records.close()
-    assert isinstance(found, Page)
     return found
 
 

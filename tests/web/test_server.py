@@ -19,8 +19,9 @@ from super_node.clients.request import Request
 from super_node.commands import Error, Reply
 from super_node.security.tls import client_name
 from super_node.security.users import Users
-from super_node.web import boards
+from super_node.web.app import Application
 from super_node.web.server import HttpServer
+from super_node.web.views import monitoring
 from tests.support.certificates import Authority
 from tests.web.conftest import Serve
 from tests.web.web_support import get, status
@@ -102,8 +103,11 @@ def broken(*_arguments: object) -> object:
     raise RuntimeError("broken")
 
 
-def test_a_fault_of_its_own_is_fatal(serve: Serve, fatal: Queue[BaseException]) -> None:
-    with dial(serve(submit=broken)) as sock:
+def test_a_fault_of_its_own_is_fatal(
+    serve: Serve, fatal: Queue[BaseException], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Application, "begin", broken)
+    with dial(serve()) as sock:
         sock.sendall(b"GET /api/v1/members HTTP/1.1\r\nHost: localhost\r\n\r\n")
         assert str(fatal.get(timeout=10)) == "broken"
 
@@ -117,7 +121,7 @@ def test_a_fault_in_a_page_costs_only_that_page(
             request.answer(["OK"])
         return True
 
-    monkeypatch.setattr(boards, "SCRAPE_PATIENCE_S", 0 if when == "without a reply" else 60)
+    monkeypatch.setattr(monitoring, "SCRAPE_PATIENCE_S", 0 if when == "without a reply" else 60)
     server = serve(metrics=broken, submit=submit, board=broken if when == "at once" else lambda: None)
     assert get(server, "/metrics")[0] == 500
     assert "RuntimeError: broken" in caplog.text

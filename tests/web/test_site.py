@@ -9,11 +9,12 @@ from pathlib import Path
 import pytest
 
 from super_node.security.users import Users
-from super_node.settings import WebSettings
+from super_node.settings import Settings, WebSettings
 from super_node.status.meter import Meter
-from super_node.web.pages import Later, Page
-from super_node.web.site import Site, credentials
-from tests.web.web_support import status
+from super_node.web.pages import Page
+from super_node.web.sessions import credentials
+from super_node.web.site import Site
+from tests.web.web_support import answer, status, worker
 
 SECRET = "a-secret-of-some-length"
 FILE = f"""
@@ -49,17 +50,16 @@ def users(tmp_path: Path) -> Users:
     return Users(str(file))
 
 
-def ask(users: Users, path: str, method: str = "GET", **headers: str) -> Page | Later:
-    given = {name.replace("_", "-").encode(): value for name, value in {"host": "h:1", **headers}.items()}
-    return Site(status, Meter(), users).answer(method, path, lambda name: given.get(name, ""))
+def ask(users: Users, path: str, method: str = "GET", **headers: str) -> Page:
+    return answer(Site(status, Meter(), users), path, method, **{"host": "h:1", **headers})
 
 
 def basic(name: str, secret: str = SECRET) -> str:
     return f"Basic {b64encode(f'{name}:{secret}'.encode()).decode()}"
 
 
-def code(answer: Page | Later) -> int:
-    return answer.code if isinstance(answer, Page) else 0
+def code(page: Page) -> int:
+    return page.code
 
 
 @pytest.mark.parametrize("name", MAY_SEE)
@@ -71,23 +71,23 @@ def test_each_user_sees_what_its_rights_allow(users: Users, name: str) -> None:
 @pytest.mark.parametrize("login", ["", "default", "admin", "certificate", "no users"])
 def test_private_parts_of_a_check_are_shown_only_after_a_login(tmp_path: Path, login: str) -> None:
     (tmp_path / "users").write_text(FILE.replace("default off", "default on nopass ~* +@all"))
-    site = Site(status, Meter(), Users(None if login == "no users" else str(tmp_path / "users")))
-    headers = {b"authorization": basic(login)} if login in ("default", "admin") else {}
-    certificate = "owner" if login == "certificate" else ""
-    later = site.answer("GET", "/api/v1/followers/w-1", lambda name: headers.get(name, ""), "", certificate)
-    assert isinstance(later, Later)
     check = {"url": "http://a/b?key", "body": "key", "send": None, "text": "ok"}
-    page = later.page([json.dumps({"address": "a:1", "check": check})])
-    assert isinstance(page, Page)
+    users = Users(None if login == "no users" else str(tmp_path / "users"))
+    site = Site(
+        status, Meter(), users, submit=worker(lambda _: json.dumps({"address": "a:1", "check": check}))
+    )
+    authorization = basic(login) if login in ("default", "admin") else ""
+    certificate = "owner" if login == "certificate" else ""
+    page = answer(site, "/api/v1/followers/w-1", certificate=certificate, authorization=authorization)
     hidden = {} if login in ("admin", "certificate") else {"url": "http://a/b?…", "body": "…"}
     assert json.loads(page.body)["check"] == check | hidden
 
 
 def test_a_stranger_is_asked_to_log_in(users: Users) -> None:
     for path in PATHS - OPEN - {"/static/../server.py"}:
-        answer = ask(users, path)
-        assert isinstance(answer, Page) and answer.code == 401, path
-        assert answer.headers[0] == ("WWW-Authenticate", 'Basic realm="super node", charset="UTF-8"')
+        page = ask(users, path)
+        assert page.code == 401, path
+        assert dict(page.headers)["WWW-Authenticate"] == 'Basic realm="super node", charset="UTF-8"'
     assert all(code(ask(users, path)) == 200 for path in OPEN)
 
 
@@ -139,21 +139,21 @@ def test_pages_from_elsewhere_do_not_reach_the_node_by_a_name_of_theirs(host: st
     ("host", "ours"), [("fleet.example.org", True), ("FLEET.example.org:8443", True), ("example.org", False)]
 )
 def test_the_host_of_the_web_url_is_accepted(host: str, ours: bool) -> None:
-    site = Site(status, Meter(), Users(), web=WebSettings(url="https://Fleet.example.org:8443"))
-    assert code(site.answer("GET", "/status", lambda name: host * (name == b"host"))) == (
-        200 if ours else 421
+    site = Site(
+        status, Meter(), Users(), settings=Settings(web=WebSettings(url="https://Fleet.example.org:8443"))
     )
+    assert code(answer(site, "/status", host=host)) == (200 if ours else 421)
 
 
 def test_the_pages_run_nothing_but_their_own_scripts() -> None:
     for path in ("/", "/f/w-1"):
-        answer = ask(Users(), path)
-        assert isinstance(answer, Page) and b"<!doctype html>" in answer.body
-        policy = dict(answer.headers)["Content-Security-Policy"]
+        page = ask(Users(), path)
+        assert b"<!doctype html>" in page.body
+        policy = dict(page.headers)["Content-Security-Policy"]
         assert "default-src 'none'; script-src 'self';" in policy and "unsafe" not in policy
 
 
 def test_only_reading_is_possible() -> None:
     for path in ("/", "/status", "/static/style.css", "/api/v1/followers"):
-        answer = ask(Users(), path, "POST")
-        assert isinstance(answer, Page) and answer.code == 405 and ("Allow", "GET, HEAD") in answer.headers
+        page = ask(Users(), path, "POST")
+        assert page.code == 405 and ("Allow", "GET, HEAD") in page.headers

@@ -3,10 +3,17 @@
 from __future__ import annotations
 
 import http.client
+from collections.abc import Callable
 
+from super_node.clients.request import Request
+from super_node.commands import Reply, Words
 from super_node.settings import Member
 from super_node.status import NodeStatus
+from super_node.web.app import Application
+from super_node.web.pages import Page
 from super_node.web.server import HttpServer
+from super_node.web.site import Site
+from super_node.web.wsgi import HttpRequest
 
 MEMBERS = tuple(Member(id=n, host="h", raft_port=1, client_port=2, http_port=3) for n in (1, 2, 3))
 
@@ -31,6 +38,22 @@ def status(**changes: object) -> NodeStatus:
         **changes,
     }
     return NodeStatus(**fields)  # type: ignore[arg-type]
+
+
+def answer(site: Site, target: str, method: str = "GET", certificate: str = "", **headers: str) -> Page:
+    """Return the site's response, without a socket."""
+    given = {name.replace("_", "-"): value for name, value in headers.items() if value}
+    return Application(site).answer(HttpRequest(method, target, given, certificate_user=certificate))
+
+
+def worker(reply: Callable[[Words], Reply]) -> Callable[[Request], bool]:
+    """Return a `submit` that answers each command at once."""
+
+    def submit(request: Request) -> bool:
+        request.answer([*map(reply, request.commands)])
+        return True
+
+    return submit
 
 
 def get(server: HttpServer, path: str = "/health/live") -> tuple[int, bytes]:

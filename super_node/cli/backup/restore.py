@@ -111,10 +111,12 @@ def restore(
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{TEMPORARY}*")))
     loaded = _load(file, stage, advance)
     header, machine, backup_at = loaded.header, loaded.machine, to_date(loaded.machine.at_ms)
+    audited = machine.ledger.audit_trail.newest
     try:
         later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance)
     except RollForwardError as error:
         raise RestoreError(f"{error}. Nothing was restored") from error
+    machine.directory().after_restore(audited)
     backup_of, machine.cluster_name = machine.cluster_name, settings.cluster.name
     configuration = new_configuration(settings, later.predecessor if later else "")
     try:

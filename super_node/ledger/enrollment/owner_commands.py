@@ -16,6 +16,7 @@ import msgspec
 from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.edits import OWNER, Edit
+from super_node.ledger.enrollment.logins import OWNER_PREFIX
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, COUNTRIES, Owner
 from super_node.ledger.notification import notices
 from super_node.ledger.outbox import DAY_MS
@@ -131,6 +132,8 @@ def set_owner(ledger: Ledger, context: Context, words: Words) -> Reply:
             ledger.audit(context, "owner.address", before.address, owner.address, owner=owner_id)
         if "email" in changes and before.email and not _earlier_email(before, context):
             owner = msgspec.structs.replace(owner, earlier_email=before.email, email_changed_at=context.at_ms)
+        if "email" in changes and before.email:  # the former mailbox may belong to somebody else now
+            ledger.logins.log_out(OWNER_PREFIX + owner_id)
         if "account" in changes:
             owner = msgspec.structs.replace(owner, account_changed_at=context.at_ms)
         _notify(ledger, context, before, owner)

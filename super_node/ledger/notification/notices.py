@@ -22,6 +22,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     outbox     -
     expired    a period  how many periods are kept
     request    an owner's name                                    JSON: the request, when made or closed
+    login      a user                                             the person's name; also `invited`
     account    an owner's name                                    from and to which account, abbreviated
     email      an owner's name                                    to which address, abbreviated
     sent       an owner's name                                    amount, currency, payout; also `returned`
@@ -61,6 +62,7 @@ MOST_NOTICES = 50_000  # the oldest go
 MOST_WATCHED = 25_000  # followers that one command looks at; those with the latest outages
 EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator is notified
 PLACE_MARK, DOWN_AFTER_MARK = "place", "down after"  # see notify/marks.py
+LINKS_MARK = "mails links"  # likewise
 IN_OUTAGE = "outage"
 REPEATED_BAN = 2  # in `of`
 
@@ -70,6 +72,7 @@ EXCUSED, COUNTED, OUTBOX = "excused", "counted", "outbox"
 NO_PERIOD = "none"  # of a payout that only pays what is owed
 SENT, RETURNED = "sent", "returned"
 EXPIRED = "expired"
+LOGIN, INVITED = OF_LOGIN = "login", "invited"
 ACCOUNT, EMAIL = "account", "email"
 REQUEST = "request"
 UNMEASURED, MEASURED = "unmeasured", "measured"

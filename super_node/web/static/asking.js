@@ -1,11 +1,13 @@
 // Asks the node that this page came from, and no other.
 
+import { root } from "./site.js";
+
 const PATIENCE_MS = 10_000; // the node waits up to 8 s for a distant leader or MongoDB
 
 /** The JSON at /api/v1/<path>. Throws an Error for people to read; its `code` is the HTTP status, if there was an answer. */
 export async function ask(path, patienceMs = PATIENCE_MS) {
   // With the origin: fetch refuses an address with a secret, and this page's may be https://user:secret@host/.
-  const response = await fetch(`${location.origin}/api/v1/${path}`, { signal: AbortSignal.timeout(patienceMs) })
+  const response = await fetch(`${location.origin}${root}/api/v1/${path}`, { signal: AbortSignal.timeout(patienceMs) })
     .catch(unreachable);
   if (response.ok) return response.text().then((text) => JSON.parse(text, exactWeight)).catch(unreachable);
   throw Object.assign(new Error(reason(response.status)), { code: response.status });
@@ -21,7 +23,8 @@ function unreachable() {
 }
 
 function reason(code) {
-  if (code === 401 || code === 403) return "You do not have permission to view this page";
+  if (code === 401) return "You are not logged in: reload this page";
+  if (code === 403) return "You do not have permission to view this page";
   if (code === 404) return "There is no service with this id";
   if (code === 503) return "The cluster is unavailable: it has no leader, or is overloaded";
   return `The node returned HTTP status ${code}`;

@@ -1,5 +1,7 @@
 // Builds what the pages show. Every text becomes a text node, never markup: strangers choose their names.
 
+import { root } from "./site.js";
+
 /** A new HTML element. Attributes that are null or false are left out, and so are such children. */
 export function element(name, attributes = {}, ...children) {
   return fill(document.createElement(name), attributes, children);
@@ -47,5 +49,5 @@ function match(shown, wanted) {
 
 /** A link to a follower's page. */
 export function followerLink(id, name = id) {
-  return element("a", { href: `/f/${encodeURIComponent(id)}` }, name);
+  return element("a", { href: `${root}/f/${encodeURIComponent(id)}` }, name);
 }

@@ -5,6 +5,7 @@ import { drawHeader, drawStale } from "./header.js";
 import { headline } from "./health.js";
 import { servicesTable } from "./services.js";
 import { time } from "./words.js";
+import { root, title } from "./site.js";
 
 servicesTable(document.getElementById("fleet"), { answered: draw, failed: drawSilence });
 
@@ -16,20 +17,19 @@ function overall(fleet) {
 }
 
 function draw(fleet) {
-  const { cluster, node, at, measuring, counts, cluster_troubles } = fleet;
+  const { node, at, measuring, counts, cluster_troubles } = fleet;
   const [level, sentence] = overall(fleet);
   const isEmpty = measuring && !Object.values(counts).some(Boolean);
-  document.title = `${sentence} – ${cluster}`;
-  show("place", cluster);
+  document.title = `${sentence} – ${title}`;
   drawHeader(level, sentence, at > 0 && `As of ${time(at)}, from node ${node}. `,
     isEmpty && ["Add some with ", element("code", {}, "super-node fleet apply FILE"), "."]);
   show("cluster-troubles", cluster_troubles.map((trouble) =>
-    element("li", {}, element("a", { href: "/cluster" }, "Cluster"), ": ",
+    element("li", {}, element("a", { href: `${root}/cluster` }, "Cluster"), ": ",
       trouble.split("`").map((part, n) => n % 2 ? element("code", {}, part) : part))));
 }
 
 function drawSilence(error) {
-  document.title = "Unreachable – super node";
+  document.title = `Unreachable – ${title}`;
   drawStale(error.message);
   show("cluster-troubles");
 }

@@ -7,6 +7,7 @@ import { me, ownerPage } from "./frame.js";
 import { drawHeader, drawStale } from "./header.js";
 import { awayNow, drawFindings, drawMaintenance, drawTests } from "./terms.js";
 import { change, count, duration, number, percent, time } from "./words.js";
+import { title } from "./site.js";
 
 const id = decodeURIComponent(location.pathname.split("/").pop());
 const POINTS = {
@@ -26,7 +27,7 @@ let earlier = 0; // how many of those were asked for, at most
 let periods = []; // what MongoDB says of PERIODS
 let explainedAt = 0; // when MongoDB was last asked why the turns ended as they did
 
-document.title = `${id} – super node`;
+document.title = `${id} – ${title}`;
 show("place", id);
 keepAsking(() => `followers/${encodeURIComponent(id)}`, 5000, draw, (error) => drawStale(error.message));
 keepAsking(() => `records/${encodeURIComponent(id)}`, RECORD_MS, drawRecord, () => {});
@@ -37,7 +38,7 @@ function draw(follower) {
   drawHeader(level, sentence, `${outlook} As of ${time(Date.now())}.`);
   latest = follower;
   const name = follower.name ?? id;
-  document.title = `${name} – super node`;
+  document.title = `${name} – ${title}`;
   show("place", name === id ? id : `${name} (${id})`);
   me.then((reader) => drawProfile(follower, reader));
   turns = joined(follower.history, turns);

@@ -1,7 +1,7 @@
-// Draws the links at the top of a page. It offers only those that the reader may open.
+// Who the reader is, so that a page offers only the links that they may open.
 
 import { ask } from "./asking.js";
-import { element, show } from "./elements.js";
+import { root } from "./site.js";
 
 const RETRY_MS = 3000;
 
@@ -12,11 +12,5 @@ export const me = new Promise(function attempt(resolve) {
 
 /** Returns the address of an owner's page. */
 export function ownerPage(owner) {
-  return `/o/${encodeURIComponent(owner)}`;
+  return `${root}/o/${encodeURIComponent(owner)}`;
 }
-
-me.then(({ owner, whole_fleet }) => {
-  const pages = whole_fleet ? { "/": "Fleet", "/cluster": "Cluster" } : owner ? { [ownerPage(owner)]: "My services" } : {};
-  show("links", Object.entries(pages).map(([href, text]) =>
-    element("a", { href, "aria-current": href === location.pathname && "page" }, text)));
-});

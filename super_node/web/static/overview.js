@@ -5,6 +5,7 @@ import { SAMPLES, bar, hourChart, intervalStrip } from "./charts.js";
 import { element, followerLink, show } from "./elements.js";
 import { drawHeader, drawStale } from "./header.js";
 import { bytes, count, duration, number, time } from "./words.js";
+import { title } from "./site.js";
 
 const FAR_BEHIND = 1000; // entries
 const LISTED = 6; // followers in each list
@@ -33,7 +34,7 @@ function draw(overview) {
 /** The node does not answer, or not with an overview: say so, and who else could be asked. */
 function drawSilence(error) {
   history = null; // the node may have been started anew: ask for all of it
-  document.title = "Unreachable – super node";
+  document.title = `Unreachable – ${title}`;
   const others = latest?.members.filter((member) => member.id !== latest.node) ?? [];
   const links = others.map(({ id, url }, n) => [n > 0 && " or ", element("a", { href: `${url}cluster` }, `node ${id}`)]);
   drawStale(latest && !error.code ? `Node ${latest.node} is unreachable` : error.message, links.length > 0 && "Try ", links);

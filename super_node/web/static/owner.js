@@ -6,6 +6,7 @@ import { drawHeader, drawStale } from "./header.js";
 import { headline } from "./health.js";
 import { servicesTable } from "./services.js";
 import { number, percent, time } from "./words.js";
+import { root, title } from "./site.js";
 
 const EVERY_MS = 10_000;
 const PATIENCE_MS = 15_000; // the node may have to compute the whole fleet's amounts first
@@ -44,7 +45,7 @@ function drawTrouble(error) {
 
 function draw(owner) {
   latest = owner;
-  document.title = `${owner.name} – super node`;
+  document.title = `${owner.name} – ${title}`;
   show("place", element("bdi", {}, owner.name), owner.name !== id && ` (${id})`);
   show("pay-trouble");
   drawFigures(owner);
@@ -103,7 +104,7 @@ function drawCalculation({ pay, services, page: shown, pages }) {
 
 function drawStatements({ statements, unpaid_periods: unpaid, ended, balances, pay }) {
   const item = ({ payout, period, currency, amount, carried, state, paid_at: paidAt, url }) => element("li", {},
-    element("span", {}, element("a", { href: url }, period, payout !== period && `: ${payout}`)),
+    element("span", {}, element("a", { href: root + url }, period, payout !== period && `: ${payout}`)),
     element("span", { class: "none" }, isZero(amount) ? "Nothing to pay" : paidAt ? `Paid on ${day(paidAt)}`
       : state === "returned" ? "Returned, and added to your balance" : "Not paid yet"),
     element("span", {}, money(amount, currency), !isZero(carried) && element("small", {}, `${money(carried, currency)} carried`)));

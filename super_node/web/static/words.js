@@ -1,10 +1,12 @@
 // Figures and times as people read them.
 
+import { timeZone } from "./site.js";
+
 const UNKNOWN = "–";
 const figures = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const precise = new Intl.NumberFormat("en", { minimumSignificantDigits: 2, maximumSignificantDigits: 2 });
-const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "long" }); // 14:03:12 CET
-const day = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
+const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "long", timeZone }); // 14:03:12 CET
+const day = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", timeZone });
 
 /** 12,345 or 0.42, with its unit. */
 export function number(value, unit = "") {
@@ -22,7 +24,7 @@ export function change(value) {
   return (value > 0 ? "+" : "") + number(value);
 }
 
-/** The time of day with the reader's zone, after more than half a day with its date. */
+/** The time of day with the plan's zone, after more than half a day with its date. */
 export function time(ms) {
   if (Math.abs(Date.now() - ms) < 12 * 3600e3) return clock.format(ms);
   return `${day.format(ms)}, ${clock.format(ms)}`;

@@ -17,7 +17,6 @@ import yaml
 import super_node
 from super_node.cli.init.answers import members
 from super_node.cli.replace import ReplaceError, replace
-from super_node.commands import Error
 from super_node.operations.fleet.plan import make_plan
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import read_sheet
@@ -25,7 +24,7 @@ from super_node.remote.reports import NodeReport
 from super_node.security.authority import is_for_host
 from super_node.security.users import Users, permitted
 from super_node.settings import Settings, load_settings, shipped_file
-from super_node.web.site import needed
+from super_node.web.app import route_of
 
 Init = Callable[..., tuple[int, str]]
 
@@ -70,8 +69,8 @@ def test_it_ends_with_a_valid_fleet_file_and_a_login_that_only_reads(init: Init)
     assert (len(plan.changes), plan.errors, plan.warnings) == (4, [], [])
     viewer = Users("users.acl").login(login["user"], login["password"])
     assert viewer is not None and stat.S_IMODE(Path("dashboard-login.txt").stat().st_mode) == 0o600
-    for words in map(needed, ("/", "/f/shop", "/api/v1/overview")):
-        assert not isinstance(permitted(viewer, words), Error)
+    for route, arguments in map(route_of, ("/", "/f/shop", "/api/v1/overview")):
+        assert route.needs.denial(viewer, arguments) is None
     for words in ([b"FOLLOWER", b"LEAVE", b"shop"], [b"OWNER", b"LIST"], [b"GET", b"a"]):
         assert permitted(viewer, words).startswith("NOPERM")
 

@@ -11,7 +11,6 @@ import h11
 import msgspec
 
 from super_node.clients.request import Request
-from super_node.clients.resp import encode_reply
 from super_node.commands import OK, Error, RefusedError, Reply, Words
 from super_node.fleet.board import BoardScan
 from super_node.fleet.summary import summary
@@ -24,13 +23,15 @@ from super_node.security.users import Users
 from super_node.settings import Member
 from super_node.status import NodeStatus
 from super_node.status.meter import Meter
-from super_node.web.pages import JSON, Later, Page, answer
-from super_node.web.server import MAX_BODY_BYTES, MAX_HEAD_BYTES, MAX_UNSENT_BYTES, Exchange, decoded
-from super_node.web.site import Header, Site
+from super_node.web.pages import JSON, Page, answer, refusal
+from super_node.web.server import MAX_BODY_BYTES, MAX_HEAD_BYTES, MAX_UNSENT_BYTES, Exchange
+from super_node.web.site import Site
+from super_node.web.wsgi import HttpRequest
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.machine_targets import _answerable
 from tests.proof.fuzz.target import Feed, Target, check, piece
 from tests.proof.fuzz.wire_targets import _codec, _payload
+from tests.web import web_support
 
 
 def _status() -> NodeStatus:
@@ -49,7 +50,13 @@ STATUS = _status()
 MACHINE = Machine("fuzz")
 MACHINE.apply_commands(1, 1, samples.START_MS, [[b"~TERM", b"1", samples.POLICY, samples.MEMBERS]])
 SCAN = BoardScan(MACHINE)
-SITE = Site(lambda: STATUS, Meter(), Users(), board=lambda: SCAN.latest)
+SITE = Site(
+    lambda: STATUS,
+    Meter(),
+    Users(),
+    submit=web_support.worker(lambda words: _replied(words)),
+    board=lambda: SCAN.latest,
+)
 T = TypeVar("T")
 
 
@@ -67,9 +74,11 @@ def _exchanged(stream: bytes, step: int, ends: int) -> tuple[int, bytes, bool]:
     """How many were answered, the bytes, and whether it was closed."""
     asked: list[str] = []
 
-    def respond(method: str, target: str, _header: Header) -> Page:
-        asked.append(method)
-        return answer(target.partition("?")[0], STATUS, 1.0)
+    def respond(request: HttpRequest) -> Page:
+        if request.body is None:
+            return refusal("ERR too large", 413)
+        asked.append(request.method)
+        return answer(request.target.partition("?")[0], STATUS, 1.0)
 
     exchange = Exchange(respond)
     for at in range(0, len(stream), step):
@@ -125,11 +134,8 @@ def site(data: bytes) -> None:
     answer is a page."""
     feed = Feed(data)
     target, authorization = (feed.piece().decode("latin-1") for _ in range(2))
-    headers = {b"host": "127.0.0.1", b"authorization": authorization}
-    page = SITE.answer("GET", target, lambda name: headers.get(name, ""))
-    while isinstance(page, Later):
-        page = page.page([decoded(encode_reply(_replied(words), 3)) for words in page.commands])
-    check(page.code in (200, 400, 401, 404, 503), f"{page.code} for {target!r}")
+    page = web_support.answer(SITE, target, host="127.0.0.1", authorization=authorization)
+    check(page.code in (200, 400, 401, 404, 410, 503), f"{page.code} for {target!r}")
     if page.kind == JSON:
         msgspec.json.decode(page.body)
 

@@ -1,0 +1,82 @@
+"""`super-node login-link`: prints a link that logs a person in to the pages once."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+
+from super_node.cli.options import Between, add_config, add_json
+from super_node.cli.output import failed, print_json
+from super_node.ledger.enrollment.logins import OPERATOR
+from super_node.machine.logins import LINK_S, LONGEST_LINK_S
+from super_node.operations import people
+from super_node.operations.fleet.roster import read_roster
+from super_node.remote.cluster import connect
+from super_node.remote.link import client_address, client_settings
+from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.formatting import duration
+from super_node.settings import ConfigError, Settings
+
+_COMMAND = "login-link"
+_RETRY_S = 10.0
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `super-node login-link`."""
+    parser.description = (
+        "Print a link that logs a user or an owner in to the pages once. On a cluster without a users file, "
+        "an unknown USER is created as an operator."
+    )
+    add_config(parser)
+    who = parser.add_mutually_exclusive_group(required=True)
+    who.add_argument("user", nargs="?", metavar="USER", help="the user's name")
+    who.add_argument("--owner", help="the name or id of an owner, whose user is created if necessary")
+    parser.add_argument("--role", choices=[*people.STAFF_RULES], help="create USER with this role")
+    parser.add_argument("--email", metavar="ADDRESS", help="let USER request further links by mail")
+    parser.add_argument(
+        "--valid",
+        type=Between(1, LONGEST_LINK_S, "s"),
+        default=LINK_S,
+        metavar="DURATION",
+        help="how long the link is valid, up to 24h (default: 10m)",
+    )
+    add_json(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print the link. Raises ConfigError."""
+    if options.owner is not None and (options.role or options.email):
+        raise ConfigError("", "--role and --email are for USER; an owner's address is in the fleet", _COMMAND)
+    settings = client_settings(options.config)
+    nodes = settings.cluster.nodes
+    try:
+        with connect(settings, _RETRY_S) as cluster:
+            user = _user(cluster, settings, options)
+            node = next((each for each in nodes if client_address(each) == cluster.address), nodes[0])
+            url = people.make_link(cluster, people.site_url(settings, node), user, options.valid)
+    except ClusterError as error:
+        return failed(_COMMAND, error)
+    if options.json:
+        print_json({"user": user, "url": url, "valid_s": options.valid})
+    else:
+        print(url)
+        valid = duration(str(options.valid)).partition(" 0 ")[0]
+        print(f"This link logs {user} in once, within {valid}.", file=sys.stderr)
+    return 0
+
+
+def _user(cluster: Asker, settings: Settings, options: argparse.Namespace) -> str:
+    if options.owner is not None:
+        return people.add_owner(cluster, read_roster(cluster).owner(options.owner).id)
+    user, role = str(options.user), options.role
+    if not role and not people.has_user(cluster, user):
+        if settings.security.users_file or settings.security.login.user:
+            raise ClusterError(f"there is no user {user}: add --role to create one, or use --owner")
+        role = OPERATOR
+        print(
+            f"Creating the operator {user}, who may change everything. For an owner, use --owner.",
+            file=sys.stderr,
+        )
+    if role or options.email:
+        people.add_staff(cluster, user, role, options.email)
+    return user

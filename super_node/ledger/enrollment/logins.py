@@ -1,0 +1,57 @@
+"""What the ledger stores about the people who use the pages. machine/logins.py has the commands."""
+
+from __future__ import annotations
+
+import msgspec
+
+OPERATOR, TREASURER, OWNER, OTHER = ROLES = "operator", "treasurer", "owner", "other"
+OWNER_PREFIX = "owner."  # of the name of an owner's user
+
+
+class Ticket(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A login link, a session or a completed form. key: a hash, never the secret itself."""
+
+    key: str
+    until: int
+    value: str = ""
+
+
+class Login(msgspec.Struct, array_like=True, gc=False):
+    """One user's access to the pages. The user's ACL rules decide what is permitted; `role` only names them.
+
+    email: empty for an owner, whose address is in `owners`. deleted: the user was deleted, and no invitation
+    may create it again. mailed_at: when the latest links were requested by mail."""
+
+    role: str = OTHER
+    email: str = ""
+    deleted: bool = False
+    logged_in_at: int | None = None
+    mailed_at: list[int] = []
+    links: list[Ticket] = []
+    sessions: list[Ticket] = []
+    forms: list[Ticket] = []
+
+    def log_out(self) -> None:
+        """End all sessions, and invalidate all links."""
+        self.links, self.sessions, self.mailed_at = [], [], []
+
+
+class Logins:
+    """The logins by the name of their user. in_use: whether anybody has ever had a link or a session."""
+
+    def __init__(self) -> None:
+        self.by_user: dict[str, Login] = {}
+        self.in_use = False
+
+    def of(self, user: str) -> Login:
+        """Return a user's login, which is created if necessary."""
+        return self.by_user.setdefault(user, Login(OWNER if user.startswith(OWNER_PREFIX) else OTHER))
+
+    def log_out(self, user: str) -> None:
+        """End a user's sessions and links, if there are any."""
+        if user in self.by_user:
+            self.by_user[user].log_out()
+
+    def operator_emails(self) -> list[str]:
+        """Return the addresses of the operators."""
+        return sorted({each.email for each in self.by_user.values() if each.role == OPERATOR and each.email})

@@ -1,0 +1,227 @@
+"""The Flask application: the one router of the HTTP port, and what all pages have in common."""
+
+from __future__ import annotations
+
+import io
+import logging
+import threading
+from datetime import datetime
+from functools import cache, partial
+from typing import IO, Any
+from urllib.parse import urlencode
+
+import flask
+from flask import Flask, Response, request, url_for
+from werkzeug.exceptions import HTTPException, MethodNotAllowed
+
+from super_node.clients.request import BUSY
+from super_node.commands import RefusedError
+from super_node.pay.money import display
+from super_node.runtime.asking import ClusterError, OldRulesError
+from super_node.runtime.formatting import counted
+from super_node.runtime.program import PROGRAM
+from super_node.web import for_people, gate, sessions
+from super_node.web.forms import sentence
+from super_node.web.jobs import DETACH_S, Job
+from super_node.web.pages import (
+    HTML,
+    INTERNAL_ERROR,
+    MAX_UPLOAD_BYTES,
+    POLICY,
+    TEXT,
+    Later,
+    Page,
+    PageError,
+    refusal,
+)
+from super_node.web.routes import PUBLIC, Route
+from super_node.web.site import Site
+from super_node.web.views import ROUTES
+from super_node.web.visit import ENVIRON_KEY, Visit, visit
+from super_node.web.wsgi import HttpRequest, Rest, Segment, decoded_path, environ_of
+
+MOST_REQUESTS = 128  # that are running or waiting
+_INSTANT = ("/health/", "/static/")  # these never wait, and must be answered however busy the node is
+_UNKNOWN = "monitoring.unknown"
+
+log = logging.getLogger(__name__)
+
+
+class _Request(flask.Request):
+    def _get_file_stream(self, *_arguments: Any, **_options: Any) -> IO[bytes]:
+        return io.BytesIO()  # an upload has accounts and secrets, so it is never written to a file
+
+
+class _App(Flask):
+    request_class, session_interface = _Request, sessions.Cookies()
+
+    def dispatch_request(self) -> Any:
+        """Run the view through the gate. A rule that web/views/ has not declared fails."""
+        if isinstance(wrong := request.routing_exception, MethodNotAllowed):
+            methods = sorted(wrong.valid_methods or ())
+            route, arguments = route_of(request.path, methods[0])
+            gate.admit(route, arguments)
+            if visit.http.body is None:
+                return gate.judge_large_body(False)
+            return refusal(
+                f"ERR only {' and '.join(methods)} are allowed", 405, ("Allow", ", ".join(methods))
+            )
+        return gate.run(ROUTES[request.endpoint or _UNKNOWN][0], request.view_args or {})
+
+    def make_response(self, rv: Any) -> Response:
+        if isinstance(rv, Page):
+            return Response(rv.body, rv.code, rv.headers, content_type=rv.kind)
+        return super().make_response(rv)
+
+
+@cache
+def flask_app() -> Flask:
+    """Return the application. It has no state: each request brings its Site."""
+    app = _App("super_node", static_folder=None)
+    app.config.update(
+        PROPAGATE_EXCEPTIONS=True,
+        PROVIDE_AUTOMATIC_OPTIONS=False,
+        MAX_FORM_MEMORY_SIZE=MAX_UPLOAD_BYTES,
+        WTF_CSRF_ENABLED=False,  # the gate checks the token, also for a view without a form class
+        WTF_CSRF_TIME_LIMIT=None,  # it ends with its session
+        WTF_I18N_ENABLED=False,
+    )
+    app.debug = False  # whatever FLASK_DEBUG says
+    app.url_map.merge_slashes = False
+    app.url_map.converters.update(default=Segment, path=Rest)
+    for routes in ROUTES.values():
+        for each in routes:
+            app.add_url_rule(each.rule, each.endpoint, methods=each.methods)
+    app.register_error_handler(Exception, lambda error: app.make_response(_refused(error)))
+    app.after_request(_finished)
+    jinja = app.jinja_env
+    jinja.trim_blocks = jinja.lstrip_blocks = True
+    jinja.filters.update(money=display, moment=_moment, day=_day, counted=counted, sentence=sentence)
+    jinja.globals.update(
+        program=PROGRAM, visit=visit, may=_may, menu=_menu, page_url=_page_url, csrf_token=sessions.csrf_token
+    )
+    return app
+
+
+def route_of(path: str, method: str = "GET") -> tuple[Route, dict[str, Any]]:
+    """Return the route of a decoded path, and the path's variables."""
+    try:
+        endpoint, arguments = flask_app().url_map.bind("").match(path, method)
+    except MethodNotAllowed as wrong:
+        return route_of(path, min(wrong.valid_methods or ()))
+    except HTTPException:
+        endpoint, arguments = _UNKNOWN, {}
+    return ROUTES[endpoint][0], dict(arguments)
+
+
+class Application:
+    """Answers the requests of one node."""
+
+    def __init__(self, site: Site) -> None:
+        self._site, self._app = site, flask_app()
+        self._places = threading.Semaphore(MOST_REQUESTS)
+
+    def begin(self, http: HttpRequest) -> Page | Later:
+        """Answer a request on a thread of its own. This call does not wait."""
+        job = Job()
+        if self._path_of(http).startswith(_INSTANT):
+            return self.answer(http, job)
+        if not self._places.acquire(blocking=False):
+            return refusal(BUSY)
+        threading.Thread(target=self._run, args=(http, job), name="http-request", daemon=True).start()
+        return Later(job.result, DETACH_S, partial(self._detach, job))
+
+    def _run(self, http: HttpRequest, job: Job) -> None:
+        with self._site.lanes.shared():
+            page = self.answer(http, job)
+        self._places.release()
+        job.result.set_result(page)
+
+    def _detach(self, job: Job) -> Page | None:
+        if not job.user:
+            return None
+        url = f"{self._site.root}/jobs/{self._site.status().node_id}/{self._site.jobs.keep(job)}"
+        return Page(303, TEXT, b"", (("Location", f"{url}?{urlencode({'next': job.again})}"),))
+
+    def answer(self, http: HttpRequest, job: Job | None = None) -> Page:
+        """Answer a request on this thread. A fault in one page must not stop the node."""
+        its = Visit(self._site, http, job or Job())
+        try:
+            environ = environ_of(http, self._site.root, self._path_of(http)) | {ENVIRON_KEY: its}
+            with self._app.request_context(environ):
+                response = self._app.full_dispatch_request()
+                headers = (it for it in response.headers if it[0] not in ("Content-Type", "Content-Length"))
+                return Page(response.status_code, response.content_type, response.get_data(), tuple(headers))
+        except Exception:
+            log.exception("a page cannot be served")
+            return INTERNAL_ERROR
+        finally:
+            its.close()
+
+    def _path_of(self, http: HttpRequest) -> str:
+        """A proxy may pass the path of web.url on, or remove it."""
+        path, root = decoded_path(http.target.partition("?")[0]), self._site.root
+        if root and f"{path}/".startswith(f"{root}/") and route_of(path)[0].endpoint == _UNKNOWN:
+            path = path.removeprefix(root) or "/"
+        return path
+
+
+def _refused(error: Exception) -> Page:
+    if isinstance(error, PageError):
+        return error.page
+    if isinstance(error, OldRulesError) and visit.is_person:
+        return refusal("ERR this page requires the current release on every node: finish the upgrade")
+    if isinstance(error, RefusedError | ClusterError):
+        return refusal(str(error))
+    if isinstance(error, HTTPException):
+        return refusal(f"ERR {error.description}", error.code or 400)
+    log.error("a page cannot be served", exc_info=error)
+    return INTERNAL_ERROR
+
+
+def _finished(given: Response) -> Any:
+    response = for_people.explained(given)
+    if response.content_type == HTML:
+        response.headers.setdefault("Content-Security-Policy", POLICY)
+        response.headers.setdefault("Referrer-Policy", "no-referrer")
+    tag, _ = response.get_etag()
+    if tag and request.if_none_match.contains_weak(tag):  # a proxy that compresses a file makes its tag weak
+        response.status_code, response.data = 304, b""
+    return response
+
+
+# --- For templates ---
+
+
+def _may(endpoint: str, **arguments: Any) -> bool:
+    """Whether the user may open a route."""
+    route = ROUTES[endpoint][0]
+    if route.needs is PUBLIC:
+        return True
+    return (route.dashboard or visit.is_logged_in) and route.needs.denial(visit.user, arguments) is None
+
+
+def _menu() -> list[tuple[str, str]]:
+    """Return the text and URL of each link in the navigation."""
+    owner, links = visit.user.owner, []
+    for route in (each for routes in ROUTES.values() for each in routes if each.menu):
+        arguments = {"owner": owner} if "<owner>" in route.rule else {}
+        if not all(arguments.values()) or not _may(route.endpoint, **arguments):
+            continue
+        if owner and route.rule == "/":
+            links.append(("My services", url_for("owners.page", typed=owner)))
+        else:
+            links.append((route.menu, url_for(route.endpoint, **arguments)))  # type: ignore[arg-type]
+    return links
+
+
+def _page_url(page: int) -> str:
+    return f"{visit.url.partition('?')[0]}?{urlencode({**request.args, 'page': page})}"
+
+
+def _moment(at_ms: int) -> str:
+    return f"{_day(at_ms)}, {datetime.fromtimestamp(at_ms / 1000, visit.zone):%H:%M %Z}"
+
+
+def _day(at_ms: int) -> str:
+    return f"{datetime.fromtimestamp(at_ms / 1000, visit.zone):%-d %b %Y}"

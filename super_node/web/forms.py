@@ -1,0 +1,127 @@
+"""What the views with forms share."""
+
+from __future__ import annotations
+
+import base64
+import io
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+import wtforms
+from flask import flash, redirect, render_template, request, send_file
+from werkzeug import Response
+
+from super_node.commands import RefusedError
+from super_node.runtime.asking import TRY_AGAIN, ClusterError
+from super_node.settings import ConfigError
+from super_node.web.pages import HTML, MAX_UPLOAD_BYTES
+
+if TYPE_CHECKING:
+
+    class Form(wtforms.Form):
+        """Flask-WTF has no type annotations."""
+
+        def is_submitted(self) -> bool: ...
+
+        def validate_on_submit(self) -> bool: ...
+
+else:
+    from flask_wtf import FlaskForm
+
+    Form = FlaskForm
+
+MAX_FILE_BYTES = MAX_UPLOAD_BYTES // 2  # CarriedFile makes it a third larger
+ROWS_A_PAGE = 100
+_LONGEST_MESSAGE = 600  # characters; it travels in a cookie
+_UNSETTLED = "The cluster did not confirm this. Send the form again in a moment: it applies only once."
+_Row = TypeVar("_Row")
+
+
+def sentence(error: object) -> str:
+    """Return an error as a sentence, without its code."""
+    text = re.sub("^(ERR|BUSY|NO[A-Z]{4,}) ", "", str(error))
+    first = text.partition(" ")[0]
+    return (
+        (first.capitalize() if first.isalpha() and first.islower() else first)
+        + text[len(first) :].rstrip(".")
+        + "."
+    )
+
+
+def refuse(form: wtforms.Form, field: wtforms.Field | None, message: str) -> None:
+    """Show a message at a field, or else above the form."""
+    if field is None:
+        form.form_errors = [*form.form_errors, message]
+    else:
+        field.errors = [*field.errors, message]
+
+
+@contextmanager
+def refusals(form: wtforms.Form, field: wtforms.Field | None = None) -> Iterator[None]:
+    """Show an operation's refusal in the form, and continue after the block."""
+    try:
+        yield
+    except (ClusterError, RefusedError, ConfigError) as error:
+        if str(error).startswith(TRY_AGAIN):
+            refuse(form, None, _UNSETTLED)
+        else:
+            refuse(
+                form, field, sentence(error.problem if field and isinstance(error, ConfigError) else error)
+            )
+
+
+def show(template: str, **context: Any) -> Response:
+    """Return a page. Its status is 422 if one of its forms was refused."""
+    is_refused = any(isinstance(each, wtforms.Form) and each.errors for each in context.values())
+    return Response(render_template(template, **context), 422 if is_refused else 200, content_type=HTML)
+
+
+def done(message: str, url: str) -> Response:
+    """Complete a form: go to a page, which shows the message. The same form does not run again."""
+    flash(message if len(message) <= _LONGEST_MESSAGE else f"{message[:_LONGEST_MESSAGE]}…")
+    return redirect(url, 303)
+
+
+def download(name: str, content: bytes, kind: str) -> Response:
+    """Return a file that the browser saves."""
+    name = re.sub(r"[^\w .+-]", "_", name)
+    response = send_file(io.BytesIO(), as_attachment=True, download_name=name, conditional=False)
+    return Response(
+        content, content_type=kind, headers={"Content-Disposition": response.headers["Content-Disposition"]}
+    )
+
+
+class CarriedFile(wtforms.HiddenField):
+    """Takes an upload from its preview to its confirmation, which may reach another node."""
+
+    def put(self, name: str, content: bytes) -> None:
+        """Carry this file."""
+        self.data = ".".join(base64.urlsafe_b64encode(each).decode() for each in (name.encode(), content))
+
+    def get(self) -> tuple[str, bytes]:
+        """Return the file's name and content. Raises RefusedError."""
+        try:
+            name, content = map(base64.urlsafe_b64decode, (self.data or "").split("."))
+            return name.decode(), content
+        except ValueError:
+            raise RefusedError("ERR the file is missing: upload it again") from None
+
+
+def uploaded(field: wtforms.Field) -> tuple[str, bytes]:
+    """Return the name and content of the file in a FileField. Raises RefusedError."""
+    if not getattr(field.data, "filename", None):
+        raise RefusedError("ERR choose a file")
+    if len(content := field.data.read()) > MAX_FILE_BYTES:
+        raise RefusedError(f"ERR the file is larger than {MAX_FILE_BYTES >> 20} MiB: split it")
+    return field.data.filename[-200:], content
+
+
+class Paged(Generic[_Row]):
+    """The rows that the parameter `page` asks for. The macro `pager` links to the others."""
+
+    def __init__(self, rows: Sequence[_Row], size: int = ROWS_A_PAGE) -> None:
+        self.total, self.pages = len(rows), max(1, -(-len(rows) // size))
+        self.page = min(max(request.args.get("page", 1, int), 1), self.pages)
+        self.rows = rows[(self.page - 1) * size : self.page * size]

@@ -1,0 +1,45 @@
+"""Limits how many requests run at once, because each thread competes with Raft for the interpreter."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+MOST_PAGES, MOST_SLOW = 4, 2
+
+_thread = threading.local()
+
+
+class Lanes:
+    """Every request begins in the shared lane, which runs one thread at a time. The dashboard and the public
+    pages stay there, so their caches need no locks. A logged-in user's other pages move to `pages` or `slow`.
+    """
+
+    def __init__(self) -> None:
+        self.pages, self.slow = threading.Semaphore(MOST_PAGES), threading.Semaphore(MOST_SLOW)
+        self._shared = threading.Lock()
+
+    @contextmanager
+    def shared(self) -> Iterator[None]:
+        """Run in the shared lane."""
+        with self._shared:
+            _thread.lock = self._shared
+            try:
+                yield
+            finally:
+                _thread.lock = None
+
+
+@contextmanager
+def aside() -> Iterator[None]:
+    """Leave the shared lane while waiting, if this thread is in it."""
+    lock, _thread.lock = getattr(_thread, "lock", None), None
+    if lock:
+        lock.release()
+    try:
+        yield
+    finally:
+        if lock:
+            lock.acquire()
+        _thread.lock = lock

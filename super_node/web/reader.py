@@ -1,0 +1,60 @@
+"""Lets the pages ask this node's worker with the node's own permissions."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from queue import Empty, SimpleQueue
+from typing import Any
+
+import hiredis
+
+from super_node.clients.request import BUSY, Request
+from super_node.commands import INTERNAL, READ, Error, RefusedError, Words, lookup, unwrapped
+from super_node.machine.logins import FROM_PAGES
+from super_node.runtime.asking import OldRulesError, is_unknown_command
+from super_node.web.lanes import aside
+
+PATIENCE_S = 8.0  # longer than a read takes between continents, with retransmissions
+LATE = Error("CLUSTERDOWN this node's worker does not respond")
+# The scans of the ledger, which only count as writes, and the commands of web/sessions.py.
+_OWN_WRITES = (b"~BOARD", b"~LEDGER", *FROM_PAGES)
+_NEEDS_USER = Error("NOPERM a page can run this command only as a user")
+
+
+class _TooOldError(RefusedError, OldRulesError):
+    """A refusal that the readers in pay/ can do without, as they do on a client's connection."""
+
+
+class WorkerAsker:
+    """An Asker (runtime/asking.py) that reads everything. Any thread may use it, except the worker.
+
+    It refuses a user's writes, which the worker would neither validate nor attribute: see Visit.cluster."""
+
+    def __init__(self, submit: Callable[[Request], bool]) -> None:
+        self._submit = submit
+
+    def ask(self, *command: str | bytes, patience_s: float = PATIENCE_S) -> Any:
+        """Return the reply to a command. Raises RefusedError."""
+        words = [each.encode() if isinstance(each, str) else each for each in command]
+        writes = words[0] in _OWN_WRITES
+        if not writes and not _is_read(words):
+            raise RefusedError(_NEEDS_USER)
+        replies: SimpleQueue[list[bytes]] = SimpleQueue()
+        if not self._submit(Request([words], writes, 3, replies.put)):
+            raise RefusedError(BUSY)
+        try:
+            with aside():
+                (encoded,) = replies.get(timeout=patience_s)
+        except Empty:
+            raise RefusedError(LATE) from None
+        reader = hiredis.Reader(encoding="utf-8", errors="backslashreplace", replyError=Error)  # type: ignore[arg-type]
+        reader.feed(encoded)
+        if isinstance(reply := reader.gets(), Error):
+            raise (_TooOldError if is_unknown_command(reply.removeprefix("ERR ")) else RefusedError)(reply)
+        return reply
+
+
+def _is_read(words: Words) -> bool:
+    words = unwrapped(words)
+    found = INTERNAL.get(words[0]) or lookup(words)
+    return not isinstance(found, Error) and found.kind is READ

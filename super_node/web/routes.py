@@ -1,0 +1,92 @@
+"""How a view declares its route and its permission. web/gate.py enforces the declaration."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple, TypeVar
+
+from super_node.clients import acl_commands, cluster_commands  # noqa: F401  # they describe commands
+from super_node.commands import COMMANDS, Error
+from super_node.machine import machine  # noqa: F401  # likewise
+from super_node.security.users import NO_AUTH, User
+
+_View = TypeVar("_View", bound=Callable[..., Any])
+NOT_OWN = Error("NOPERM this login has access only to its owner's pages")
+
+
+class Needs:
+    """The commands that a user must be permitted in order to use a route.
+
+    owner: what an owner's login needs instead; None refuses it. It reaches only its own `<owner>` and
+    `<follower>`. default: what the user `default` needs in addition."""
+
+    def __init__(
+        self, *commands: str, owner: Sequence[str] | None = None, default: Sequence[str] = ()
+    ) -> None:
+        self.commands, self.owner, self._default = commands, owner, default
+
+    def denial(self, user: User, arguments: Mapping[str, Any]) -> Error | None:
+        """Return why the user's rules do not suffice. arguments: the variables of the route's path."""
+        if not user.logged_in:
+            return NO_AUTH
+        names: Sequence[str] = (*self.commands, *(self._default if user.name == "default" else ()))
+        if user.owner:
+            if self.owner is None or arguments.get("owner", user.owner) != user.owner:
+                return NOT_OWN
+            names = self.owner
+        follower = arguments.get("follower", "").encode()
+        denials = (user.refusal(COMMANDS[each], [*each.split(), follower]) for each in map(str.encode, names))
+        return next(filter(None, denials), None)
+
+
+PUBLIC = Needs()  # nobody is asked for a login
+ANY_USER = Needs(owner=())
+WHOLE_FLEET = Needs("FOLLOWER LIST")
+
+
+class Route(NamedTuple):
+    """dashboard: see Routes. slow: the work grows with the fleet. upload: the body may be large. menu: the
+    text of its link in the navigation."""
+
+    endpoint: str
+    rule: str
+    methods: tuple[str, ...]
+    view: Callable[..., Any]
+    needs: Needs
+    dashboard: bool
+    slow: bool = False
+    upload: bool = False
+    menu: str = ""
+
+
+class Routes:
+    """The routes of one module in web/views/. A view's endpoint is `name.function`.
+
+    dashboard: the views only read, from caches that all users share (web/lanes.py). They need no login where
+    the user `default` has the permission. All other routes need a login, unless they are PUBLIC."""
+
+    def __init__(self, name: str, *, dashboard: bool = False) -> None:
+        self.routes: list[Route] = []
+        self._name, self._dashboard = name, dashboard
+
+    def get(self, rule: str, needs: Needs, **options: Any) -> Callable[[_View], _View]:
+        """Declare a page. options: see Route."""
+        return self._declare(rule, ("GET",), needs, options)
+
+    def post(self, rule: str, needs: Needs, **options: Any) -> Callable[[_View], _View]:
+        """Declare an action."""
+        return self._declare(rule, ("POST",), needs, options)
+
+    def form(self, rule: str, needs: Needs, **options: Any) -> Callable[[_View], _View]:
+        """Declare a page that receives its own form."""
+        return self._declare(rule, ("GET", "POST"), needs, options)
+
+    def _declare(
+        self, rule: str, methods: tuple[str, ...], needs: Needs, options: dict[str, Any]
+    ) -> Callable[[_View], _View]:
+        def add(view: _View) -> _View:
+            endpoint, dashboard = f"{self._name}.{view.__name__}", self._dashboard and "POST" not in methods
+            self.routes.append(Route(endpoint, rule, methods, view, needs, dashboard, **options))
+            return view
+
+        return add

@@ -1,0 +1,185 @@
+"""/api/v1: what the client port's commands answer, as JSON. docs and schema: openapi.json."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from functools import partial
+from urllib.parse import parse_qsl
+
+import msgspec
+from flask import request
+
+from super_node.commands import RefusedError
+from super_node.database.report import (
+    DAY,
+    midnight,
+)
+from super_node.ledger.arguments import follower_id
+from super_node.ledger.enrollment.tenure import ALWAYS, Tenure
+from super_node.ledger.measurement.check_types import PRIVATE_FIELDS
+from super_node.web import history
+from super_node.web.files import OPENAPI
+from super_node.web.pages import JSON, MAX_NUMBER, Page, json_page, number, refusal
+from super_node.web.routes import ANY_USER, PUBLIC, WHOLE_FLEET, Needs, Routes
+from super_node.web.views.dashboard import ONE_FOLLOWER, OWN_FLEET
+from super_node.web.views.owners import OWNERS
+from super_node.web.visit import visit
+
+MOST = 1000  # rows on a page
+
+pages = Routes("api", dashboard=True)
+
+
+@pages.get("/api/v1/openapi.json", PUBLIC)
+def description() -> Page:
+    return OPENAPI
+
+
+@pages.get("/api/v1/me", ANY_USER)
+def me() -> Page:
+    user = visit.user
+    whole_fleet = WHOLE_FLEET.denial(user, {}) is None
+    shown = {"user": user.name, "owner": user.owner or None, "whole_fleet": whole_fleet}
+    return json_page(shown | {"all_owners": whole_fleet and OWNERS.denial(user, {}) is None})
+
+
+@pages.get("/api/v1/fleet", OWN_FLEET)
+def fleet() -> Page:
+    return visit.site.fleet.answer(_given(), visit.user.owner)
+
+
+@pages.get("/api/v1/overview", WHOLE_FLEET)
+def overview() -> Page:
+    return visit.site.overview.answer(number(_given(), "since", 0))
+
+
+@pages.get("/api/v1/members", WHOLE_FLEET)
+def members() -> Page:
+    visit.read("~VERSION")  # proves that this node knows the latest members
+    return json_page({"members": visit.site.overview.members()})
+
+
+@pages.get("/api/v1/followers", WHOLE_FLEET)
+def followers() -> Page:
+    state = _given().get("state")
+    if state not in (None, "active", "banned", "left"):
+        raise RefusedError("ERR state must be active, banned or left")
+    cursor = number(_given(), "cursor", 0)
+    return _as_is(visit.read("~FOLLOWERS", str(cursor), str(_count()), *([state] if state else [])))
+
+
+@pages.get("/api/v1/<any(intervals, claims):kind>", WHOLE_FLEET)
+def newest(kind: str) -> Page:
+    return _as_is(visit.read(f"~{kind.upper()}", str(number(_given(), "before", MAX_NUMBER)), str(_count())))
+
+
+@pages.get("/api/v1/followers/<path:follower>", ONE_FOLLOWER)
+def one_follower(follower: str) -> Page:
+    text = visit.read("~FOLLOWER", follower)
+    return _for_anybody(bool(visit.site.users.digest), text) if _is_anybody() else _as_is(text)
+
+
+@pages.get("/api/v1/records/<path:follower>", ONE_FOLLOWER)
+def records(follower: str) -> Page:
+    name = follower_id(follower.encode())
+    return visit.site.history.read(partial(history.record, name, _tenure(name)))
+
+
+@pages.get("/api/v1/turns/<path:follower>", ONE_FOLLOWER)
+def turns(follower: str) -> Page:
+    name, before = follower_id(follower.encode()), number(_given(), "before", MAX_NUMBER)
+    return visit.site.history.read(partial(history.turns, name, before, _count(), _tenure(name)))
+
+
+@pages.get("/api/v1/audit", Needs("FLEET AUDIT", owner=["FLEET AUDIT"]))
+def audit() -> Page:
+    given = _given()
+    owner = [given["owner"]] if "owner" in given else []
+    return _audit(visit.read("FLEET", "AUDIT", str(number(given, "before", 0)), *owner))
+
+
+@pages.get("/api/v1/audit/<path:follower>", Needs("FOLLOWER AUDIT", owner=["FOLLOWER AUDIT"]))
+def follower_audit(follower: str) -> Page:
+    return _audit(visit.read("FOLLOWER", "AUDIT", follower, str(number(_given(), "before", 0))))
+
+
+@pages.get("/api/v1/rewards.<any(csv, xlsx):kind>", WHOLE_FLEET)
+def rewards(kind: str) -> Page:
+    given = _given()
+    first, last = _days(given)
+    if not first <= last < midnight(datetime.now(UTC)):
+        return refusal("ERR from and to must be the first and last day (UTC), and both must have ended", 404)
+    members, all_columns = _yes(given, "members", "yes"), _yes(given, "all_columns", "no")
+    return visit.site.history.read(lambda it: history.rewards(it, first, last, members, all_columns, kind))
+
+
+def _given() -> dict[str, str]:
+    """Return the query's parameters. The last of several with one name counts."""
+    try:
+        return dict(
+            parse_qsl(request.query_string.decode("latin-1"), keep_blank_values=True, max_num_fields=16)
+        )
+    except ValueError:
+        raise RefusedError("ERR too many parameters") from None
+
+
+def _count() -> int:
+    return number(_given(), "count", 100, 1, MOST)
+
+
+def _is_anybody() -> bool:
+    return visit.user is visit.site.users.default and not visit.has_session
+
+
+def _tenure(name: str) -> Tenure:
+    """An owner's login gets only the history of its own time."""
+    return msgspec.json.decode(visit.read("~TENURE", name), type=Tenure) if visit.user.owner else ALWAYS
+
+
+def _as_is(text: str) -> Page:
+    return Page(200, JSON, text.encode() + b"\n")
+
+
+def _audit(text: str) -> Page:
+    return _audit_for_anybody(text) if _is_anybody() else _as_is(text)
+
+
+def _for_anybody(address: bool, text: str) -> Page:
+    """Return a follower as a client sees it that has not logged in. address: whether to show that field."""
+    shown = msgspec.json.decode(text)
+    if not address:
+        del shown["address"]
+    if check := shown.get("check"):
+        check |= {field: hide(check[field]) for field, hide in PRIVATE_FIELDS.items() if check.get(field)}
+    return json_page(shown)
+
+
+def _audit_for_anybody(text: str) -> Page:
+    """Return audit entries without owners' data, addresses and permissions, for a client that has not logged
+    in."""
+    shown = msgspec.json.decode(text)
+    for entry in shown["entries"]:
+        if entry["action"].startswith(("owner.", "notify", "user")):
+            entry |= {field: entry[field] and "…" for field in ("old", "new")}
+    return json_page(shown)
+
+
+def _yes(given: dict[str, str], name: str, default: str) -> bool:
+    text = given.get(name, default)
+    if text not in ("yes", "no"):
+        raise RefusedError(f"ERR {name} must be yes or no")
+    return text == "yes"
+
+
+def _days(given: dict[str, str]) -> tuple[datetime, datetime]:
+    """The days from= and to= ; by default yesterday, and the first of its month."""
+    last = _day(given, "to", midnight(datetime.now(UTC)) - DAY)
+    return _day(given, "from", last.replace(day=1)), last
+
+
+def _day(given: dict[str, str], name: str, default: datetime) -> datetime:
+    text = given.get(name)
+    try:
+        return default if text is None else datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC)
+    except ValueError:
+        raise RefusedError(f"ERR {name} must be a date such as 2026-11-30") from None

@@ -1,0 +1,52 @@
+"""The pages of the fleet and of one service. Their scripts get the data from /api/v1."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from flask import redirect, render_template, url_for
+from werkzeug import Response
+
+from super_node.commands import RefusedError
+from super_node.ledger.arguments import follower_id
+from super_node.web.files import STATIC, tagged
+from super_node.web.pages import HTML, NOT_FOUND, Page
+from super_node.web.routes import PUBLIC, Needs, Routes
+from super_node.web.visit import visit
+
+OWN_FLEET = Needs("FOLLOWER LIST", owner=["FLEET LIST"])
+ONE_FOLLOWER = Needs("FOLLOWER INFO", owner=["FOLLOWER INFO"])
+
+pages = Routes("dashboard", dashboard=True)
+
+
+def frame(template: str, **context: Any) -> Page:
+    """Return a page whose script loads the data. A browser keeps it, unless it belongs to a session."""
+    body = render_template(template, **context).encode()
+    return Page(200, HTML, body) if visit.has_session else tagged(HTML, body)
+
+
+@pages.get("/", OWN_FLEET, menu="Fleet")
+def fleet() -> Page | Response:
+    if visit.user.owner:
+        return redirect(url_for("owners.page", typed=visit.user.owner))
+    return frame("fleet.html")
+
+
+@pages.get("/f/<follower>", ONE_FOLLOWER)
+def service(follower: str) -> Page:
+    try:
+        return frame("follower.html", follower=follower_id(follower.encode()))
+    except RefusedError:
+        return NOT_FOUND
+
+
+@pages.get("/static/<path:name>", PUBLIC)
+def static(name: str) -> Page:
+    return STATIC.get(name, NOT_FOUND)
+
+
+@pages.get("/public/logo", PUBLIC)
+def logo() -> Page:
+    """The login page shows it too, so it does not depend on web.public."""
+    return visit.site.logo or NOT_FOUND

@@ -1,0 +1,51 @@
+"""The cluster's own state, for the operator, load balancers and Prometheus."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+
+from flask import request
+
+from super_node.commands import RefusedError
+from super_node.web.pages import NOT_FOUND, Page, answer, refusal
+from super_node.web.routes import PUBLIC, WHOLE_FLEET, Needs, Routes
+from super_node.web.views.dashboard import frame
+from super_node.web.visit import visit
+
+SCRAPE_PATIENCE_S = 0.5  # the metrics matter most when the worker hangs
+_INFO = Needs("INFO", owner=["INFO"])
+
+pages = Routes("monitoring", dashboard=True)
+
+
+@pages.get("/cluster", WHOLE_FLEET, menu="Cluster")
+def cluster() -> Page:
+    return frame("cluster.html")
+
+
+@pages.get("/health/<path:probe>", PUBLIC)
+def health(probe: str) -> Page:
+    return answer(f"/health/{probe}", visit.site.status(), time.monotonic())
+
+
+@pages.get("/status", _INFO)
+def status() -> Page:
+    return answer("/status", visit.site.status(), time.monotonic())
+
+
+@pages.get("/metrics", _INFO)
+def metrics() -> Page:
+    if visit.site.metrics is None:
+        return NOT_FOUND
+    with suppress(RefusedError):
+        visit.site.boards.recent(SCRAPE_PATIENCE_S)
+    return visit.site.metrics()
+
+
+@pages.get("/api/v1/<path:_rest>", WHOLE_FLEET)
+def unknown(_rest: str = "") -> Page:
+    """Also answers every other path that has no route."""
+    if request.path.startswith("/api/v1/"):
+        return refusal("ERR there is no such path: see /api/v1/openapi.json", 404)
+    return NOT_FOUND

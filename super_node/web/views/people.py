@@ -1,0 +1,133 @@
+"""Who has access to the pages: the operator invites and revokes owners, treasurers and other operators."""
+
+from __future__ import annotations
+
+from flask import abort, request, url_for
+from werkzeug import Response
+from wtforms import EmailField, SelectField, StringField
+from wtforms.validators import DataRequired
+
+from super_node.commands import RefusedError
+from super_node.ledger.enrollment.logins import OPERATOR, OWNER, OWNER_PREFIX, TREASURER
+from super_node.ledger.enrollment.owner_commands import parse_email
+from super_node.machine.logins import LINK_S
+from super_node.operations import people
+from super_node.runtime.formatting import counted
+from super_node.web.fleet_view import searchable
+from super_node.web.forms import Form, Paged, done, refusals, sentence, show
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+_NEEDS = Needs("ACL SETUSER", "LOGIN LIST")
+_NO_MAIL = "ERR no mail is being sent, because the notification service is not running. Create a link instead"
+
+pages = Routes("people")
+
+
+class StaffForm(Form):
+    """Invites a treasurer or an operator."""
+
+    user = StringField(
+        "User name", [DataRequired()], description="A short name for the audit trail, such as tina."
+    )
+    email = EmailField("Email address", description="Login links go to this address.")
+    role = SelectField(
+        "Role",
+        choices=[
+            (TREASURER, "Treasurer: reviews and pays"),
+            (OPERATOR, "Operator: may change everything"),
+            ("", "An existing user, whose permissions stay"),
+        ],
+    )
+
+
+@pages.form("/people", _NEEDS, slow=True, menu="People")
+def index() -> Response:
+    form, staff = StaffForm(), people.read_people(visit.cluster)
+    if form.validate_on_submit():
+        with refusals(form, form.email):
+            user, email = (form.user.data or "").strip(), parse_email((form.email.data or "").encode())
+            with refusals(form, form.user):
+                people.add_staff(visit.cluster, user, form.role.data, email)
+                if not (email and staff.mailing):
+                    return _done(f"{user} has access, but no mail was sent. Create a link and pass it on.")
+                visit.cluster.ask("LOGIN", "INVITE", user)
+                return _done(f"An invitation is on its way to {email}.")
+    owners, wanted = (
+        people.read_people(visit.cluster, owners=True).persons,
+        searchable(request.args.get("q", "")),
+    )
+    found = [each for each in owners if wanted in searchable(f"{each.name} {each.email}")]
+    found.sort(key=lambda each: searchable(each.name))
+    waiting = sum(each.awaits_invitation for each in owners)
+    return show("people.html", form=form, staff=staff, owners=Paged(found), waiting=waiting)
+
+
+@pages.post("/people/invite-owners", _NEEDS, slow=True)
+def invite_owners() -> Response:
+    owners = people.read_people(visit.cluster, owners=True)
+    if not owners.mailing:
+        raise RefusedError(_NO_MAIL)
+    users = [each.user for each in owners.persons if each.awaits_invitation]
+    refused = people.invite(visit.cluster, users, visit.progress)
+    return _done(
+        " ".join([f"Invited {counted(len(users) - len(refused), 'owner')}.", *map(sentence, refused[:3])])
+    )
+
+
+@pages.post("/people/<user>/invite", _NEEDS, slow=True)
+def invite(user: str) -> Response:
+    person = _admitted(user)
+    if not people.read_people(visit.cluster).mailing:
+        raise RefusedError(_NO_MAIL)
+    if visit.cluster.ask("LOGIN", "INVITE", user):
+        return _done(f"An invitation is on its way to {person.email}.")
+    return _done(
+        f"No new mail was sent: {person.name} has no address, or already has a link that is still valid."
+    )
+
+
+@pages.post("/people/<user>/link", _NEEDS, slow=True)
+def link(user: str) -> Response:
+    person, site = (
+        _admitted(user),
+        people.site_url(visit.settings, visit.settings.member(visit.site.status().node_id)),
+    )
+    url = people.make_link(visit.cluster, site, user)
+    return show("person.html", person=person, link=url, minutes=LINK_S // 60)
+
+
+@pages.form("/people/<user>/revoke", _NEEDS, slow=True)
+def revoke(user: str) -> Response:
+    person = _find(user)
+    if user == visit.user.name:
+        raise RefusedError("ERR you cannot revoke your own access: ask another operator")
+    if request.method != "POST":
+        return show("person.html", person=person)
+    visit.cluster.ask("LOGIN", "REVOKE", user)
+    if user in visit.site.users.by_name:
+        return _done(f"{user} is logged out. Their password works until you change the users file.")
+    return _done(f"{person.name} no longer has access.")
+
+
+@pages.post("/people/<user>/restore", _NEEDS, slow=True)
+def restore(user: str) -> Response:
+    person = _find(user)
+    visit.cluster.ask("LOGIN", "RESTORE", user)
+    return _done(f"{person.name} can be invited again.")
+
+
+def _find(user: str) -> people.Person:
+    persons = people.read_people(visit.cluster, owners=user.startswith(OWNER_PREFIX)).persons
+    return next((each for each in persons if each.user == user), None) or abort(404)
+
+
+def _admitted(user: str) -> people.Person:
+    person = _find(user)
+    if person.role == OWNER:
+        people.add_owner(visit.cluster, user.removeprefix(OWNER_PREFIX))
+    return person
+
+
+def _done(message: str) -> Response:
+    return done(message, url_for("people.index"))

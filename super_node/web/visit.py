@@ -1,0 +1,109 @@
+"""`visit`: the current request's user, and the way to the cluster as that user."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import secrets
+from functools import cached_property
+from typing import Any, cast
+from urllib.parse import quote
+from zoneinfo import ZoneInfo
+
+import msgspec
+from flask import request
+from werkzeug.local import LocalProxy
+
+from super_node.clients.asker import UserAsker
+from super_node.clients.attribution import wrapped
+from super_node.runtime.zones import zone_named
+from super_node.security.users import User
+from super_node.web.jobs import Job
+from super_node.web.site import Site
+from super_node.web.wsgi import HttpRequest
+
+ENVIRON_KEY = "super_node.visit"
+RETRY_S = 15.0  # longer than an election
+_LOCAL = re.compile(r"/(?![/\\])[!-~]*")  # browsers read //host and /\host as another site
+_FOR_PROGRAMS = ("/api/", "/health/", "/static/", "/status", "/metrics")
+
+
+class Visit:
+    """One request. is_logged_in: the user has proved who they are, which `default` and a user with `nopass`
+    have not. token: the browser's cookie (web/sessions.py). has_session: the token is what logged them in."""
+
+    def __init__(self, site: Site, http: HttpRequest, job: Job) -> None:
+        self.site, self.settings, self.http, self.job = site, site.settings, http, job
+        self.user = site.users.stranger
+        self.is_logged_in = self.has_session = False
+        self.token = ""
+
+    @cached_property
+    def cluster(self) -> UserAsker:
+        """Runs commands as the user. It repeats them after a change of leader, so they must be idempotent."""
+        return self.site.asker_for(self.user, self.http.address, RETRY_S)
+
+    def read(self, *command: str) -> Any:
+        """Return the reply to a read that the route's permission covers. The ledger restricts an owner's
+        login to its own followers. Raises RefusedError."""
+        words = [each.encode() for each in command]
+        return self.site.reader.ask(*(wrapped(self.user, words, logged=False) if self.user.owner else words))
+
+    def progress(self, step: str, done: int, total: int) -> None:
+        """A Progress (runtime/progress.py) for the page that the browser shows during long work."""
+        self.job.progress = step, done, total
+
+    @property
+    def zone(self) -> ZoneInfo:
+        """The time zone of the pay periods."""
+        return zone_named(self.settings.payouts.timezone)
+
+    @property
+    def is_person(self) -> bool:
+        """Whether a browser opens a page. Some HTTP libraries accept HTML too, so the path counts."""
+        return "text/html" in self.http.headers.get("accept", "") and not request.path.startswith(
+            _FOR_PROGRAMS
+        )
+
+    @property
+    def url(self) -> str:
+        """This page's path and query, as the browser has them."""
+        query = self.http.target.partition("?")[2]
+        return self.site.root + quote(request.path, safe="/%:@") + (query and f"?{query}")
+
+    @property
+    def next_url(self) -> str:
+        """The parameter `next` if it is one of our pages, and otherwise the first page."""
+        wanted, home = request.args.get("next", ""), f"{self.site.root}/"
+        return wanted if wanted.startswith(home) and _LOCAL.fullmatch(wanted) else home
+
+    def name_of(self, user: User) -> str:
+        """Return what to call a user. Raises RefusedError."""
+        owner = self.site.owners.by_id(user.owner) if user.owner else None
+        return owner.name if owner else user.name
+
+    @cached_property
+    def form_id(self) -> str:
+        """Identifies the forms of this page. A refused form keeps it, because its outcome may be unknown."""
+        return request.form.get("form_id", "")[:32] or secrets.token_hex(16)
+
+    @cached_property
+    def key(self) -> str:
+        """The idempotency key of the submitted form: the same only for the same form with the same values."""
+        values = sorted(each for each in request.form.items(multi=True) if each[0] != "csrf_token")
+        hashed = hashlib.sha256(
+            msgspec.json.encode([self.user.name, self.form_id, request.full_path, values])
+        )
+        for file in request.files.values():
+            file.seek(0)
+            hashed.update(file.read())
+            file.seek(0)
+        return hashed.hexdigest()[:32]
+
+    def close(self) -> None:
+        """Close the connection to the cluster, if there is one."""
+        if "cluster" in vars(self):
+            self.cluster.close()
+
+
+visit = cast("Visit", LocalProxy(lambda: request.environ[ENVIRON_KEY]))

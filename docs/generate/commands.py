@@ -13,6 +13,7 @@ OWN = {
     "FOLLOWER": "Follower commands",
     "FLEET": "Fleet commands",
     "OWNER": "Owner commands",
+    "LOGIN": "Login commands",
     "REQUEST": "Request commands",
     "REWARD": "Reward commands",
     "PERIOD": "Period commands",

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import http.client
 import io
+import ssl
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from html.parser import HTMLParser
 from http.cookies import SimpleCookie
 from pathlib import Path
@@ -93,8 +95,13 @@ class Document(HTMLParser):
 class Visitor:
     """Keeps cookies, follows redirects and waits for long work. Change `port` to use another node."""
 
-    def __init__(self, port: int, headers: dict[str, str] | None = None) -> None:
-        self.port, self.headers = port, BROWSER | (headers or {})
+    def __init__(self, port: int, ca: str | None = None) -> None:
+        self.port, self.headers = port, dict(BROWSER)
+        self._connect = (
+            partial(http.client.HTTPSConnection, context=ssl.create_default_context(cafile=ca))
+            if ca
+            else http.client.HTTPConnection
+        )
         self.cookies: dict[str, str] = {}
 
     def request(self, method: str, url: str, values: dict[str, Any] | None = None) -> Document:
@@ -107,7 +114,7 @@ class Visitor:
             }
             boundary, body = encode_multipart({k: v for k, v in values.items() if v is not None} | files)
             headers["Content-Type"] = f"multipart/form-data; boundary={boundary}"
-        with closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)) as connection:
+        with closing(self._connect("127.0.0.1", self.port, timeout=60)) as connection:
             connection.request(method, url, body, headers)
             page = Document(url, connection.getresponse())
         for line in page.headers.get_all("Set-Cookie", ()):
@@ -134,12 +141,12 @@ class Visitor:
 
 
 class Network:
-    """Nodes in this process, without a users file. cluster: a BatchAsker that may do everything."""
+    """Nodes in this process. cluster: a BatchAsker that may do everything."""
 
     def __init__(self, nodes: Nodes) -> None:
         self.nodes, self.settings = nodes, load_settings(nodes.cluster.config, {})
         self.ports = [each.http_port for each in self.settings.cluster.nodes]
-        self.url = f"http://127.0.0.1:{self.ports[0]}"
+        self.url = people.site_url(self.settings, self.settings.cluster.nodes[0])
         self.cluster = connect(self.settings, 30)
 
     def link(self, role: str = "", *, user: str = "", owner: str = "") -> str:
@@ -152,14 +159,15 @@ class Network:
 
     def visitor(self, role: str = "", *, user: str = "", owner: str = "") -> Visitor:
         """Return a client that is logged in; without arguments, an anonymous one."""
-        visitor = Visitor(self.ports[0])
+        visitor = Visitor(self.ports[0], self.settings.security.tls.ca)
         if role or owner:
             assert visitor.send(self.link(role, user=user, owner=owner), "Log in").code == 200
         return visitor
 
 
 @contextmanager
-def network(directory: Path, count: int = 1, **settings: dict[str, Any]) -> Iterator[Network]:
+def network(directory: Path, count: int = 1, **settings: Any) -> Iterator[Network]:
+    """settings: sections of config.yaml, or secure=True for TLS and a users file."""
     nodes = Nodes(directory, count, **settings)
     try:
         nodes.start()

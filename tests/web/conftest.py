@@ -71,7 +71,7 @@ def browser() -> Iterator[Browser]:
 @pytest.fixture
 def page(browser: Browser) -> Iterator[Page]:
     """Yield a new page. Fail if it logs an error, or sends a request to any host except its node."""
-    context = browser.new_context(viewport={"width": 1280, "height": 800}, timezone_id="Asia/Tokyo")
+    context = browser.new_context(viewport={"width": 1280, "height": 800}, timezone_id="America/Lima")
     page = context.new_page()
     errors: list[str] = []
     asked: set[str] = set()

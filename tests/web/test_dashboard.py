@@ -15,6 +15,7 @@ from playwright.sync_api import Page, Request, Route, expect
 from super_node.ledger.measurement.why import KEPT_TURNS
 from super_node.ledger.points.rewards import FEWEST_TURNS
 from super_node.runtime.rules import Rules
+from super_node.settings import PayoutSettings, Settings
 from super_node.web.site import Site
 from tests.ledger.findings_support import allow_maintenance, judge
 from tests.ledger.ledger_driver import Driver
@@ -24,6 +25,7 @@ from tests.web import web_support
 
 pytestmark = pytest.mark.needs_tool("chromium")
 
+IN_TOKYO = Settings(payouts=PayoutSettings(timezone="Asia/Tokyo"))
 NODE = "http://node.test"
 CLUSTER = f"{NODE}/cluster"
 EVIL = "<img src=x onerror=alert(1)>"
@@ -113,7 +115,9 @@ def serve(page: Page, answer: Callable[[str], dict[str, Any] | None]) -> None:
                 route.fulfill(body=json.dumps(found), content_type="application/json")
             return
         # The real route refuses an id with markup, which the script must survive as well.
-        file = web_support.answer(Site(web_support.status), "/f/w-1" if path.startswith("/f/") else path)
+        file = web_support.answer(
+            Site(web_support.status, settings=IN_TOKYO), "/f/w-1" if path.startswith("/f/") else path
+        )
         route.fulfill(body=file.body, headers={"Content-Type": file.kind, **dict(file.headers)})
 
     page.route("**/*", fulfil)
@@ -260,7 +264,7 @@ def test_an_owner_reads_what_became_of_its_points(page: Page) -> None:
 
 
 @pytest.mark.parametrize("path", ["/cluster", "/f/w-1"])
-def test_each_time_has_the_zone_of_the_reader(page: Page, path: str) -> None:
+def test_each_time_has_the_zone_of_the_plan(page: Page, path: str) -> None:
     serve(page, lambda path: overview() if path == "overview" else follower())
     page.goto(NODE + path)
     expect(page.locator("#seen")).to_contain_text(" GMT+9")

@@ -119,18 +119,19 @@ def test_a_service_tells_its_health_and_changes_and_one_time_for_a_miss(page: Pa
 
 
 @pytest.mark.parametrize(
-    ("user", "links"), [("admin", ["/", "/cluster", "/o/ann"]), ("ann", ["/o/ann", "/o/ann"]), ("api", [])]
+    ("user", "links"), [("admin", {"/", "/cluster", "/o/ann"}), ("ann", {"/o/ann"}), ("api", set())]
 )
 def test_a_reader_gets_no_link_that_it_may_not_open(
     page: Page,
     tmp_path: Path,
     user: str,
-    links: list[str],
+    links: set[str],
 ) -> None:
-    visit(page, ServedLedger(small_fleet(), tmp_path), "/f/api", user)
+    visit(page, served := ServedLedger(small_fleet(), tmp_path), "/f/api", user)
     expect(page.locator("#profile")).to_have_text("Owner: ann. Group: north.")
     expect(page.locator("#health")).to_contain_text("Up since")
-    assert page.locator("a:not(.skip)").evaluate_all("all => all.map(a => a.pathname)") == links
+    offered = set(page.locator("a:not(.skip)").evaluate_all("all => all.map(a => a.pathname)"))
+    assert links <= offered and not [each for each in offered if served.get(each, user).code in (401, 403)]
 
 
 def test_an_owners_headline_is_not_green_while_the_node_replays_its_log(page: Page) -> None:

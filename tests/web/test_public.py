@@ -82,7 +82,7 @@ def visited() -> Visited:
 @pytest.mark.parametrize("user", ["", "admin"])
 def test_it_is_off_by_default(tmp_path: Path, user: str) -> None:
     served = ServedLedger(small_fleet(), tmp_path)
-    assert {served.get(path, user).code for path in public.PATHS} == {404}
+    assert {served.get(path, user).code for path in ("/public", "/public/", "/api/v1/public")} == {404}
 
 
 def test_it_shows_names_groups_health_and_history_and_nothing_else(visited: Visited) -> None:
@@ -127,7 +127,7 @@ def test_an_outage_is_listed_until_it_is_excused_or_90_days_old(visited: Visited
 
 def test_visitors_share_one_scan_and_one_read_whatever_they_ask(visited: Visited) -> None:
     first = visited.get()
-    assert all(visited.get(f"page={n}&nonce={n}") is first for n in range(1, 500))
+    assert all(visited.get(f"page={n}&nonce={n}").body is first.body for n in range(1, 500))
     assert (visited.scans, visited.history.reads) == (1, 1)
     assert dict(first.headers)["Cache-Control"] == "public, max-age=5"
     assert {visited.get(f"page={each}").code for each in ("0", "x", "", "9" * 30)} == {400}

@@ -1,0 +1,207 @@
+"""Links, passwords, sessions, CSRF and repeated forms, on real nodes with TLS and a users file."""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from super_node.cli.main import main
+from super_node.operations import people
+from super_node.remote.cluster import connect
+from super_node.runtime.asking import ClusterError, NoPermissionError
+from super_node.settings import LoginSettings
+from super_node.web import app
+from super_node.web.pages import MAX_BODY_BYTES
+from super_node.web.views import login
+from super_node.web.visit import visit
+from tests.support.waiting import eventually
+from tests.web.browsing import Network, Visitor, network
+from tests.web.test_site import SECRET, basic
+
+
+@pytest.fixture(scope="module")
+def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
+    with network(tmp_path_factory.mktemp("login"), 2, secure=True) as made:
+        yield made
+
+
+def user_of(visitor: Visitor) -> str | None:
+    return json.loads(visitor.get("/api/v1/me").body).get("user")
+
+
+def test_a_link_survives_a_scanner_and_works_once(net: Network) -> None:
+    link, scanner, person = net.link("treasurer"), net.visitor(), net.visitor()
+    assert scanner.request("HEAD", link).code == 200
+    opened = scanner.get(link)
+    assert user_of(scanner) is None
+    person.send(link, "Log in")
+    assert user_of(person) == "treasurer"
+    assert (scanner.send(opened, "Log in").code, person.get(link).code, user_of(scanner)) == (410, 410, None)
+
+
+def test_a_double_click_logs_in_with_a_new_protected_cookie(net: Network) -> None:
+    person = net.visitor()
+    form, before = person.get(net.link("treasurer")).form("Log in"), dict(person.cookies)
+    for _ in range(2):
+        person.cookies = dict(before)
+        cookie = person.request("POST", form.action, form.values).headers["Set-Cookie"]
+    assert user_of(person) == "treasurer" and cookie.startswith("__Host-")
+    assert {"Secure", "HttpOnly", "SameSite=Lax"} <= set(cookie.split("; "))
+    person.cookies = before
+    assert user_of(person) is None
+
+
+@pytest.mark.parametrize("first", [0, 1])
+def test_a_session_holds_on_every_node_until_the_logout(net: Network, first: int) -> None:
+    person, thief = net.visitor(), net.visitor()
+    person.port, thief.port = net.ports[first], net.ports[1 - first]
+    person.send(net.link("operator"), "Log in")
+    thief.cookies = dict(person.cookies)
+    assert user_of(thief) == "operator"
+    assert "You are logged out" in person.send("/cluster", "Log out").text
+    assert (user_of(person), user_of(thief)) == (None, None)
+
+
+@pytest.mark.parametrize(
+    ("owner", "changes"),
+    [
+        ("a", ["ACL SETUSER owner.a +ping"]),
+        ("b", ["ACL SETUSER owner.b off", "ACL SETUSER owner.b on"]),
+        ("c", ["ACL DELUSER owner.c", f"ACL SETUSER owner.c {' '.join(people.owner_rules('c'))}"]),
+        ("d", ["OWNER SET d EMAIL new@example.org"]),
+    ],
+)
+def test_a_change_of_the_user_ends_sessions_and_links(net: Network, owner: str, changes: list[str]) -> None:
+    net.cluster.ask("OWNER", "SET", owner, "EMAIL", "old@example.org")
+    person, link = net.visitor(owner=owner), net.link(owner=owner)
+    for change in changes:
+        net.cluster.ask(*change.split())
+    assert (user_of(person), person.get(link).code) == (None, 410)
+
+
+def test_a_password_of_the_file_logs_in_until_the_file_changes(net: Network) -> None:
+    file, users, person = Path(net.settings.security.users_file), net.nodes.by_id[1].users, net.visitor()
+    text = f"{file.read_text()}user eve on >{SECRET} ~* +@all\nuser anyone on nopass ~* +@all\n"
+    file.write_text(text)
+    users.load()
+    for user, password in (("eve", "wrong"), ("nobody", SECRET), ("anyone", SECRET)):
+        page = person.send("/login", "Log in", user=user, password=password)
+        assert (page.code, page.invalid, page.form("Log in").values["user"]) == (422, ["password"], user)
+    assert person.send("/people?q=a", "Log in", user="eve", password=SECRET).url == "/people?q=a"
+    for content in (text.replace("eve on", "eve on &a"), text):
+        file.write_text(content)
+        users.load()
+        assert user_of(person) is None
+    person.headers = {"Authorization": basic("anyone")}
+    assert (person.get("/cluster").code, person.get("/people").code) == (200, 401)
+
+
+@pytest.mark.parametrize(
+    "target", ["https://example.org/", "//example.org", "/%5Cexample.org", "/%09/example.org"]
+)
+def test_a_login_never_leads_to_another_site(net: Network, target: str) -> None:
+    person = net.visitor()
+    form = person.get(f"{net.link('operator')}?next={target}").form("Log in")
+    assert person.request("POST", form.action, form.values).headers["Location"] == "/"
+
+
+def test_programs_keep_the_basic_challenge(net: Network) -> None:
+    net.link("operator")
+    browser, program = net.visitor(), net.visitor()
+    program.headers = {"Accept": "text/html"}
+    assert browser.get("/cluster").url == "/login?next=/cluster"
+    for page in (program.get("/cluster"), browser.get("/cluster?basic"), browser.get("/metrics")):
+        assert page.code == 401 and page.headers["WWW-Authenticate"].startswith("Basic")
+
+
+@pytest.mark.parametrize("button", ["Log in", "Mail me"])
+def test_attempts_are_limited_for_each_client(net: Network, button: str) -> None:
+    one, other = net.visitor(), net.visitor()
+    one.headers["X-Forwarded-For"] = "192.0.2.1"
+    values = {"user": "admin", "password": "guess"} if button == "Log in" else {"email": "a@example.org"}
+    codes = [one.send("/login", button, **values).code for _ in range(2 * login.OF_CLIENT + 1)]
+    assert 429 in codes and 429 not in codes[: login.OF_CLIENT]
+    assert other.send("/login", button, **values).code == 422
+
+
+def test_a_form_needs_the_token_of_its_own_browser(net: Network) -> None:
+    operator = net.visitor("operator")
+    foreign = net.visitor("operator").get("/people").form("Send").values["csrf_token"]
+    for token in (None, "ä", foreign):
+        assert operator.send("/people", "Send", user="mallory", csrf_token=token).code == 400
+    operator.headers["Sec-Fetch-Site"] = "same-site"
+    assert operator.send("/people", "Send", user="mallory").code == 400
+    assert net.cluster.ask("ACL", "GETUSER", "mallory") is None
+
+
+def test_a_form_applies_once_on_whichever_node(net: Network) -> None:
+    operator = net.visitor("operator")
+    net.link("treasurer", user="tom")
+    page = operator.get("/people/tom/revoke")
+    operator.send(page, "Revoke")
+    with pytest.raises(ClusterError, match="revoked"):
+        net.link("treasurer", user="tom")
+    operator.send("/people", "Restore: tom")
+    operator.port = net.ports[1]
+    assert "tom no longer has access" in operator.send(page, "Revoke").text
+    assert user_of(net.visitor("treasurer", user="tom")) == "tom"
+
+
+@pytest.mark.parametrize("user", ["admin", "operator", "owner.x", "two words"])
+def test_an_invitation_cannot_take_over_another_user(net: Network, user: str) -> None:
+    page = net.visitor("operator").send("/people", "Send", user=user, email="t@example.org", role="treasurer")
+    assert (page.code, page.invalid, page.form("Send").values["email"]) == (422, ["user"], "t@example.org")
+
+
+def test_a_link_ignores_the_host_of_the_request(net: Network) -> None:
+    operator = net.visitor("operator")
+    net.link("treasurer")
+    operator.headers |= {"Host": "evil.example", "X-Forwarded-Host": "evil.example"}
+    assert f"{net.url}/login/treasurer/" in operator.send("/people", "Create link: treasurer").text
+
+
+def test_a_user_who_may_not_change_users_cannot_become_one(net: Network) -> None:
+    net.cluster.ask("ACL", "SETUSER", "limited", "on", "~*", "+@all", "-acl", f">{SECRET}")
+    limited = LoginSettings(user="limited", secret=SECRET)
+    settings = replace(net.settings, security=replace(net.settings.security, login=limited))
+    with connect(settings, 10) as cluster, pytest.raises(NoPermissionError):
+        people.make_link(cluster, "", "admin")
+
+
+def test_only_an_upload_may_be_large(net: Network) -> None:
+    page = net.visitor("operator").send("/people", "Send", user="x" * 2 * MAX_BODY_BYTES)
+    assert page.code == 413 and "64 KiB" in page.text
+
+
+def test_long_work_shows_its_progress_only_to_its_user(net: Network, monkeypatch: pytest.MonkeyPatch) -> None:
+    operator, other, go = net.visitor("operator"), net.visitor("treasurer"), threading.Event()
+    form = operator.get("/people").form("Send")
+    monkeypatch.setattr(app, "DETACH_S", 0.01)
+    monkeypatch.setattr(people, "add_staff", lambda *_: (visit.progress("counting", 3, 7), go.wait(60)))
+    url = operator.request("POST", form.action, form.values | {"user": "slow"}).headers["Location"]
+    eventually(lambda: "Counting: 3 of 7" in operator.request("GET", url).text, "the progress")
+    assert "not available" in other.request("GET", url).text
+    go.set()
+    assert "slow has access" in operator.get(url).text
+
+
+def test_without_users_nothing_changes_before_a_login(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with network(tmp_path) as open_net:
+        person = open_net.visitor()
+        person.headers["Authorization"] = basic("default")
+        token = person.get("/login").form("Mail me").values
+        assert person.get("/").code == 200 and person.request("POST", "/people", token).code == 401
+        assert person.request("POST", "/login", token | {"user": "default", "password": "x"}).code == 422
+        assert main(["login-link", "olga", "--config", str(open_net.nodes.cluster.config)]) == 0
+        person.send(capsys.readouterr().out.strip(), "Log in")
+        person.send("/people", "Send", user="tina")
+        entry = json.loads(open_net.cluster.ask("FLEET", "AUDIT"))["entries"][0]
+        assert (entry["user"], entry["new"]["name"]) == ("olga", "tina")
+        assert open_net.cluster.ask("ACL", "USERS") == ["default"]

@@ -19,7 +19,7 @@ from super_node.security.users import User
 
 def concerns_ledger(connection: Connection, found: Command, words: Words) -> bool:
     """Whether the ledger should know this command's user."""
-    if not connection.server.users.digest and not connection.user.mark:
+    if not connection.server.users.digest and not connection.is_page:
         return False
     if connection.queue is not None:
         inner = [lookup(each) for each in connection.queue.commands] if found.name == b"EXEC" else []

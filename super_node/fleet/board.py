@@ -27,6 +27,7 @@ class BoardScan:
         self._next = 0  # the first follower, in join order, that has not been scanned
         self._rows: list[Row] = []
         self._summary = Summary()
+        self._names: dict[str, str] = {}
         self._cpu_s = 0.0
 
     def take(self, request: Request, _now: float) -> None:
@@ -42,6 +43,8 @@ class BoardScan:
         rows = list(rows_of(ledger, followers[self._next : self._next + SCANNED], period, at_ms))
         self._rows += rows
         self._summary.add(rows)
+        owners = map(ledger.owners.get, {row.owner for row in rows})
+        self._names |= {each.id: each.name for each in owners if each and each.name}
         self._next += SCANNED
         self._cpu_s += time.thread_time() - began_s
         if self._next < len(followers):
@@ -51,7 +54,15 @@ class BoardScan:
         change = ledger.plans.at(at_ms)
         plan = read_plan(change.plan) if change else None
         self.latest = Board(
-            at_ms, period, self._rows, self._summary, since, time.monotonic(), self._cpu_s, plan
+            at_ms,
+            period,
+            self._rows,
+            self._summary,
+            since,
+            time.monotonic(),
+            self._cpu_s,
+            plan,
+            owner_names=self._names,
         )
         self._begin()
         asked, self._asked = self._asked, []

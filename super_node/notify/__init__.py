@@ -6,6 +6,7 @@ It notifies owners of outages, certificates and payouts, and alerts the operator
     addresses.py   the address file                      messages.py   the text of each message
     alerts.py      which problems the cluster has        delivery.py   sends a message through apprise
     marks.py       delivery progress, kept in the ledger
+    logins.py      the mails with login links
     payments.py    who is notified of a payout
     shared_outages.py  whether a message waits for other services
 """

@@ -10,17 +10,17 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from super_node.clients.connection import shown_address
 from super_node.notify.addresses import OPERATOR, Addresses, read_addresses
 from super_node.notify.alerts import Alert, AlertTracker, cluster_alerts
 from super_node.notify.delivery import AddressError, send
 from super_node.notify.mail import Connections
 from super_node.notify.marks import Marks
 from super_node.notify.notifier import Notifier
+from super_node.operations.people import site_url
 from super_node.remote.cluster import connect
 from super_node.remote.reports import ClusterReport, ask_cluster
 from super_node.runtime.threads import DaemonThreads
-from super_node.settings import Member, Settings
+from super_node.settings import Settings
 
 POLL_S = 5.0  # how often the nodes and the address file are polled
 RETRY_S = 3.0  # longer than an election, but short: no alert is raised while a request is retried
@@ -38,7 +38,7 @@ def serve(settings: Settings, file: AddressFile, alert_after_s: float, ending: t
         notifier.use(file.addresses)
         ask = partial(ask_cluster, settings.cluster.nodes, settings.security)
         polling: Future[ClusterReport] | None = pool.submit(ask)  # a silent node must not hold messages up
-        notifier.settings, notifier.site = settings.notify, _site(settings, settings.cluster.nodes[0])
+        notifier.settings, notifier.site = settings.notify, site_url(settings, settings.cluster.nodes[0])
         while not ending.is_set():
             if polling is not None and polling.done():
                 _poll(settings, polling.result(), file, notifier, alerts)
@@ -105,10 +105,4 @@ def _poll(
     if notifier.problem and cluster.healthy:
         found.append(Alert("No owner is told anything", notifier.problem, "Owners are not being notified"))
     alerts.observe(found, time.monotonic())
-    notifier.site = _site(settings, min(cluster.nodes, key=lambda each: each.problem is not None).member)
-
-
-def _site(settings: Settings, node: Member) -> str:
-    """Return the URL of the pages: web.url, or else this node's."""
-    own = f"http{'s' * settings.security.client_tls}://{shown_address((node.host, node.http_port))}"
-    return settings.web.url or own
+    notifier.site = site_url(settings, min(cluster.nodes, key=lambda each: each.problem is not None).member)

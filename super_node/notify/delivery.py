@@ -78,6 +78,7 @@ class Message(NamedTuple):
     title: str
     body: str
     alarming: bool = False
+    private: bool = False  # the mail server's cc= and bcc= get no copy
 
 
 class _Webhook(NotifyJSON):
@@ -182,6 +183,8 @@ def send(
         with closing(mail.Connections()) as own:
             return send(address, mail_server, message, own)
     service = service_for(address, mail_server)
+    if message.private and isinstance(service, NotifyEmail):
+        service.cc, service.bcc = set(), set()
     if address in _overdue:
         raise AddressError(_LATE)
     attempt = DaemonThreads().submit(_send_fitting, service, message, connections)

@@ -6,6 +6,7 @@
     troubles KEY   JSON: the names of the alerts sent to that operator and not yet reported as resolved
     daily KEY      JSON: the time of the last summary, and the totals of the followers in it
     down after     the setting notify.down_after, which the ledger applies; absent for the default
+    mails links    the lease's turn if its holder has a mail server; the pages offer mailed links only then
 
 KEY is a hash of the address.
 """
@@ -48,7 +49,7 @@ class Marks:
     def __init__(self, ask: Callable[..., Any], clock: Callable[[], float]) -> None:
         self._ask, self._clock = ask, clock
         self._run = secrets.token_hex(8)
-        self._turn = 0  # of the lease under which the values were read
+        self.turn = 0  # of the lease under which the values were read
         self._renewed_at = -float("inf")
         self.stands_by = False
         self._cut_off = False  # it stood by, and then got no answer
@@ -58,7 +59,7 @@ class Marks:
     @property
     def may_send(self) -> bool:
         """Whether no other run can take over for some seconds."""
-        return bool(self._turn) and self._clock() - self._renewed_at < LEASE_S / 2
+        return bool(self.turn) and self._clock() - self._renewed_at < LEASE_S / 2
 
     def hold(self) -> bool:
         """Take or renew the lease. True: the values were read anew."""
@@ -66,7 +67,7 @@ class Marks:
         if now - self._renewed_at < _RENEWED_S:
             if self.stands_by:
                 raise LeaseLost
-            if self._turn:
+            if self.turn:
                 return False
         if self._cut_off:
             # The other run could not renew either, and may have told the operator of that: it goes first.
@@ -76,20 +77,20 @@ class Marks:
         self._cut_off = self.stands_by
         turn = self._ask("NOTICE", "LEASE", self._run, str(LEASE_S * 1000))
         self._renewed_at, self.stands_by, self._cut_off = now, False, False
-        if not turn or self._turn not in (0, turn):
+        if not turn or self.turn not in (0, turn):
             self._lose()
-        if self._turn:
+        if self.turn:
             return False
-        self._turn = turn
+        self.turn = turn
         try:
             self.values = dict(self.pages(tuple[str, str], "MARKS")) | self._unsaved
         except ClusterError:
-            self._turn = 0
+            self.turn = 0
             raise
         return True
 
     def _lose(self) -> None:
-        self._turn, self.stands_by, self.values, self._unsaved = 0, True, {}, {}
+        self.turn, self.stands_by, self.values, self._unsaved = 0, True, {}, {}
         raise LeaseLost
 
     def read(self, kind: type[_Answer], *words: str) -> _Answer:
@@ -123,14 +124,14 @@ class Marks:
                 if size > _BYTES_AT_ONCE:
                     break
             some = list(islice(self._unsaved.items(), count))
-            if not self.read(int, "MARK", str(self._turn), *chain(*some)):
+            if not self.read(int, "MARK", str(self.turn), *chain(*some)):
                 self._lose()
             for name, _ in some:
                 del self._unsaved[name]
 
     def release(self) -> None:
         """Save, and let another run take over at once."""
-        if self._turn:
+        if self.turn:
             self.save()
             self._ask("NOTICE", "LEASE", self._run, "0")
 

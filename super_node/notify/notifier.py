@@ -21,15 +21,17 @@ import msgspec
 
 from super_node.ledger.notification.notices import (
     DOWN_AFTER_MARK,
+    LINKS_MARK,
     MOST_NOTICES,
     OF_FOLLOWER,
+    OF_LOGIN,
     OF_PAYOUT,
     PLACE_MARK,
     REQUEST,
 )
 from super_node.ledger.notification.watch import DOWN_AFTER
 from super_node.ledger.outbox import DAY_MS
-from super_node.notify import messages, payments, shared_outages
+from super_node.notify import logins, messages, payments, shared_outages
 from super_node.notify.addresses import Addresses, Row
 from super_node.notify.alerts import Alert, AlertTracker
 from super_node.notify.delivery import AddressError, Message, mail_account
@@ -187,7 +189,8 @@ class Notifier:
         if self._marks.may_send or (self.problem and not self._marks.stands_by):
             self._send_alerts()
         if not self.problem:
-            self._send_notices(now)
+            with suppress(ClusterError, LeaseLost):  # the next step reports it
+                self._send_notices(now)
 
     def pause(self) -> None:
         """Until a message has arrived, or it is time to read again."""
@@ -226,6 +229,7 @@ class Notifier:
             if (now_ms := self._now_ms()) // DAY_MS != self._day_at // DAY_MS:
                 self._read_day(now_ms)
                 self._day_at = now_ms
+            marks.put(LINKS_MARK, str(marks.turn) if self.addresses.mail_server else "")
             marks.save()
 
     def _wait_for_shared_outages(self, now: float) -> bool:
@@ -327,7 +331,7 @@ class Notifier:
             yield from self._payees(notice)
         elif notice.kind == REQUEST:
             yield from self._both_sides(notice)
-        elif notice.kind in messages.OF_OWNER:
+        elif notice.kind in (*messages.OF_OWNER, *OF_LOGIN):
             yield notice.address, notice
         else:
             yield from ((address, notice) for address in self.addresses.operators)
@@ -448,14 +452,20 @@ class Notifier:
                 self._begin(address, "the operator", message, partial(self._marks.put, name, value))
 
     def _send_notices(self, now: float) -> None:
-        for address, queue in self._queues.items():
+        for address, queue in [*self._queues.items()]:
             if not self._is_free(address) or now < queue.ready_at:
                 continue
             if not self._marks.may_send:
                 break
-            if queue.events:
-                message = messages.of_events(self._name, self.site, queue.events, self.network)
-                done = partial(self._events_sent, address, queue.events[-1].serial)
+            if events := logins.of_one_message(queue.events):
+                done = partial(self._events_sent, address, events[-1].serial)
+                if events[0].kind not in OF_LOGIN:
+                    message = messages.of_events(self._name, self.site, events, self.network)
+                elif found := logins.with_links(self._marks, self._name, self.site, events, self.network):
+                    message = found
+                else:
+                    done()
+                    continue
             elif queue.day:
                 last = self._last_summary(address)
                 message = messages.of_day(self._name, self.site, queue.day, last.sums, last.at, self.network)
@@ -523,6 +533,8 @@ def _whose(event: Event) -> str:
     """Names the recipient of an event, for the log and for alerts."""
     if event.kind in messages.OF_OWNER or (event.kind == REQUEST and event.address):
         return f"the owner {messages.as_text(event.about)}"
+    if event.kind in OF_LOGIN:
+        return f"the user {event.about}"
     if event.payment is not None:
         return f"the owner {event.payment.payee}"
     return f"the owner of {event.about}" if event.kind in (*OF_FOLLOWER, *OF_PAYOUT) else "the operator"

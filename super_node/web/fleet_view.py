@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from fractions import Fraction
 from functools import cached_property, lru_cache
 from heapq import nlargest, nsmallest
@@ -38,6 +38,7 @@ def naturally(text: str) -> str | None:
     return _DIGITS.sub(lambda digits: digits[0].zfill(20), text.casefold()) or None
 
 
+@lru_cache(1 << 16)
 def searchable(text: str) -> str:
     """Return the text without case and accents, so that "muller" finds "Müller"."""
     return (text if text.isascii() else anyascii(text)).lower()
@@ -102,23 +103,23 @@ class FleetView:
         self._scope = lru_cache(_KEPT)(_scope_of)
         self._result = lru_cache(_KEPT)(_result)
 
-    def answer(self, given: dict[str, str], own: str) -> Page:
-        """Return the page for these parameters. own: the owner whose login asks, or "". Raises
-        RefusedError."""
+    def answer(self, given: dict[str, str], own: str, *, with_names: bool) -> Page:
+        """Return the page for these parameters. own: the owner whose login asks, or "". with_names: whether the
+        user may know the owners' names. Raises RefusedError."""
         query = Query.of(given)
         if own and query.owner not in ("", own):
             raise RefusedError("NOPERM this login has access only to its owner's services")
         if own:
             query = query._replace(owner=own, scope="owner")
-        return self._page(self._boards.recent(), query, for_owner=bool(own))
+        return self._page(self._boards.recent(), query, for_owner=bool(own), with_names=with_names)
 
-    def _page(self, board: Board, query: Query, *, for_owner: bool) -> Page:
+    def _page(self, board: Board, query: Query, *, for_owner: bool, with_names: bool) -> Page:
         if board is not self._board:
             self._board = board
             self._scope.cache_clear()
             self._result.cache_clear()
         status, period = self._status(), board.period
-        scope = self._scope(board, query.owner if query.scope == "owner" else "")
+        scope = self._scope(board, query.owner if query.scope == "owner" else "", with_names)
         level, troubles = cluster_troubles(status, board)
         shown = {
             "cluster": status.cluster_name,
@@ -129,6 +130,7 @@ class FleetView:
             "cluster_troubles": [] if for_owner else troubles,
             "period": period and {"name": period.name, "from": period.begins_at, "until": period.until},
             "owners": [] if for_owner else scope.owners,
+            "owner_names": [] if for_owner else [*map(scope.name_of, scope.owners)],
             **self._result(scope, query, thresholds(board.plan) if board.plan else self._steps),
         }
         return json_page(shown)
@@ -137,24 +139,30 @@ class FleetView:
 class _Scope:
     """The rows of the whole fleet or of one owner, and what all queries on them share."""
 
-    def __init__(self, rows: Sequence[Row], summary: Summary | None = None) -> None:
-        self.rows = rows
+    def __init__(self, rows: Sequence[Row], names: Mapping[str, str], summary: Summary | None = None) -> None:
+        self.rows, self._names = rows, names
         self.summary = summary or Summary().add(rows)
         self.owners = _choices({row.owner for row in rows})
         self.groups = _choices({row.group for row in rows})
         self.outages = newest_outages(rows)
 
+    def name_of(self, owner: str) -> str:
+        """Return an owner's name, or else the id."""
+        return self._names.get(owner, owner)
+
     @cached_property
     def _texts(self) -> list[str]:
-        return [
+        names = self._names
+        texts = [
             f"{row.id} {row.name} {row.owner} {row.group} {_WORDS.get(row.health, row.health)} "
-            f"{row.why or ''}".casefold()
+            f"{row.why or ''} {names.get(row.owner, '')}"
             for row in self.rows
         ]
+        return [each.lower() if each.isascii() else searchable(each) for each in texts]
 
     def matching(self, query: Query) -> Sequence[Row]:
         """Return the rows that have all words of the search. Retired ones are found only if asked for."""
-        rows, words = self.rows, set(query.q.casefold().split())
+        rows, words = self.rows, set(searchable(query.q).split())
         places: Sequence[int] = range(len(rows))
         for word in words:
             texts = self._texts
@@ -169,10 +177,11 @@ class _Scope:
         return rows if words else [row for row in rows if row.health != RETIRED]
 
 
-def _scope_of(board: Board, owner: str) -> _Scope:
+def _scope_of(board: Board, owner: str, with_names: bool) -> _Scope:
+    names = board.owner_names if with_names else {}
     if not owner:
-        return _Scope(board.rows, board.summary)
-    return _Scope([row for row in board.rows if row.owner == owner])
+        return _Scope(board.rows, names, board.summary)
+    return _Scope([row for row in board.rows if row.owner == owner], names)
 
 
 def _result(scope: _Scope, query: Query, steps: Sequence[Fraction]) -> dict[str, Any]:
@@ -190,7 +199,8 @@ def _result(scope: _Scope, query: Query, steps: Sequence[Fraction]) -> dict[str,
         "page": page,
         "pages": pages,
         "services": [
-            _shown(row, steps) for row in _first(rows, query.sort, page * PAGE)[(page - 1) * PAGE :]
+            _shown(row, steps) | {"owner_name": scope.name_of(row.owner)}
+            for row in _first(rows, query.sort, page * PAGE)[(page - 1) * PAGE :]
         ],
     }
 

@@ -18,7 +18,7 @@ class Needs:
     """The commands that a user must be permitted in order to use a route.
 
     owner: what an owner's login needs instead; None refuses it. It reaches only its own `<owner>` and
-    `<follower>`. default: what the user `default` needs in addition."""
+    `<follower>`. default: what a visitor without a login needs in addition."""
 
     def __init__(
         self, *commands: str, owner: Sequence[str] | None = None, default: Sequence[str] = ()
@@ -29,7 +29,10 @@ class Needs:
         """Return why the user's rules do not suffice. arguments: the variables of the route's path."""
         if not user.logged_in:
             return NO_AUTH
-        names: Sequence[str] = (*self.commands, *(self._default if user.name == "default" else ()))
+        names: Sequence[str] = (
+            *self.commands,
+            *(self._default if user.open and user.name == "default" else ()),
+        )
         if user.owner:
             if self.owner is None or arguments.get("owner", user.owner) != user.owner:
                 return NOT_OWN

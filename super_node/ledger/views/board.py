@@ -5,7 +5,7 @@ fleet/board.py makes one on the worker. Any thread may read it. It is not replic
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from functools import cache
 
@@ -96,6 +96,7 @@ class Board(msgspec.Struct, frozen=True, eq=False):
     made_s: float = 0.0
     cpu_s: float = 0.0
     plan: Plan | None = None  # of the running period
+    owner_names: Mapping[str, str] = {}  # by id, of the owners in the rows that have a name
 
 
 def rows_of(

@@ -131,7 +131,7 @@ function draw(fleet, form, owner) {
   const orders = Object.entries(SORTS).flatMap(([key, name]) => [[key, name], [`-${key}`, `${name}, reversed`]]);
   const menus = {
     health: [["", "All"], ...Object.entries(HEALTH), ...(fleet.counts.retired ? [["retired", "Retired"]] : [])],
-    owner: [["", "All"], ...named(fleet.owners)],
+    owner: [["", "All"], ...fleet.owners.map((id, n) => [id, fleet.owner_names[n]])],
     group: [["", "All"], ...named(fleet.groups)],
     sort: [["", "Health"], ...orders.slice(1)],
   };
@@ -189,7 +189,7 @@ function drawTable({ services, period, at }, sort, owner) {
     uptime: ({ uptime_percent: up, unmeasured_percent: unmeasured }) =>
       [percent(up), unmeasured >= 10 && element("small", {}, `${number(unmeasured)}% unmeasured`)],
     response: ({ response_ms: ms }) => ms === 0 ? "< 1 ms" : number(ms, " ms"),
-    owner: ({ owner: id }) => id && mayOpenOwners ? element("a", { href: ownerPage(id) }, id) : id || number(null),
+    owner: ({ owner: id, owner_name: name }) => id && mayOpenOwners ? element("a", { href: ownerPage(id) }, name) : name || number(null),
     group: ({ group }) => group || number(null),
   };
   const keys = Object.keys(columns).filter((key) => key !== "owner" || !owner);

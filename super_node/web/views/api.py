@@ -45,7 +45,9 @@ def me() -> Page:
 
 @pages.get("/api/v1/fleet", OWN_FLEET)
 def fleet() -> Page:
-    return visit.site.fleet.answer(_given(), visit.user.owner)
+    return visit.site.fleet.answer(
+        _given(), visit.user.owner, with_names=OWNERS.denial(visit.user, {}) is None
+    )
 
 
 @pages.get("/api/v1/overview", WHOLE_FLEET)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from flask import abort, request, url_for
 from werkzeug import Response
-from wtforms import EmailField, SelectField, StringField
+from wtforms import EmailField, SelectChoice, SelectField, StringField
 from wtforms.validators import DataRequired
 
 from super_node.commands import RefusedError
@@ -34,9 +34,9 @@ class StaffForm(Form):
     role = SelectField(
         "Role",
         choices=[
-            (TREASURER, "Treasurer: reviews and pays"),
-            (OPERATOR, "Operator: may change everything"),
-            ("", "An existing user, whose permissions stay"),
+            SelectChoice(TREASURER, "Treasurer: reviews and pays"),
+            SelectChoice(OPERATOR, "Operator: may change everything"),
+            SelectChoice("", "An existing user, whose permissions stay"),
         ],
     )
 

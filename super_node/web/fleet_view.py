@@ -104,8 +104,8 @@ class FleetView:
         self._result = lru_cache(_KEPT)(_result)
 
     def answer(self, given: dict[str, str], own: str, *, with_names: bool) -> Page:
-        """Return the page for these parameters. own: the owner whose login asks, or "". with_names: whether the
-        user may know the owners' names. Raises RefusedError."""
+        """Return the page for these parameters. own: the owner whose login asks, or "". with_names:
+        whether the user may know the owners' names. Raises RefusedError."""
         query = Query.of(given)
         if own and query.owner not in ("", own):
             raise RefusedError("NOPERM this login has access only to its owner's services")

@@ -20,7 +20,7 @@ from super_node.web.pages import JSON, TEXT
 from super_node.web.reader import WorkerAsker
 from super_node.web.site import Site
 from tests.ledger.ledger_driver import Driver
-from tests.web.served_ledger import ServedLedger, scanned, small_fleet
+from tests.web.served_ledger import USERS, ServedLedger, scanned, small_fleet
 from tests.web.web_support import answer, status, worker
 
 BROWSER = "text/html,application/xhtml+xml,*/*;q=0.8"
@@ -195,3 +195,17 @@ def test_a_visitor_of_a_status_page_that_is_off_is_not_asked_to_log_in(tmp_path:
 @pytest.mark.parametrize("path", ["/f/", "/f/db/", "/f/%zz", "/f/%ff", "/f/x/db"])
 def test_an_address_that_cannot_be_a_service_is_not_found(path: str) -> None:
     assert ServedLedger(small_fleet()).get(path, accept=BROWSER).code == 404
+
+
+@pytest.mark.parametrize("typed", ["M%C3%BCller", "MULLER", "Mu%CC%88ller", "yilmaz"])
+def test_an_owner_is_found_by_name_unless_the_dashboard_is_open_to_all(tmp_path: Path, typed: str) -> None:
+    served = ServedLedger(
+        small_fleet(), tmp_path, USERS.replace("default off", "default on nopass ~* +@read")
+    )
+    served.book.ok("OWNER SET", "ann", "NAME", "Dilek Yılmaz-Müller")
+    shown = served.json(f"fleet?q={typed}", "admin")
+    assert [each["owner_name"] for each in shown["services"]] == ["Dilek Yılmaz-Müller"] * 2
+    assert shown["owner_names"] == ["Dilek Yılmaz-Müller", "bob"]
+    assert (
+        served.json(f"fleet?q={typed}")["matches"] == 0 and b"Dilek" not in served.get("/api/v1/fleet").body
+    )

@@ -57,6 +57,8 @@ from super_node.settings import files
 from super_node.tables import cells, reader, xlsx
 from super_node.web import app, earnings, fleet_view, forms, gate, history, jobs, lanes, pages, public, server
 from super_node.web.views import api, login
+from super_node.web.views import books as book_pages
+from super_node.web.views import plan as plan_page
 
 _INTRODUCTION = """\
 # Limits reference
@@ -236,6 +238,16 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             "Periods that are planned ahead",
             calendar.PLANNED - 1,
             "If the cluster is down for longer, one period covers the rest of that time",
+        ),
+        (
+            "Rows of each table in the preview of a bank's reply",
+            book_pages.MOST_SHOWN,
+            "All changes are still recorded",
+        ),
+        (
+            "Owners in the preview of a plan",
+            plan_page.MOST_EFFECTS,
+            "The page shows the largest losses and gains",
         ),
         ("Payments in a Safe file", safe.MAX_ROWS, "`payout` writes further files"),
         ("Payments in a PayPal file", paypal.MAX_ROWS, "`payout` writes further files"),

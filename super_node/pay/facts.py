@@ -74,6 +74,7 @@ class Facts:
         result: Result,
         sha256: str,
         complete_at: int | None,
+        contact: str | None,
     ) -> None:
         self._period, self._complete_at = period, complete_at
         names = read_names(cluster)
@@ -98,7 +99,9 @@ class Facts:
         self._movements = read_movements(cluster, period.name, plan.currency)
         self.anonymous = record.anonymous(name, period, plan, result)
         figures = period, plan, result, sha256, complete_at is None
-        self.renderer = Renderer(Payout(payer, name, *figures, names, self.anonymous, self.changes_from))
+        self.renderer = Renderer(
+            Payout(payer, name, *figures, names, self.anonymous, self.changes_from, contact)
+        )
 
     def lacking(self) -> list[Line]:
         """Return the lines whose outages do not add up to their downtime."""

@@ -15,6 +15,7 @@ import msgspec
 from flask import Response, make_response, request, session
 
 from super_node.commands import RefusedError
+from super_node.runtime.wording import on_page
 from super_node.security.users import NO_AUTH, hash_of
 from super_node.settings import is_loopback
 from super_node.status import NodeStatus
@@ -24,6 +25,7 @@ from super_node.web.lanes import aside
 from super_node.web.pages import MAX_BODY_BYTES, MAX_UPLOAD_BYTES, TEXT, Page, PageError, refusal
 from super_node.web.routes import PUBLIC, Route
 from super_node.web.visit import visit
+from super_node.web.wording import page_words
 
 FORMS_A_MINUTE = 300  # of each user, on each node
 _NOT_OURS = Page(421, TEXT, b"unknown host name: use a node's address, or set web.url to this address\n")
@@ -62,11 +64,11 @@ def run(route: Route, arguments: Mapping[str, Any]) -> Any:
     visit.job.user = visit.user.name if visit.is_person else ""
     if request.method != "POST":
         visit.job.again = visit.url
-        with aside(), lane:
+        with aside(), lane, on_page(page_words()):
             return route.view(**arguments)
     visit.site.limit.spend(("form", visit.user.name), FORMS_A_MINUTE)
     lock = _running.setdefault(visit.key, threading.Lock())
-    with aside(), lock, lane:
+    with aside(), lock, lane, on_page(page_words()):
         return _once(route, arguments)
 
 

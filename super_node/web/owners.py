@@ -44,6 +44,7 @@ class OwnerPages:
     ) -> None:
         self._cluster, self._boards, self._records = reader, boards, records
         self._payer_name, self._cluster_name = settings.payouts.payer_name, cluster_name
+        self._web = settings.web
         self._reader = EarningsReader(reader, settings.payouts)
         alone = threading.Lock()
         self._earnings = Computations[Earnings](alone)
@@ -91,7 +92,7 @@ class OwnerPages:
         if not described or not has_statements(payout := as_payout(described[0])):
             return NO_STATEMENT
         payer = self._payer_name or self._cluster_name()
-        compute = partial(Statements, self._cluster, self._records, payer, payout)
+        compute = partial(Statements, self._cluster, self._records, self._web, payer, payout)
         return self._statements.result(payout.sha256, compute).page(owner.id)
 
 

@@ -1,10 +1,11 @@
-"""The statements of one payout as pages: the same HTML that `payout --statements` writes."""
+"""The statements of one payout as pages: what `payout --statements` writes, with a link to the owner."""
 
 from __future__ import annotations
 
 import hashlib
 from base64 import b64encode
 from contextlib import suppress
+from urllib.parse import quote, urlsplit
 
 from super_node.database.report import Records, ReportError
 from super_node.pay import record
@@ -13,10 +14,11 @@ from super_node.pay.reading import Payout, frozen_plan, list_periods
 from super_node.pay.settlement import Settlement
 from super_node.pay.statement import STYLE, Statement
 from super_node.runtime.asking import Asker
-from super_node.web.pages import Page, refusal
+from super_node.settings import WebSettings
+from super_node.web.pages import HTML, Page, refusal
 
 NO_STATEMENT = refusal("ERR this owner has no statement for this payout", 404)
-_LONG = 100  # rows. A longer statement is rendered beforehand, so that it does not hold up the HTTP thread
+_LONG = 100  # rows. A longer statement is rendered beforehand, so that it does not hold up other requests
 # A statement is one file, so its style is inline. The policy allows that style by its hash, and nothing else.
 _POLICY = (
     f"default-src 'none'; style-src 'sha256-{b64encode(hashlib.sha256(STYLE.encode()).digest()).decode()}'; "
@@ -30,7 +32,10 @@ class Statements:
 
     As with --statements, there are none unless the ledger's figures have the recorded hash."""
 
-    def __init__(self, cluster: Asker, records: Records | None, payer: str, payout: Payout) -> None:
+    def __init__(
+        self, cluster: Asker, records: Records | None, web: WebSettings, payer: str, payout: Payout
+    ) -> None:
+        self._root = urlsplit(web.url or "").path
         self._statements: dict[str, Statement] = {}
         period = next((each for each in list_periods(cluster) if each.name == payout.period), None)
         if period is None:
@@ -39,7 +44,15 @@ class Statements:
         if record.sha256_of(record.encode(payout.name, period.info, plan, result)) != payout.sha256:
             return
         facts = Facts(
-            cluster, payer, payout.name, period.info, plan, result, payout.sha256, payout.complete_at
+            cluster,
+            payer,
+            payout.name,
+            period.info,
+            plan,
+            result,
+            payout.sha256,
+            payout.complete_at,
+            web.contact,
         )
         if records is not None and facts.lacking():
             with suppress(ReportError):  # the statement then says which downtime is not itemized
@@ -55,7 +68,8 @@ class Statements:
         return self._long.get(owner) or self._render(self._statements[owner])
 
     def _render(self, statement: Statement) -> Page:
-        return Page(200, "text/html; charset=utf-8", self._renderer.render(statement).encode(), _HEADERS)
+        back = f"{self._root}/o/{quote(statement.payment.owner)}"  # url_for needs a request
+        return Page(200, HTML, self._renderer.render(statement, back).encode(), _HEADERS)
 
 
 def _is_long(statement: Statement) -> bool:

@@ -63,7 +63,7 @@ class Document(HTMLParser):
         elif tag == "input" and "name" in given:
             if given.get("type") not in ("checkbox", "radio", "file") or "checked" in given:
                 self.forms[-1].values[given["name"]] = given.get("value", "")
-        elif tag == "option":
+        elif tag == "option" and "select" in self._open:
             name, values = self._open["select"][0]["name"], self.forms[-1].values
             if name not in values or "selected" in given:
                 values[name] = given["value"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -68,7 +69,9 @@ def test_a_statement_is_the_file_that_payout_writes(
     for owner in ("ann", "bob"):
         (listed,) = port.owner(owner)["statements"]
         written = (tmp_path / "files" / f"{owner}.html").read_text("utf-8")
-        assert port.get(listed["url"], owner).text == port.get(listed["url"], "viewer").text == written
+        served = port.get(listed["url"], owner).text
+        assert served == port.get(listed["url"], "viewer").text
+        assert re.subn(f'<nav><a href="/o/{owner}">.*</a></nav>', "", served) == (written, 1)
     url = port.owner("ann")["statements"][0]["url"]
     assert port.get(url.replace("ann", quote(ODD_NAME, safe=""))).text == port.get(url).text
     assert port.get(url.replace("%2F", "/")).code == 200, "a proxy may decode the slash"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Iterable
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -207,8 +208,9 @@ def _write_lists(
         write_xlsx(options.xlsx, f"{kind} {name}", money_list.HEAD, rows(typed=True), notes, private=True)
     if options.statements is not None:
         with step_bar() as progress:
-            records = partial(open_records, settings, "payout")
-            assembled = assemble_statements(cluster, settings, payout, records, progress)
+            assembled = assemble_statements(
+                cluster, settings, payout, lambda: closing(open_records(settings, "payout")), progress
+            )
             shown["statements"] = written = statements.write(options.statements, name, assembled)
         _print_lines(options, written.lines())
     return shown

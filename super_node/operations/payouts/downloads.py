@@ -6,30 +6,34 @@ import io
 import re
 import zipfile
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from datetime import date
+from decimal import Decimal
 from itertools import chain
 from typing import Any, NamedTuple
 
 import msgspec
 
 from super_node.database.xlsx import Cell, to_xlsx
+from super_node.ledger.money.journal import DUE
+from super_node.operations.books import Totals, amount_columns
 from super_node.operations.payouts import money_list
-from super_node.operations.payouts.exports import setting_keys
+from super_node.operations.payouts.exports import Draft, record_files, setting_keys
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     FileRequest,
     PaymentFileError,
-    PaymentFiles,
     check_format,
 )
 from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.payouts.review import total
+from super_node.operations.payouts.runs import ChangedError
 from super_node.operations.payouts.statements import Statements
 from super_node.pay.books import PayoutState, Transaction, read_payout_state
 from super_node.pay.reading import list_payouts, totals_of
 from super_node.pay.statement import ANONYMOUS_FILE
 from super_node.pay.transfers import PayerError, Transfer
 from super_node.runtime.asking import Asker
+from super_node.runtime.progress import Progress
 from super_node.settings import ConfigError, PayoutSettings, settings_from
 
 XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
@@ -55,12 +59,42 @@ def latest_export(books: PayoutState | None, form: str) -> Transaction | None:
     return next((each for each in exports if each.file and each.file.format == form), None)
 
 
-def format_for(transfer: Transfer, currency: str) -> str:
+class PlannedFile(NamedTuple):
+    """The payments that one format has or would take. format: "" for those that must be paid by hand."""
+
+    format: str
+    payments: int
+    total: str
+    export: Transaction | None
+
+
+def planned_files(payout: PeriodPayout) -> list[PlannedFile]:
+    """Return how a payout's payments are sent."""
+    exports = {form: latest_export(payout.books, form) for form in (*FORMATS, "")}
+    amounts: dict[str, list[str]] = {form: [] for form in exports}
+    for each in (each for each in payout.payments if each.file or each.recipient or each.state == DUE):
+        form = _format_for(Transfer(each.owner, "", each.account, each.amount), each.currency)
+        if each.file is None and exports[form]:  # the file was made without it
+            form = ""
+        if form or each.state == DUE:
+            amounts[form].append(each.amount)
+    return [PlannedFile(form, len(its), total(its), exports[form]) for form, its in amounts.items() if its]
+
+
+def _format_for(transfer: Transfer, currency: str) -> str:
     """Return the format that can carry a transfer; "" if it must be paid by hand."""
     for name, form in FORMATS.items():
         if form.ACCOUNT.fullmatch(transfer.account):
             return "" if form.wrong_unit(PayoutSettings(), currency) or form.why_not(transfer) else name
     return ""
+
+
+def recorded_details(export: Transaction) -> PayoutSettings | None:
+    """Return the settings that an export was made with, if they are valid."""
+    try:
+        return msgspec.json.decode(export.file.settings, type=PayoutSettings) if export.file else None
+    except msgspec.MsgspecError:
+        return None
 
 
 def known_details(cluster: Asker, settings: PayoutSettings, form: str, currency: str) -> dict[str, Any]:
@@ -72,10 +106,9 @@ def known_details(cluster: Asker, settings: PayoutSettings, form: str, currency:
     for each in () if decisive[form] else list_payouts(cluster)[:_MOST_SEARCHED]:
         if (totals := totals_of(each)) and totals.currency == currency:
             export = latest_export(read_payout_state(cluster, each.name), form)
-            if export and export.file:
-                with suppress(msgspec.MsgspecError):
-                    settings = msgspec.json.decode(export.file.settings, type=PayoutSettings)
-                    break
+            if export and (recorded := recorded_details(export)):
+                settings = recorded
+                break
     return {key: getattr(settings, key) for key in setting_keys(form)}
 
 
@@ -97,6 +130,8 @@ def with_details(
         raise ConfigError(f"payouts.{error.key}", error.problem) from error
     except ValueError as error:
         raise PaymentFileError(str(error)) from error
+    if form == "safe" and (problem := FORMATS[form].wrong_unit(found, payout.plan.currency)):
+        raise ConfigError("payouts.token", problem)
     return found
 
 
@@ -107,14 +142,35 @@ def file_request(payout: PeriodPayout, form: str, execute_on: date | None, *, re
     )
 
 
-def payment_file(payout: PeriodPayout, form: str, recorded: PaymentFiles) -> Download:
-    """Return a recorded file, or an archive if it has several parts. Raises PaymentFileError."""
-    if not recorded.transfers[form]:
+def risks_of(draft: Draft) -> list[str]:
+    """Return what the user must accept before they get a drafted file."""
+    payout, files = draft.payout, draft.files
+    inside = {each.owner for its in files.transfers.values() for each in its}
+    payments = [each for each in payout.payments if each.owner in inside]
+    risks = [
+        *files.risks,
+        *files.export.warnings,
+        *money_list.payment_warnings(payout.result, payments, is_paid=False),
+    ]
+    if payout.books and payout.books.is_imported:
+        risks.append(
+            "this payout was restored or made by an earlier release, so it may have been sent already"
+        )
+    return risks
+
+
+def payment_file(cluster: Asker, settings: PayoutSettings, draft: Draft, progress: Progress) -> Download:
+    """Record a draft of one format. Return its file, or an archive if it has several parts.
+
+    Raises ClusterError, PlanError and PaymentFileError."""
+    ((form, contents),) = draft.files.contents.items()
+    if not draft.files.transfers[form]:
         raise PaymentFileError("no payment is left for this file")
-    parts = [*recorded.contents[form].items()]
-    if len(parts) > 1:
-        return _archive(file_name(payout, f"{form}.zip"), parts)
-    return Download(*parts[0], "application/xml" if form == "sepa" else "text/csv")
+    if record_files(cluster, settings, draft, progress) is not draft.files:
+        raise ChangedError("another file of this payout has just been downloaded: check the payout first")
+    if len(contents) > 1:
+        return _archive(file_name(draft.payout, f"{form}.zip"), contents.items())
+    return Download(*next(iter(contents.items())), "application/xml" if form == "sepa" else "text/csv")
 
 
 def list_notes(kind: str, payout: PeriodPayout) -> list[tuple[str, Cell]]:
@@ -136,6 +192,20 @@ def list_file(payout: PeriodPayout) -> Download:
     to_xlsx(content, f"payout {payout.name}", money_list.HEAD, rows, list_notes("payout", payout))
     ending = "list-not-approved.xlsx" if payout.needs_approval else "list.xlsx"
     return Download(file_name(payout, ending), content.getvalue(), XLSX)
+
+
+def balances_file(totals: Iterable[Totals], year: int | None) -> Download:
+    """Return the owners' totals as a workbook."""
+    title, columns, content = (
+        f"balances of {year}" if year else "balances",
+        amount_columns(year),
+        io.BytesIO(),
+    )
+    rows: Iterable[tuple[Cell, ...]] = (
+        (it.owner, it.name, it.currency, *(Decimal(getattr(it, name)) for name in columns)) for it in totals
+    )
+    to_xlsx(content, title, ("owner", "name", "currency", *columns), rows)
+    return Download(f"{title.replace(' ', '-')}.xlsx", content.getvalue(), XLSX)
 
 
 def statements_file(payout: PeriodPayout, statements: Statements) -> Download:

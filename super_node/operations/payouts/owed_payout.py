@@ -100,7 +100,10 @@ def _plan(
     """Named owners also get what an earlier plan has credited below today's smallest unit."""
     owed_in = {each.currency for each in owed}
     if typed is None and len(owed_in) > 1:
-        raise ClusterError(f"money is owed in {' and '.join(sorted(owed_in))}: choose one with --currency")
+        raise ClusterError(
+            f"money is owed in {' and '.join(sorted(owed_in))}: choose one "
+            + worded("with --currency", page="in the list of payouts")
+        )
     currency, decimals = choose_currency(cluster, settings, typed or next(iter(owed_in), None))
     decimals = max(
         [decimals, *(decimals_of(each.owed) for each in owed if named and each.currency == currency)]

@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from itertools import chain, count
 from typing import NamedTuple
 
 import msgspec
 
-from super_node.ledger.money.journal import DUE, EXPORTED, as_decimal, decimals_of, exact
+from super_node.ledger.money.journal import DUE, EXPORTED, RETURNED, as_decimal, decimals_of, exact
 from super_node.operations.payouts import money_list, runs
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
-from super_node.pay.books import PayoutState
+from super_node.pay.books import PayoutState, read_payments
 from super_node.pay.reading import (
     Payout,
     Period,
     find_payout,
     frozen_plan,
+    list_payouts,
     list_periods,
     read_page,
     totals_of,
@@ -32,6 +34,11 @@ def unused_name(cluster: Asker, wanted: str) -> str:
     """Return a name for a new payout: the wanted one, or else NAME-2, NAME-3 and so on."""
     names = chain([wanted], (f"{wanted}-{number}" for number in count(2)))
     return next(each for each in names if find_payout(cluster, each) is None)
+
+
+def owed_name(cluster: Asker) -> str:
+    """Return a name for a new payout of what is owed."""
+    return unused_name(cluster, "-".join(["owed", *(each.name for each in list_periods(cluster)[:1])]))
 
 
 def preview_period(
@@ -85,6 +92,11 @@ def read_earlier(cluster: Asker, period: Period, currency: str) -> Earlier | Non
     return None
 
 
+def total(amounts: Sequence[str]) -> str:
+    """Return the exact sum."""
+    return as_decimal(sum(map(exact, amounts)), max(map(decimals_of, amounts), default=0))
+
+
 def difference(before: str, after: str) -> str:
     """Return after − before."""
     return as_decimal(exact(after) - exact(before), decimals_of(after))
@@ -105,3 +117,20 @@ def version_of(books: PayoutState | None) -> str:
     """Return a hash that changes with a payout's accounts, its exports and the states of its payments."""
     seen = books and (books.fingerprint, books.states, len(books.exports))
     return hashlib.sha256(msgspec.json.encode(seen)).hexdigest()
+
+
+def failed_accounts(cluster: Asker, preview: PeriodPayout) -> list[str]:
+    """Return a warning if the payout pays to accounts from which the owners' latest payments came back."""
+    waiting = {
+        each.owner: each for each in preview.result.payments if exact(each.amount) and exact(each.carried_in)
+    }
+    failed = []
+    for payout in filter(is_in_force, list_payouts(cluster)):
+        for each in read_payments(cluster, "PAYOUT", payout.name) if waiting else ():
+            row = waiting.pop(each.owner, None)
+            if row and each.file and (each.state, each.account) == (RETURNED, row.account):
+                failed.append(f"{row.name} ({each.reason})")
+        if payout.period:  # it has paid all that came back before
+            break
+    warning = f"the last payment came back, but the account is still the same: {money_list.some(failed)}"
+    return [warning] * bool(failed)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager
 from typing import NamedTuple
 
 from super_node.database.report import Records, ReportError
@@ -47,7 +47,7 @@ def assemble_statements(
     cluster: Asker,
     settings: Settings,
     payout: PeriodPayout,
-    open_records: Callable[[], Records],
+    open_records: Callable[[], AbstractContextManager[Records]],
     progress: Progress = quiet,
 ) -> Statements:
     """Return the statements of a payout or a dry run. Raises StatementError and ClusterError.
@@ -63,7 +63,9 @@ def assemble_statements(
         )
     progress("reading changes and outages", 0, 0)
     payer = settings.payouts.payer_name or settings.cluster.name
-    facts = Facts(cluster, payer, *figures, sha256, recorded.complete_at if recorded else None)
+    facts = Facts(
+        cluster, payer, *figures, sha256, recorded.complete_at if recorded else None, settings.web.contact
+    )
     warnings = _complete_outages(facts, open_records)
     if facts.changes_from:
         warnings.append(
@@ -101,13 +103,13 @@ def file_names(payees: Iterable[str]) -> dict[str, str]:
     }
 
 
-def _complete_outages(facts: Facts, open_records: Callable[[], Records]) -> list[str]:
+def _complete_outages(facts: Facts, open_records: Callable[[], AbstractContextManager[Records]]) -> list[str]:
     """Add the outages that only MongoDB has. Return warnings."""
     if not facts.lacking():
         return []
     why = "MongoDB does not have these outages"
     try:
-        with contextlib.closing(open_records()) as records:
+        with open_records() as records:
             facts.complete(records)
     except ReportError as error:
         why = str(error)

@@ -10,6 +10,10 @@ from super_node.web.routes import Route
 MODULES = (
     "dashboard",
     "owners",
+    "payouts",
+    "exports",
+    "books",
+    "plan",
     "people",
     "public",
     "login",

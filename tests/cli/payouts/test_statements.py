@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable
+from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -88,7 +89,7 @@ class Month:
         sha256 = sha256_of(encode(payout, PERIOD, PLAN, self.result))
         recorded = None if dry_run else mock.Mock(complete_at=self.complete_at, sha256=sha256)
         paid = PeriodPayout(payout, DRY_RUN, period, PLAN, self.result, [], recorded=recorded)
-        assembled = assemble_statements(self, settings_from({}), paid, self.open_records)
+        assembled = assemble_statements(self, settings_from({}), paid, lambda: closing(self.open_records()))
         return statements.write(self.directory, payout, assembled)
 
     def files(self) -> dict[str, str]:

@@ -1,0 +1,108 @@
+"""What the pages about payouts, the books and the pay plan share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import TypeVar
+
+from anyascii import anyascii
+from flask import abort, request, url_for
+from wtforms import BooleanField, Field, HiddenField, ValidationError
+
+from super_node.commands import RefusedError
+from super_node.ledger.arguments import MAX_REASON_BYTES, line
+from super_node.operations.payouts.payment_files import PaymentFileError
+from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.payouts.review import read_payout
+from super_node.pay.books import PayoutState
+from super_node.pay.compute import PlanError
+from super_node.pay.reading import Payout, find_payout
+from super_node.runtime.asking import OldRulesError
+from super_node.runtime.wording import owner_label
+from super_node.settings import ConfigError
+from super_node.web.forms import Form, Paged, refusals, refuse, sentence
+from super_node.web.visit import visit
+
+READ = ("REWARD PAYOUTS", "MONEY PAGE", "MONEY PAYMENTS", "MONEY BALANCES", "OWNER LIST", "FLEET LIST")
+STALE = "Nothing was done, because something has changed since you opened this page. Check it again."
+
+_Row = TypeVar("_Row")
+
+
+class Reviewed(Form):
+    """A form that applies only to what its page has shown. seen: a hash of that."""
+
+    seen = HiddenField()
+    understood = BooleanField("I have read the warnings, and want to continue")
+
+    def confirms(self, current: str, *, is_risky: bool = False) -> bool:
+        """Return whether the form was sent for the current state, and the user accepts any risk. If not, the
+        form is ready to be shown for the current state."""
+        seen, self.seen.data = self.seen.data, current
+        if not self.is_submitted():
+            return False
+        if seen != current:
+            self.understood.data = False
+            refuse(self, None, STALE)
+        elif not self.errors and self.validate() and is_risky and not self.understood.data:
+            refuse(self, self.understood, "Read the warnings, and tick this box to continue.")
+        return not self.errors
+
+
+def is_reason(_form: object, field: Field) -> None:
+    """Validate a reason for the books."""
+    try:
+        line((field.data or "").encode(), "the reason", MAX_REASON_BYTES)
+    except RefusedError as error:
+        raise ValidationError(sentence(error)) from None
+
+
+@contextmanager
+def money_refusals(form: Form, fields: dict[str, Field] | None = None) -> Iterator[None]:
+    """Like `refusals`, for the errors of a payout. fields: by the key that a ConfigError names."""
+    with refusals(form):
+        try:
+            yield
+        except (PlanError, PaymentFileError) as error:
+            refuse(form, None, sentence(error))
+        except ConfigError as error:
+            key = max((each for each in fields or () if error.key.startswith(each)), key=len, default=None)
+            if fields is None or key is None:
+                raise
+            refuse(form, fields[key], f"{fields[key].label.text}: {error.problem}.")
+
+
+def searched(rows: Sequence[_Row], owner_of: Callable[[_Row], str]) -> Paged[_Row]:
+    """Return a page of the rows whose owner's name or id has the parameter `q`."""
+    if wanted := _folded(request.args.get("q", "").strip()):
+        rows = [
+            each for each in rows if wanted in _folded(f"{owner_label(owner_of(each))}\n{owner_of(each)}")
+        ]
+    return Paged(rows)
+
+
+def _folded(text: str) -> str:
+    return anyascii(text).lower()
+
+
+def payout_url(name: str) -> str:
+    """A payout's name is a parameter, because a path cannot hold names such as `..`."""
+    return url_for("payouts.payout", name=name)
+
+
+def named_payout() -> Payout:
+    """Return the payout of money that the parameter `name` names."""
+    name = request.args.get("name")
+    known = find_payout(visit.cluster, name) if name else None
+    if known is None or not known.pays_money:
+        abort(404, "there is no payout of money with this name")
+    return known
+
+
+def booked(known: Payout) -> tuple[PeriodPayout, PayoutState]:
+    """Return a payout that is in force, and its books. Raises ClusterError."""
+    payout = read_payout(visit.cluster, visit.settings.payouts, known, visit.progress)
+    if payout.books is None:
+        raise OldRulesError("the books require release 0.10.0 on every node")
+    return payout, payout.books

@@ -1,0 +1,195 @@
+"""The books: balances, bonuses and deductions, single payments, and the bank's reply."""
+
+from __future__ import annotations
+
+from collections import Counter
+from operator import attrgetter
+
+from flask import abort, request, url_for
+from werkzeug import Response
+from wtforms import FileField, HiddenField, RadioField, SelectChoice, SelectField, StringField
+from wtforms.validators import DataRequired, InputRequired, Regexp
+
+from super_node.ledger.money.journal import CANCELLED, DUE, OPEN_STATES, PAID, RETURNED
+from super_node.operations import books
+from super_node.operations.payouts import downloads
+from super_node.operations.reconcile import reconcile
+from super_node.pay.bank_replies import BankReplyError
+from super_node.pay.books import find_payments, read_currencies, read_entries, read_payout_state
+from super_node.pay.money import display
+from super_node.pay.reading import read_owners
+from super_node.runtime.formatting import counted
+from super_node.runtime.wording import owner_label
+from super_node.web.forms import CarriedFile, Form, Paged, done, download, refusals, refuse, show, uploaded
+from super_node.web.money_pages import (
+    READ,
+    Reviewed,
+    is_reason,
+    money_refusals,
+    payout_url,
+    searched,
+)
+from super_node.web.pages import number
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+MOST_SHOWN = 500  # suggested owners, and rows of each table in the preview of a bank's reply
+
+pages = Routes("books")
+
+
+@pages.get("/payouts/balances", Needs(*READ, "MONEY JOURNAL"), slow=True)
+def balances() -> Response:
+    year = number(request.args, "year", 0, 1970, 9000) if request.args.get("year") else None
+    totals = books.read_totals(visit.cluster, None, year, visit.progress)
+    if "xlsx" in request.args:
+        return download(*downloads.balances_file(totals, year))
+    return show(
+        "money/balances.html",
+        year=year,
+        columns=books.amount_columns(year),
+        paged=searched(totals, attrgetter("owner")),
+        name_of=owner_label,
+    )
+
+
+@pages.get("/payouts/entries", Needs(*READ, "MONEY ENTRIES"), slow=True)
+def entries() -> Response:
+    owner = request.args.get("owner") or abort(404, "choose an owner in the list of balances")
+    found = [(it, entry) for it, entry in read_entries(visit.cluster, owner) if entry.debit != entry.credit]
+    return show("money/entries.html", owner=owner, name=owner_label(owner), paged=Paged(found[::-1]))
+
+
+class AdjustForm(Form):
+    """A bonus or a deduction."""
+
+    owner = StringField("Owner", [DataRequired("Enter the owner's name.")])
+    amount = StringField(
+        "Amount",
+        [DataRequired("Enter an amount."), Regexp(".*[1-9]", message="Enter a number other than zero.")],
+        description="Such as 25 for a bonus, or -12.50 for a deduction.",
+    )
+    currency = SelectField("Currency")
+    reason = StringField(
+        "Reason", [DataRequired("Enter a reason."), is_reason], description="The owner's statement shows it."
+    )
+
+
+@pages.form("/payouts/adjust", Needs(*READ, "MONEY ADJUST"), slow=True)
+def adjust() -> Response:
+    """Parameters: `owner`, `currency`, and the `period` and `pool` of the review to return to."""
+    cluster, settings, period = visit.cluster, visit.settings.payouts, request.args.get("period")
+    back = (
+        url_for("payouts.review", period=period, pool=request.args.get("pool"))
+        if period
+        else url_for("books.balances")
+    )
+    owners = read_owners(cluster)
+    alike = Counter(text for each in owners for text in {each.name.casefold(), each.id.casefold()})
+    names = {it.id: it.name if it.name and alike[it.name.casefold()] == 1 else it.id for it in owners}
+    form = AdjustForm(owner=names.get(request.args.get("owner", "")), currency=request.args.get("currency"))
+    form.currency.choices = []
+    with refusals(form, form.currency):
+        usual = books.choose_currency(cluster, settings, None)[0]
+        form.currency.choices = [SelectChoice(each, each) for each in {usual: 0} | read_currencies(cluster)]
+    if form.validate_on_submit():
+        typed = form.data
+        with refusals(form, form.owner):
+            owner = books.owner_id(owners, typed["owner"].strip())
+            with money_refusals(form, {"AMOUNT": form.amount}):
+                posted = books.adjust(
+                    cluster, settings, owner, typed["amount"], typed["currency"], typed["reason"], visit.key
+                )
+                what = "a deduction" if posted.amount.startswith("-") else "a bonus"
+                amount = display(posted.amount.lstrip("-"), posted.currency)
+                return done(f"{owner_label(owner)} gets {what} of {amount} with the next payout.", back)
+    return show("money/adjust.html", form=form, back=back, names=sorted(names.values())[:MOST_SHOWN])
+
+
+class PaymentForm(Reviewed):
+    """What became of one payment."""
+
+    outcome = RadioField("What has happened?", [InputRequired("Choose what has happened.")])
+    reason = StringField(
+        "Reason",
+        [is_reason],
+        description="Required for a return, or to correct one. The owner's statement shows it.",
+    )
+
+
+@pages.form("/payouts/payment", Needs(*READ, "MONEY CONFIRM", "MONEY RETURN"), slow=True)
+def payment() -> Response:
+    found = next(iter(find_payments(visit.cluster, [request.args.get("id", "")])), None)
+    if found is None:
+        abort(404, "there is no such payment")
+    state = read_payout_state(visit.cluster, found.payout) if found.state == DUE else None
+    choices = {}
+    if found.state != PAID and not (state and state.lacks_approval):
+        choices[PAID] = "Paid: the owner has the money"
+    if found.state not in (RETURNED, CANCELLED):
+        choices[RETURNED] = "Returned: the money came back, or was never sent"
+    form = PaymentForm()
+    form.outcome.choices = [SelectChoice(*each) for each in choices.items()]
+    if form.confirms(f"{found.state} {found.at} {found.account}"):
+        is_paid, reason = form.outcome.data == PAID, (form.reason.data or "").strip() or None
+        if reason is None and not (is_paid and found.state in OPEN_STATES):
+            refuse(form, form.reason, "Enter a reason.")
+        else:
+            with refusals(form):
+                books.settle(visit.cluster, found.id, is_paid=is_paid, reason=reason)
+                outcome = "paid" if is_paid else "returned, and is owed again"
+                return done(
+                    f"The payment to {owner_label(found.owner)} is marked as {outcome}.",
+                    payout_url(found.payout),
+                )
+    return show("money/payment.html", form=form, payment=found, name=owner_label(found.owner))
+
+
+class BankForm(Form):
+    """The first step sends `file`. The second sends it back as `carried`, with the preview's fingerprint."""
+
+    file = FileField(
+        "File from the bank",
+        description="A status report (pain.002), statement (camt.053) or notification (camt.054), as XML.",
+    )
+    carried = CarriedFile()
+    seen = HiddenField()
+
+
+@pages.form("/payouts/bank", Needs(*READ, "MONEY RECONCILE"), slow=True, upload=True)
+def bank() -> Response:
+    form = BankForm()
+    if form.validate_on_submit():
+        with refusals(form, form.file):
+            name, content = form.carried.get() if form.carried.data else uploaded(form.file)
+            try:
+                return _reconcile(form, name, content)
+            except BankReplyError as error:
+                refuse(form, form.file, f"{name} {error}.")
+    form.carried.data = ""
+    return show("money/bank.html", form=form)
+
+
+def _reconcile(form: BankForm, name: str, content: bytes) -> Response:
+    if form.carried.data:
+        with refusals(form):
+            found = reconcile(visit.cluster, content, reviewed=form.seen.data or "", progress=visit.progress)
+            states = Counter({each.id: each.state for each in found.changes}.values())
+            recorded = f"{counted(states[PAID], 'payment')} paid, {states[RETURNED]:,} returned"
+            return done(
+                f"The bank's reply is recorded: {recorded if states else 'nothing was new'}.",
+                url_for("payouts.index"),
+            )
+    found = reconcile(visit.cluster, content, dry_run=True, progress=visit.progress)
+    form.carried.put(name, content)
+    form.seen.data = found.fingerprint
+    changes = sorted({each.id: each for each in found.changes}.values(), key=lambda each: each.state == PAID)
+    return show(
+        "money/bank.html",
+        form=form,
+        name=name,
+        found=found,
+        changes=changes,
+        most=MOST_SHOWN,
+        name_of=owner_label,
+    )

@@ -1,0 +1,114 @@
+"""Downloads a payout's files. The books record a payment file, so its download is a form."""
+
+from __future__ import annotations
+
+import hashlib
+from contextlib import nullcontext, suppress
+from datetime import datetime
+
+from flask import abort, request
+from werkzeug import Response
+from wtforms import BooleanField, DateField, HiddenField, StringField
+from wtforms.validators import Optional
+
+from super_node.database.report import Records, ReportError
+from super_node.operations.payouts import downloads, exports
+from super_node.operations.payouts.payment_files import FORMATS
+from super_node.operations.payouts.review import version_of
+from super_node.operations.payouts.statements import StatementError, assemble_statements
+from super_node.settings import ConfigError
+from super_node.web.forms import download, show
+from super_node.web.money_pages import READ, Reviewed, booked, money_refusals, named_payout
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+pages = Routes("exports")
+
+
+class FileForm(Reviewed):
+    """The payer's details have the names of their settings. warned: a hash of the warnings shown."""
+
+    warned = HiddenField()
+    execute_on = DateField(
+        "Execution date", [Optional()], description="The day on which the bank sends the money."
+    )
+    payer_name = StringField("Account holder", description="Of the account that pays.")
+    payer_iban = StringField("IBAN", description="Of the account that pays.")
+    payer_bic = StringField("BIC")
+    payer_id = StringField("Organisation id", description="Only if your bank requires one.")
+    payer_street = StringField("Street")
+    payer_building = StringField("House number")
+    payer_postcode = StringField("Postcode")
+    payer_town = StringField("Town")
+    payer_country = StringField("Country", description="Two letters, such as DE.")
+    token = StringField(
+        "Token", description="The token's contract address, or “native” for the chain's own coin."
+    )
+    paypal_decimal_comma = BooleanField(
+        "Write amounts with a decimal comma", description="PayPal requires this in some countries."
+    )
+
+
+@pages.form("/payouts/file", Needs(*READ, "MONEY PREPARE", "MONEY EXPORT"), slow=True)
+def payment_file() -> Response:
+    """Parameters: `name`, `format`, and `reissue` to replace a file that was downloaded before."""
+    known, kind = named_payout(), request.args.get("format", "")
+    if kind not in FORMATS:
+        abort(404, "there is no such format")
+    payout, books = booked(known)
+    earlier = downloads.latest_export(books, kind)
+    is_repeat = earlier is not None and "reissue" not in request.args and not books.is_imported
+    details = downloads.known_details(visit.cluster, visit.settings.payouts, kind, payout.plan.currency)
+    form = FileForm(data=details, execute_on=None if books.is_imported else datetime.now(visit.zone).date())
+    draft, settings, fields = None, visit.settings.payouts, {f"payouts.{each.name}": each for each in form}
+    # Details that are still to be entered are no mistake.
+    unasked = () if form.is_submitted() else (ConfigError,)
+    with money_refusals(form, fields), suppress(*unasked):
+        if earlier and is_repeat:
+            settings = downloads.recorded_details(earlier) or settings
+        else:
+            settings = downloads.with_details(settings, payout, kind, form.data)
+        execute_on = form.execute_on.data if kind == "sepa" and not is_repeat else None
+        wanted = downloads.file_request(payout, kind, execute_on, reissue=not is_repeat)
+        draft = exports.draft_files(visit.cluster, settings, payout, wanted, visit.progress)
+    risks = downloads.risks_of(draft) if draft else []
+    warned, form.warned.data = form.warned.data, hashlib.sha256(repr(risks).encode()).hexdigest()
+    form.understood.data &= warned == form.warned.data
+    if form.confirms(version_of(books), is_risky=bool(risks)) and draft:
+        with money_refusals(form):
+            return download(*downloads.payment_file(visit.cluster, settings, draft, visit.progress))
+    return show(
+        "money/file.html",
+        form=form,
+        known=known,
+        payout=payout,
+        kind=kind,
+        earlier=earlier,
+        is_repeat=is_repeat,
+        risks=risks,
+        parts=draft.files.export.files if draft else [],
+    )
+
+
+@pages.get("/payouts/list.xlsx", Needs(*READ), slow=True)
+def payment_list() -> Response:
+    return download(*downloads.list_file(booked(named_payout())[0]))
+
+
+@pages.get("/payouts/statements.zip", Needs(*READ, "FLEET AUDIT", "MONEY JOURNAL"), slow=True)
+def statements() -> Response:
+    payout, _ = booked(named_payout())
+    if not payout.period.name:
+        abort(404, "this payout has no statements: those of the next period list it")
+    try:
+        found = assemble_statements(visit.cluster, visit.settings, payout, _records, visit.progress)
+    except StatementError as error:
+        abort(404, str(error))
+    return download(*downloads.statements_file(payout, found))
+
+
+def _records() -> nullcontext[Records]:
+    """The node's connection to MongoDB is shared, so it stays open."""
+    if visit.site.records is None:
+        raise ReportError("this node has no MongoDB")
+    return nullcontext(visit.site.records)

@@ -1,0 +1,243 @@
+"""Shows the pay plan, and changes it after a preview."""
+
+from __future__ import annotations
+
+import hashlib
+from decimal import Decimal
+from typing import Any
+
+import msgspec
+import wtforms
+from flask import request, url_for
+from werkzeug import Response
+from wtforms import (
+    BooleanField,
+    Field,
+    FieldList,
+    FormField,
+    HiddenField,
+    SelectChoice,
+    SelectField,
+    StringField,
+    TextAreaField,
+)
+from wtforms.validators import DataRequired, ValidationError
+
+from super_node.ledger.money.journal import exact
+from super_node.ledger.money.periods import unit_of
+from super_node.ledger.money.plans import Budget, Plan, read_plan
+from super_node.operations.payouts.review import difference, total
+from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
+from super_node.pay.books import PeriodPlan
+from super_node.pay.plan import in_words
+from super_node.pay.reading import list_periods
+from super_node.runtime.numbers import has_two_readings
+from super_node.runtime.wording import owner_label
+from super_node.settings import ConfigError, iso_currency, settings_from
+from super_node.web.forms import Form, done, refuse, show
+from super_node.web.money_pages import READ, money_refusals
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+MOST_EFFECTS = 200  # owners in a preview: those who lose most, and those who gain most
+_PLAIN = ("currency", "decimals", "basis", "minimum", "cap", "min_measured_percent", "approval")
+_STALE = "The plan was changed after you opened this page. Compare the plans before you replace it."
+
+pages = Routes("plan")
+
+
+def _trimmed(text: str | None) -> str:
+    return (text or "").strip()
+
+
+def _text(label: str, description: str = "", *validators: Any) -> StringField:
+    return StringField(label, validators, [_trimmed], description)
+
+
+def _steps(text: str | None) -> dict[str, str]:
+    """Read lines such as `90%: 50%`. Raises ValidationError."""
+    steps = {}
+    for line in filter(str.strip, (text or "").splitlines()):
+        uptime, colon, factor = map(str.strip, line.partition(":"))
+        if not colon or ":" in factor or uptime in steps:
+            raise ValidationError(f"Correct “{line}”: give each uptime once, on a line such as 90%: 50%.")
+        steps[uptime] = factor
+    return steps
+
+
+class Amounts(wtforms.Form):
+    """What both the plan and a group's budget have."""
+
+    pool = _text(
+        "Pool", "The amount that the services share in each period. With a rate, the most they earn."
+    )
+    rate = _text("Rate", "A fixed amount for each unit of weight and period, or for each point.")
+    steps = TextAreaField(
+        "Uptime steps",
+        [lambda _form, field: _steps(field.data)],
+        description="One step on each line. “90%: 50%” pays half from 90% uptime. Below the lowest step, a "
+        "service earns nothing.",
+    )
+
+    def amounts(self) -> dict[str, Any]:
+        """Return the fields that are filled in, as config.yaml has them."""
+        typed = {"pool": self.pool.data, "rate": self.rate.data, "steps": _steps(self.steps.data)}
+        return {key: value for key, value in typed.items() if value}
+
+
+class BudgetForm(Amounts):
+    """A group's own amounts."""
+
+    group = _text("Group")
+
+    def validate_group(self, field: Field) -> None:
+        """Check the name here, because the error of a whole plan does not say which budget has it."""
+        try:
+            settings_from({"payouts": {"budgets": {field.data: {}} if field.data else None}})
+        except ConfigError as error:
+            raise ValidationError(f"Group: {error.problem}.") from None
+
+
+class PlanForm(Form, Amounts):
+    """changes: PeriodPlan.changes when the page was made. previewed: a hash of the values in its preview."""
+
+    changes = HiddenField()
+    previewed = HiddenField()
+    period = SelectField("First period", description="The plan applies from the beginning of this period.")
+    currency = _text(
+        "Currency", "A code such as EUR, or a token's symbol.", DataRequired("Enter a currency.")
+    )
+    decimals = _text("Decimals", "Required for a token. If empty, the currency's usual decimals apply.")
+    basis = SelectField(
+        "Pay by", choices=[SelectChoice("time", "Weight and time enrolled"), SelectChoice("points", "Points")]
+    )
+    minimum = _text("Minimum payment", "A smaller amount is carried to the next payout.")
+    cap = _text("Cap", "The most that one owner earns in a period. If empty, there is no limit.")
+    min_measured_percent = _text(
+        "Minimum time measured, in percent", "A service earns nothing if less of its time was measured."
+    )
+    approval = BooleanField("A second user must approve each payout")
+    budgets = FieldList(FormField(BudgetForm))
+
+    def section(self) -> tuple[dict[str, Any], dict[str, Field]]:
+        """Return the section `payouts` that the form stands for, and the field of each key."""
+        section = self.amounts() | {key: self[key].data for key in _PLAIN if self[key].data}
+        fields: dict[str, Field] = {f"payouts.{key}": self[key] for key in (*_PLAIN, "pool", "rate", "steps")}
+        for row in (each.form for each in self.budgets if each.form.group.data or each.form.amounts()):
+            group, budgets = row.group.data, section.setdefault("budgets", {})
+            if not group or group in budgets:
+                refuse(self, row.group, "Enter a group that has no other budget, or empty all four fields.")
+            budgets[group] = row.amounts()
+            fields[f"payouts.budgets[{group}]"] = row.group
+            fields |= {f"payouts.budgets[{group}].{each.short_name}": each for each in row}
+        return section, fields
+
+
+@pages.get("/plan", Needs("PLAN SHOW", "MONEY PAGE"), menu="Plan")
+def edit() -> Response:
+    planned = find_plan(visit.cluster, request.args.get("period"))
+    values = (
+        _values(planned.plan)
+        if planned.plan
+        else {"currency": visit.settings.payouts.currency, "min_measured_percent": "50"}
+    )
+    form = PlanForm(
+        data=values,
+        period=planned.period,
+        changes=str(planned.changes),
+        approval=bool(planned.change and planned.change.approval),
+    )
+    form.period.choices = _open_periods(planned)
+    return _show(form, planned)
+
+
+@pages.post("/plan", Needs(*READ, "PLAN SET"), slow=True)
+def change() -> Response:
+    form = PlanForm()
+    planned = find_plan(visit.cluster, form.period.data)
+    form.period.choices = _open_periods(planned)
+    if not form.validate():
+        return _show(form, planned)
+    section, fields = form.section()
+    if form.errors:
+        return _show(form, planned)
+    given = visit.cluster, {"payouts": section}, "", planned.period
+    typed = hashlib.sha256(msgspec.json.encode([planned.period, section])).hexdigest()
+    is_stale, preview = form.changes.data != str(planned.changes), {}
+    with money_refusals(form, fields):
+        if "apply" in request.form and form.previewed.data == typed and not is_stale:
+            set_plan(*given, changes=planned.changes)
+            return done(
+                f"The plan is set from {planned.period} on.", url_for("plan.edit", period=planned.period)
+            )
+        update = set_plan(*given, dry_run=True, progress=visit.progress)
+        if is_stale and update.is_change:
+            refuse(form, None, _STALE)
+        elif "apply" in request.form and update.is_change:
+            refuse(form, None, "You have edited the plan since its preview. Check the new preview first.")
+        form.changes.data, form.previewed.data = str(update.before.changes), typed
+        planned, preview = update.before, _preview(update)
+    return _show(form, planned, **preview)
+
+
+def _open_periods(planned: PeriodPlan) -> list[SelectChoice]:
+    """Return the periods with which a plan can begin, the running one first."""
+    begun = [it for it in list_periods(visit.cluster) if it.payout is None and it.state != "expired"]
+    choices = [
+        SelectChoice(it.name, f"{it.name} ({'running' if it.state == 'running' else 'ended'})")
+        for it in begun
+    ]
+    return choices + [SelectChoice(each, each) for each in planned.coming]
+
+
+def _show(form: PlanForm, planned: PeriodPlan, **preview: Any) -> Response:
+    if all(each.form.group.data for each in form.budgets):
+        form.budgets.append_entry()
+    words = in_words(planned.plan, planned.change.unit) if planned.plan and planned.change else ""
+    shown = {"warnings": differing_files(planned), "unit": unit_of(planned.period)} | preview
+    return show("money/plan.html", form=form, planned=planned, words=words, **shown)
+
+
+def _preview(update: PlanUpdate) -> dict[str, Any]:
+    old, new = update.before.plan, read_plan(update.file.plan)
+    assert new is not None
+    is_comparable = old is None or old.currency == new.currency
+    changed = [it for it in update.effects if not is_comparable or exact(it.after) != exact(it.before or "0")]
+    changed.sort(key=lambda each: exact(each.after) - exact(each.before or "0"))
+    half = MOST_EFFECTS // 2
+    return {
+        "update": update,
+        "new": new,
+        "new_words": in_words(new, update.file.unit),
+        "warnings": update.warnings,
+        "affected": len(changed),
+        "effects": changed[:half] + changed[half:][-half:],
+        "total_before": total([each.before or "0" for each in update.effects]),
+        "total_after": total([each.after for each in update.effects]),
+        "difference": difference if is_comparable else None,
+        "name_of": owner_label,
+    }
+
+
+def _values(plan: Plan) -> dict[str, Any]:
+    """Return the form's values for a plan, so that an unchanged form gives the same plan."""
+
+    def amount(text: str | None) -> str:
+        return text + "0" * has_two_readings(text) if text else ""
+
+    def amounts(its: Plan | Budget) -> dict[str, str]:
+        steps = its.steps if its is plan or its.steps != plan.steps else ()
+        lines = (f"{each.uptime_percent}%: {Decimal(f'{each.factor}e2'):f}%" for each in steps)
+        return {"pool": amount(its.pool), "rate": amount(its.rate), "steps": "\n".join(lines)}
+
+    return amounts(plan) | {
+        "currency": plan.currency,
+        "decimals": ""
+        if iso_currency(plan.currency) == (plan.currency, plan.decimals)
+        else str(plan.decimals),
+        "basis": plan.basis,
+        "minimum": amount(plan.minimum),
+        "cap": amount(plan.cap or None),
+        "min_measured_percent": str(plan.min_measured_percent),
+        "budgets": [amounts(each) | {"group": each.group} for each in plan.budgets or ()],
+    }

@@ -1,0 +1,385 @@
+"""The treasurer's pages and the plan. A real node serves them, from a ledger whose days pass at once."""
+
+from __future__ import annotations
+
+import io
+import re
+import zipfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import openpyxl
+import pytest
+from playwright.sync_api import Page, expect
+
+from super_node.commands import Command, lookup
+from super_node.operations.payouts.owed_payout import pay_owed
+from super_node.operations.payouts.period_payout import pay_period
+from super_node.operations.plans import find_plan, set_plan
+from super_node.operations.requests import dispute
+from super_node.pay import safe
+from super_node.pay.books import read_balances, read_payments
+from super_node.pay.reading import list_payouts, list_periods
+from super_node.pay.record import verify
+from super_node.runtime.rules import NEWEST
+from super_node.settings import PayoutSettings
+from super_node.web.visit import Visit
+from tests.cli.fleet.fleet_support import IBAN
+from tests.operations.books_cluster import FragileCluster
+from tests.pay.test_bank_replies import listed, status_report, why
+from tests.support.waiting import eventually
+from tests.web.browsing import Document, Network, Visitor, assert_accessible, log_in, network
+
+ANN, BOB = "Ann <b>Müller</b>", "Bob Stone"
+NEW_IBAN, WALLET = "AT611904300234573201", "0x" + "1" * 40
+PAYER = {"payer_name": "Net e.V.", "payer_iban": IBAN}
+MAKE, DOWNLOAD = "Make the payout", "Download the file"
+
+
+class Club(FragileCluster):
+    """Ann earns 100.00 EUR a day and Bob 200.00. The first day has ended."""
+
+    def __init__(self) -> None:
+        super().__init__(NEWEST, "mongodb://unused", None)
+        for number, name in enumerate((ANN, BOB), 1):
+            self.ok("OWNER", "SET", f"o-{number}", "NAME", name, "ACCOUNT", IBAN)
+            self.ok("FOLLOWER", "SET", f"s-{number}", "ENROLL", "OWNER", f"o-{number}", "WEIGHT", number)
+        self.set_plan()
+        self.period = self.day()
+
+    def set_plan(self, period: str | None = None, **keys: Any) -> None:
+        set_plan(self, {"payouts": {"currency": "EUR", "pool": "300"} | keys}, "test", period)
+
+    def day(self, **misses: int) -> str:
+        self.live_a_day({name.replace("_", "-"): count for name, count in misses.items()})
+        return list_periods(self)[1].name
+
+    def states(self) -> list[str]:
+        return [each.state for each in read_payments(self)]
+
+    def owed(self) -> dict[str, str]:
+        return {each.owner: each.owed for each in read_balances(self, "OWED")}
+
+
+class AsUser:
+    """Sends a visit's commands, which its user must be permitted."""
+
+    def __init__(self, club: Club, visit: Visit) -> None:
+        self._club, self._user = club, visit.user
+
+    def ask(self, *command: str) -> Any:
+        words = [each.encode() for each in command]
+        assert isinstance(found := lookup(words), Command) and not self._user.refusal(found, words)
+        self._club.user = self._user.name
+        return self._club.ask(*command)
+
+
+@pytest.fixture(scope="module")
+def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
+    settings: dict[str, Any] = {"payouts": {"timezone": "Asia/Tokyo"}, "web": {"contact": "help@example.org"}}
+    with network(tmp_path_factory.mktemp("money"), **settings) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def tess(net: Network) -> Visitor:
+    return net.visitor("treasurer")
+
+
+@pytest.fixture(scope="module")
+def otto(net: Network) -> Visitor:
+    return net.visitor("operator")
+
+
+@pytest.fixture
+def club(monkeypatch: pytest.MonkeyPatch, tess: Visitor, otto: Visitor) -> Club:
+    """Every page is also checked for the words of the command line."""
+    made, follow = Club(), Visitor.follow
+
+    def checked(visitor: Visitor, page: Document) -> Document:
+        assert page.code < 500
+        assert not re.search(r"`| --[a-z]|\bo-[12]\b|UTC", page.text), page.text
+        assert ANN.encode() not in page.body or not page.text
+        return follow(visitor, page)
+
+    monkeypatch.setattr(Visit, "cluster", property(lambda visit: AsUser(made, visit)))
+    monkeypatch.setattr(Visitor, "follow", checked)
+    return made
+
+
+def click(visitor: Visitor, page: Document | str, *links: str) -> Document:
+    found = visitor.get(page) if isinstance(page, str) else page
+    for link in links:
+        urls = [url for text, url in found.links.items() if text.startswith(link)]
+        assert urls, (link, found.text)
+        found = visitor.get(urls[0])
+    return found
+
+
+def make(visitor: Visitor) -> str:
+    return visitor.send(click(visitor, "/payouts", "Review"), MAKE).url
+
+
+def export(visitor: Visitor, payout: str) -> Document:
+    return visitor.send(click(visitor, payout, "Get the SEPA"), DOWNLOAD, **PAYER)
+
+
+def transfers(file: Document) -> list[tuple[str, str]]:
+    return re.findall(r'Ccy="EUR">([0-9.]+)<.*?<IBAN>(\w+)', file.body.decode(), re.DOTALL)
+
+
+def reply(club: Club) -> tuple[str, bytes]:
+    """The bank has paid Ann, and rejected the payment to Bob."""
+    ann, bob = (each.id for each in read_payments(club)[:2])
+    return "reply.xml", status_report(
+        "", listed(ann, "ACSC"), listed(bob, "RJCT", why("AC04")), listed("x", "RJCT")
+    )
+
+
+def test_a_month_with_a_bonus_and_a_returned_transfer(club: Club, tess: Visitor) -> None:
+    form = click(tess, "/payouts", "Review", "Add a bonus")
+    bonus = {"owner": ANN, "amount": "12,50", "reason": "spare disk"}
+    for name, wrong in (("owner", "Nobody"), ("amount", "1.2345"), ("amount", "0"), ("reason", "ü" * 200)):
+        assert tess.send(form, "Add", **bonus | {name: wrong}).invalid == [name]
+    tess.send(form, "Add", **bonus)
+    payout = tess.send(tess.send(form, "Add", **bonus), MAKE).url
+    assert transfers(export(tess, payout)) == [("112.50", IBAN), ("200.00", IBAN)]
+
+    preview = tess.send("/payouts/bank", "Show", file=reply(club))
+    assert "closed account" in preview.text and club.states() == ["exported"] * 2
+    index = tess.send(preview, "Record")
+    assert club.states() == ["paid", "returned"]
+    stale = click(tess, index, "Pay what is owed")
+    assert f"still the same: {BOB}" in stale.text
+    club.ok("OWNER", "SET", "o-2", "ACCOUNT", NEW_IBAN)
+    fresh = tess.send(stale, MAKE)
+    assert fresh.code == 422 and "still the same" not in fresh.text
+    again = tess.send(fresh, MAKE).url
+    # The form remembers the payer's details.
+    assert transfers(tess.send(click(tess, again, "Get the SEPA"), DOWNLOAD)) == [("200.00", NEW_IBAN)]
+    tess.send(click(tess, again, "Mark the payout"), "Mark")
+    assert (club.states(), club.owed()) == (["paid", "returned", "paid"], {})
+    assert "Bonus spare disk 12.50 EUR" in click(tess, "/payouts/balances", ANN).text
+    found = tess.get("/payouts/balances?q=muller").text
+    assert ANN in found and BOB not in found
+
+
+def test_the_review_has_warnings_first_and_the_change(club: Club, tess: Visitor) -> None:
+    make(tess)
+    club.day(s_2=3)
+    period, before = list_periods(club)[1], click(tess, "/payouts", "Review")
+    assert "300.00 +200.00" in before.text and "0.00 -200.00" in before.text
+    dispute(club, "d", "s-2", period.begins_at, period.until, "it was up")
+    assert tess.send(before, MAKE).invalid == ["understood"]
+    club.ok("OWNER", "SET", "o-1", "ACCOUNT", "")
+    assert re.search(f"1 open dispute.*{BOB}.*without an account.*{ANN}.*To pay", tess.get(before.url).text)
+
+
+def test_only_the_reviewed_amounts_are_paid(club: Club, tess: Visitor, otto: Visitor) -> None:
+    url = f"/payouts/periods/{club.period}"
+    assert tess.get(f"{url}?pool=much").invalid == ["pool"]
+    page, other = tess.get(f"{url}?pool=600"), otto.get(url)
+    club.ok("OWNER", "SET", "o-2", "ACCOUNT", NEW_IBAN)
+    page = tess.send(page, MAKE)
+    assert (page.code, list_payouts(club)) == (422, [])
+
+    assert tess.send(page, MAKE).url == otto.send(other, MAKE).url
+    assert [each.amount for each in read_payments(club)] == ["200.00", "400.00"]
+
+
+def test_a_second_user_approves_the_accounts_that_they_see(club: Club, tess: Visitor, otto: Visitor) -> None:
+    club.set_plan(approval=True)
+    payout = make(tess)
+    assert not re.search("Approve the|Get the|Mark the", tess.get(payout).text)
+    assert tess.send(f"/payouts/file?name={club.period}&format=sepa", DOWNLOAD, **PAYER).code == 422
+    stale = otto.get(payout)
+    club.ok("OWNER", "SET", "o-2", "ACCOUNT", NEW_IBAN)
+    fresh = otto.send(stale, "Approve")
+    assert fresh.code == 422 and "Get the" not in fresh.text
+    assert "Approved by operator" in otto.send(fresh, "Approve").text
+    warned = export(tess, payout)
+    assert NEW_IBAN in warned.text and club.states() == ["due"] * 2
+    assert transfers(tess.send(warned, DOWNLOAD, understood="y"))[1] == ("200.00", NEW_IBAN)
+
+
+def test_a_second_download_is_a_confirmed_copy_or_a_reissue(club: Club, tess: Visitor) -> None:
+    form = click(tess, make(tess), "Get the SEPA")
+    for name, wrong in (
+        ("payer_iban", IBAN[:-1] + "1"),
+        ("payer_name", ""),
+        ("payer_bic", "x"),
+        ("execute_on", "x"),
+    ):
+        assert tess.send(form, DOWNLOAD, **PAYER | {name: wrong}).invalid == [name]
+    assert club.states() == ["due"] * 2
+    first, twice = tess.send(form, DOWNLOAD, **PAYER), tess.send(form, DOWNLOAD, **PAYER, understood="y")
+    assert twice.code == 422 and "already downloaded" in twice.text
+    assert tess.send(twice, DOWNLOAD).invalid == ["understood"]
+    assert tess.send(twice, DOWNLOAD, understood="y").body == first.body
+    reissued = tess.send(click(tess, twice, "reissue"), DOWNLOAD, payer_name="Other", understood="y")
+    assert reissued.body == first.body.replace(b"Net e.V.", b"Other")
+
+
+def test_safe_files_in_parts_paypal_and_a_payment_by_hand(
+    club: Club, tess: Visitor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(safe, "MAX_ROWS", 1)
+    for number, account in enumerate((WALLET, WALLET, "cy@example.org", "TR330006100519786457841326"), 1):
+        club.ok("OWNER", "SET", f"o-{number}", "ACCOUNT", account)
+        club.ok("MONEY", "ADJUST", f"o-{number}", 5, "EUR", "bonus", number)
+    payout = make(tess)
+    assert "By hand 1 5.00 EUR" in tess.get(payout).text
+    form, stale = click(tess, payout, "Get the Safe"), click(tess, payout, "Mark the payout")
+    assert tess.send(form, DOWNLOAD, token="native").invalid == ["token"]
+    assert len(zipfile.ZipFile(io.BytesIO(tess.send(form, DOWNLOAD, token=WALLET).body)).namelist()) == 2
+    assert tess.send(click(tess, payout, "Get the PayPal"), DOWNLOAD).body.startswith(b"cy@example.org,5.00")
+    fresh = tess.send(stale, "Mark")
+    assert fresh.code == 422
+    tess.send(fresh, "Mark")
+    assert club.states() == ["paid", "paid", "paid", "due"]
+    tess.send(click(tess, payout, "Change state"), "Save", outcome="paid")
+    assert club.states() == ["paid"] * 4
+
+
+def test_a_wrong_return_is_corrected_but_not_by_a_stale_page(club: Club, tess: Visitor) -> None:
+    payout = make(tess)
+    form = click(tess, payout, "Change state for Bob")
+    assert tess.send(form, "Save", outcome="returned").invalid == ["reason"]
+    tess.send(form, "Save", outcome="returned", reason="closed")
+    fresh = tess.send(form, "Save", outcome="paid", reason="it has arrived")
+    assert (fresh.code, club.owed()) == (422, {"o-2": "200.00"})
+    assert "Undo the payout" not in tess.send(fresh, "Save").links
+    assert (club.states(), club.owed()) == (["due", "paid"], {})
+
+
+def test_paying_again_after_a_download_must_be_confirmed(club: Club, tess: Visitor) -> None:
+    payout = make(tess)
+    stale = click(tess, payout, "Undo")
+    export(tess, payout)
+    fresh = tess.send(stale, "Undo")
+    assert tess.send(fresh, "Undo").invalid == ["understood"]
+    review = click(tess, tess.send(fresh, "Undo", understood="y"), "Review")
+    assert "Cancelled" in tess.get(payout).text
+    assert "twice" in review.text and tess.send(review, MAKE).invalid == ["understood"]
+    tess.send(review, MAKE, understood="y")
+    assert club.states() == ["cancelled", "cancelled", "due", "due"]
+
+
+@pytest.mark.parametrize("last", ["PAYOUT", "COMMIT"])
+def test_an_interrupted_payout_is_finished_only_as_reviewed(club: Club, tess: Visitor, last: str) -> None:
+    name = '../a&b "c"'
+    assert club.interrupt(
+        lambda: pay_period(club, PayoutSettings(), name, club.period, pool="30"), lambda words: last in words
+    )
+    stale = click(tess, "/payouts", "Finish", "Review and finish")
+    club.ok("MONEY", "ADJUST", "o-1", 5, "EUR", "bonus", "id")
+    fresh = tess.send(stale, "Finish")
+    assert (fresh.code, club.states()) == (422, [])
+    file = export(tess, tess.send(fresh, "Finish").url)
+    assert transfers(file) == [("15.00", IBAN), ("20.00", IBAN)]
+    assert file.headers.get_filename() == "payout-a-b-c-sepa.xml"
+
+
+def test_an_interrupted_payout_of_what_is_owed(club: Club, tess: Visitor) -> None:
+    for owner in ("o-1", "o-2"):
+        club.ok("MONEY", "ADJUST", owner, 5, "EUR", "bonus", owner)
+    assert club.interrupt(lambda: pay_owed(club, PayoutSettings(), "rest"), lambda words: "COMMIT" in words)
+    tess.send(click(tess, "/payouts", "Finish", "Review and finish", "Pay only Bob"), "Finish")
+    assert [(each.payout, each.owner) for each in read_payments(club)] == [("rest", "o-2")]
+
+
+def test_the_records(club: Club, tess: Visitor) -> None:
+    payout = make(tess)
+    archive = zipfile.ZipFile(io.BytesIO(click(tess, payout, "Download the statements").body))
+    assert verify(archive.read("payout.json")).sha256 == list_payouts(club)[0].sha256
+    assert b"help@example.org" in archive.read("o-1.html")
+    for file in (click(tess, payout, "Download the list"), tess.get("/payouts/balances?xlsx=1")):
+        rows = [*openpyxl.load_workbook(io.BytesIO(file.body)).worksheets[0].values]
+        assert ANN in rows[1] and 100 in rows[1]
+    assert club.states() == ["due"] * 2
+
+
+def test_a_reply_reads_no_file_and_applies_only_as_previewed(
+    club: Club, tess: Visitor, tmp_path: Path
+) -> None:
+    export(tess, make(tess))
+    (secret := tmp_path / "secret").write_text("hunter2")
+    entity = f'<!DOCTYPE d [<!ENTITY e SYSTEM "{secret.as_uri()}">]>'.encode()
+    for content in (entity + status_report("", listed("&e;", "RJCT")), b"PK\x03\x04", b""):
+        refused = tess.send("/payouts/bank", "Show", file=("reply.xml", content))
+        assert refused.invalid == ["file"] and "hunter2" not in refused.text
+    stale = tess.send("/payouts/bank", "Show", file=reply(club))
+    club.ok("MONEY", "RETURN", read_payments(club)[0].id, "by hand")
+    assert (tess.send(stale, "Record").code, club.states()) == (422, ["returned", "exported"])
+
+
+# --- The plan
+
+
+def test_the_first_plan_of_an_empty_cluster(net: Network, tess: Visitor, otto: Visitor) -> None:
+    eventually(lambda: list_periods(net.cluster), "the first period")
+    form = click(otto, "/payouts", "See the amounts", "Set a plan")
+    assert otto.send(form, "Preview", currency="EUR").invalid == ["pool"]
+    preview = otto.send(form, "Preview", currency="eur", pool="5,000")
+    assert find_plan(net.cluster, None).plan is None
+    otto.send(preview, "Apply")
+    read = tess.get("/plan")
+    assert "5,000.00 EUR a month" in read.text and "Preview" not in read.text
+    assert tess.request("POST", "/plan", read.form("Log out").values).code == 403
+
+
+def test_a_plan_applies_only_as_previewed_and_over_no_newer_plan(club: Club, otto: Visitor) -> None:
+    preview = otto.send("/plan", "Preview", period=club.period, pool="450", cap="180")
+    assert f"{BOB} 200.00 EUR 180.00 EUR -20.00 {ANN} 100.00 EUR 150.00 EUR +50.00" in preview.text
+    assert otto.send(preview, "Apply", pool="9000").code == 422
+    club.set_plan(club.period, pool="30")
+    fresh = otto.send(preview, "Apply")
+    assert fresh.code == 422 and "pool of 30.00" in otto.get("/plan").text
+    assert "pool of 450.00" in otto.send(fresh, "Apply").text
+    later = otto.send("/plan", "Preview", period=find_plan(club, None).coming[0], cap="")
+    assert f"{BOB} 180.00 EUR 300.00 EUR" in later.text
+    otto.send(later, "Apply")
+    assert "at most" in otto.get("/plan").text and "at most" not in click(otto, "/plan", "Another plan").text
+
+
+def test_the_form_holds_a_whole_plan_and_marks_each_mistake(club: Club, otto: Visitor) -> None:
+    budgets = {"gold": {"pool": "7", "steps": {"0.5%": "0.12345"}}, "relays": {"rate": "2.1250"}}
+    amounts = {"currency": "KWD", "rate": "1.0050", "minimum": "1", "cap": "20", "budgets": budgets}
+    club.set_plan(
+        None, **amounts, steps={"99.125%": 1}, basis="points", min_measured_percent=0, approval=True
+    )
+    form = otto.get("/plan")
+    assert "nothing to apply" in otto.send(form, "Preview").text
+    for name, wrong in (
+        ("pool", "2.500"),
+        ("rate", "5 USD"),
+        ("decimals", "x"),
+        ("steps", "90%"),
+        ("steps", "90%: 2"),
+        ("min_measured_percent", "101"),
+        ("budgets-0-pool", "-1"),
+        ("budgets-0-group", "x" * 300),
+        ("budgets-1-group", "gold"),
+        ("budgets-2-group", "new"),
+    ):
+        refused = otto.send(form, "Preview", **{name: wrong})
+        assert (refused.invalid, refused.form("Preview").values[name]) == ([name], wrong)
+    otto.send(otto.send(form, "Preview", **{"budgets-1-group": "", "budgets-1-rate": ""}), "Apply")
+    assert (plan := find_plan(club, None).plan) and [*plan.by_group()] == ["", "gold"]
+
+
+def test_in_a_browser_enter_previews_a_plan_and_never_applies_it(
+    net: Network, club: Club, page: Page
+) -> None:
+    page.set_viewport_size({"width": 390, "height": 800})
+    log_in(page, net.link("operator", user="olga"))
+    page.goto(f"{net.url}/plan?period={club.period}")
+    page.locator("#pool").fill("600")
+    for _ in range(2):
+        with page.expect_navigation():
+            page.locator("#pool").press("Enter")
+        expect(page.get_by_role("button", name="Apply")).to_be_visible()
+    assert_accessible(page)
+    page.goto(f"{net.url}/payouts/periods/{club.period}")
+    assert_accessible(page)

@@ -183,9 +183,10 @@ def _give(
     known = _ask_all(cluster, [["ACL", "GETUSER", each.access.user] for each in logins])
     for login, described in zip(logins, known, strict=True):
         user, secret = login.access.user, secrets.token_hex(24)
-        if skip_existing and not options.new_secret and _is_own_user(login, described):
+        taken = None if _is_only_invited(login, described) else described
+        if skip_existing and not options.new_secret and _is_own_user(login, taken):
             continue
-        if problem := error_text(described) or _why_not(login, described, options):
+        if problem := error_text(described) or _why_not(login, taken, options):
             yield f"{login.name}: {problem}"
             continue
         rules = [*login.rules] if described is None else ["on"]
@@ -208,6 +209,13 @@ def _is_own_user(login: Login, described: Any) -> bool:
         and not error_text(described)
         and fields(described).get("keys") == login.rules[1]
     )
+
+
+def _is_only_invited(login: Login, described: Any) -> bool:
+    """Whether this is an owner's user that logs in only by link, and so can get a first password."""
+    if not login.access.owner or not _is_own_user(login, described):
+        return False
+    return fields(described)["flags"] == ["on"] and not fields(described)["passwords"]
 
 
 def _why_not(login: Login, described: Any, options: argparse.Namespace) -> str | None:

@@ -28,7 +28,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     add_config(parser)
     parser.add_argument("names", nargs="*", metavar="NAME", help="names or ids of owners")
-    parser.add_argument("--all", action="store_true", help="every owner who has no user yet")
+    parser.add_argument("--all", action="store_true", help="every owner who has no password yet")
     add_output_options(parser)
 
 

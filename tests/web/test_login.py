@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,14 +15,16 @@ from super_node.cli.main import main
 from super_node.operations import people
 from super_node.remote.cluster import connect
 from super_node.runtime.asking import ClusterError, NoPermissionError
-from super_node.settings import LoginSettings
+from super_node.settings import LoginSettings, Settings, WebSettings
 from super_node.web import app
 from super_node.web.pages import MAX_BODY_BYTES
+from super_node.web.site import Site
 from super_node.web.views import login
 from super_node.web.visit import visit
 from tests.support.waiting import eventually
 from tests.web.browsing import Network, Visitor, network
 from tests.web.test_site import SECRET, basic
+from tests.web.web_support import answer, status
 
 
 @pytest.fixture(scope="module")
@@ -205,3 +208,33 @@ def test_without_users_nothing_changes_before_a_login(
         entry = json.loads(open_net.cluster.ask("FLEET", "AUDIT"))["entries"][0]
         assert (entry["user"], entry["new"]["name"]) == ("olga", "tina")
         assert open_net.cluster.ask("ACL", "USERS") == ["default"]
+
+
+def test_an_invited_owner_can_get_a_password_and_a_revoked_one_cannot(
+    net: Network, capsys: pytest.CaptureFixture[str]
+) -> None:
+    config = ["--json", "--config", str(net.nodes.cluster.config)]
+    for owner in ("kept", "gone"):
+        net.cluster.ask("OWNER", "SET", owner)
+        net.link(owner=owner)
+    net.cluster.ask("LOGIN", "REVOKE", "owner.gone")
+    assert main(["login-link", "--owner", "gone", *config]) == main(["login-link", "typo", *config]) == 1
+    assert main(["owner-access", "kept", "gone", *config]) == 1
+    (access,) = json.loads(capsys.readouterr().out)
+    assert (
+        net.visitor().send("/login", "Log in", user=access["user"], password=access["secret"]).url
+        == "/o/kept"
+    )
+
+
+@pytest.mark.parametrize("root", ["/pay/fleet", "/status"])
+def test_a_proxy_may_keep_or_remove_the_path_of_the_web_url(root: str) -> None:
+    site = Site(status, settings=Settings(web=WebSettings(url=f"https://example.org{root}")))
+    for path in ("/login", f"{root}/login"):
+        page = answer(site, path)
+        assert all(
+            url.startswith(f"{root}/")
+            for url in re.findall('(?:href|action)="([^#].*?)"', page.body.decode())
+        )
+        assert {f"Path={root}", "Secure"} <= set(dict(page.headers)["Set-Cookie"].split("; "))
+    assert json.loads(answer(site, "/status").body)["term"] == 7

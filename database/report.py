@@ -298,6 +298,13 @@ class Records:
             for each in documents
         ]
 
+    def probes(self, name: str, begin_ms: int, end_ms: int, count: int) -> list[Document]:
+        """Return `opened_at` and `seen` of the first and the last `count` probed turns in that time."""
+        within = {"node": name, "opened_at": {"$gte": to_date(begin_ms), "$lt": to_date(end_ms)}}
+        first, last = self._ask(*(Query("intervals", within, by, count) for by in ("interval", "-interval")))
+        probed = (each for each in (*first, *last) if each.get("seen"))
+        return [{field: plain(each[field]) for field in ("opened_at", "seen")} for each in probed]
+
     def outages(
         self, names: Sequence[str], begin_ms: int, end_ms: int
     ) -> dict[str, list[tuple[int, int, str]]]:

@@ -93,7 +93,8 @@ def _test(settings: Settings, addresses: Addresses, who: str) -> int:
     if not found:
         return failed("notify", f"there is no address for {whose}")
     message = Message(
-        f"{settings.cluster.name}: test message", f"This address receives notifications for {whose}."
+        f"{settings.web.title or settings.cluster.name}: test message",
+        f"This address receives notifications for {whose}.",
     )
     exit_code = 0
     for address, source in found.items():

@@ -34,7 +34,9 @@ def serve(settings: Settings, file: AddressFile, alert_after_s: float, ending: t
         _say("no email can be sent to owners: set SUPER_NODE_NOTIFY__MAIL_SERVER")
     with connect(settings, RETRY_S) as cluster, DaemonThreads() as pool, closing(Connections()) as mail:
         marks, alerts, poll_at = Marks(cluster.ask, time.monotonic), AlertTracker(alert_after_s), 0.0
-        notifier = Notifier(settings.cluster.name, marks, alerts, pool, partial(send, connections=mail), _say)
+        title = settings.web.title or settings.cluster.name
+        notifier = Notifier(title, marks, alerts, pool, partial(send, connections=mail), _say)
+        notifier.network.contact = settings.web.contact or ""
         notifier.use(file.addresses)
         ask = partial(ask_cluster, settings.cluster.nodes, settings.security)
         polling: Future[ClusterReport] | None = pool.submit(ask)  # a silent node must not hold messages up

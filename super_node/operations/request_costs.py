@@ -1,4 +1,4 @@
-"""Computes what accepting a dispute would cost. Nothing in the cluster changes."""
+"""Computes what accepting a request would mean in money. Nothing in the cluster changes."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from super_node.ledger.measurement.uptime import overlap_ms
+from super_node.ledger.money.journal import DUE, exact
 from super_node.ledger.money.payments import Share
 from super_node.ledger.money.plans import Plan
 from super_node.operations.requests import Request
+from super_node.pay.books import Balance, PaymentState, read_balances, read_payments, read_payout_state
 from super_node.pay.compute import PlanError, back_pay_of, compute
 from super_node.pay.money import to_money, to_units
 from super_node.pay.reading import Period, find_payout, frozen_plan, list_periods
@@ -33,6 +35,25 @@ class Cost(NamedTuple):
     gain: str = "0"
     from_others: str = "0"
     from_budget: str = "0"
+
+
+class AccountEffect(NamedTuple):
+    """`owed` and `due` would go to a new account. `sent` keeps the account that it has."""
+
+    owed: list[Balance]
+    due: list[PaymentState]
+    sent: list[PaymentState]
+
+
+def account_effect(cluster: Asker, owner: str) -> AccountEffect:
+    """Return the money that a change of account concerns. Raises ClusterError."""
+    effect = AccountEffect(
+        [it for it in read_balances(cluster, "OWNER", owner) if exact(it.owed) > 0], [], []
+    )
+    for each in read_payments(cluster, "OWNER", owner, "OPEN"):
+        payout = read_payout_state(cluster, each.payout) if each.state == DUE else None
+        (effect.due if payout and not payout.is_imported else effect.sent).append(each)
+    return effect
 
 
 def dispute_costs(

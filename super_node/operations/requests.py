@@ -11,7 +11,7 @@ from super_node.checks.guard import Guard, address_of
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment import requests
 from super_node.ledger.measurement.check_types import parse_check
-from super_node.ledger.measurement.findings import FAILED, Saw
+from super_node.ledger.measurement.findings import FAILED, PASSED, Saw
 from super_node.runtime.asking import Asker, ClusterError, OldRulesError, Paged, ask_json
 
 
@@ -27,6 +27,11 @@ class Finding(msgspec.Struct, frozen=True):
     def failed(self) -> bool:
         """Whether the node found the service down."""
         return Saw.__members__.get(self.code.upper()) in FAILED
+
+    @property
+    def passed(self) -> bool:
+        """Whether the node found the service up. A node that could not probe has done neither."""
+        return Saw.__members__.get(self.code.upper()) in PASSED
 
 
 class Probe(msgspec.Struct, frozen=True):
@@ -78,6 +83,12 @@ def read_requests(cluster: Asker, *options: str, cursor: int = 0, most: int | No
 def find_request(cluster: Asker, request_id: str) -> Request | None:
     """Return a request, if it exists and the user may read it."""
     return next(iter(read_requests(cluster, "ID", request_id).requests), None)
+
+
+def open_requests(cluster: Asker, owner: str, kind: str, follower: str = "") -> list[Request]:
+    """Return an owner's undecided requests of one kind. follower: "" for those about the account."""
+    own = read_requests(cluster, "OPEN", "OWNER", owner).requests
+    return [each for each in own if (each.owner, each.kind, each.follower) == (owner, kind, follower)]
 
 
 def open_disputes(cluster: Asker, begins_at: int, until: int) -> list[Request]:

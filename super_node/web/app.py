@@ -18,7 +18,7 @@ from super_node.clients.request import BUSY
 from super_node.commands import RefusedError
 from super_node.pay.money import display
 from super_node.runtime.asking import ClusterError, OldRulesError
-from super_node.runtime.formatting import counted
+from super_node.runtime.formatting import counted, duration
 from super_node.runtime.program import PROGRAM
 from super_node.web import for_people, gate, sessions
 from super_node.web.forms import sentence
@@ -97,6 +97,7 @@ def flask_app() -> Flask:
     jinja = app.jinja_env
     jinja.trim_blocks = jinja.lstrip_blocks = True
     jinja.filters.update(money=display, moment=_moment, day=_day, counted=counted, sentence=sentence)
+    jinja.filters.update(lasting=_lasting)
     jinja.globals.update(
         program=PROGRAM, visit=visit, may=_may, menu=_menu, page_url=_page_url, csrf_token=sessions.csrf_token
     )
@@ -219,8 +220,12 @@ def _page_url(page: int) -> str:
     return f"{visit.url.partition('?')[0]}?{urlencode({**request.args, 'page': page})}"
 
 
-def _moment(at_ms: int) -> str:
-    return f"{_day(at_ms)}, {datetime.fromtimestamp(at_ms / 1000, visit.zone):%H:%M %Z}"
+def _moment(at_ms: int, seconds: bool = False) -> str:
+    return f"{_day(at_ms)}, {datetime.fromtimestamp(at_ms / 1000, visit.zone):%H:%M{':%S' * seconds} %Z}"
+
+
+def _lasting(ms: int) -> str:
+    return duration(str(-(-ms // 1000))).removesuffix(" 0 min").removesuffix(" 0 s")
 
 
 def _day(at_ms: int) -> str:

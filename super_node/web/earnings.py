@@ -171,6 +171,7 @@ class Earnings:
             "currency": plan.currency,
             "pool": plan.pool,
             "rate": plan.rate,
+            "basis": plan.basis,
             **{name: getattr(payment, name) for name in _SUMS},
             "held": payment.held or None,
             "terms": calculation.terms(lines)._asdict(),

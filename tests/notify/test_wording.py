@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from super_node.fleet.calendar import due_plan
+from super_node.ledger.enrollment.logins import Login
 from super_node.notify.addresses import OPERATOR
 from super_node.pay.plan import file_of
 from super_node.settings import PayoutSettings
@@ -33,6 +34,7 @@ def network(basis: str = "time") -> World:
 
 def test_both_sides_get_one_message_for_a_request_and_one_for_its_decision() -> None:
     world = network()
+    world.book.ledger.logins.by_user["oz"] = Login(role="operator", email="oz@example.org")
     judge(world.book, **{"web-1": "555"})
     local = f"{datetime.fromtimestamp(world.now(), ZoneInfo('Asia/Tokyo')):%H:%M} JST"
     for words, expected in [
@@ -43,7 +45,7 @@ def test_both_sides_get_one_message_for_a_request_and_one_for_its_decision() -> 
         world.got.clear()
         world.book.ok("REQUEST", *words)
         world.wait()
-        assert sorted(address for address, _ in world.got) == [ANN, "ops"]
+        assert sorted(address for address, _ in world.got) == [ANN, "ops", "oz@example.org"]
         assert all(part in message.body for _, message in world.got for part in expected)
 
 

@@ -33,7 +33,7 @@ def test_an_owner_lands_on_its_page_and_opens_a_statement(office: Office, serve:
     port = Port(office, serve)
     page.set_viewport_size({"width": 360, "height": 640})
     visit(page, port)
-    expect(page.locator("#place")).to_have_text(f"{EVIL} (ann)")
+    expect(page.locator("#place")).to_have_text(EVIL)
     expect(page.locator("#pay div").first).to_have_text("Earned so far Provisional3,750.00 USDm")
     expect(page.locator("#services tbody th")).to_have_text([LONG])
     page.get_by_text("How the amount is calculated").press("Enter")

@@ -227,7 +227,7 @@ def show_context(ledger: Ledger, context: Context, words: Words) -> Reply:
     return [
         periods[-1].zone if periods else "UTC",
         int(ledger.plans.pays_for_time(context.at_ms)),
-        [],
+        [*ledger.logins.operator_emails()],
         [ledger.terms.of(each.decode("latin-1")).name for each in words[2:]],
     ]
 

@@ -85,6 +85,10 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
         info |= _time(ledger, context, follower)
         info["outages"] = outages_within(ledger.timesheet_of(follower), tenure)
         info["removed"] = bool(info["removed"])
+    if context.rules >= Rules.REQUESTS:
+        owner = ledger.owners.get(terms.owner)
+        info["owner_name"] = (owner and owner.name) or terms.owner
+        info["paid_for_time"] = follower.kind == OUTSIDE and ledger.plans.pays_for_time(context.at_ms)
     if follower.kind == OUTSIDE and (period := ledger.periods.running(context.at_ms)):
         times = period_times(follower, ledger.timesheet_of(follower), period)
         info["period"] = {"name": period.name, **times.percentages(context.rules)}

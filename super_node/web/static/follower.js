@@ -33,13 +33,16 @@ keepAsking(() => `followers/${encodeURIComponent(id)}`, 5000, draw, (error) => d
 keepAsking(() => `records/${encodeURIComponent(id)}`, RECORD_MS, drawRecord, () => {});
 
 function draw(follower) {
-  if (!latest.id && "owner" in follower) keepChanges(id);
+  const isFirst = !latest.id;
+  if (isFirst && "owner" in follower) keepChanges(id);
   const [level, sentence, outlook] = headline(follower);
   drawHeader(level, sentence, `${outlook} As of ${time(Date.now())}.`);
   latest = follower;
   const name = follower.name ?? id;
   document.title = `${name} – ${title}`;
-  show("place", name === id ? id : `${name} (${id})`);
+  show("place", name);
+  for (const each of document.querySelectorAll("[data-needs]")) each.hidden = !each.dataset.needs.split(" ").every((field) => follower[field]);
+  if (isFirst) document.getElementById("scoring").open = !follower.paid_for_time;
   me.then((reader) => drawProfile(follower, reader));
   turns = joined(follower.history, turns);
   drawPoints();
@@ -52,9 +55,9 @@ function draw(follower) {
   explain();
 }
 
-function drawProfile({ owner, group }, reader) {
+function drawProfile({ owner, owner_name: name = owner, group }, reader) {
   const mayOpen = reader.all_owners || reader.owner === owner;
-  show("profile", owner && ["Owner: ", mayOpen ? element("a", { href: ownerPage(owner) }, owner) : owner, ". "], group && `Group: ${group}.`);
+  show("profile", owner && ["Owner: ", mayOpen ? element("a", { href: ownerPage(owner) }, name) : name, ". "], group && `Group: ${group}.`);
 }
 
 /** The ledger keeps what the nodes saw for fewer turns than it keeps outcomes: MongoDB has it for the others. */
@@ -83,7 +86,7 @@ function drawTurns() {
   show("turns", [...turns].reverse().map(square));
   const reasons = silences(turns).map((period) => reason(period, latest));
   show("reasons", reasons.length ? reasons : element("li", { class: "none" }, "None."));
-  drawFindings(earlier ? turns : turns.slice(0, SHOWN));
+  drawFindings(earlier ? turns : turns.slice(0, SHOWN), !latest.paid_for_time);
 }
 
 document.getElementById("more").addEventListener("click", async () => {
@@ -175,13 +178,20 @@ function cause(reason) {
 function headline(follower) {
   const [level, sentence, outlook] = standing(follower);
   const { health, health_since: since, outages, history, retired, state, misses_in_row: misses } = follower;
+  const away = follower.paid_for_time && isProbedInBan(follower) && awayNow(follower);
+  if (away) return inMaintenance(away);
   if (!countsTime(follower) || retired || (state === "active" && awayNow(follower))) return [level, sentence, outlook];
-  const more = state !== "active" ? `${sentence}. ${outlook}` : misses ? outlook : "";
+  const onlyPoints = follower.paid_for_time && (isProbedInBan(follower) || (state === "active" && isTested(follower)));
+  const more = onlyPoints ? "" : state !== "active" ? `${sentence}. ${outlook}` : misses ? outlook : "";
   if (health === "down") return ["critical", `Down since ${time(since)}: ${outages[0].reason}`, more];
-  if (health === "up") return [state === "active" ? "ok" : "warning", `Up since ${time(since)}`, more];
+  if (health === "up") return [state === "active" || onlyPoints ? "ok" : "warning", `Up since ${time(since)}`, more];
   if (health === "maintenance") return ["warning", "Maintenance has ended. Waiting for its next turn", more];
   const why = history[0]?.why ?? history[0]?.excuse;
   return ["warning", history.length ? `Unmeasured since ${time(since)}` : "Waiting for its first turn", `${why ? `Last turn: ${why}. ` : ""}${more}`];
+}
+
+function inMaintenance({ until, reason }) {
+  return ["ok", `In maintenance until ${time(until)}`, `Reason: “${reason}”.`];
 }
 
 /** Returns the same for the follower's state: active, banned or left. */
@@ -205,7 +215,7 @@ function standing(follower) {
     return ["critical", `Banned until ${time(banned_until)}, because ${cause(ban_reason)}`, next];
   }
   const away = awayNow(follower);
-  if (away) return ["ok", `In maintenance until ${time(away.until)}`, `Reason: “${away.reason}”.`];
+  if (away) return inMaintenance(away);
   const more = misses ? "more " : "";
   const next = `${count(left, `${more}miss`, `${more}misses`)} in a row would result in a ban.`;
   if (!misses) return ["ok", "Active", next];

@@ -6,7 +6,7 @@ import { drawHeader, drawStale } from "./header.js";
 import { headline } from "./health.js";
 import { servicesTable } from "./services.js";
 import { number, percent, time } from "./words.js";
-import { root, title } from "./site.js";
+import { root, timeZone as planZone, title } from "./site.js";
 
 const EVERY_MS = 10_000;
 const PATIENCE_MS = 15_000; // the node may have to compute the whole fleet's amounts first
@@ -46,21 +46,21 @@ function drawTrouble(error) {
 function draw(owner) {
   latest = owner;
   document.title = `${owner.name} – ${title}`;
-  show("place", element("bdi", {}, owner.name), owner.name !== id && ` (${id})`);
+  show("place", element("bdi", {}, owner.name));
   show("pay-trouble");
   drawFigures(owner);
   drawCalculation(owner);
   drawStatements(owner);
 }
 
-function drawFigures({ period, pay, points, problem, at }) {
+function drawFigures({ period, pay, points, uptime_percent: uptime, problem, at }) {
   const figure = (name, ...value) => element("div", {}, element("dt", {}, name), element("dd", {}, value));
   const provisional = element("strong", { class: "provisional" }, "Provisional");
   show("pay-span", period && `${period.name}, as of ${time(at)}`);
   show("pay", period && [
     pay && figure(["Earned so far ", provisional], money(pay.earned, pay.currency)),
     pay && pay.amount !== pay.earned && figure("Payment if the period ended now", money(pay.amount, pay.currency)),
-    figure("Points", number(points)),
+    pay?.basis === "time" ? figure("Uptime", percent(uptime)) : figure("Points", number(points)),
   ]);
   const notes = period ? [
     `The period ends on ${moment(period.until, period.timezone)}.`,
@@ -105,7 +105,7 @@ function drawCalculation({ pay, services, page: shown, pages }) {
 function drawStatements({ statements, unpaid_periods: unpaid, ended, balances, pay }) {
   const item = ({ payout, period, currency, amount, carried, state, paid_at: paidAt, url }) => element("li", {},
     element("span", {}, element("a", { href: root + url }, period, payout !== period && `: ${payout}`)),
-    element("span", { class: "none" }, isZero(amount) ? "Nothing to pay" : paidAt ? `Paid on ${day(paidAt)}`
+    element("span", { class: "none" }, isZero(amount) ? "Nothing to pay" : paidAt ? `Paid on ${day(paidAt, planZone)}`
       : state === "returned" ? "Returned, and added to your balance" : "Not paid yet"),
     element("span", {}, money(amount, currency), !isZero(carried) && element("small", {}, `${money(carried, currency)} carried`)));
   byId("statements-section").hidden = !pay && !statements.length && !ended.length && !balances.length;

@@ -37,7 +37,7 @@ function checked(check) {
     fresh && [" The number at ", literal(fresh.path), ` may be at most ${number(fresh.lag)} behind the median of comparable services.`],
     request(check),
     secrets_lost > 0 && element("strong", { class: "bad" },
-      " The service is not being probed: a restore lost the check's header values or password. An admin must repeat FOLLOWER CHECK."),
+      " The service is not being probed: a restore lost the check's header values or password. An operator must enter them again."),
   ];
 }
 
@@ -58,12 +58,14 @@ function request({ method, body, headers = [], credentials, redirects, send }) {
 }
 
 /** A row for each of these turns that the nodes have tested, and a column for each node. */
-export function drawFindings(turns) {
+export function drawFindings(turns, withPoints) {
   const tested = turns.filter(({ seen }) => seen?.length);
   const nodes = [...new Set(tested.flatMap(({ seen }) => seen.map(({ node }) => node)))].sort((one, other) => one - other);
   const row = ({ interval, opened_at, outcome, delta, seen }) => element("tr", {},
-    element("th", { scope: "row" }, `${outcome === "hit" ? "answered" : outcome}, ${change(delta)}`,
-      element("small", {}, `interval ${interval}${opened_at ? `, ${time(opened_at)}` : ""}`)),
+    element("th", { scope: "row" }, withPoints || !opened_at ? [
+      `${outcome === "hit" ? "answered" : outcome}, ${change(delta)}`,
+      element("small", {}, `interval ${interval}${opened_at ? `, ${time(opened_at)}` : ""}`),
+    ] : time(opened_at)),
     nodes.map((node) => element("td", { "data-label": `Node ${node}` }, finding(seen.find((each) => each.node === node)))));
   const heads = ["Turn", ...nodes.map((node) => `Node ${node}`)].map((name) => element("th", { scope: "col" }, name));
   show("findings", tested.length > 0 && [
@@ -93,7 +95,7 @@ export function drawMaintenance({ away = [], windows = [], was_away: over = [], 
   show("away", lines.length ? lines : element("li", { class: "none" }, "No maintenance is scheduled."));
   show("budget", rules && [
     `Maintenance time remaining this ${rules.away_budget_per} (UTC): ${length(left)} of ${length(rules.away_budget_s)}. `,
-    "Turns during maintenance neither earn nor cost points. Schedule maintenance with FOLLOWER AWAY",
-    rules.away_notice_s ? `, at least ${length(rules.away_notice_s)} in advance.` : ".",
+    "Maintenance does not count as downtime.",
+    rules.away_notice_s > 0 && ` Announce it at least ${length(rules.away_notice_s)} in advance.`,
   ]);
 }

@@ -10,6 +10,9 @@ from super_node.web.routes import Route
 MODULES = (
     "dashboard",
     "owners",
+    "own_money",
+    "own_service",
+    "requests",
     "payouts",
     "exports",
     "books",

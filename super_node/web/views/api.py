@@ -151,6 +151,8 @@ def _for_anybody(address: bool, text: str) -> Page:
     shown = msgspec.json.decode(text)
     if not address:
         del shown["address"]
+    if visit.site.users.digest:
+        shown.pop("owner_name", None)
     if check := shown.get("check"):
         check |= {field: hide(check[field]) for field, hide in PRIVATE_FIELDS.items() if check.get(field)}
     return json_page(shown)

@@ -1,0 +1,94 @@
+"""The maintenance that an owner announces for one service. All functions raise ClusterError."""
+
+from __future__ import annotations
+
+from datetime import datetime, tzinfo
+
+import msgspec
+
+from super_node.ledger.measurement.away import MOST_ANNOUNCED
+from super_node.ledger.times import YEAR_S
+from super_node.runtime.asking import TRY_AGAIN, Asker, ClusterError, NoPermissionError, fields
+from super_node.runtime.formatting import duration
+
+_MINUTE_MS = 60_000
+
+
+class BeginError(ClusterError):
+    """A window cannot begin at this time."""
+
+
+class Window(msgspec.Struct, frozen=True):
+    """A current or future window."""
+
+    begins_at: int = msgspec.field(name="from")
+    until: int
+    reason: str
+
+
+def local_ms(local: datetime, zone: tzinfo) -> int:
+    """Return the first moment at which the zone's clocks show this time. Raises BeginError."""
+    first, second = (local.replace(tzinfo=zone, fold=fold).timestamp() for fold in (0, 1))
+    if first > second:
+        raise BeginError("the clocks skip this time when they go forward: choose an earlier or later time")
+    return round(1000 * first)
+
+
+def announce(
+    cluster: Asker,
+    follower: str,
+    begins_at: int | None,
+    seconds: int,
+    reason: str,
+    *,
+    now: int,
+    notice_s: int,
+) -> None:
+    """Announce a window; by default as early as rewards.away_notice_s allows. A retry changes nothing."""
+    earliest, begin = now + 1000 * notice_s, str(begins_at)
+    if begins_at is None or earliest - _MINUTE_MS < begins_at <= earliest:
+        begins_at, begin = earliest, f"+{notice_s}"
+    if not earliest <= begins_at <= now + 1000 * YEAR_S:
+        first = f"{duration(str(notice_s))} from now" if notice_s else "now"
+        raise BeginError(f"choose a time between {first} and a year ahead")
+    try:
+        cluster.ask("FOLLOWER", "AWAY", follower, begin, str(seconds), reason)
+    except ClusterError as error:
+        if isinstance(error, NoPermissionError) or str(error).startswith(TRY_AGAIN):
+            raise
+        _explain(_windows(cluster, follower), Window(begins_at, begins_at + 1000 * seconds, reason))
+
+
+def _explain(windows: list[Window], wanted: Window) -> None:
+    """Raise why a window was refused, unless it exists. The ledger's errors name commands and Unix times."""
+    for each in windows:
+        apart_ms = max(abs(each.begins_at - wanted.begins_at), abs(each.until - wanted.until))
+        if each.reason == wanted.reason and apart_ms < _MINUTE_MS / 2:
+            return
+        if each.begins_at < wanted.until and wanted.begins_at < each.until:
+            raise BeginError(
+                "this overlaps other maintenance: end or cancel that first, or choose another time"
+            )
+    raise ClusterError(
+        f"this exceeds the remaining maintenance time, or the limit of {MOST_ANNOUNCED} announcements: "
+        "choose a shorter duration, or contact the operator"
+    )
+
+
+def end(cluster: Asker, follower: str, begins_at: int) -> None:
+    """End or cancel the window that begins at this moment, unless it is over."""
+    try:
+        if _has_window(cluster, follower, begins_at):
+            cluster.ask("FOLLOWER", "BACK", follower, str(begins_at))
+    except ClusterError:
+        if _has_window(cluster, follower, begins_at):  # otherwise a retry found it gone
+            raise
+
+
+def _has_window(cluster: Asker, follower: str, begins_at: int) -> bool:
+    return any(each.begins_at == begins_at for each in _windows(cluster, follower))
+
+
+def _windows(cluster: Asker, follower: str) -> list[Window]:
+    info = fields(cluster.ask("FOLLOWER", "INFO", follower))
+    return [msgspec.convert(fields(each), Window) for each in info["away"]]

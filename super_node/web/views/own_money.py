@@ -1,0 +1,90 @@
+"""An owner's balance, payments, yearly statement and account.
+
+An owner's login has no permission for the books, so the node reads them, and only that owner's part."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+import wtforms
+from flask import request, url_for
+from werkzeug import Response
+
+from super_node.ledger.arguments import MAX_NAME_BYTES
+from super_node.ledger.enrollment.request_commands import MAX_NOTE_BYTES
+from super_node.ledger.enrollment.requests import ACCOUNT
+from super_node.ledger.state import OWNER
+from super_node.operations import requests
+from super_node.operations.fleet.roster import Owner
+from super_node.operations.yearly_statement import read_year
+from super_node.pay.books import read_balances, read_payments
+from super_node.runtime import asking
+from super_node.web.forms import Form, Paged, done, refusals, show
+from super_node.web.owners import is_id
+from super_node.web.pages import NOT_FOUND, PageError, number
+from super_node.web.request_parts import one_line
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+BOOKS = Needs("MONEY ENTRIES", "OWNER LIST", owner=["FLEET LIST", "OWNER LIST"])
+
+pages = Routes("own_money")
+
+
+class _Owners(asking.Paged):
+    owners: list[Owner]
+
+
+class AccountForm(Form):
+    account = wtforms.StringField(
+        "New account",
+        description="An IBAN, an Ethereum address, or the email address of a PayPal account.",
+        **one_line(MAX_NAME_BYTES, required=True),
+    )
+    holder = wtforms.StringField(
+        "Account holder",
+        description="The name that the bank has for the account. Leave it empty if that is your name.",
+        **one_line(MAX_NAME_BYTES),
+    )
+    note = wtforms.TextAreaField("Note for the operator (optional)", **one_line(MAX_NOTE_BYTES))
+
+
+@pages.get("/owners/<owner>/payments", BOOKS, menu="Payments")
+def payments(owner: str) -> Response:
+    return show(
+        "own/payments.html",
+        owner=_find(owner),
+        balances=read_balances(visit.site.reader, "OWNER", owner),
+        payments=Paged(read_payments(visit.site.reader, "OWNER", owner)[::-1]),
+        waiting=requests.open_requests(visit.cluster, owner, ACCOUNT),
+    )
+
+
+@pages.get("/owners/<owner>/year", BOOKS)
+def year(owner: str) -> Response:
+    found, now = _find(owner), datetime.now(visit.zone)
+    wanted = number(request.args.to_dict(), "year", now.year, 1970, now.year)
+    years = read_year(visit.site.reader, owner, wanted, visit.zone)
+    return show("own/year.html", owner=found, year=wanted, now=now, currencies=years)
+
+
+@pages.form(
+    "/owners/<owner>/account", Needs("REQUEST ACCOUNT", "OWNER SET", owner=["REQUEST ACCOUNT", "OWNER LIST"])
+)
+def account(owner: str) -> Response:
+    found = _find(owner)
+    form = AccountForm(holder=found.holder)
+    if form.validate_on_submit():
+        with refusals(form, form.account):
+            requests.propose_account(visit.cluster, visit.key, owner, **form.data)
+            message = "Your proposal was sent. The account changes when an operator accepts it."
+            return done(message, url_for("requests.one", request_id=visit.key))
+    waiting = requests.open_requests(visit.cluster, owner, ACCOUNT)
+    return show("own/account.html", owner=found, form=form, waiting=waiting)
+
+
+def _find(owner: str) -> Owner:
+    words = "~FOR", "http", OWNER + owner, "OWNER", "LIST"
+    if not is_id(owner) or not (found := asking.ask_json(visit.site.reader, _Owners, *words).owners):
+        raise PageError(NOT_FOUND)
+    return found[0]

@@ -1,0 +1,124 @@
+"""What an owner does for one service: announce maintenance, dispute an outage, and propose a URL."""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+import msgspec
+import wtforms
+from flask import request, url_for
+from werkzeug import Response
+from wtforms.validators import InputRequired, NumberRange, Optional
+from wtforms.widgets import HiddenInput
+
+from super_node.ledger.arguments import MAX_REASON_BYTES
+from super_node.ledger.enrollment.request_commands import MAX_NOTE_BYTES
+from super_node.ledger.enrollment.requests import DISPUTE, URL
+from super_node.ledger.measurement.check_types import MAX_URL_BYTES
+from super_node.ledger.times import YEAR_S
+from super_node.operations import own_maintenance, requests
+from super_node.web.forms import Form, done, refusals, refuse, sentence, show
+from super_node.web.pages import number
+from super_node.web.request_parts import evidence, one_line
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+_AWAY = "FOLLOWER INFO", "FOLLOWER AWAY", "FOLLOWER BACK"
+_DISPUTE = "FOLLOWER INFO", "FOLLOWER OUTAGES", "REQUEST LIST", "REQUEST DISPUTE"
+_URL = "FOLLOWER INFO", "REQUEST LIST", "REQUEST URL"
+
+pages = Routes("own_service")
+
+
+class MaintenanceForm(Form):
+    begin = wtforms.DateTimeLocalField("Start", [Optional()])
+    minutes = wtforms.IntegerField(
+        "Duration in minutes", [InputRequired(), NumberRange(1, YEAR_S // 60)], default=60
+    )
+    reason = wtforms.StringField("Reason", **one_line(MAX_REASON_BYTES, required=True))
+
+
+class DisputeForm(Form):
+    begins_at = wtforms.IntegerField(validators=[InputRequired()], widget=HiddenInput())
+    until = wtforms.IntegerField(validators=[InputRequired()], widget=HiddenInput())
+    note = wtforms.TextAreaField("Why should this not count?", **one_line(MAX_NOTE_BYTES, required=True))
+
+
+class UrlForm(Form):
+    url = wtforms.StringField(
+        "New URL", description="Such as https://example.org/health.", **one_line(MAX_URL_BYTES, required=True)
+    )
+    note = wtforms.TextAreaField("Note for the operator (optional)", **one_line(MAX_NOTE_BYTES))
+
+
+@pages.form("/f/<follower>/maintenance", Needs(*_AWAY, owner=_AWAY))
+def maintenance(follower: str) -> Response:
+    service, form, now = _service(follower), MaintenanceForm(), round(1000 * time.time())
+    form.begin.description = (
+        f"In the time zone {visit.zone.key}. Leave it empty to start as soon as possible."
+    )
+    if form.validate_on_submit() and (rules := service.get("away_rules")):
+        with refusals(form, form.minutes):
+            try:
+                begins_at = own_maintenance.local_ms(form.begin.data, visit.zone) if form.begin.data else None
+                window = begins_at, 60 * form.data["minutes"], form.data["reason"]
+                own_maintenance.announce(
+                    visit.cluster, follower, *window, now=now, notice_s=rules["away_notice_s"]
+                )
+                return done(
+                    "The maintenance is announced.", url_for("own_service.maintenance", follower=follower)
+                )
+            except own_maintenance.BeginError as error:
+                refuse(form, form.begin, sentence(error))
+    return show("own/maintenance.html", service=service, form=form, now=now)
+
+
+@pages.post("/f/<follower>/maintenance/end", Needs(*_AWAY, owner=_AWAY))
+def end_maintenance(follower: str) -> Response:
+    own_maintenance.end(visit.cluster, follower, number(request.form.to_dict(), "from", 0))
+    message = (
+        "The maintenance is called off. If it was in progress, it ends with the current round of checks."
+    )
+    return done(message, url_for("own_service.maintenance", follower=follower))
+
+
+@pages.get("/f/<follower>/outages", Needs(*_DISPUTE, owner=_DISPUTE))
+def outages(follower: str) -> Response:
+    service = _service(follower)
+    waiting = requests.open_requests(visit.cluster, service["owner"], DISPUTE, follower)
+    found = requests.read_outages(visit.cluster, follower)
+    return show("own/outages.html", service=service, outages=found, waiting=waiting)
+
+
+@pages.form("/f/<follower>/dispute", Needs(*_DISPUTE, owner=_DISPUTE))
+def dispute(follower: str) -> Response:
+    """The parameter `from` is the outage's beginning. The form keeps the end that the owner has seen."""
+    service, begins_at = _service(follower), number(request.args.to_dict(), "from", 0)
+    found = requests.read_outages(visit.cluster, follower)
+    outage = next((each for each in found if each.begins_at == begins_at), None)
+    form = DisputeForm(obj=outage)
+    if form.validate_on_submit():
+        with refusals(form):
+            requests.dispute(visit.cluster, visit.key, follower, **form.data)
+            return done(
+                "Your dispute was sent to the operator.", url_for("requests.one", request_id=visit.key)
+            )
+    probes = evidence(follower, outage.begins_at, outage.until, outage.probes) if outage else []
+    return show("own/dispute.html", service=service, outage=outage, probes=probes, form=form)
+
+
+@pages.form("/f/<follower>/url", Needs(*_URL, owner=_URL))
+def url(follower: str) -> Response:
+    service, form, networks = _service(follower), UrlForm(), visit.settings.checks.networks
+    if form.validate_on_submit():
+        with refusals(form, form.url):
+            requests.propose_url(visit.cluster, visit.key, follower, networks=networks, **form.data)
+            message = "Your proposal was sent. The URL changes when an operator accepts it."
+            return done(message, url_for("requests.one", request_id=visit.key))
+    waiting = requests.open_requests(visit.cluster, service["owner"], URL, follower)
+    return show("own/url.html", service=service, form=form, waiting=waiting)
+
+
+def _service(follower: str) -> dict[str, Any]:
+    return {"name": follower, "owner": "", **msgspec.json.decode(visit.read("~FOLLOWER", follower))}

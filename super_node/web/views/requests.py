@@ -1,0 +1,97 @@
+"""The list of disputes and proposals, and the decision on one. The ledger shows an owner only its own."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import flask
+import wtforms
+from flask import url_for
+from werkzeug import Response
+
+from super_node.ledger.arguments import MAX_REASON_BYTES
+from super_node.ledger.enrollment.requests import ACCOUNT, DISPUTE, OPEN, URL
+from super_node.ledger.measurement.check_types import Check
+from super_node.operations import requests
+from super_node.operations.fleet.undialable import address_warnings
+from super_node.operations.request_costs import account_effect, dispute_costs
+from super_node.operations.requests import Request
+from super_node.web.forms import Form, done, refusals, refuse, show
+from super_node.web.pages import PageError, number, refusal
+from super_node.web.request_parts import evidence, one_line
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+OPEN_A_PAGE, CLOSED_A_PAGE = 10, 25  # the cost of each open dispute is a computation over the whole fleet
+READ = Needs("REQUEST LIST", "PERIOD SHARES", "MONEY BALANCES", owner=["REQUEST LIST"])
+
+pages = Routes("requests")
+
+
+class Decision(Form):
+    reason = wtforms.TextAreaField(
+        "Reason", description="The owner reads it. A rejection requires one.", **one_line(MAX_REASON_BYTES)
+    )
+
+
+@pages.get("/requests", READ, menu="Requests")
+def index() -> Response:
+    given = flask.request.args.to_dict()
+    waiting, closed = (
+        requests.read_requests(visit.cluster, state, cursor=number(given, state, 0), most=most)
+        for state, most in (("open", OPEN_A_PAGE), ("closed", CLOSED_A_PAGE))
+    )
+    return show("requests/index.html", waiting=waiting, closed=closed, effects=_effects(waiting.requests))
+
+
+@pages.get("/requests/<request_id>", READ)
+def one(request_id: str) -> Response:
+    return _page(request_id, Decision())
+
+
+@pages.post("/requests/<request_id>/decide", Needs(*READ.commands, "REQUEST ACCEPT", "REQUEST REJECT"))
+def decide(request_id: str) -> Response:
+    form, accept = Decision(), flask.request.form.get("decision") == "accept"
+    if form.validate() and not (accept or form.reason.data):
+        refuse(form, form.reason, "Tell the owner why you reject the request.")
+    if not form.errors:
+        with refusals(form):
+            requests.decide(visit.cluster, request_id, form.reason.data or "", accept=accept)
+            return done(f"The request is {'accepted' if accept else 'rejected'}.", url_for("requests.index"))
+    return _page(request_id, form)
+
+
+@pages.post("/requests/<request_id>/withdraw", Needs("REQUEST ACCEPT", owner=["REQUEST WITHDRAW"]))
+def withdraw(request_id: str) -> Response:
+    form = Decision()
+    with refusals(form):
+        requests.withdraw(visit.cluster, request_id)
+    if form.errors:
+        return _page(request_id, form)
+    return done("The request is withdrawn.", url_for("requests.index"))
+
+
+def _page(request_id: str, form: Decision) -> Response:
+    it = requests.find_request(visit.cluster, request_id)
+    if it is None:
+        raise PageError(refusal("ERR there is no such request, or it is no longer kept", 404))
+    probes = evidence(it.follower, it.begins_at, it.until, it.probes) if it.kind == DISPUTE else []
+    warnings = []
+    if it.kind == URL and it.state == OPEN and not visit.user.owner:
+        warnings = address_warnings({it.name: Check(it.value)}, visit.settings.checks.networks)
+    return show(
+        "requests/one.html", it=it, form=form, probes=probes, warnings=warnings, effects=_effects([it])
+    )
+
+
+def _effects(shown: Sequence[Request]) -> dict[str, Any]:
+    """Return what each open request means in money. An owner must not cause work on the whole fleet."""
+    waiting = [each for each in shown if each.state == OPEN and not each.obstacle and not visit.user.owner]
+    effects: dict[str, Any] = {
+        each.id: account_effect(visit.cluster, each.owner) for each in waiting if each.kind == ACCOUNT
+    }
+    if disputes := [each for each in waiting if each.kind == DISPUTE]:
+        with visit.site.lanes.slow:
+            effects |= dispute_costs(visit.cluster, disputes, visit.progress)
+    return effects

@@ -1,0 +1,103 @@
+"""An owner's forms and the operator's decisions, on a real node."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from typing import Any
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from super_node.operations import own_maintenance, requests
+from super_node.operations.fleet.roster import read_roster
+from tests.support.waiting import eventually
+from tests.web.browsing import Network, network
+
+IBAN, BERLIN = "DE89370400440532013000", ZoneInfo("Europe/Berlin")
+
+
+@pytest.fixture(scope="module")
+def net(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Network]:
+    """Ann's service is down, and Bob's is up."""
+    settings = {
+        "rewards": {"interval_ms": 300},
+        "checks": {"networks": ["127.0.0.1"]},
+        "database": {"uri": server.uri, "name": "requests"},
+        "payouts": {"currency": "EUR", "pool": 100, "timezone": BERLIN.key, "min_measured_percent": 0},
+    }
+    with network(tmp_path_factory.mktemp("requests"), **settings) as made, socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        eventually(lambda: "running" in made.cluster.ask("PERIOD", "LIST"), "a period")
+        for owner, port in (("ann", closed.getsockname()[1]), ("bob", made.ports[0])):
+            made.cluster.ask("OWNER", "SET", owner, "NAME", f"{owner.title()} <Müller>")
+            words = "ENROLL", "NAME", "Shop", "OWNER", owner, "CHECK", f"tcp://127.0.0.1:{port}"
+            made.cluster.ask("FOLLOWER", "SET", owner[0], *words)
+        yield made
+
+
+def test_a_dispute_shows_its_evidence_and_cost_and_the_first_decision_wins(net: Network) -> None:
+    ann, operator, treasurer = net.visitor(owner="ann"), net.visitor("operator"), net.visitor("treasurer")
+    url = eventually(lambda: ann.get("/f/a/outages").links.get("See the evidence and dispute"), "an outage")
+    eventually(lambda: ann.get(url).text.count("Failed: connection refused") > 2, "probes from MongoDB")
+    form = ann.get(url)
+    assert ann.send(form, "Send", note=" ").invalid == ["note"]
+    sent, again = (ann.send(form, "Send", note="<b>not\r\nus</b>") for _ in range(2))
+    assert (again.url, len(requests.open_disputes(net.cluster, 0, 2**62))) == (sent.url, 1)
+    assert net.visitor(owner="bob").get(sent.url).code == 404
+    listed = treasurer.get("/requests").text
+    assert all(each in listed for each in ("<b>not us</b>", "Ann <Müller>", "by the figures so far"))
+    assert "by the figures so far" not in ann.get("/requests").text
+    stale = operator.get(sent.url)
+    assert operator.send(stale, "Reject").invalid == ["reason"]
+    operator.send(sent.url, "Accept", reason="Our firewall")
+    assert operator.send(stale, "Reject", reason="No").code == ann.send(sent, "Withdraw").code == 422
+    assert "Our firewall" in ann.get("/requests").text
+    assert "no longer on record" in ann.get(url).text
+
+
+def test_an_account_is_verified_and_changes_only_when_it_is_accepted(net: Network) -> None:
+    ann, operator = net.visitor(owner="ann"), net.visitor("operator")
+    net.cluster.ask("MONEY", "ADJUST", "ann", "12.50", "EUR", "Welcome", "bonus")
+    mistyped = ann.send("/owners/ann/account", "Send", account=IBAN[:-1] + "1", holder="Ann Ltd")
+    assert mistyped.invalid == ["account"]
+    decision = operator.get(ann.send(mistyped, "Send", account=IBAN).url)
+    assert "12.50 EUR" in decision.text
+    assert read_roster(net.cluster).owners["ann"].account == ""
+    operator.send(decision, "Accept")
+    assert f"{IBAN}, held by Ann Ltd" in ann.get("/owners/ann/payments").text
+    assert "Bonus: Welcome 12.50" in ann.get("/owners/ann/year").text
+    assert "12.50" not in net.visitor(owner="bob").get("/owners/bob/year").text
+
+
+def test_a_url_is_validated_and_can_be_withdrawn(net: Network) -> None:
+    bob, port = net.visitor(owner="bob"), net.ports[0]
+    for url in ("shop", f"http://127.0.0.2:{port}", f"http://bob:secret@127.0.0.1:{port}"):
+        assert bob.send("/f/b/url", "Send", url=url).invalid == ["url"]
+    assert "Withdrawn" in bob.send(bob.send("/f/b/url", "Send", url=net.url), "Withdraw").text
+    net.visitor("operator").send(bob.send("/f/b/url", "Send", url=f"{net.url}/health/live").url, "Accept")
+    assert read_roster(net.cluster).followers["b"].url == f"{net.url}/health/live"
+
+
+def test_maintenance_is_announced_in_the_plans_zone_and_cancelled(net: Network) -> None:
+    bob, url = net.visitor(owner="bob"), "/f/b/maintenance"
+    day = f"{datetime.now(BERLIN) + timedelta(days=2):%Y-%m-%d}"
+    for values, field in [({"begin": "2020-01-01T12:00"}, "begin"), ({"minutes": "9999"}, "minutes")]:
+        assert bob.send(url, "Announce", reason="Disk", **values).invalid == [field]
+    page = bob.send(url, "Announce", reason="Disk", begin=f"{day}T12:00")
+    noon = datetime.fromisoformat(f"{day}T12:00").replace(tzinfo=BERLIN)
+    assert int(page.form("Cancel").values["from"]) == 1000 * noon.timestamp()
+    assert bob.send(url, "Announce", reason="Fan", begin=f"{day}T12:30").invalid == ["begin"]
+    assert "Disk" not in bob.send(url, "Cancel").text
+    assert bob.send(page, "Cancel").code == 200
+    assert [bob.send(url, "Announce", reason="Fan").code for _ in range(2)] == [200, 200]
+    bob.send(url, "End now")
+    eventually(lambda: "Fan" not in bob.get(url).text, "the end of the maintenance")
+
+
+def test_a_skipped_time_is_refused_and_a_repeated_time_is_the_first() -> None:
+    with pytest.raises(own_maintenance.BeginError):
+        own_maintenance.local_ms(datetime.fromisoformat("2027-03-28T02:30"), BERLIN)
+    repeated = own_maintenance.local_ms(datetime.fromisoformat("2027-10-31T02:30"), BERLIN)
+    assert repeated == 1000 * datetime(2027, 10, 31, 0, 30, tzinfo=UTC).timestamp()

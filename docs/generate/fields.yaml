@@ -279,6 +279,8 @@ routes:
     That owner's login needs only `FLEET LIST`.
   /o/{owner}/{payout}: The owner's statement of a period's payout, for the same users.
   /public: The [public status page](../guides/status-page.md). Returns 404 unless `web.public` is true.
+  /public/feed.atom: The announcements and planned maintenance, as an Atom feed. Requires `web.public`.
+  /public/badge/{id}.svg: A picture of one service's name and health. Requires `web.public`.
   /static/{file}: The scripts and styles of the pages.
   /health/live: The liveness probe. Returns 200 while the process works.
   /health/ready: >-

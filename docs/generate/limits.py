@@ -59,6 +59,7 @@ from super_node.web import app, earnings, fleet_view, forms, gate, history, jobs
 from super_node.web.views import api, login
 from super_node.web.views import books as book_pages
 from super_node.web.views import plan as plan_page
+from super_node.web.views.sheet import MOST_LINES
 
 _INTRODUCTION = """\
 # Limits reference
@@ -135,6 +136,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         ("Length of a window, and time until it begins", _time(times.YEAR_S), _REJECTED),
         ("Length of a weekly window", _time(windows.MAX_WEEKLY_S), _REJECTED),
+        ("Lines in each section of a sheet's preview", MOST_LINES, "A download has all lines"),
         ("Public announcements", announcements.MAX_ANNOUNCEMENTS, "The oldest is removed"),
         ("Text of an announcement", _size(announcement_commands.MAX_TEXT_BYTES), _REJECTED),
         (

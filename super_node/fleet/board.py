@@ -63,6 +63,8 @@ class BoardScan:
             self._cpu_s,
             plan,
             owner_names=self._names,
+            announcements=ledger.announcements.newest_first(),
+            windows=tuple(ledger.terms.windows.values()),
         )
         self._begin()
         asked, self._asked = self._asked, []

@@ -1,6 +1,8 @@
-"""/api/v1/public: the data of the status page, which anybody may read.
+"""The data of the status page, its feed and its badges, which anybody may read.
 
-It has names, groups, health and times. It has no reasons, because some quote an admin or a configuration.
+It has names, groups, health, times and announcements. It has no reasons, because some quote an admin or a
+configuration.
+
 Visitors cannot load the cluster: the only parameter is the page number, each page is encoded once for a
 board, and reading MongoDB has the CPU budget of web/computations.py.
 """
@@ -22,11 +24,13 @@ from super_node.ledger.measurement.uptime import HEALTH_NAMES, percent
 from super_node.ledger.outbox import DAY_MS, day_of
 from super_node.ledger.views.board import RETIRED, Board, Row
 from super_node.status import NodeStatus
+from super_node.web.badge import badge_key, draw_badge
 from super_node.web.boards import Boards
 from super_node.web.computations import Computations
+from super_node.web.feed import Publisher, atom_feed, planned_maintenance
 from super_node.web.fleet_view import naturally, newest_outages
 from super_node.web.overview import is_measuring
-from super_node.web.pages import Page, PageError, json_page
+from super_node.web.pages import Page, PageError, json_page, refusal
 
 PAGE = 100  # services
 DAYS = 90
@@ -36,13 +40,15 @@ HISTORY_FRESH_S = 15.0
 HISTORY_PATIENCE_S = 2.0  # then the health is shown without the history
 _KEPT = 200  # pages
 _CACHED = ("Cache-Control", f"public, max-age={FRESH_S}")
+_OF_A_BADGE = (("Cache-Control", "public, max-age=60"), ("Content-Security-Policy", "default-src 'none'"))
 
 
 class _History(msgspec.Struct, frozen=True, eq=False):
-    """What MongoDB has for one page. services: by id, the uptime of all days, and that of each as JSON."""
+    """What MongoDB has for one page. services: by id, the uptime of all days, the ms that it is based on,
+    and the uptime of each day as JSON."""
 
     first_day: int
-    services: dict[str, tuple[float | None, msgspec.Raw]]
+    services: dict[str, tuple[float | None, int, msgspec.Raw]]
 
 
 class _Fleet(NamedTuple):
@@ -67,17 +73,37 @@ class PublicStatus:
         self._boards, self._status, self._records, self._clock = boards, status, records, clock
         self._histories = Computations[_History](threading.Lock(), _KEPT, HISTORY_FRESH_S, clock=clock)
         self._fleet: _Fleet | None = None
-        self._labels: list[tuple[str, str]] = []  # the group and name of each row of the board
+        self._labels: list[tuple[str, str, str]] = []  # the group, name and id of each row of the board
         self._order: list[int] = []
         self._encoded = lru_cache(_KEPT)(self._encode)
+        self._places: dict[str, int] = {}  # in _Fleet.rows, by id and by badge_key; filled on demand
+        self._feed = lru_cache(1)(atom_feed)
 
     def answer(self, page: int) -> Page:
         """Return the page with this number. Raises RefusedError."""
-        fleet = self._fleet
-        if fleet is None or self._clock() >= fleet.fresh_until_s:
-            fleet = self._renewed(self._boards.recent())
+        fleet = self._current()
         page = min(page, fleet.summary["pages"])
         return self._encoded(page, self._history(fleet, page))
+
+    def feed(self, publisher: Publisher) -> Page:
+        """Return the Atom feed. Raises RefusedError."""
+        return self._feed(self._current().board, publisher)
+
+    def badge(self, service: str) -> Page:
+        """Return the badge of the service with this id or badge_key. Raises RefusedError."""
+        fleet = self._current()
+        if not self._places:  # a key comes last, so that no follower can take another's by choosing its id
+            self._places = {key(row.id): at for key in (str, badge_key) for at, row in enumerate(fleet.rows)}
+        if service not in self._places:
+            return refusal("NOFOLLOWER there is no such service")
+        row = fleet.rows[self._places[service]]
+        picture = draw_badge(row.name, row.health if fleet.summary["measuring"] else "unknown")
+        return Page(200, "image/svg+xml", picture, _OF_A_BADGE)
+
+    def _current(self) -> _Fleet:
+        if self._fleet is None or self._clock() >= self._fleet.fresh_until_s:
+            return self._renewed(self._boards.recent())
+        return self._fleet
 
     def _renewed(self, board: Board) -> _Fleet:
         fleet = self._fleet
@@ -92,18 +118,22 @@ class PublicStatus:
             "measuring": is_measuring(status),
             "counts": {name: board.summary.counts[name] for name in HEALTH_NAMES},
             "outages": [{"name": row.name, "group": row.group, "from": row.since} for row in down],
+            "announcements": board.announcements,
+            "maintenance": planned_maintenance(board),
             "pages": max(1, -(-len(rows) // PAGE)),
         }
         self._fleet = _Fleet(board, rows, summary, self._clock() + FRESH_S)
         self._encoded.cache_clear()
+        self._feed.cache_clear()
         return self._fleet
 
     def _in_order(self, board: Board) -> list[Row]:
         """Return the services by group and name. Names seldom change, so the order is kept."""
         rows = [row for row in board.rows if row.health != RETIRED]
-        labels = [(row.group, row.name) for row in rows]
+        labels = [(row.group, row.name, row.id) for row in rows]
         if labels != self._labels:
-            keys = [(not group, naturally(group), group, naturally(name)) for group, name in labels]
+            keys = [(not group, naturally(group), group, naturally(name)) for group, name, _ in labels]
+            self._places = {}
             self._labels, self._order = labels, sorted(range(len(keys)), key=keys.__getitem__)
         return [rows[place] for place in self._order]
 
@@ -120,8 +150,8 @@ class PublicStatus:
     def _encode(self, page: int, history: _History | None) -> Page:
         fleet = self._fleet
         assert fleet is not None
-        page, since = min(page, fleet.summary["pages"]), _first_day(fleet.board)
-        services = [_shown(row, since, history) for row in fleet.rows[(page - 1) * PAGE : page * PAGE]]
+        page = min(page, fleet.summary["pages"])
+        services = [_shown(row, fleet.board, history) for row in fleet.rows[(page - 1) * PAGE : page * PAGE]]
         shown = {"page": page, "first_day": history and history.first_day, "services": services}
         return json_page(fleet.summary | shown, 200, _CACHED)
 
@@ -139,22 +169,27 @@ def _read_history(records: Records, names: Sequence[str], first_day: int) -> _Hi
     services = {}
     for name, days in found.items():
         each_day = msgspec.Raw(msgspec.json.encode([percent(*day) for day in days]))
-        services[name] = (percent(sum(up for up, _ in days), sum(down for _, down in days)), each_day)
+        up_ms, down_ms = sum(up for up, _ in days), sum(down for _, down in days)
+        services[name] = (percent(up_ms, down_ms), up_ms + down_ms, each_day)
     return _History(first_day, services)
 
 
-def _shown(row: Row, since: int, history: _History | None) -> dict[str, Any]:
+def _shown(row: Row, board: Board, history: _History | None) -> dict[str, Any]:
     """Return a service. Its outages come from the ledger, which has applied the admins' corrections."""
-    timesheet = row.timesheet
+    timesheet, since = row.timesheet, _first_day(board)
     ended = [(begin, end) for begin, end in reversed(timesheet.past_spans()) if end > since]
     outages = [*([(timesheet.since, None)] if timesheet.outage else []), *ended]
-    uptime, days = history.services.get(row.id, (None, None)) if history else (None, None)
+    uptime, measured_ms, days = (history.services.get(row.id) if history else None) or (None, None, None)
+    planned = min(((each.begins_at, each.until) for each in row.away if each.until > board.at), default=None)
     return {
         "name": row.name,
         "group": row.group,
         "health": row.health,
         "health_since": row.since,
         "uptime_percent": uptime,
+        "measured_ms": measured_ms,
         "days": days,
+        "maintenance": planned and {"from": planned[0], "until": planned[1]},
+        "badge": badge_key(row.id),
         "outages": [{"from": begin, "until": end} for begin, end in outages[:OUTAGES]],
     }

@@ -8,6 +8,7 @@ from concurrent.futures import Future
 from datetime import datetime
 from pathlib import Path
 from typing import Any
+from xml.etree import ElementTree
 
 import pytest
 from playwright.sync_api import Page as BrowserPage
@@ -18,6 +19,7 @@ from super_node.ledger.outbox import DAY_MS
 from super_node.security.users import Users
 from super_node.settings import DatabaseSettings, Settings, WebSettings
 from super_node.web import public
+from super_node.web.badge import badge_key
 from super_node.web.boards import Boards
 from super_node.web.pages import Page
 from super_node.web.public import PublicStatus
@@ -62,8 +64,8 @@ class Visited:
         self.scans, self.scanned = self.scans + 1, scanned(self.book)
         return "OK"
 
-    def site(self, **parts: Any) -> Site:
-        site = Site(status, settings=Settings(web=WebSettings(public=True)), **parts)
+    def site(self, web: WebSettings | None = None, **parts: Any) -> Site:
+        site = Site(status, settings=Settings(web=web or WebSettings(public=True)), **parts)
         site.public = self.public
         return site
 
@@ -99,12 +101,16 @@ def test_it_shows_names_groups_health_and_history_and_nothing_else(visited: Visi
         "health": "down",
         "health_since": since,
         "uptime_percent": 87.5,
+        "measured_ms": 8,
+        "maintenance": None,
+        "badge": badge_key("db"),
         "days": [None] * 88 + [75, 100],
         "outages": [{"from": since, "until": None}],
     }
     assert shown["outages"] == [{"name": "Main database", "group": "south", "from": since}]
     assert shown["counts"] == {"up": 2, "down": 1, "maintenance": 1, "unknown": 1}
     assert shown["first_day"] == (shown["at"] // DAY_MS - 89) * DAY_MS
+    assert shown.pop("announcements") == [] and shown["services"][4]["maintenance"]["until"] > shown["at"]
     for private in ("example", "hunter2", "ann", "bob", "balance", "new disks", "networks", "node-1", "old"):
         assert private not in json.dumps(shown)
 
@@ -176,6 +182,7 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
     (tmp_path / "users").write_text(USERS)
     site = visited.site(users=Users(str(tmp_path / "users")))
     visited.book.ok("FOLLOWER SET", "db", "NAME", EVIL)
+    visited.book.ok("FLEET POST", "a", EVIL, EVIL)
 
     def fulfill(route: Route, request: Request) -> None:
         target = request.url.removeprefix(NODE)
@@ -196,6 +203,7 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
     expect(page.locator("#groups h3")).to_have_text(["api", "web-9", "web-10", EVIL, "mail"])
     days = "No downtime: 1 day. Less than 99% up: 1 day. Not measured: 88 days"
     expect(page.get_by_role("img", name=days)).to_have_count(5)
+    expect(page.get_by_text("87.50% uptime in 1 second measured")).to_have_count(5)
     page.keyboard.press("Tab")
     page.keyboard.press("Enter")
     expect(page.get_by_text("still down, for 2 seconds")).to_be_visible()
@@ -206,7 +214,75 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
     poll()
     expect(page.locator("#health")).to_have_text("The current status is unknown")
     expect(page.locator("#key")).to_have_text("The daily uptime is unavailable at the moment.")
-    assert page.locator("a").count() == 0
+    expect(page.locator("#posts :is(h3, p)")).to_have_text([EVIL, EVIL])
+    expect(page.locator("a")).to_have_attribute("href", "/public/feed.atom")
+    page.locator("#embed summary").click()
+    picture = f'<img src="{NODE}/public/badge/{badge_key("api")}.svg" alt="Status of api">'
+    expect(page.get_by_label("HTML to copy")).to_have_value(f'<a href="{NODE}/public">{picture}</a>')
+
+
+def test_the_feed_keeps_its_ids_and_has_no_private_text(visited: Visited) -> None:
+    book, site = visited.book, visited.site(WebSettings(public=True, url="https://example.org/net"))
+
+    def entries() -> dict[str, tuple[str, ...]]:
+        visited.now_s += public.FRESH_S
+        body = answer(site, "/public/feed.atom").body
+        assert b"private" not in body + visited.get().body
+        feed = ElementTree.fromstring(body)
+        assert feed.tag == "{http://www.w3.org/2005/Atom}feed" and feed.findtext("{*}author/{*}name")
+        for each in (feed, *feed.findall("{*}entry")):
+            assert datetime.fromisoformat(each.findtext("{*}updated")).tzinfo
+            assert each.find("{*}link").get("href").startswith("https://example.org/net/public")
+        return {
+            each.findtext("{*}id"): tuple(
+                each.findtext(f"{{*}}{it}") for it in ("title", "content", "updated")
+            )
+            for each in feed.findall("{*}entry")
+        }
+
+    assert entries() == {}
+    book.ok("FLEET POST", "a", "A <b> & \uffff", "<script>\ntwo")
+    book.ok("FLEET ANNOUNCE", "private-id", "+1h", "1h", "private reason", "GROUP", "north")
+    before = entries()
+    assert min(before.values())[:2] == ("A <b> & ", "&lt;script&gt;<br>two")
+    assert [(it["group"], it["until"] - it["from"]) for it in visited.json()["maintenance"]] == [
+        ("north", 3_600_000)
+    ]
+    book.at_ms += 1000
+    book.ok("FLEET POST", "a", "Better", "")
+    book.ok("FLEET CANCEL", "private-id")
+    after = entries()
+    assert after.keys() == before.keys() and all(after[key][2] > before[key][2] for key in after)
+    assert {each[0] for each in after.values()} == {"Better", "Canceled maintenance: north"}
+    assert visited.json()["maintenance"] == []
+
+
+def test_a_badge_shows_the_health_at_no_cost_to_the_cluster(visited: Visited) -> None:
+    site = visited.site()
+
+    def badge(service: str) -> str | int:
+        found = answer(site, f"/public/badge/{service}.svg")
+        return ElementTree.fromstring(found.body).findtext("{*}title") if found.code == 200 else found.code
+
+    visited.book.ok("FOLLOWER SET", "db", "NAME", EVIL)
+    assert badge("db") == badge(badge_key("db")) == f"{EVIL}: down"
+    assert {badge(each) for each in ("old", "node-1", "nobody")} == {404}
+    assert answer(site, "/public/feed.atom").code == 200
+    assert (visited.scans, visited.history.reads) == (1, 0)
+    visited.book.ok("FOLLOWER RETIRE", "api")
+    visited.status, visited.now_s = {"leader_id": None}, 3600
+    assert (badge("api"), badge("db")) == (404, f"{EVIL}: unknown")
+    site = visited.site(WebSettings())
+    assert badge("db") == answer(site, "/public/feed.atom").code == 404
+
+
+def test_only_the_status_page_can_be_framed_and_only_by_listed_sites(visited: Visited) -> None:
+    def ancestors(path: str, *embed: str) -> str:
+        headers = dict(answer(visited.site(WebSettings(public=True, embed=embed)), path).headers)
+        return headers["Content-Security-Policy"].partition("frame-ancestors ")[2]
+
+    assert ancestors("/public") == ancestors("/", "*") == "'none'"
+    assert ancestors("/public", "https://a.example/", "http://b:81") == "https://a.example http://b:81"
 
 
 def test_a_node_that_replays_its_log_does_not_pass_old_health_off_as_current(visited: Visited) -> None:

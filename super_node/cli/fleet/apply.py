@@ -6,18 +6,20 @@ import argparse
 import contextlib
 import os
 import sys
-from fractions import Fraction
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
-from super_node.cli.fleet.plan_text import as_json, conflict_problem, print_plan, print_problems, summary
+from super_node.cli.fleet.plan_text import as_json, conflict_problem, print_plan, print_problems
 from super_node.cli.gc_pause import gc_paused
 from super_node.cli.options import add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, step_bar
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.conflicts import Overwrite
 from super_node.operations.fleet.plan import Plan
+from super_node.operations.fleet.review import summary
 from super_node.operations.fleet.roster import RETRY_S
-from super_node.operations.fleet.sheet import Sheet, SheetError, parse_factor, read_sheet
+from super_node.operations.fleet.sheet import Sheet, SheetError, parse_encoding, parse_factor, read_sheet
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import BatchAsker
@@ -40,7 +42,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--prune", action="store_true", help="retire followers that are not in the file")
     parser.add_argument(
         "--scale-weights",
-        type=_factor,
+        type=partial(_argument, parse_factor),
         default=1,
         metavar="N",
         help="multiply the file's weights by N, such as 100 for decimals, or 1e-9 for very large stakes",
@@ -53,7 +55,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--encoding",
-        type=_encoding,
+        type=partial(_argument, parse_encoding),
         metavar="NAME",
         help="the encoding of a CSV file that is not Unicode, such as windows-1250",
     )
@@ -72,21 +74,11 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add_json(parser)
 
 
-def _factor(text: str) -> Fraction:
+def _argument(parse: Callable[[str], object], text: str) -> object:
     try:
-        return parse_factor(text)
+        return parse(text)
     except ValueError as problem:
         raise argparse.ArgumentTypeError(str(problem)) from None
-
-
-def _encoding(name: str) -> str:
-    try:
-        b"\xe4".decode(name, "replace")
-    except (LookupError, ValueError):
-        raise argparse.ArgumentTypeError(
-            f"{name!r} is not a known encoding: use a name such as windows-1250"
-        ) from None
-    return name
 
 
 def run(options: argparse.Namespace) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TextIO
 
@@ -11,7 +11,7 @@ from super_node.cli.output import printable
 from super_node.operations.fleet.conflicts import Conflict
 from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
 from super_node.operations.fleet.sheet import Problem
-from super_node.runtime.formatting import counted, utc_minute
+from super_node.runtime.formatting import utc_minute
 
 ON_A_TERMINAL = 20  # lines of a section
 _ACCOUNTS, _TRANSFERS = "! Changed payment accounts", "! Transfers to another owner"
@@ -72,22 +72,6 @@ def _lines(change: Change) -> Iterator[tuple[str, str]]:
 
 def _label(name: str, its_id: str) -> str:
     return name if name == its_id else f"{name} [{its_id}]"
-
-
-def summary(plan: Plan, *, prune: bool) -> str:
-    """Return the plan in one line, such as "3 followers added, 1 owner changed, 20 unchanged"."""
-    counts = Counter((each.kind, each.action) for each in plan.changes)
-    verbs = {ADD: "added", CHANGE: "changed", ENROLL: "enrolled again", RETIRE: "retired"}
-    parts = [
-        f"{counted(counts[kind, action], kind)} {verb}"
-        for kind in (FOLLOWER, OWNER)
-        for action, verb in verbs.items()
-        if counts[kind, action]
-    ]
-    parts.append(f"{counted(plan.unchanged, FOLLOWER)} unchanged")
-    if plan.missing and not prune:
-        parts.append(f"{len(plan.missing):,} missing from the file")
-    return ", ".join(parts)
 
 
 def conflict_problem(conflict: Conflict, *, is_decided: bool) -> Problem:

@@ -230,28 +230,81 @@ def _fresh(name: str, path: bytes, lag: bytes) -> tuple[str, int]:
 
 class Option(NamedTuple):
     """An option of FOLLOWER CHECK. values: the names of its arguments. field: of Check. most: how often it
-    may be given; if more than once, the field is a tuple."""
+    may be given; if more than once, the field is a tuple. label, hint: for its field in a service's form."""
 
     values: tuple[str, ...]
     field: str
     parse: Callable[..., Any]
     most: int = 1
+    label: str = ""
+    hint: str = ""
 
 
 OPTIONS = {
-    "STATUS": Option(("n",), "status", partial(_number, low=200, high=599)),
-    "TEXT": Option(("text",), "text", _line),
-    "WITHIN": Option(("ms",), "within_ms", partial(_number, low=1, high=MAX_WITHIN_MS, unit_ms=1)),
-    "CERT": Option(
-        ("days",), "certificate_days", partial(_number, low=1, high=MAX_CERT_DAYS, unit_ms=86_400_000)
+    "STATUS": Option(
+        ("n",),
+        "status",
+        partial(_number, low=200, high=599),
+        label="Status code",
+        hint="By default, 200 to 299 pass.",
     ),
-    "METHOD": Option(("method",), "method", partial(_one_of, choices=METHODS)),
-    "BODY": Option(("text",), "body", _lines),
-    "HEADER": Option(("name", "value"), "headers", _header, most=MAX_HEADERS),
-    "JSON": Option(("path", "op", "value"), "json", _json),
-    "FRESH": Option(("path", "n"), "fresh", _fresh),
-    "REDIRECTS": Option(("n",), "redirects", partial(_number, low=0, high=MAX_REDIRECTS)),
-    "SEND": Option(("text",), "send", _lines),
+    "TEXT": Option(
+        ("text",), "text", _line, label="Required text", hint="The response must contain this text."
+    ),
+    "WITHIN": Option(
+        ("ms",),
+        "within_ms",
+        partial(_number, low=1, high=MAX_WITHIN_MS, unit_ms=1),
+        label="Time limit",
+        hint="In milliseconds, or as in 2s.",
+    ),
+    "CERT": Option(
+        ("days",),
+        "certificate_days",
+        partial(_number, low=1, high=MAX_CERT_DAYS, unit_ms=86_400_000),
+        label="Certificate days",
+        hint="The certificate must be valid for at least this many more days.",
+    ),
+    "METHOD": Option(
+        ("method",),
+        "method",
+        partial(_one_of, choices=METHODS),
+        label="Request method",
+        hint="By default GET, or POST with a body.",
+    ),
+    "BODY": Option(
+        ("text",),
+        "body",
+        _lines,
+        label="Request body",
+        hint="Put keys into a header, because the body is not secret.",
+    ),
+    "HEADER": Option(
+        ("name", "value"),
+        "headers",
+        _header,
+        most=MAX_HEADERS,
+        label="Request headers",
+        hint="One “Name: value” on each line. Saved values are never shown.",
+    ),
+    "JSON": Option(
+        ("path", "op", "value"), "json", _json, label="JSON condition", hint="As in “$.status == ok”."
+    ),
+    "FRESH": Option(
+        ("path", "n"),
+        "fresh",
+        _fresh,
+        label="Freshness",
+        hint="The JSON path of a counter and its allowed lag, as in “$.result 5”.",
+    ),
+    "REDIRECTS": Option(
+        ("n",),
+        "redirects",
+        partial(_number, low=0, high=MAX_REDIRECTS),
+        label="Redirects to follow",
+        hint="By default, none.",
+    ),
+    "SEND": Option(("text",), "send", _lines, label="Text to send", hint="As in “PING\\r\\n”."),
 }
 SYNTAX = " ".join(
     f"[{name} {' '.join(each.values)}{' ...' * (each.most > 1)}]" for name, each in OPTIONS.items()

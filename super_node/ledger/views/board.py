@@ -13,11 +13,12 @@ import msgspec
 
 from super_node.ledger.enrollment.followers import ACTIVE, KEPT_OUTCOMES, OUTSIDE, Follower
 from super_node.ledger.enrollment.roster import why_not_up
-from super_node.ledger.enrollment.terms import Away, Terms
+from super_node.ledger.enrollment.terms import Away, Terms, Window
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, UP, Timesheet, Totals
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import Plan
 from super_node.ledger.money.tally import period_times
+from super_node.ledger.notification.announcements import Announcement
 from super_node.ledger.state import Ledger
 
 RETIRED = "retired"
@@ -97,6 +98,8 @@ class Board(msgspec.Struct, frozen=True, eq=False):
     cpu_s: float = 0.0
     plan: Plan | None = None  # of the running period
     owner_names: Mapping[str, str] = {}  # by id, of the owners in the rows that have a name
+    announcements: Sequence[Announcement] = ()  # newest first
+    windows: Sequence[Window] = ()
 
 
 def rows_of(

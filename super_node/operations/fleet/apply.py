@@ -48,7 +48,7 @@ def plan_sheet(
 
     prune: retire the followers that are not in the file. sharing, overwrite: see make_plan."""
     plan = _compare(cluster, settings, sheet, prune, sharing, overwrite, progress)
-    _warn_of_addresses(plan, settings)
+    warn_of_addresses(plan, settings)
     return plan
 
 
@@ -79,7 +79,7 @@ def apply_sheet(
         plan = lease.hold(compare, on_wait)
         if plan.errors:
             return plan
-        _warn_of_addresses(plan, settings)
+        warn_of_addresses(plan, settings)
         on_plan(plan)
         if plan.errors:
             return plan
@@ -154,7 +154,8 @@ def _warn_of_capped_points(plan: Plan, sheet: Sheet, uncapped: int) -> None:
     plan.warnings.append(Problem(rows[0], "weight", message))
 
 
-def _warn_of_addresses(plan: Plan, settings: Settings) -> None:
+def warn_of_addresses(plan: Plan, settings: Settings) -> None:
+    """Add warnings about the plan's URLs that the nodes would not probe."""
     if not plan.errors:
         checks = {each.name: each.check for each in plan.changes if each.check}
         warnings = address_warnings(checks, settings.checks.networks)

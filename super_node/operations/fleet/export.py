@@ -59,7 +59,7 @@ def example_file() -> bytes:
         ["Library", "https://library.example.org/", *ann, "North", 1],
         ["Harbor mast", "tcp://harbor.example.org:22", "Bob Novak", "bob@example.org", "", "South", 1],
     ]
-    return _csv(head, rows)
+    return as_csv(head, rows)
 
 
 def cells_of(follower: Follower, owner: Owner, owner_id: str = "") -> Cells:
@@ -79,7 +79,8 @@ def cells_of(follower: Follower, owner: Owner, owner_id: str = "") -> Cells:
     return cells
 
 
-def _csv(head: list[str], rows: list[list[str | int]]) -> bytes:
+def as_csv(head: list[str], rows: list[list[str | int]]) -> bytes:
+    """Return a CSV file in which a spreadsheet reads no text as a formula."""
     protected = ([protect(each) if isinstance(each, str) else each for each in row] for row in rows)
     text = io.StringIO()
     csv.writer(text, lineterminator="\n").writerows([head, *protected])
@@ -102,5 +103,5 @@ def _yaml(head: list[str], rows: list[list[str | int]]) -> bytes:
     return text.encode()
 
 
-_WRITERS = {".csv": _csv, ".xlsx": _xlsx, ".yaml": _yaml, ".yml": _yaml}
+_WRITERS = {".csv": as_csv, ".xlsx": _xlsx, ".yaml": _yaml, ".yml": _yaml}
 SUFFIXES = tuple(_WRITERS)

@@ -82,6 +82,10 @@ class Roster(msgspec.Struct):
         """Return the owner with this id or name. Raises NotFoundError."""
         return _find("owner", name, self.owners, prefer=lambda _each: True)
 
+    def groups(self) -> list[str]:
+        """Return the groups of the enrolled followers, sorted."""
+        return sorted({each.group for each in self.followers.values() if each.group and not each.retired})
+
     def group(self, name: str) -> str:
         """Return a group's name as the cluster spells it. Raises NotFoundError."""
         groups = dict.fromkeys(each.group for each in self.followers.values() if each.group)

@@ -139,6 +139,15 @@ def parse_factor(text: str) -> Fraction:
     return factor
 
 
+def parse_encoding(name: str) -> str:
+    """Return the name of a text encoding. Raises ValueError."""
+    try:
+        b"\xe4".decode(name, "replace")
+    except (LookupError, ValueError):
+        raise ValueError(f"{name!r} is not a known encoding: use a name such as windows-1250") from None
+    return name
+
+
 def read_fleet_table(
     content: bytes, file_name: str, sheet_name: str | None = None, encoding: str | None = None
 ) -> Table:

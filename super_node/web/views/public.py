@@ -1,10 +1,11 @@
-"""The status page, which anybody may read if web.public is set."""
+"""The status page, its feed and its badges, which anybody may read if web.public is set."""
 
 from __future__ import annotations
 
 from flask import request
 
-from super_node.web.pages import Page, page_number, refusal
+from super_node.web.feed import Publisher
+from super_node.web.pages import POLICY, Page, page_number, refusal
 from super_node.web.routes import PUBLIC, Routes
 from super_node.web.views.dashboard import frame
 from super_node.web.visit import visit
@@ -17,7 +18,26 @@ pages = Routes("public", dashboard=True)
 @pages.get("/public/", PUBLIC)
 @pages.get("/public", PUBLIC)
 def page() -> Page:
-    return frame("public.html") if visit.settings.web.public else OFF
+    if not visit.settings.web.public:
+        return OFF
+    shown, allowed = frame("public.html"), " ".join(each.rstrip("/") for each in visit.settings.web.embed)
+    policy = POLICY.replace("frame-ancestors 'none'", f"frame-ancestors {allowed}") if allowed else POLICY
+    return shown._replace(headers=(*shown.headers, ("Content-Security-Policy", policy)))
+
+
+@pages.get("/public/feed.atom", PUBLIC)
+def feed() -> Page:
+    site, web = visit.site, visit.settings.web
+    if not web.public:
+        return OFF
+    return site.public.feed(
+        Publisher(site.status().cluster_id, site.title, f"{web.url or ''}/public", visit.zone)
+    )
+
+
+@pages.get("/public/badge/<service>.svg", PUBLIC)
+def badge(service: str) -> Page:
+    return visit.site.public.badge(service) if visit.settings.web.public else OFF
 
 
 @pages.get("/api/v1/public", PUBLIC)

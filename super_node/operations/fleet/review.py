@@ -1,0 +1,101 @@
+"""Arranges a plan for a person who must approve it: what affects money comes first. No line has a secret."""
+
+from __future__ import annotations
+
+import codecs
+from collections import Counter
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from super_node.operations.fleet.check_change import Fields
+from super_node.operations.fleet.export import as_csv
+from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
+from super_node.operations.fleet.sheet import follower_noun
+from super_node.runtime.formatting import counted
+from super_node.runtime.wording import moment_label
+
+_MISSING = "missing"
+# By the kind of the subject, and the action or the changed field.
+_TITLES = {
+    (OWNER, "account"): "Changed payment accounts",
+    (FOLLOWER, RETIRE): "Services to retire",
+    (FOLLOWER, "owner"): "Transfers to another owner",
+    (OWNER, "email"): "Changed email addresses",
+    (OWNER, "name"): "Renamed owners",
+    (OWNER, ADD): "New owners",
+    (FOLLOWER, ADD): "New services",
+    (FOLLOWER, ENROLL): "Retired services to enroll again",
+    (FOLLOWER, CHANGE): "Changed services",
+    (OWNER, CHANGE): "Changed owners",
+    (FOLLOWER, FREE): "Retired services that lose their check, to make room for new checks",
+    (FOLLOWER, _MISSING): "Services that are missing from the sheet and stay enrolled",
+}
+
+
+class Line(NamedTuple):
+    """A service or an owner in a section. is_new: its fields have no old values."""
+
+    name: str
+    row: int | None
+    fields: Fields
+    is_new: bool = False
+
+
+def sections_of(plan: Plan, *, prune: bool) -> dict[str, list[Line]]:
+    """Return the lines of each section that has any, by its title."""
+    sections: dict[tuple[str, str], list[Line]] = {key: [] for key in _TITLES}
+    for change in plan.changes:
+        for key, fields in _parts(change):
+            sections[change.kind, key].append(Line(change.name, change.row, fields, change.action == ADD))
+    if not prune:
+        sections[FOLLOWER, _MISSING] = [Line(each.name, None, {}) for each in plan.missing]
+    return {_TITLES[key]: lines for key, lines in sections.items() if lines}
+
+
+def _parts(change: Change) -> Iterator[tuple[str, Fields]]:
+    if change.action == ADD:
+        yield ADD, {field: (None, new) for field, (_, new) in change.fields.items() if field != "name"}
+        return
+    rest = dict(change.fields)
+    for field in change.fields:
+        if (change.kind, field) in _TITLES:
+            yield field, {field: rest.pop(field)}
+    if rest or change.action != CHANGE:
+        yield change.action, rest
+
+
+def summary(plan: Plan, *, prune: bool) -> str:
+    """Return the plan in one line, such as "3 followers added, 1 owner changed, 20 unchanged"."""
+    counts = Counter((each.kind, each.action) for each in plan.changes)
+    verbs = {ADD: "added", CHANGE: "changed", ENROLL: "enrolled again", RETIRE: "retired"}
+    parts = [
+        f"{counted(counts[kind, action], noun)} {verb}"
+        for kind, noun in ((FOLLOWER, follower_noun()), (OWNER, OWNER))
+        for action, verb in verbs.items()
+        if counts[kind, action]
+    ]
+    parts.append(f"{counted(plan.unchanged, follower_noun())} unchanged")
+    if plan.missing and not prune:
+        parts.append(f"{len(plan.missing):,} missing from the file")
+    return ", ".join(parts)
+
+
+def review_file(plan: Plan, *, prune: bool) -> bytes:
+    """Return all problems, conflicts and changes as a CSV file for a spreadsheet."""
+    rows: list[list[str | int]] = [
+        [title, each.row or "", "", each.column or "", "", "", each.message]
+        for title, problems in (("Error", plan.errors), ("Warning", plan.warnings))
+        for each in problems
+    ]
+
+    def add(title: str, line: Line, note: str = "") -> None:
+        for field, (old, new) in (line.fields or {"": ("", "")}).items():
+            rows.append([title, line.row or "", line.name, field, old or "", new or "", note])
+
+    for each in plan.conflicts:
+        title = f"Changed in the browser, {'kept' if each.is_kept else 'overwritten'}"
+        add(title, Line(each.name, each.row, each.fields), f"{each.edit.user}, {moment_label(each.edit.at)}")
+    for title, lines in () if plan.errors else sections_of(plan, prune=prune).items():
+        for line in lines:
+            add(title, line)
+    return codecs.BOM_UTF8 + as_csv(["section", "row", "name", "column", "now", "in the sheet", "note"], rows)

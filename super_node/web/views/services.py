@@ -1,0 +1,184 @@
+"""The forms that add, edit, test, retire and enroll one service, and that edit an owner."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from flask import abort, request, url_for
+from werkzeug import Response
+from wtforms import BooleanField, Field, HiddenField, StringField, TextAreaField
+from wtforms.validators import DataRequired
+
+from super_node.ledger.measurement.check_types import TYPES, Option
+from super_node.operations.fleet import single
+from super_node.operations.fleet.apply import warn_of_addresses
+from super_node.operations.fleet.cells import OPTION_COLUMNS
+from super_node.operations.fleet.plan import Plan
+from super_node.operations.fleet.roster import Follower, Roster, read_roster
+from super_node.operations.fleet.single import Cells, CellsError
+from super_node.operations.fleet.trial import decide
+from super_node.web.forms import Form, done, refusals, refuse, sentence, show
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+_SUGGESTED = 500  # owners and groups
+_EDIT_OWNER = Needs("FLEET LIST", "OWNER LIST", "FLEET LEASE", "OWNER SET")
+_EDIT = Needs(*_EDIT_OWNER.commands, "FOLLOWER SET")
+
+pages = Routes("services")
+
+
+class CellsForm(Form):
+    """Its fields are columns of a fleet file. shown: hashes of the cells when the form was opened."""
+
+    shown = HiddenField()
+
+    def field_of(self, column: str | None) -> Field | None:
+        """Return a column's field, if the form has one."""
+        return getattr(self, (column or "").replace(" ", "_"), None)
+
+    def merge(self, current: Cells) -> dict[str, str]:
+        """Validate a submitted form, and return the cells that the user has changed.
+
+        All other fields get the current cells. A cell that someone else has changed too is refused once."""
+        shown = dict(each.partition("=")[::2] for each in (self.shown.data or "").split(","))
+        self.validate_on_submit()
+        changed = {}
+        for column, cell in current.items():
+            field, before = self[column.replace(" ", "_")], shown.get(column)
+            typed = (field.data or "").replace("\r\n", "\n").strip()
+            if before is None or _hash(typed) == before or typed == cell:
+                field.data = cell
+                continue
+            changed[column] = typed
+            if _hash(cell) != before:
+                refuse(self, field, f"This was changed to “{cell}” meanwhile. Save again to replace that.")
+        self.shown.data = ",".join(f"{column}={_hash(cell)}" for column, cell in current.items())
+        return changed
+
+    @contextmanager
+    def refusals(self) -> Iterator[None]:
+        """Show each invalid cell at its field, and any other refusal above the form."""
+        try:
+            with refusals(self):
+                yield
+        except CellsError as error:
+            for each in error.problems:
+                refuse(self, self.field_of(each.column), sentence(each.message))
+
+
+def _hash(cell: str) -> str:
+    return hashlib.sha256(cell.encode()).hexdigest()[:16]
+
+
+class ServiceForm(CellsForm):
+    """It also has a field for each option of a check."""
+
+    name = StringField("Name", [DataRequired()])
+    url = StringField(
+        "URL",
+        description=f"Begins with one of {', '.join(f'{each}://' for each in TYPES)}. A service without a "
+        "URL must send its own reports.",
+    )
+    owner = StringField("Owner", description="Who is paid for this service from now on.")
+    new_owner = BooleanField("Add this name as a new owner")
+    group = StringField("Group")
+    weight = StringField("Weight", description="Weight 2 counts twice as much as weight 1.")
+
+
+def _option_field(name: str, option: Option) -> Field:
+    schemes = [scheme for scheme, each in TYPES.items() if name in each.options]
+    only = f" Only for {', '.join(schemes)}." if len(schemes) < len(TYPES) else ""
+    kind = TextAreaField if option.most > 1 else StringField
+    return kind(option.label or name.capitalize(), description=option.hint + only)
+
+
+for _column, _option in OPTION_COLUMNS.items():
+    setattr(ServiceForm, _column, _option_field(_column.upper(), _option))
+
+
+class OwnerForm(CellsForm):
+    """An owner's details."""
+
+    owner = StringField(
+        "Name",
+        [DataRequired()],
+        description="The owner keeps all pay. For a sale, change the service's owner instead.",
+    )
+    email = StringField("Email", description="Login links and notifications go to this address.")
+    account = StringField("Account", description="An IBAN, an Ethereum address, or a PayPal email address.")
+    account_holder = StringField("Account holder", description="Only if it differs from the name.")
+    owner_street = StringField("Street")
+    owner_building = StringField("House number")
+    owner_postcode = StringField("Postcode")
+    owner_town = StringField("Town")
+    owner_country = StringField("Country", description="A code such as DE or GB.")
+
+
+@pages.form("/services/new", _EDIT, slow=True)
+def add() -> Response:
+    return _service_form(read_roster(visit.cluster), None)
+
+
+@pages.form("/services/<follower>/edit", _EDIT, slow=True)
+def edit(follower: str) -> Response:
+    roster = read_roster(visit.cluster)
+    return _service_form(roster, roster.followers.get(follower) or abort(404, "there is no such service"))
+
+
+def _service_form(roster: Roster, service: Follower | None) -> Response:
+    form, seen = ServiceForm(), []
+    changed = form.merge(single.service_cells(service or Follower(""), roster))
+    if form.is_submitted() and not form.errors:
+        with form.refusals():
+            if request.form.get("action") == "test":
+                visit.progress("probing from every node", 0, 0)
+                seen = single.probe_service(visit.cluster, service, changed)
+            else:
+                its_id = service.id if service else single.new_service_id(roster, changed.get("name", ""))
+                plan = single.plan_service(roster, its_id, changed, new_owner=form.new_owner.data)
+                warn_of_addresses(plan, visit.settings)
+                return _save(plan, form.name, url_for("services.edit", follower=its_id))
+    return show(
+        "service_form.html",
+        form=form,
+        service=service,
+        owner=service and roster.owner_of(service),
+        options=[form[column] for column in OPTION_COLUMNS],
+        owners=sorted(each.name for each in roster.owners.values())[:_SUGGESTED],
+        groups=roster.groups()[:_SUGGESTED],
+        seen=seen,
+        verdict=seen and decide(seen),
+    )
+
+
+def _save(plan: Plan, name: Field, url: str) -> Response:
+    single.save(visit.cluster, plan)
+    outcome = f"{name.data} is saved." if plan.changes else "Nothing has changed."
+    return done(" ".join([outcome, *(sentence(each.message) for each in plan.warnings)]), url)
+
+
+@pages.post("/services/<follower>/retire", Needs("FOLLOWER RETIRE"))
+def retire(follower: str) -> Response:
+    single.retire_service(visit.cluster, follower)
+    return done("The service is retired.", url_for("services.edit", follower=follower))
+
+
+@pages.post("/services/<follower>/enroll", Needs("FOLLOWER SET"))
+def enroll(follower: str) -> Response:
+    single.enroll_service(visit.cluster, follower)
+    return done("The service is enrolled again.", url_for("services.edit", follower=follower))
+
+
+@pages.form("/owners/<owner>/edit", _EDIT_OWNER, slow=True)
+def edit_owner(owner: str) -> Response:
+    form, roster = OwnerForm(), read_roster(visit.cluster)
+    current = roster.owners.get(owner) or abort(404, "there is no such owner")
+    changed = form.merge(single.owner_cells(current))
+    if form.is_submitted() and not form.errors:
+        with form.refusals():
+            plan = single.plan_owner(roster, owner, changed)
+            return _save(plan, form.owner, url_for("services.edit_owner", owner=owner))
+    return show("owner_form.html", form=form, owner=current)

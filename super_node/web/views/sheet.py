@@ -1,0 +1,179 @@
+"""/sheet: upload a fleet file, review its changes and apply them; download the fleet."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from fractions import Fraction
+from functools import partial
+
+from flask import abort, request, url_for
+from werkzeug import Response
+from wtforms import BooleanField, FileField, HiddenField, StringField, TextAreaField, ValidationError
+
+from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
+from super_node.operations.fleet.export import example_file, export_file
+from super_node.operations.fleet.plan import Plan
+from super_node.operations.fleet.review import review_file, sections_of, summary
+from super_node.operations.fleet.roster import read_roster
+from super_node.operations.fleet.sheet import Sheet, SheetError, parse_encoding, parse_factor, read_sheet
+from super_node.runtime.progress import begin_step
+from super_node.web.forms import CarriedFile, Form, done, download, refusals, refuse, sentence, show, uploaded
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+MOST_LINES = 200  # of each section of a preview; its download has all
+_READ = Needs("FLEET LIST", "OWNER LIST")
+_APPLY = Needs(*_READ.commands, "FLEET LEASE", "FLEET APPLY", "FOLLOWER SET", "FOLLOWER RETIRE", "OWNER SET")
+_TYPES = {
+    "csv": "text/csv; charset=utf-8",
+    "xlsx": "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",
+    "yaml": "application/yaml",
+}
+_OUTDATED = "Nothing was applied, because the fleet or your choices have changed. Review the changes again."
+
+pages = Routes("sheet")
+
+
+class _OutdatedError(Exception):
+    """The plan is not the plan that the user has seen."""
+
+
+def _parsed_by(parse: Callable[[str], object]) -> Callable[[Form, StringField], None]:
+    def validate(_form: Form, field: StringField) -> None:
+        try:
+            if field.data:
+                parse(field.data)
+        except ValueError as error:
+            raise ValidationError(sentence(error)) from None
+
+    return validate
+
+
+class SheetForm(Form):
+    """shown: the digest of the plan in the preview."""
+
+    file = FileField("Sheet", description="An Excel (xlsx), CSV or YAML file with a row for each service.")
+    prune = BooleanField(
+        "Retire missing services",
+        description="Services that the sheet does not list stop earning. They keep their history and pay.",
+    )
+    worksheet = StringField("Worksheet", description="By default, the first one that has a column “name”.")
+    encoding = StringField(
+        "Encoding",
+        [_parsed_by(parse_encoding)],
+        description="For a CSV file that is not Unicode, such as windows-1250.",
+    )
+    factor = StringField(
+        "Weight factor",
+        [_parsed_by(parse_factor)],
+        description="Multiplies all weights, such as 100 for two decimals.",
+    )
+    round_weights = BooleanField("Round weights")
+    sharing = TextAreaField(
+        "Owners who share an account",
+        description="One name on each line. These may get the account or email of a service's former owner.",
+    )
+    overwrite_all = BooleanField("Overwrite all changes that were made in the browser")
+    carried = CarriedFile()
+    shown = HiddenField()
+
+
+@pages.form("/sheet", _APPLY, slow=True, upload=True, menu="Sheet")
+def upload() -> Response:
+    form = SheetForm()
+    if form.is_submitted():
+        is_valid = form.validate()
+        with refusals(form, form.file):
+            if form.file.data or not form.carried.data:
+                form.carried.put(*uploaded(form.file))
+        if is_valid and not form.errors:
+            with refusals(form):
+                return _review(form, *form.carried.get())
+    return show("sheet.html", form=form)
+
+
+def _review(form: SheetForm, name: str, content: bytes) -> Response:
+    """Apply the file if the user has confirmed its plan, and otherwise show the plan."""
+    action, prune = request.form.get("action"), form.prune.data
+    try:
+        sheet = _read(form, name, content)
+    except SheetError as error:
+        sheet, plan = Sheet(), Plan(errors=error.problems)
+    else:
+        if action == "apply" and (applied := _apply(form, sheet)):
+            return done(f"The sheet is applied: {summary(applied, prune=prune)}.", url_for("sheet.upload"))
+        plan = _run(plan_sheet, form, sheet)
+    if action == "download":
+        return download("changes.csv", review_file(plan, prune=prune), _TYPES["csv"])
+    if plan.errors:
+        refuse(form, None, "The sheet has errors, and is not applied. Correct them, and upload it again.")
+    form.shown.data = plan.digest()
+    return show(
+        "sheet.html",
+        form=form,
+        name=name,
+        plan=plan,
+        headers=sheet.headers,
+        conflicts=sorted(plan.conflicts, key=lambda each: each.edit.field != "account"),
+        sections={} if plan.errors else sections_of(plan, prune=prune),
+        summary=summary(plan, prune=prune),
+        most=MOST_LINES,
+    )
+
+
+def _read(form: SheetForm, name: str, content: bytes) -> Sheet:
+    return read_sheet(
+        content,
+        name,
+        variables={},
+        sheet_name=form.worksheet.data or None,
+        encoding=form.encoding.data or None,
+        weight_factor=parse_factor(form.factor.data) if form.factor.data else Fraction(1),
+        round_weights=form.round_weights.data,
+        progress=visit.progress,
+    )
+
+
+def _run(operation: Callable[..., Plan], form: SheetForm, sheet: Sheet) -> Plan:
+    chosen = set(request.form.getlist("overwrite"))
+    return operation(
+        visit.cluster,
+        visit.settings,
+        sheet,
+        prune=form.prune.data,
+        sharing=[each.strip() for each in (form.sharing.data or "").splitlines() if each.strip()],
+        overwrite=lambda conflict: form.overwrite_all.data or conflict.key in chosen,
+        progress=visit.progress,
+    )
+
+
+def _apply(form: SheetForm, sheet: Sheet) -> Plan | None:
+    """Return the applied plan, or None if the user must review the sheet again."""
+
+    def require_shown(plan: Plan) -> None:
+        if plan.digest() != form.shown.data:
+            raise _OutdatedError
+
+    try:
+        plan = _run(partial(apply_sheet, on_plan=require_shown), form, sheet)
+    except _OutdatedError:
+        refuse(form, None, _OUTDATED)
+    except PartlyAppliedError as error:
+        why = sentence(error) if error.problem else "The cluster was interrupted."
+        refuse(form, None, f"{why} The sheet may be partly applied: review and apply the remaining changes.")
+    else:
+        return None if plan.errors else plan
+    return None
+
+
+@pages.get("/sheet/export", _READ, slow=True)
+def export() -> Response:
+    if (suffix := request.args.get("format", "csv")) not in _TYPES:
+        abort(400, f"format must be one of {', '.join(_TYPES)}")
+    roster = read_roster(visit.cluster, begin_step(visit.progress, "reading the fleet"))
+    return download(f"fleet.{suffix}", export_file(roster, f".{suffix}"), _TYPES[suffix])
+
+
+@pages.get("/sheet/example.csv", _READ)
+def example() -> Response:
+    return download("example.csv", example_file(), _TYPES["csv"])

@@ -1,0 +1,232 @@
+"""An operator uploads sheets, edits services and owners, and posts announcements, on real nodes."""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
+
+import pytest
+from playwright.sync_api import Page, expect
+
+from super_node.operations.announcements import list_announcements
+from super_node.operations.fleet.cells import OPTION_COLUMNS
+from super_node.operations.fleet.maintenance import list_windows
+from super_node.operations.fleet.roster import Follower, Owner, read_roster
+from super_node.operations.fleet.sheet import read_sheet
+from tests.cli.fleet.fleet_support import IBAN, OTHER_IBAN
+from tests.web.browsing import Document, Network, Visitor, assert_accessible, log_in, network
+
+ZONE = ZoneInfo("Europe/Berlin")
+SHEET = f"""name,url,header,owner,IBAN,group,weight
+roof,URL,X-Key: s3cret,ann,{IBAN},north,2
+barn,URL?barn,,bob,,,1
+"""
+ROOF, ANN = "/services/roof/edit", "/owners/ann/edit"
+
+
+class Operator(Visitor):
+    """The services' URL is a node's own liveness probe."""
+
+    def __init__(self, net: Network) -> None:
+        super().__init__(net.ports[0])
+        self.net, self.url = net, f"{net.url}/health/live"
+        self.cookies = net.visitor("operator", user="olga").cookies
+
+    def preview(self, text: str, **options: str) -> Document:
+        return self.send("/sheet", "Show", file=("f.csv", text.replace("URL", self.url).encode()), **options)
+
+    def service(self, name: str) -> Follower:
+        return read_roster(self.net.cluster).follower(name)
+
+    def owner(self, name: str) -> Owner:
+        return read_roster(self.net.cluster).owner(name)
+
+
+@pytest.fixture(scope="module")
+def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
+    folder = tmp_path_factory.mktemp("forms")
+    with network(folder, 2, checks={"networks": ["127.0.0.1"]}, payouts={"timezone": ZONE.key}) as made:
+        yield made
+
+
+@pytest.fixture
+def olga(net: Network) -> Operator:
+    """The fleet is SHEET."""
+    made = Operator(net)
+    page = made.preview(SHEET, prune="y", overwrite_all="y")
+    assert "nothing to apply" in page.text or made.send(page, "Apply").code == 200
+    return made
+
+
+def test_a_preview_leads_with_money_and_applies_on_any_node_once(olga: Operator) -> None:
+    page = olga.preview(f"name,owner,iban,weight\nroof,ann,{OTHER_IBAN},77", prune="y")
+    assert page.text.index(OTHER_IBAN) < page.text.index("barn") < page.text.index("weight 77")
+    assert olga.owner("ann").account == IBAN
+    olga.port = olga.net.ports[1]
+    assert olga.send(page, "Apply").code == 200
+    assert olga.owner("ann").account == OTHER_IBAN and olga.service("barn").retired
+    olga.net.cluster.ask("FOLLOWER", "WEIGHT", "roof", "3")
+    assert olga.send(page, "Apply").code == 200 and olga.service("roof").weight == 3
+
+
+def test_only_what_was_shown_is_applied(olga: Operator) -> None:
+    page = olga.preview(SHEET.replace(",2", ",5"), prune="y")
+    olga.net.cluster.ask("FOLLOWER", "SET", "late", "ENROLL")
+    page = olga.send(page, "Apply")
+    assert page.code == 422 and olga.service("roof").weight == 2 and not olga.service("late").retired
+    assert olga.send(page, "Apply").code == 200 and olga.service("late").retired
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        (SHEET.replace(IBAN, IBAN[:-1] + "1"), "2 IBAN"),
+        (SHEET.replace("s3cret", "${PATH}"), "2 header"),
+        (SHEET.replace(",2", ",2.5"), "“Weight factor” 2"),
+        (f"name,owner,iban\nroof,bob,{IBAN}", "Owners who share an account”"),
+        ("name,url\n", "every service"),
+        ("%PDF", "PDF"),
+    ],
+)
+def test_errors_name_their_place_and_no_flag(olga: Operator, text: str, shown: str) -> None:
+    page = olga.preview(text, prune="y")
+    assert page.code == 422 and shown in page.text and "--" not in page.text
+    assert olga.send(page, "Show", action="apply").code == 422 and not olga.service("barn").retired
+
+
+def test_options_are_corrected_without_a_new_upload(olga: Operator) -> None:
+    assert olga.send("/sheet", "Show").invalid == ["file"]
+    page = olga.preview(SHEET.replace(",2", ",2.5"), factor="many", encoding="rot13")
+    assert page.invalid == ["encoding", "factor"]
+    olga.send(olga.send(page, "Show", factor="2", encoding=""), "Apply")
+    assert olga.service("roof").weight == 5
+
+
+def test_downloads_apply_without_a_change_and_have_no_secret(olga: Operator) -> None:
+    links = olga.get("/sheet").links
+    for label, suffix in (("Excel", "xlsx"), ("CSV", "csv"), ("YAML", "yaml")):
+        content = olga.get(links[label]).body
+        page = olga.send("/sheet", "Show", file=(f"f.{suffix}", content), prune="y")
+        assert b"s3cret" not in content and "nothing to apply" in page.text
+    example = read_sheet(olga.get(links["example sheet"]).body, "example.csv", {})
+    assert example.entries and not example.errors + example.warnings
+
+
+def test_a_long_preview_can_be_downloaded(olga: Operator) -> None:
+    page = olga.preview("name\n" + "".join(f"={number}x\n" for number in range(300)))
+    rows = csv.DictReader(olga.send(page, "Download").body.decode().splitlines())
+    assert "=299x" not in page.text and "'=299x" in [each["name"] for each in rows]
+
+
+def test_an_older_sheet_overwrites_only_the_chosen_edits(olga: Operator) -> None:
+    olga.send(ANN, "Save", account=OTHER_IBAN)
+    olga.send(ROOF, "Save", weight="9")
+    page = olga.preview(SHEET.replace("north", "east"))
+    assert page.text.count("By olga") == 2 and OTHER_IBAN in page.text
+    _account, weight = re.findall('name="overwrite" value="(.+?)"', page.body.decode())
+    olga.send(olga.send(page, "Update", overwrite=weight), "Apply")
+    roof = olga.service("roof")
+    assert (olga.owner("ann").account, roof.weight, roof.group) == (OTHER_IBAN, 2, "east")
+
+
+def test_an_accepted_proposal_is_kept(olga: Operator) -> None:
+    olga.net.cluster.ask("REQUEST", "ACCOUNT", "r1", "ann", OTHER_IBAN, "")
+    olga.net.cluster.ask("REQUEST", "ACCEPT", "r1")
+    assert "nothing to apply" in olga.preview(SHEET).text and olga.owner("ann").account == OTHER_IBAN
+
+
+def test_a_service_is_tested_added_retired_and_enrolled_again(olga: Operator) -> None:
+    page = olga.send("/services/new", "Test", name="Mühle", url=olga.url, status="201", owner="Cem")
+    assert "Node 1 Failed" in page.text and "Node 2 Failed" in page.text
+    page = olga.send(page, "Save", status="x", weight="0")
+    assert page.invalid == ["owner", "weight", "status"]
+    page = olga.send(page, "Save", status="", weight="3", new_owner="y")
+    assert (olga.service("Mühle").weight, olga.service("Mühle").owner) == (3, olga.owner("Cem").id)
+    assert "Node 2 Passed" in olga.send(page, "Test").text
+    assert olga.send("/services/new", "Save", name="mühle").invalid == ["name"]
+    retired = olga.send(page, "Retire")
+    assert olga.send(page, "Save", weight="4").code == 200 and olga.service("Mühle").retired
+    olga.send(retired, "Enroll")
+    assert not olga.service("Mühle").retired
+
+
+def test_secrets_are_hidden_kept_and_not_sent_elsewhere(olga: Operator) -> None:
+    page, before = olga.get(ROOF), olga.service("roof").secrets
+    assert b"s3cret" not in page.body and page.form("Save").values.keys() >= OPTION_COLUMNS.keys()
+    assert "Node 2 Passed" in olga.send(page, "Test", text="live").text
+    for button in ("Test", "Save"):
+        assert olga.send(page, button, url=f"http://127.0.0.1:{olga.net.ports[1]}/").invalid == ["url"]
+    olga.send(page, "Save", url=f"{olga.url}?new")
+    assert olga.service("roof").url.endswith("?new") and olga.service("roof").secrets == before
+    assert b"n3w!" not in olga.send(ROOF, "Save", header="X-Key: n3w!").body
+    assert olga.service("roof").secrets not in (None, before)
+
+
+def test_a_stale_form_changes_only_what_it_touched(olga: Operator) -> None:
+    stale = olga.get(ROOF)
+    olga.send(ROOF, "Save", weight="7", group="east", within="900")
+    page = olga.send(stale, "Save", group="west", redirects="1")
+    assert page.invalid == ["group"] and olga.service("roof").group == "east"
+    olga.send(page, "Save")
+    roof = olga.service("roof")
+    assert (roof.weight, roof.group, roof.check["within_ms"], roof.check["redirects"]) == (7, "west", 900, 1)
+
+
+def test_an_owner_is_edited(olga: Operator) -> None:
+    stale = olga.get(ANN)
+    page = olga.send(ANN, "Save", owner="Bob", email="x", account="DE00", owner_town="Bonn")
+    assert page.invalid == ["owner", "email", "account", "owner_country"]
+    olga.send(page, "Save", owner="Ann Müller", email="", account=OTHER_IBAN, owner_country="de")
+    olga.send(stale, "Save", email="ann@example.org")
+    ann = olga.owner("Ann Müller")
+    assert (ann.id, ann.email, ann.account, ann.country) == ("ann", "ann@example.org", OTHER_IBAN, "DE")
+
+
+def test_an_announcement_is_posted_corrected_and_removed(olga: Operator) -> None:
+    page = olga.send("/announcements", "Post", title="<b>News", text="x" * 5000)
+    assert page.invalid == ["text"]
+    olga.send(page, "Post", text="one")
+    form = olga.get(olga.send(page, "Post", text="one").links["Correct or remove <b>News"])
+    olga.send(form, "Save", text="two")
+    assert [(each.title, each.text) for each in list_announcements(olga.net.cluster)] == [("<b>News", "two")]
+    olga.send(form, "Remove")
+    assert olga.send(form, "Save", text="three").code == 404 and not list_announcements(olga.net.cluster)
+
+
+def test_maintenance_is_planned_in_local_time_and_canceled(olga: Operator) -> None:
+    noon = datetime.now(ZONE).replace(hour=12, minute=0, second=0, microsecond=0) + timedelta(days=2)
+    values = {"group": "north", "reason": "power", "begins": f"{noon:%F}T12:00", "weekly": "y"}
+    page = olga.send("/announcements/maintenance", "Plan", ends=f"{noon:%F}T11:00", **values)
+    assert page.invalid == ["ends"]
+    assert olga.send(page, "Plan", begins="0001-01-01T00:00", ends="9999-12-31T23:59").invalid == [
+        "begins",
+        "ends",
+    ]
+    page = olga.send(page, "Plan", ends=f"{noon:%F}T13:00")
+    (window,) = list_windows(olga.net.cluster)
+    assert [window[each] for each in ("group", "from", "seconds", "weekly")] == [
+        "north",
+        noon.timestamp() * 1000,
+        3600,
+        ZONE.key,
+    ]
+    assert olga.send(page, "Cancel").code == 200 and not list_windows(olga.net.cluster)
+
+
+@pytest.mark.needs_tool("chromium")
+def test_enter_in_a_preview_applies_nothing(olga: Operator, page: Page) -> None:
+    log_in(page, olga.net.link("operator"))
+    page.goto(f"{olga.net.url}/sheet")
+    page.set_input_files("#file", {"name": "f.csv", "mimeType": "text/csv", "buffer": b"name,weight\nroof,8"})
+    page.get_by_role("button", name="Show the changes").press("Enter")
+    apply = page.get_by_role("button", name="Apply 1 change")
+    expect(apply).to_be_visible()
+    assert_accessible(page)
+    with page.expect_navigation():
+        page.get_by_label("Retire missing services").press("Enter")
+    assert olga.service("roof").weight == 2
+    apply.press("Enter")
+    expect(page.get_by_text("1 service changed").filter(has_text="is applied")).to_be_visible()

@@ -34,6 +34,7 @@ else:
 
 MAX_FILE_BYTES = MAX_UPLOAD_BYTES // 2  # CarriedFile makes it a third larger
 ROWS_A_PAGE = 100
+_PIECE = 1 << 18  # bytes of a CarriedFile; base64 holds the GIL for a whole call
 _LONGEST_MESSAGE = 600  # characters; it travels in a cookie
 _UNSETTLED = "The cluster did not confirm this. Send the form again in a moment: it applies only once."
 _Row = TypeVar("_Row")
@@ -98,13 +99,14 @@ class CarriedFile(wtforms.HiddenField):
 
     def put(self, name: str, content: bytes) -> None:
         """Carry this file."""
-        self.data = ".".join(base64.urlsafe_b64encode(each).decode() for each in (name.encode(), content))
+        pieces = [content[at : at + _PIECE] for at in range(0, len(content) + 1, _PIECE)]
+        self.data = ".".join(base64.urlsafe_b64encode(each).decode() for each in (name.encode(), *pieces))
 
     def get(self) -> tuple[str, bytes]:
         """Return the file's name and content. Raises RefusedError."""
         try:
-            name, content = map(base64.urlsafe_b64decode, (self.data or "").split("."))
-            return name.decode(), content
+            name, first, *rest = map(base64.urlsafe_b64decode, (self.data or "").split("."))
+            return name.decode(), b"".join([first, *rest])
         except ValueError:
             raise RefusedError("ERR the file is missing: upload it again") from None
 

@@ -6,6 +6,7 @@ import codecs
 import csv
 import io
 from collections import Counter
+from itertools import chain
 from typing import Any
 
 import yaml
@@ -83,7 +84,7 @@ def as_csv(head: list[str], rows: list[list[str | int]]) -> bytes:
     """Return a CSV file in which a spreadsheet reads no text as a formula."""
     protected = ([protect(each) if isinstance(each, str) else each for each in row] for row in rows)
     text = io.StringIO()
-    csv.writer(text, lineterminator="\n").writerows([head, *protected])
+    csv.writer(text, lineterminator="\n").writerows(chain([head], protected))  # a list would hold the GIL
     return text.getvalue().encode()
 
 
@@ -98,9 +99,10 @@ def _xlsx(head: list[str], rows: list[list[str | int]]) -> bytes:
 
 
 def _yaml(head: list[str], rows: list[list[str | int]]) -> bytes:
-    document = {"followers": [dict(zip(head, row, strict=True)) for row in rows]}
-    text: str = yaml.dump(document, Dumper=_DUMPER, allow_unicode=True, sort_keys=False, width=10_000)
-    return text.encode()
+    """Each follower is dumped by itself, because libyaml holds the GIL for a whole document."""
+    items = ([dict(zip(head, row, strict=True))] for row in rows)
+    texts = (yaml.dump(it, Dumper=_DUMPER, allow_unicode=True, sort_keys=False, width=10_000) for it in items)
+    return f"followers:\n{''.join(texts)}".encode() if rows else b"followers: []\n"
 
 
 _WRITERS = {".csv": as_csv, ".xlsx": _xlsx, ".yaml": _yaml, ".yml": _yaml}

@@ -18,17 +18,14 @@ from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import Sheet, SheetError, parse_encoding, parse_factor, read_sheet
 from super_node.runtime.progress import begin_step
 from super_node.web.forms import CarriedFile, Form, done, download, refusals, refuse, sentence, show, uploaded
+from super_node.web.history import CSV, XLSX
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
 MOST_LINES = 200  # of each section of a preview; its download has all
 _READ = Needs("FLEET LIST", "OWNER LIST")
 _APPLY = Needs(*_READ.commands, "FLEET LEASE", "FLEET APPLY", "FOLLOWER SET", "FOLLOWER RETIRE", "OWNER SET")
-_TYPES = {
-    "csv": "text/csv; charset=utf-8",
-    "xlsx": "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",
-    "yaml": "application/yaml",
-}
+_TYPES = {"csv": CSV, "xlsx": XLSX, "yaml": "application/yaml"}
 _OUTDATED = "Nothing was applied, because the fleet or your choices have changed. Review the changes again."
 
 pages = Routes("sheet")
@@ -104,7 +101,7 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
             return done(f"The sheet is applied: {summary(applied, prune=prune)}.", url_for("sheet.upload"))
         plan = _run(plan_sheet, form, sheet)
     if action == "download":
-        return download("changes.csv", review_file(plan, prune=prune), _TYPES["csv"])
+        return download("changes.csv", review_file(plan, prune=prune), CSV)
     if plan.errors:
         refuse(form, None, "The sheet has errors, and is not applied. Correct them, and upload it again.")
     form.shown.data = plan.digest()
@@ -176,4 +173,4 @@ def export() -> Response:
 
 @pages.get("/sheet/example.csv", _READ)
 def example() -> Response:
-    return download("example.csv", example_file(), _TYPES["csv"])
+    return download("example.csv", example_file(), CSV)

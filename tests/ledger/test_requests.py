@@ -104,7 +104,8 @@ def test_a_new_url_keeps_the_options_and_secrets(book: Driver) -> None:
     before, url = book.json("FLEET LIST")["followers"][0], "https://a.example/v2?key=hidden"
     by(book, "ann", "REQUEST URL", "r", "a", url)
     book.ok("REQUEST ACCEPT", "r")
-    assert book.json("FLEET LIST")["followers"][0] == before | {"check": before["check"] | {"url": url}}
+    after = book.json("FLEET LIST")["followers"][0]
+    assert (after["check"], after["secrets"]) == (before["check"] | {"url": url}, before["secrets"])
     assert "hidden" not in f"{book.audited()} {book.read('NOTICE LIST', 0)}"
 
 

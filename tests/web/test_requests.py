@@ -9,11 +9,12 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 import pytest
+from playwright.sync_api import Page, expect
 
 from super_node.operations import own_maintenance, requests
 from super_node.operations.fleet.roster import read_roster
 from tests.support.waiting import eventually
-from tests.web.browsing import Network, network
+from tests.web.browsing import Network, assert_accessible, log_in, network
 
 IBAN, BERLIN = "DE89370400440532013000", ZoneInfo("Europe/Berlin")
 
@@ -22,7 +23,7 @@ IBAN, BERLIN = "DE89370400440532013000", ZoneInfo("Europe/Berlin")
 def net(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Network]:
     """Ann's service is down, and Bob's is up."""
     settings = {
-        "rewards": {"interval_ms": 300},
+        "rewards": {"interval_ms": 300, "ban_threshold": 3},
         "checks": {"networks": ["127.0.0.1"]},
         "database": {"uri": server.uri, "name": "requests"},
         "payouts": {"currency": "EUR", "pool": 100, "timezone": BERLIN.key, "min_measured_percent": 0},
@@ -77,6 +78,7 @@ def test_a_url_is_validated_and_can_be_withdrawn(net: Network) -> None:
         assert bob.send("/f/b/url", "Send", url=url).invalid == ["url"]
     assert "Withdrawn" in bob.send(bob.send("/f/b/url", "Send", url=net.url), "Withdraw").text
     net.visitor("operator").send(bob.send("/f/b/url", "Send", url=f"{net.url}/health/live").url, "Accept")
+    assert "Edit the service" in net.visitor("operator").get("/f/b").links.keys() - {*bob.get("/f/b").links}
     assert read_roster(net.cluster).followers["b"].url == f"{net.url}/health/live"
 
 
@@ -101,3 +103,15 @@ def test_a_skipped_time_is_refused_and_a_repeated_time_is_the_first() -> None:
         own_maintenance.local_ms(datetime.fromisoformat("2027-03-28T02:30"), BERLIN)
     repeated = own_maintenance.local_ms(datetime.fromisoformat("2027-10-31T02:30"), BERLIN)
     assert repeated == 1000 * datetime(2027, 10, 31, 0, 30, tzinfo=UTC).timestamp()
+
+
+def test_under_a_plan_for_time_a_services_page_leads_with_names_and_actions(net: Network, page: Page) -> None:
+    eventually(lambda: read_roster(net.cluster).followers["a"].state == "banned", "the ban")
+    log_in(page, net.link(owner="ann"))
+    page.goto(f"{net.url}/f/a")
+    expect(page.locator("#profile a")).to_have_text("Ann <Müller>")
+    expect(page.locator("header")).not_to_contain_text("Banned")
+    expect(page.locator("#points")).to_be_hidden()
+    page.get_by_role("link", name="Dispute an outage").press("Enter")
+    expect(page.locator("h1")).to_have_text("Outages of Shop")
+    assert_accessible(page)

@@ -13,13 +13,20 @@ const ACTIONS = {
 };
 
 /** Shows the newest changes, and keeps them current. The section stays hidden from a user who may not read them. */
-export async function keepChanges(id) {
+export async function keepChanges(id, ownerName) {
   try {
-    if (!document.hidden || !document.querySelector("#changes li")) draw(await newest(id));
+    if (!document.hidden || !document.querySelector("#changes li")) draw((await newest(id)).map((entry) => named(entry, ownerName)));
   } catch (error) {
     if (error.code === 403) return;
   }
-  setTimeout(keepChanges, EVERY_MS, id);
+  setTimeout(keepChanges, EVERY_MS, id, ownerName);
+}
+
+/** Returns the entry with ownerName(id) in place of each owner's id. */
+function named(entry, ownerName) {
+  const user = entry.user === `owner.${entry.owner}` ? ownerName(entry.owner) : entry.user;
+  if (entry.action === "owner") return { ...entry, user, old: ownerName(entry.old), new: ownerName(entry.new) };
+  return { ...entry, user, new: entry.new?.owner ? { ...entry.new, owner: ownerName(entry.new.owner) } : entry.new };
 }
 
 /** A page of the trail can be empty although more follow. */

@@ -34,7 +34,7 @@ keepAsking(() => `records/${encodeURIComponent(id)}`, RECORD_MS, drawRecord, () 
 
 function draw(follower) {
   const isFirst = !latest.id;
-  if (isFirst && "owner" in follower) keepChanges(id);
+  if (isFirst && "owner" in follower) keepChanges(id, (owner) => (owner === latest.owner && latest.owner_name) || owner);
   const [level, sentence, outlook] = headline(follower);
   drawHeader(level, sentence, `${outlook} As of ${time(Date.now())}.`);
   latest = follower;

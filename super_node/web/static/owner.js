@@ -53,14 +53,14 @@ function draw(owner) {
   drawStatements(owner);
 }
 
-function drawFigures({ period, pay, points, uptime_percent: uptime, problem, at }) {
+function drawFigures({ period, pay, points, problem, at }) {
   const figure = (name, ...value) => element("div", {}, element("dt", {}, name), element("dd", {}, value));
   const provisional = element("strong", { class: "provisional" }, "Provisional");
   show("pay-span", period && `${period.name}, as of ${time(at)}`);
   show("pay", period && [
     pay && figure(["Earned so far ", provisional], money(pay.earned, pay.currency)),
     pay && pay.amount !== pay.earned && figure("Payment if the period ended now", money(pay.amount, pay.currency)),
-    pay?.basis === "time" ? figure("Uptime", percent(uptime)) : figure("Points", number(points)),
+    pay?.basis !== "time" && figure("Points", number(points)),
   ]);
   const notes = period ? [
     `The period ends on ${moment(period.until, period.timezone)}.`,

@@ -1062,6 +1062,7 @@ commands:
       | `payout`, `paid`, `undone` | A payout was completed, paid or undone | payout | | | its period; `none` for a payout of what is owed; empty for a payout of points |
       | `sent`, `returned` | One payment was paid after its payout was marked as paid, or was returned; `address` is the recipient | the owner's name | | | the amount, the currency and the payout, separated by spaces |
       | `request` | A request was made or closed; `address` is the owner's | the owner's name | | | the request as JSON, with an abbreviated account |
+      | `login`, `invited` | A login link is to be mailed; `address` is the recipient | the user | | | the person's name |
       | `excused` | Too many followers missed several intervals in a row | | interval | intervals in a row | the excuse |
       | `counted` | Misses count again | | interval | | |
       | `unmeasured` | Services cannot be measured | the [cause](../guides/notifications.md#services-that-cannot-be-measured) | affected services | probed services | up to five ids |
@@ -1077,7 +1078,7 @@ commands:
       serial: (integer) The notice's serial number, from 1 and without gaps
       at: (integer) When the event happened
       kind: >-
-        (`down`, `flapping`, `up`, `stable`, `certificate`, `warning`, `ban`, `ban over`, `pardon`, `request`, `payout`, `paid`,
+        (`down`, `flapping`, `up`, `stable`, `certificate`, `warning`, `ban`, `ban over`, `pardon`, `request`, `login`, `invited`, `payout`, `paid`,
         `undone`, `sent`, `returned`, `excused`, `counted`, `unmeasured`, `measured`, `outbox`, `expired`, `account` or
         `email`) The kind of event
       about: (string) The follower, payout, owner or cause; otherwise empty

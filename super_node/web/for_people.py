@@ -32,6 +32,8 @@ def explained(response: Response) -> BaseResponse:
         return response
     cause = sentence(response.json["error"]) if response.json else "The node's log has the cause."
     title, advice = _EXPLANATIONS.get(code, ("That did not work", cause))
+    if code == 404 and response.json and visit.job.user:  # the view has said what is missing
+        advice = cause
     if code == 503 and request.method != "POST":
         response.headers["Refresh"] = str(_RELOAD_S)
     response.data = render_template("refused.html", code=code, heading=title, advice=advice)

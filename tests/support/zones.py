@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import struct
+import sys
+import time
 from collections.abc import Callable
 from datetime import date, timedelta
 from pathlib import Path
@@ -34,3 +36,26 @@ def short_days(origin_ms: int, length_ms: int) -> Callable[..., Planned]:
         return Planned(name, origin_ms + (number + 1) * length_ms, zone.key, length_ms)
 
     return period_at
+
+
+def ending_on_demand(file: Path) -> Callable[..., Planned]:
+    """Return a replacement for period_at. Once the file exists, the next leader ends the first day."""
+
+    def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> Planned:
+        if file.exists() and not file.read_text():
+            file.write_text(str(at_ms + 3000))
+        until = int(file.read_text()) if file.exists() else started_ms + 500 * _DAY_S
+        return short_days(until - 1000 * _DAY_S, 1000 * _DAY_S)(at_ms, unit, zone)
+
+    started_ms = round(1000 * time.time())
+    return period_at
+
+
+def node_ending_on_demand(file: Path) -> list[str]:
+    """Return the command of a node with that calendar."""
+    program = f"""
+import pathlib, runpy, super_node.fleet.calendar, tests.support.zones
+super_node.fleet.calendar.period_at = tests.support.zones.ending_on_demand(pathlib.Path({str(file)!r}))
+runpy.run_path("super_node.py", run_name="__main__")
+"""
+    return [sys.executable, "-c", program]

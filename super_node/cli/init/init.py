@@ -162,8 +162,8 @@ def _new_cluster(options: argparse.Namespace, directory: Path) -> None:
         f"\n{FLEET} {fleet}. Then:\n"
         f"  {_ANYWHERE} fleet apply {FLEET}\n"
         f"To do that and everything else in the browser:\n  {_ANYWHERE} login-link {ADMIN}\n"
-        f"The dashboard is https://{_in_url(nodes[0].host)}:{nodes[0].http_port}/. To only read, log in as {VIEWER}; "
-        f"{LOGIN} has the password.\n"
+        f"The dashboard is https://{_in_url(nodes[0].host)}:{nodes[0].http_port}/. "
+        f"To only read, log in as {VIEWER}; {LOGIN} has the password.\n"
         "Your browser will warn about the certificate, which is from the cluster's own CA."
     )
 

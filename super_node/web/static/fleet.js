@@ -21,8 +21,8 @@ function draw(fleet) {
   const [level, sentence] = overall(fleet);
   const isEmpty = measuring && !Object.values(counts).some(Boolean);
   document.title = `${sentence} – ${title}`;
-  drawHeader(level, sentence, at > 0 && `As of ${time(at)}, from node ${node}. `,
-    isEmpty && ["Add some with ", element("code", {}, "super-node fleet apply FILE"), "."]);
+  drawHeader(level, sentence, at > 0 && `As of ${time(at)}, from node ${node}.`);
+  document.getElementById("fleet").hidden = isEmpty;
   show("cluster-troubles", cluster_troubles.map((trouble) =>
     element("li", {}, element("a", { href: `${root}/cluster` }, "Cluster"), ": ",
       trouble.split("`").map((part, n) => n % 2 ? element("code", {}, part) : part))));

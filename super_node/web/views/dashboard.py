@@ -10,12 +10,14 @@ from werkzeug import Response
 from super_node.commands import RefusedError
 from super_node.ledger.arguments import follower_id
 from super_node.web.files import STATIC, tagged
+from super_node.web.first_steps import first_steps
 from super_node.web.pages import HTML, NOT_FOUND, Page
 from super_node.web.routes import PUBLIC, Needs, Routes
 from super_node.web.visit import visit
 
 OWN_FLEET = Needs("FOLLOWER LIST", owner=["FLEET LIST"])
 ONE_FOLLOWER = Needs("FOLLOWER INFO", owner=["FOLLOWER INFO"])
+_SETUP = Needs("FOLLOWER SET", "PLAN SET")
 
 pages = Routes("dashboard", dashboard=True)
 
@@ -30,7 +32,8 @@ def frame(template: str, **context: Any) -> Page:
 def fleet() -> Page | Response:
     if visit.user.owner:
         return redirect(url_for("owners.page", typed=visit.user.owner))
-    return frame("fleet.html")
+    is_operator = visit.is_logged_in and _SETUP.denial(visit.user, {}) is None
+    return frame("fleet.html", steps=first_steps(visit.site, is_operator=is_operator))
 
 
 @pages.get("/f/<follower>", ONE_FOLLOWER)

@@ -1,0 +1,125 @@
+"""Tries every route with every method, as every role, as another owner and without a login."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from fnmatch import fnmatch
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from super_node.operations import people
+from super_node.operations.requests import propose_account
+from super_node.web import app
+from super_node.web.site import Site
+from super_node.web.views import ROUTES
+from tests.web.browsing import Network, Visitor, network
+from tests.web.web_support import answer, status
+
+OPERATOR, STAFF = {"operator"}, {"operator", "treasurer"}
+READERS = {*STAFF, "viewer"}
+USERS = {*READERS, "ann", "bob"}
+ALL = {*USERS, "nobody"}
+# Who is admitted, by endpoint. It is written apart from the views' declarations. The URLs name Ann's things.
+ADMITTED = {
+    "dashboard.static dashboard.logo api.description monitoring.health": ALL,
+    "login.log_in login.link login.log_out public.page public.feed public.badge public.data": ALL,
+    "dashboard.fleet api.me api.fleet jobs.watch": USERS,
+    "dashboard.service api.one_follower api.records api.turns": {*READERS, "ann"},
+    "owners.page owners.statement owners.figures": {*READERS, "ann"},
+    "api.overview api.members api.followers api.newest api.rewards": READERS,
+    "monitoring.cluster monitoring.unknown": READERS,
+    "monitoring.status monitoring.metrics": {"operator", "viewer"},
+    "api.follower_audit": {"operator", "viewer", "ann"},
+    "api.audit requests.index requests.one": {*STAFF, "ann", "bob"},
+    "requests.withdraw": {"operator", "ann", "bob"},
+    "own_money.payments own_money.year": {*STAFF, "ann"},
+    "own_money.account own_service.*": {"operator", "ann"},
+    "payouts.* exports.* books.* plan.edit sheet.export sheet.example": STAFF,
+    "sheet.upload services.* requests.decide plan.change announcements.* people.*": OPERATOR,
+}
+NAMES = {"owner": "ann", "typed": "ann", "follower": "roof", "request_id": "of-ann", "node": "1"}
+IBAN, PROPOSED = "DE89370400440532013000", "AT611904300234573201"
+PRIVATE = (IBAN, PROPOSED, "Ann Meyer", "ann@example.org")
+
+
+def admitted(endpoint: str) -> set[str]:
+    (found,) = (who for names, who in ADMITTED.items() if any(fnmatch(endpoint, it) for it in names.split()))
+    return found
+
+
+def requests() -> Iterator[tuple[str, str, str | None]]:
+    """Yield each method and URL, with the endpoint if the route takes that method."""
+    rules = list(app.flask_app().url_map.iter_rules())
+    for rule in dict.fromkeys(each.rule for each in rules):
+        url = re.sub(r"<(?:any\((\w+).*?:|\w+:)?(\w+)>", lambda it: it[1] or NAMES.get(it[2], "x"), rule)
+        for method in ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"):
+            yield (
+                method,
+                url,
+                next((it.endpoint for it in rules if it.rule == rule and method in it.methods), None),
+            )
+
+
+def with_owners(net: Network) -> Network:
+    net.cluster.ask("OWNER", "SET", "ann", "NAME", "Ann Meyer", "EMAIL", "ann@example.org", "ACCOUNT", IBAN)
+    net.cluster.ask("OWNER", "SET", "bob")
+    net.cluster.ask("FOLLOWER", "SET", "roof", "ENROLL", "OWNER", "ann")
+    propose_account(net.cluster, "of-ann", "ann", PROPOSED, "", "")
+    return net
+
+
+@pytest.fixture(scope="module")
+def net(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Network]:
+    settings = {"web": {"public": True}, "database": {"uri": server.uri, "name": "permissions"}}
+    with network(tmp_path_factory.mktemp("permissions"), secure=True, **settings) as made:
+        yield with_owners(made)
+
+
+def logged_in(net: Network, who: str) -> tuple[Visitor, dict[str, str]]:
+    """Return a client, and the fields that pass the check for CSRF."""
+    visitor = net.visitor(who * (who in STAFF), owner=who * (who in ("ann", "bob")))
+    if who == "viewer":
+        visitor.send(people.make_link(net.cluster, "", "monitor"), "Log in")
+    visitor.headers = {}
+    return visitor, {"csrf_token": visitor.get("/logout").form("Log out").values["csrf_token"]}
+
+
+@pytest.mark.parametrize("who", ["nobody", "bob", "viewer", "treasurer", "ann", "operator"])
+def test_every_route_admits_only_its_roles(net: Network, who: str) -> None:
+    (visitor, token), wrong = logged_in(net, who), []
+    audited = net.cluster.ask("FLEET", "AUDIT")
+    for method, url, endpoint in sorted(requests(), key=lambda each: each[1] == "/logout"):
+        is_admitted = endpoint is not None and who in admitted(endpoint)
+        if is_admitted and method == "POST":
+            assert b"another site" in visitor.request(method, url, {}).body, url
+        page = visitor.request(method, url, None if method in ("GET", "HEAD") else token)
+        if (page.code in (401, 403, 405)) == is_admitted or page.code == 500:
+            wrong.append((method, url, page.code))
+        if who in ("nobody", "bob"):
+            assert not [each for each in PRIVATE if each.encode() in page.body], url
+    assert wrong == []
+    assert who in ("ann", "operator") or net.cluster.ask("FLEET", "AUDIT") == audited
+
+
+def test_without_users_only_the_dashboard_needs_no_login(tmp_path: Path) -> None:
+    with network(tmp_path) as net:
+        visitor, token = logged_in(with_owners(net), "nobody")
+        for method, url, endpoint in requests():
+            if (
+                endpoint
+                and admitted(endpoint) != ALL
+                and (method == "POST" or "viewer" not in admitted(endpoint))
+            ):
+                assert visitor.request(method, url, token).code == 401 or endpoint == "api.audit", url
+
+
+def test_a_route_that_declares_no_permission_is_not_served(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert {each.endpoint for each in app.flask_app().url_map.iter_rules()} == ROUTES.keys()
+    assert all(len({each.needs for each in routes}) == 1 for routes in ROUTES.values())
+    careless = app.flask_app.__wrapped__()
+    careless.add_url_rule("/forgotten", "forgotten", lambda: "secret")
+    monkeypatch.setattr(app, "flask_app", lambda: careless)
+    assert answer(Site(status), "/forgotten").code == 500

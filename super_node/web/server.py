@@ -307,6 +307,7 @@ class HttpServer:
         while len(self._clients) >= min(self._max_connections, ports.share()):
             self._close(next(iter(self._clients.values())))
         sock.setblocking(False)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # a response is several TLS records
         exchange = Exchange(partial(self._respond, sock.fileno()))
         deadline_s = time.monotonic() + self._deadline_s
         self._clients[sock.fileno()] = _Client(sock, host, exchange, deadline_s)

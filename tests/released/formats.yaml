@@ -2525,6 +2525,8 @@ state in a snapshot 12:
   ledger.requests.by_id: dict[str, Request]
   ledger.edits.by_subject: dict[str, tuple[Edit, ...]]
   ledger.announcements.by_id: dict[str, Announcement]
+  ledger.logins.by_user: dict[str, Login]
+  ledger.logins.in_use: bool
   ledger.plans.changes: list[PlanChange]
   ledger.plans.files: dict[str, PlanFile]
   ledger.books.journal: list[Transaction]
@@ -2790,6 +2792,15 @@ state in a snapshot 12:
     factor: str
     flagged: bool
     amount: str
+  Login:
+  - role str
+  - email str
+  - deleted bool
+  - logged_in_at int | None
+  - mailed_at list[int]
+  - links list[Ticket]
+  - sessions list[Ticket]
+  - forms list[Ticket]
   Notice:
   - serial int
   - at int
@@ -3015,6 +3026,10 @@ state in a snapshot 12:
   - group str
   - owner str
   - former_owners tuple[FormerOwner, ...]
+  Ticket:
+  - key str
+  - until int
+  - value str
   Timeline:
   - began int
   - turn_ms int

@@ -1,0 +1,58 @@
+"""The leader imports and pays 20,000 services for a browser, with the default election timeouts."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from super_node.operations import people
+from super_node.remote.cluster import connect
+from super_node.runtime.asking import fields
+from super_node.settings import load_settings
+from tests.support.cluster import Cluster, running
+from tests.support.waiting import eventually
+from tests.support.zones import node_ending_on_demand
+from tests.web.browsing import Visitor
+from tests.web.test_money_pages import IBAN, click, export, make
+
+pytestmark = [pytest.mark.process, pytest.mark.alone, pytest.mark.timeout(600)]
+
+SERVICES, OWNERS = 20_000, 8000
+
+
+@contextmanager
+def on_a_steady_leader(cluster: Cluster, visitor: Visitor, work: str) -> Iterator[None]:
+    leader, began_s = cluster.leader(), time.monotonic()
+    visitor.port, term = cluster.addresses[leader]["http_port"], cluster.info(leader)["term"]
+    yield
+    print(f"{work}: {time.monotonic() - began_s:.1f} s")
+    assert {cluster.info(each)["term"] for each in cluster.ids} == {term}, work
+
+
+def test_neither_an_import_nor_a_payout_causes_an_election(tmp_path: Path) -> None:
+    plan = {"period": "day", "currency": "EUR", "pool": 500_000, "steps": {0: 1}, "min_measured_percent": 0}
+    rows = (f"Dach {n},Müller {n % OWNERS},{IBAN}\n" for n in range(SERVICES))
+    sheet = "fleet.csv", "".join(["name,owner,account\n", *rows]).encode()
+    program, rewards = node_ending_on_demand(tmp_path / "end"), {"interval_ms": 15_000, "ban_threshold": 100}
+    with (
+        running(tmp_path, program=program, payouts=plan, rewards=rewards) as cluster,
+        connect(load_settings(cluster.config, {}), 30) as asker,
+    ):
+        operator = Visitor(cluster.addresses[1]["http_port"])
+        operator.send(people.make_link(asker, "", "default"), "Log in")
+        with on_a_steady_leader(cluster, operator, "import"):
+            assert "is applied" in operator.send(operator.send("/sheet", "Show", file=sheet), "Apply").text
+        last = "FOLLOWER", "INFO", f"dach-{SERVICES - 1}"
+        eventually(lambda: fields(asker.ask(*last))["health"] == "down", "a turn of every service", 90)
+        (tmp_path / "end").touch()
+        cluster.lead(cluster.followers()[0])
+        eventually(lambda: '"closed"' in asker.ask("PERIOD", "LIST"), "the close", 120)
+        with on_a_steady_leader(cluster, operator, "payout"):
+            payout = make(operator)
+            assert export(operator, payout).body.count(b"<InstdAmt") == OWNERS
+        with on_a_steady_leader(cluster, operator, "statements"):
+            assert click(operator, payout, "Download the statements").body.startswith(b"PK")

@@ -32,6 +32,7 @@ VERSIONS = 1, 2
 MOST_DIFFERENCES = 10
 NOT_A_RECORD = "is not the record of a payout: give the JSON file that comes with the statements"
 
+_ROWS_A_PIECE = 1000
 _Row = TypeVar("_Row", Line, BackPay)
 _ROW_KEYS = ("period", "follower", "owner", "uptime_percent")  # the fields that identify a row in a list
 
@@ -231,7 +232,23 @@ def _share_of(line: Line) -> Share:
 
 
 def _encoded(record: Record) -> bytes:
-    return msgspec.json.format(msgspec.json.encode(record), indent=1) + b"\n"
+    return b"".join([*_pieces(record, b"\n"), b"\n"])
+
+
+def _pieces(value: object, newline: bytes) -> Iterator[bytes]:
+    """Yield indented JSON. One call for a large record would hold the interpreter, and so a node's Raft."""
+    if isinstance(value, Record | _Results | _Inputs):
+        for number, name in enumerate(value.__struct_fields__):
+            yield b'%s%s "%s": ' % (b"," if number else b"{", newline, name.encode())
+            yield from _pieces(getattr(value, name), newline + b" ")
+        yield newline + b"}"
+    elif isinstance(value, list) and len(value) > _ROWS_A_PIECE:
+        for begin in range(0, len(value), _ROWS_A_PIECE):
+            (rows,) = _pieces(value[begin : begin + _ROWS_A_PIECE], newline)
+            yield (b"," if begin else b"[") + rows.removeprefix(b"[").removesuffix(newline + b"]")
+        yield newline + b"]"
+    else:
+        yield msgspec.json.format(msgspec.json.encode(value), indent=1).replace(b"\n", newline)
 
 
 def _parse(data: bytes) -> tuple[dict[str, Any], list[str]]:

@@ -41,6 +41,11 @@ def a_record(name: str = 'Juni "Süd" [bold]') -> bytes:
     return encode(name, period, rules, compute(rules, MONTH_MS, shares, payees, owed))
 
 
+def test_a_record_that_is_encoded_in_pieces_has_the_released_bytes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("super_node.pay.record._ROWS_A_PIECE", 2)
+    assert a_record() == RELEASED.read_bytes()
+
+
 def changes(value: Any) -> Iterator[Any]:
     """Yield copies of a JSON value, each with one figure changed, or one field or row added or removed."""
     if isinstance(value, dict):

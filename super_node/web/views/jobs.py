@@ -7,6 +7,7 @@ from werkzeug import Response
 
 from super_node.commands import RefusedError
 from super_node.security.users import NO_AUTH
+from super_node.web import sessions
 from super_node.web.forms import show
 from super_node.web.pages import Page
 from super_node.web.routes import ANY_USER, Routes
@@ -17,6 +18,8 @@ pages = Routes("jobs", dashboard=True)  # it must not wait in the lanes of the w
 
 @pages.get("/jobs/<int:node>/<key>", ANY_USER)
 def watch(node: int, key: str) -> Page | Response:
+    if not visit.is_logged_in:  # an open dashboard ignores a session that it cannot check during an election
+        sessions.identify(read_only=False)
     if not visit.is_logged_in:
         raise RefusedError(NO_AUTH)
     job, status = visit.site.jobs.find(key, visit.user.name), visit.site.status()

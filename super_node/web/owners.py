@@ -91,7 +91,7 @@ class OwnerPages:
         described = self._cluster.ask("REWARD", "PAYOUTS", name)
         if not described or not has_statements(payout := as_payout(described[0])):
             return NO_STATEMENT
-        payer = self._payer_name or self._cluster_name()
+        payer = self._payer_name or self._web.title or self._cluster_name()
         compute = partial(Statements, self._cluster, self._records, self._web, payer, payout)
         return self._statements.result(payout.sha256, compute).page(owner.id)
 

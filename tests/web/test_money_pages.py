@@ -13,8 +13,13 @@ import openpyxl
 import pytest
 from playwright.sync_api import Page, expect
 
+from super_node.cli.backup.roll_forward import _add_lists
 from super_node.commands import Command, lookup
+from super_node.ledger.state import Context
+from super_node.machine.machine import Machine
+from super_node.operations.payouts.exports import draft_files
 from super_node.operations.payouts.owed_payout import pay_owed
+from super_node.operations.payouts.payment_files import FileRequest
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import find_plan, set_plan
 from super_node.operations.requests import dispute
@@ -23,7 +28,7 @@ from super_node.pay.books import read_balances, read_payments
 from super_node.pay.reading import list_payouts, list_periods
 from super_node.pay.record import verify
 from super_node.runtime.rules import NEWEST
-from super_node.settings import PayoutSettings
+from super_node.settings import PayoutSettings, settings_from
 from super_node.web.visit import Visit
 from tests.cli.fleet.fleet_support import IBAN
 from tests.operations.books_cluster import FragileCluster
@@ -40,12 +45,13 @@ MAKE, DOWNLOAD = "Make the payout", "Download the file"
 class Club(FragileCluster):
     """Ann earns 100.00 EUR a day and Bob 200.00. The first day has ended."""
 
-    def __init__(self) -> None:
-        super().__init__(NEWEST, "mongodb://unused", None)
+    def __init__(self, rules: int = NEWEST) -> None:
+        super().__init__(rules, "mongodb://unused", None)
         for number, name in enumerate((ANN, BOB), 1):
             self.ok("OWNER", "SET", f"o-{number}", "NAME", name, "ACCOUNT", IBAN)
             self.ok("FOLLOWER", "SET", f"s-{number}", "ENROLL", "OWNER", f"o-{number}", "WEIGHT", number)
-        self.set_plan()
+        if rules == NEWEST:
+            self.set_plan()
         self.period = self.day()
 
     def set_plan(self, period: str | None = None, **keys: Any) -> None:
@@ -287,6 +293,27 @@ def test_an_interrupted_payout_of_what_is_owed(club: Club, tess: Visitor) -> Non
     assert club.interrupt(lambda: pay_owed(club, PayoutSettings(), "rest"), lambda words: "COMMIT" in words)
     tess.send(click(tess, "/payouts", "Finish", "Review and finish", "Pay only Bob"), "Finish")
     assert [(each.payout, each.owner) for each in read_payments(club)] == [("rest", "o-2")]
+
+
+def test_the_file_of_an_earlier_release_keeps_its_bytes_and_has_a_warning(club: Club, tess: Visitor) -> None:
+    club.do, wanted = Club(9).do, FileRequest({"sepa": "old.xml"})
+    settings = settings_from({"payouts": {"period": "day", "currency": "EUR", "pool": 30, **PAYER}}).payouts
+    old = draft_files(club, settings, pay_period(club, settings, "old", club.period), wanted)
+    club.ok("~RULES", NEWEST)
+    warned = export(tess, click(tess, "/payouts", "old").url)
+    assert tess.send(warned, DOWNLOAD, understood="y").body == old.files.contents["sepa"]["old.xml"]
+
+
+def test_the_downloaded_list_restores_the_payout(club: Club, tess: Visitor, tmp_path: Path) -> None:
+    backup, path = [*club.do.machine.dump()], tmp_path / "list.xlsx"
+    review, payout = click(tess, "/payouts", "Review"), make(tess)
+    path.write_bytes(click(tess, payout, "Download the list").body)
+    club.do.machine = machine = Machine.load("test", backup)
+    context = Context(machine.applied_index + 1, 1, club.do.now_ms, NEWEST)
+    _add_lists(machine.ledger, context, settings_from({}), [str(path)])
+    assert "300.00 EUR" in tess.send(review, MAKE).text
+    assert club.states() == ["paid", "paid"] and "2 paid" in tess.get("/payouts").text
+    assert export(tess, payout).invalid == ["understood"]
 
 
 def test_the_records(club: Club, tess: Visitor) -> None:

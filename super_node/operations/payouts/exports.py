@@ -237,7 +237,11 @@ def _repeat_warnings(
 ) -> Iterator[str]:
     assert earlier.file is not None
     first = f"the export that {earlier.user} made on {moment_label(earlier.at)} ({earlier.file.name})"
-    yield f"{file.name} {'repeats' if is_same else 'replaces'} {first}: the bank must execute it only once"
+    yield worded(
+        f"{file.name} {'repeats' if is_same else 'replaces'} {first}: the bank must execute it only once",
+        page=f"this file was already downloaded by {earlier.user} on {moment_label(earlier.at)}. Continue "
+        "only if that copy has not been executed and never will be, or the owners may be paid twice",
+    )
     if is_same and file.settings != earlier.file.settings:
         yield f"{file.name} keeps the payer's details of that export" + worded(
             ": --reissue takes those of config.yaml", page=""

@@ -62,7 +62,7 @@ def assemble_statements(
             "after a restore from the payout's list: use the statements that were written earlier"
         )
     progress("reading changes and outages", 0, 0)
-    payer = settings.payouts.payer_name or settings.cluster.name
+    payer = settings.payouts.payer_name or settings.web.title or settings.cluster.name
     facts = Facts(
         cluster, payer, *figures, sha256, recorded.complete_at if recorded else None, settings.web.contact
     )

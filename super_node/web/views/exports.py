@@ -83,7 +83,6 @@ def payment_file() -> Response:
         known=known,
         payout=payout,
         kind=kind,
-        earlier=earlier,
         is_repeat=is_repeat,
         risks=risks,
         parts=draft.files.export.files if draft else [],

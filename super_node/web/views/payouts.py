@@ -37,6 +37,7 @@ from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
 _LISTED = 24  # periods and payouts on a page
+_FINISHED = {"paid": 1, "undone": 1, "complete": 1, "expired": 2}  # these states are listed last
 _MADE = "The payout is made. No money has been sent yet."
 _EXISTS = "This payout had already been made, so nothing was added."
 _RECORD = ("PERIOD RECORD", "PERIOD COMMIT")
@@ -57,11 +58,8 @@ class MakeForm(Reviewed):
 @pages.get("/payouts", Needs(*READ), slow=True, menu="Payouts")
 def index() -> Response:
     overview = read_overview(visit.cluster, visit.progress)
-    unpaid = overview.unpaid_periods
-    expired = [each for each in unpaid if each.state == "expired"]
-    paged = Paged[Period | Payout](
-        [*(it for it in unpaid if it.state != "expired"), *overview.payouts, *expired], _LISTED
-    )
+    rows: list[Period | Payout] = [*overview.payouts, *overview.unpaid_periods]
+    paged = Paged(sorted(rows, key=lambda each: _FINISHED.get(each.state, 0)), _LISTED)
     payouts = []
     for each in (each for each in paged.rows if isinstance(each, Payout)):
         books = read_payout_state(visit.cluster, each.name) if reviews.is_in_force(each) else None

@@ -49,3 +49,10 @@ def run_program(main: Callable[[], int]) -> int:
     atexit.register(exit_early)  # before the handlers of `main`, so that it runs after them
     exit_code = main()
     return exit_code
+
+
+def free_in_steps(*lists: list[Any]) -> None:
+    """Empty large lists. Dropping such a list would hold the GIL until all of its items are freed."""
+    for items in lists:
+        while items:
+            items.pop()

@@ -203,7 +203,7 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
     expect(page.locator("#groups h3")).to_have_text(["api", "web-9", "web-10", EVIL, "mail"])
     days = "No downtime: 1 day. Less than 99% up: 1 day. Not measured: 88 days"
     expect(page.get_by_role("img", name=days)).to_have_count(5)
-    expect(page.get_by_text("87.50% uptime in 1 second measured")).to_have_count(5)
+    expect(page.get_by_text("87.50% uptime in 1 second")).to_have_count(5)
     page.keyboard.press("Tab")
     page.keyboard.press("Enter")
     expect(page.get_by_text("still down, for 2 seconds")).to_be_visible()

@@ -41,6 +41,7 @@ from super_node.operations.fleet.cells import (
 from super_node.operations.fleet.roster import did_you_mean
 from super_node.runtime.numbers import parse_number, parse_whole
 from super_node.runtime.progress import Progress, begin_step, quiet
+from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import worded
 from super_node.tables.numbers import number_reader
 from super_node.tables.reader import Row, Table, TableError, check_size, column_of, parse_table
@@ -122,7 +123,9 @@ def read_sheet(
     begin_step(progress, "reading the file")
     table = read_fleet_table(content, file_name, sheet_name, encoding)
     advance = begin_step(progress, "validating", len(table.rows))
-    return validate(table, variables, weight_factor, advance, round_weights=round_weights)
+    sheet = validate(table, variables, weight_factor, advance, round_weights=round_weights)
+    free_in_steps(table.rows)
+    return sheet
 
 
 def parse_factor(text: str) -> Fraction:

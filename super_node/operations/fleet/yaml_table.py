@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from super_node.operations.fleet.cells import COLUMNS, SPLIT_COLUMNS
+from super_node.runtime.threads import free_in_steps
 from super_node.settings import NOT_UTF_8, decode_text, is_misread, yaml_problem
 from super_node.tables.cells import MAX_COLUMNS, too_large
 from super_node.tables.reader import LIMITS, Row, Table, TableError
@@ -55,7 +56,9 @@ def parse_yaml_table(content: bytes) -> Table:
         root = root.value["followers"]
     if not isinstance(root.value, list):
         raise TableError(f"line {root.line}: has no list of followers: write `followers:`, then `- name: …`")
-    return _table(root.value, others)
+    table = _table(root.value, others)
+    free_in_steps(root.value)
+    return table
 
 
 def _plain_rows(text: str) -> int:

@@ -115,7 +115,7 @@ function service({ name, group, health, uptime_percent, measured_ms, days, maint
     element("h3", {}, name),
     badge(health),
     days && [strip(days, place), element("p", { class: "axis" }, element("span", {}, dayName(0)),
-      element("span", {}, uptime_percent === null ? "Not measured" : `${percent(uptime_percent)} uptime in ${lasted(0, measured_ms)} measured`),
+      element("span", {}, uptime_percent === null ? "Not measured" : `${percent(uptime_percent)} uptime in ${lasted(0, measured_ms)}`),
       element("span", {}, "Today"))],
     maintenance && element("small", {}, `Maintenance: ${minute.formatRange(maintenance.from, maintenance.until)}`),
     outages.length > 0 && element("details", { "data-service": id, open: opened.has(id) && "" },

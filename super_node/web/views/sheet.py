@@ -17,6 +17,7 @@ from super_node.operations.fleet.review import review_file, sections_of, summary
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import Sheet, SheetError, parse_encoding, parse_factor, read_sheet
 from super_node.runtime.progress import begin_step
+from super_node.runtime.threads import free_in_steps
 from super_node.web.forms import CarriedFile, Form, done, download, refusals, refuse, sentence, show, uploaded
 from super_node.web.history import CSV, XLSX
 from super_node.web.routes import Needs, Routes
@@ -97,9 +98,11 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
     except SheetError as error:
         sheet, plan = Sheet(), Plan(errors=error.problems)
     else:
-        if action == "apply" and (applied := _apply(form, sheet)):
+        applied = _apply(form, sheet) if action == "apply" else None
+        plan = applied or _run(plan_sheet, form, sheet)
+        free_in_steps(sheet.entries)
+        if applied:
             return done(f"The sheet is applied: {summary(applied, prune=prune)}.", url_for("sheet.upload"))
-        plan = _run(plan_sheet, form, sheet)
     if action == "download":
         return download("changes.csv", review_file(plan, prune=prune), CSV)
     if plan.errors:

@@ -82,3 +82,10 @@ def test_the_first_name_is_known_after_many_renames(admin: Admin) -> None:
     for number in range(20):
         in_browser(admin, f"OWNER SET Bob NAME Bob{number}")
     assert admin.apply(OLD, *KEEP) == {}
+
+
+def test_the_protection_survives_a_snapshot(admin: Admin) -> None:
+    in_browser(admin, EDITS[1])
+    machine = admin.cluster.do.machine
+    admin.cluster.do.machine = type(machine).load("test", machine.dump())
+    assert admin.errors(OLD) and admin.apply(OLD, *KEEP) == {}

@@ -29,8 +29,10 @@ from rich.text import Text
 from super_node.cli.options import Between, add_config
 from super_node.cli.output import failed
 from super_node.cli.process import StopSignal, TextFormatter
-from super_node.demo.fleet import Flaky, fleet
+from super_node.demo.fleet import DISPUTED, PROBED, fleet_file, followers_of, relays
+from super_node.demo.logins import login_lines
 from super_node.demo.mongodb import DemoDatabase
+from super_node.demo.past import seed_nodes, simulate
 from super_node.demo.plan import (
     DemoError,
     child_environment,
@@ -38,12 +40,14 @@ from super_node.demo.plan import (
     plan_settings,
     ports_in_use,
     prepare_directory,
+    services_address,
 )
 from super_node.demo.protection import ADMIN, MONITOR, Protection, protect
 from super_node.demo.services import Services
-from super_node.demo.story import Story
 from super_node.fleet.intervals import policy
 from super_node.follower.pool import Follower, FollowerPool
+from super_node.operations.people import site_url
+from super_node.remote.cluster import connect
 from super_node.remote.link import OPEN, Link, LinkLost, client_address
 from super_node.remote.reports import ask_cluster
 from super_node.runtime.program import INSTALLED, PROGRAM, START
@@ -52,8 +56,7 @@ from super_node.settings import DEMO_CLUSTER, Member, Settings, load_settings, s
 STOP_S = 25.0  # for all nodes; then they are killed
 FIRST_LEADER_S = 30.0
 MOST_IN_VIEW = 5  # nodes whose addresses stay at the foot of the terminal
-MOST_WARNED = 10  # followers whose warnings the demo tells
-FEWEST_FOR_STORY = 12  # followers
+LINK_RETRY_S = 5.0
 MOST_SECURE = 200  # followers with a login, and so a thread, of their own
 
 
@@ -95,7 +98,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--keep",
         action="store_true",
-        help="continue with the data of the previous demo instead of starting empty",
+        help="continue with the data of the previous demo instead of starting over",
     )
 
 
@@ -160,8 +163,9 @@ class Demo:
     def __init__(self, options: argparse.Namespace, base: Settings, signals: StopSignal) -> None:
         self._data_dir: Path = options.data_dir
         self._config = self._data_dir / "config.yaml"
+        self._fleet_file = self._data_dir / "fleet.csv"
         self._keep: bool = options.keep
-        self._follower_count: int = options.followers
+        self._relays = relays(options.followers)
         self._secure: bool = options.secure
         self._protection: Protection | None = None
         self._security = OPEN  # as whom the demo itself talks to the nodes
@@ -173,8 +177,6 @@ class Demo:
         self._followers: list[FollowerPool] = []
         self._leader: int | None = None
         self._news: Link | None = None
-        self._warned: list[str] = []  # followers whose warnings are told
-        self._story: Story | None = None
         self._services: Services | None = None
         self._console = Console(highlight=False, soft_wrap=True)
         self._footer = Live(console=self._console, auto_refresh=False, transient=True)
@@ -188,39 +190,39 @@ class Demo:
                 f"ports in use: {', '.join(busy)}. Stop the other demo, or choose other ports with --ports "
                 "BASE"
             )
-        if self._secure and self._follower_count > MOST_SECURE:
+        if self._secure and len(self._relays) > MOST_SECURE:
             raise DemoError(
                 f"--secure runs at most {MOST_SECURE} followers, because each has its own login and thread"
             )
         prepare_directory(self._data_dir, self._keep)
+        is_kept = any((self._data_dir / "nodes").glob("node-*"))
         self.say(
             "continuing with the previous demo's data"
-            if self._keep
-            else f"starting empty in {self._data_dir}/"
+            if is_kept
+            else f"starting with sample data in {self._data_dir}/"
         )
         self.say(self._database.start())
         settings, followers = self._write_settings()
-        file = self._data_dir / "fleet.csv"
-        apply = f"{_program()} fleet apply {_shown(file)} --config {_shown(self._config)}"
-        self._services = Services(settings, self.say, file, apply, self._dashboard(self._members[0]))
+        if not is_kept:
+            self._fleet_file.write_bytes(
+                fleet_file([*PROBED, *self._relays], services_address(self._members))
+            )
+            seed_nodes(settings, simulate(settings, self._relays, time.time_ns() // 1_000_000).machine)
+        self._services = Services(settings, self.say)
         for member in self._members:
             self._nodes.append(self._start_node(member))
+        self._start_followers(followers)  # they have a turn in the leader's first interval
         self._wait_for_leader()
-        if self._signals.requested:
-            return
-        self._start_followers(followers)
-        self._show_where_to_look(settings)
-        self._warned = [each.name for each in followers if isinstance(each, Flaky)][:MOST_WARNED]
-        if len(followers) >= FEWEST_FOR_STORY:
-            self._story = Story(settings, self._followers, self.say)
+        if not self._signals.requested:
+            self._show_where_to_look(settings)
+            self._show_logins(settings)
 
     def _write_settings(self) -> tuple[Settings, list[Follower]]:
         """Writes the nodes' config.yaml, and what --secure needs. Returns the settings, and followers that
         suit their rules."""
         tree = plan_settings(self._base, self._members, self._data_dir, os.environ)
         tree["database"]["name"] = self._database.name
-        rules = policy(settings_from(tree))
-        followers = fleet(self._follower_count, rules.versions[0], rules.max_spam)
+        followers = followers_of(self._relays, policy(settings_from(tree)).versions[0])
         if self._secure:
             hosts, names = {each.id: each.host for each in self._members}, [each.name for each in followers]
             self._protection = protect(self._data_dir.resolve(), DEMO_CLUSTER, hosts, names)
@@ -240,8 +242,6 @@ class Demo:
             if self._services is not None:
                 self._services.go_on(self._leader)
             self._tell_news(until=time.monotonic() + 1.0)
-            if self._story is not None:
-                self._story.go_on()
 
     def ask_for_restart(self) -> None:
         """Has watch() start the nodes that have ended. Only sets a flag, so a signal handler may call it."""
@@ -351,7 +351,7 @@ class Demo:
             self.say(f"node {cluster.leader} is the leader, term {cluster.term}")
 
     def _tell_news(self, until: float) -> None:
-        """Passes on what the channel `cluster` tells until the given time, and what followers alone hear."""
+        """Passes on what the channel `cluster` tells until the given time."""
         if self._news is None:
             self._news = self._subscribe_news()
         while not self._signals.requested and (left := until - time.monotonic()) > 0:
@@ -364,13 +364,8 @@ class Demo:
                 self._news.close()
                 self._news = None
                 return
-            if message is None:
-                continue
-            channel, text = message
-            if channel == "cluster":
-                self.say(readable_news(text))
-            elif text.startswith("warning ") and not text.startswith("warning banned"):
-                self.say(f"warned {channel.partition(':')[2]}: {text.removeprefix('warning ')}")
+            if message is not None:
+                self.say(readable_news(message[1]))
 
     def _subscribe_news(self) -> Link | None:
         """A connection to the first node that takes the subscription."""
@@ -378,7 +373,7 @@ class Demo:
             if node.running:
                 link = Link(client_address(node.member), 1.0, self._security)
                 try:
-                    link.subscribe(["cluster", *(f"rewards:{name}" for name in self._warned)])
+                    link.subscribe(["cluster"])
                 except LinkLost:
                     link.close()
                     continue
@@ -416,41 +411,52 @@ class Demo:
         port, other = self._members[0].client_port, self._members[-1].client_port
         program = _program()
         missing = "" if shutil.which("redis-cli") else "    # sudo apt install redis-tools"
-        as_admin, as_flaky = self._login(ADMIN), self._login("flaky-01")
-        page, not_allowed = self._dashboard(self._members[0]), []
-        if self._protection is not None:
-            page = f"{page}    # user {MONITOR}, secret {self._protection.secret}"
-            others = f"redis-cli{as_flaky} -p {port} FOLLOWER LEAVE reliable-01"
-            not_allowed = [("not allowed", f"{others}    # NOPERM: it may act only for itself")]
+        as_admin, config = self._login(ADMIN), f"--config {_shown(self._config)}"
+        site, of_relay = self._dashboard(self._members[0]), []
+        password = f"    # user {MONITOR}, secret {self._protection.secret}" if self._protection else ""
+        if self._relays:
+            relay = self._relays[0].id
+            as_relay = f"redis-cli{self._login(relay)} -3 -p {port}"
+            of_relay.append(("one follower", f"{as_relay} FOLLOWER INFO {relay}"))
+            if self._secure:
+                others = f"{as_relay} FOLLOWER LEAVE {DISPUTED.id}"
+                of_relay.append(("not allowed", f"{others}    # NOPERM: it may act only for itself"))
+        leader = next((each for each in self._nodes if each.member.id == self._leader), self._nodes[0])
         queries = [
             ("MongoDB", f"{self._database.shell} 'db.rewards.find()'"),
             ("", f"{self._database.shell} 'db.intervals.find()'"),
         ]
         rows = [
-            ("look first", page),
-            ("balances", f"redis-cli{as_admin} -p {port} REWARD TOP 20{missing}"),
-            ("one follower", f"redis-cli{as_flaky} -3 -p {port} FOLLOWER INFO flaky-01"),
-            *not_allowed,
+            ("dashboard", f"{site}{password}"),
+            ("public page", f"{site}public"),
+            ("points", f"redis-cli{as_admin} -p {port} REWARD TOP 30{missing}"),
+            *of_relay,
             ("live events", f"redis-cli{as_admin} -p {other} PSUBSCRIBE cluster turns 'rewards:*'"),
             *([] if self._database.missing else queries),
-            ("status", f"{program} status --config {_shown(self._config)}"),
-            (
-                "pay so far",
-                f"{program} payout mine --period current --dry-run --config {_shown(self._config)}",
-            ),
-            ("a lost node", f"kill -9 {self._nodes[0].process.pid}    # node 1: the others continue"),
+            ("status", f"{program} status {config}"),
+            ("the fleet", f"{program} fleet apply {_shown(self._fleet_file)} {config}"),
+            ("pay so far", f"{program} payout mine --period current --dry-run {config}"),
+            ("a lost leader", f"kill -9 {leader.process.pid}    # {leader.name}; a majority continues"),
             ("logs", f"{self._data_dir}/logs/"),
             ("the end", "Ctrl-C"),
         ]
         text = "\n".join(f"{name:<13} {what}" for name, what in rows)
         title = (
-            f"super node demo: {len(self._members)} nodes, {self._follower_count} followers, "
+            f"super node demo: {len(self._members)} nodes, {len(PROBED) + len(self._relays)} services, "
             f"a turn every {settings.rewards.interval_ms / 1000:g} s"
         )
         if self._console.width > 4 + max(map(len, text.splitlines())):
             self._console.print(Panel(Text(text), title=title, title_align="left", expand=False))
         else:
-            self._console.print(Text(f"\n{title}\n{text}\n"))
+            self._console.print(Text(f"\n{title}\n{text}"))
+
+    def _show_logins(self, settings: Settings) -> None:
+        command = f"{_program()} login-link --config {_shown(self._config)}"
+        with connect(settings, LINK_RETRY_S) as cluster:
+            lines = login_lines(cluster, site_url(settings, self._members[0]), command)
+        if self._secure:
+            lines.append("The browser warns about the certificate, because the demo's own CA has signed it.")
+        self._console.print(Text("\n".join(["", *lines, ""])))
 
 
 def readable_news(line: str) -> str:

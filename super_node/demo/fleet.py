@@ -1,50 +1,110 @@
-"""The demo's followers: most are reliable, some miss turns, answer out of turn or are outdated."""
+"""The demo's fictional community network. Its accounts are the example IBANs of banks' documentation."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from super_node.database.report import to_csv
 from super_node.follower.pool import Command, Follower
 
-MISSED = (9, 3, 6, 2, 4)  # turns in ten that the flaky ones miss, in a row: the first is banned soon
+
+def _id_of(name: str) -> str:
+    return name.lower().replace(" ", "-")
+
+
+class Owner(NamedTuple):
+    """A member of the network, who is paid for its services."""
+
+    name: str
+    email: str
+    account: str
+
+    @property
+    def id(self) -> str:
+        """The id that `fleet apply` derives from the name."""
+        return _id_of(self.name)
+
+
+class Service(NamedTuple):
+    """response_ms: how long it takes to answer a probe; 0 for a relay, which reports by itself."""
+
+    name: str
+    owner: Owner
+    group: str
+    weight: int = 1
+    response_ms: int = 0
+
+    @property
+    def id(self) -> str:
+        """The id that `fleet apply` derives from the name."""
+        return _id_of(self.name)
+
+
+OWNERS = ANN, BOB, CARLA, DAAN, ELIF, LIBRARY = (
+    Owner("Ann Meyer", "ann@example.org", "DE02120300000000202051"),
+    Owner("Bob Novak", "bob@example.org", "AT611904300234573201"),
+    Owner("Carla Rossi", "carla@example.org", "IT60X0542811101000000123456"),
+    Owner("Daan Visser", "daan@example.org", "NL91ABNA0417164300"),
+    Owner("Elif Kaya", "elif@example.org", "BE68539007547034"),
+    Owner("Alder Library", "library@example.org", "FR1420041010050500013M02606"),
+)
+DISPUTED = Service("Town Hall gateway", ANN, "Backbone", 4, 12)
+BAD_LINK = Service("Water Tower gateway", BOB, "Backbone", 6, 18)  # node 2 cannot reach it
+DOWN = Service("Boathouse hotspot", DAAN, "Hotspots", 1, 41)
+AWAY = Service("Photo archive", LIBRARY, "Hosting", 2, 35)
+PROBED = (
+    DISPUTED,
+    BAD_LINK,
+    Service("Fire Station gateway", CARLA, "Backbone", 3, 15),
+    Service("Market Square hotspot", ANN, "Hotspots", 2, 24),
+    Service("Sports Ground hotspot", ELIF, "Hotspots", 1, 38),
+    DOWN,
+    Service("Community chat", ELIF, "Hosting", 3, 28),
+    AWAY,
+)
+_PLACES = (
+    *("Mill Lane", "Church Hill", "Orchard Road", "Old Bridge", "Station Road", "Birch Farm"),
+    *("School Street", "Ferry Lane", "North Ridge", "Meadow View", "Quarry Road", "Willow Court"),
+)
+
+
+def relays(count: int) -> list[Service]:
+    """Return the services that report by themselves."""
+    names = (f"{_PLACES[n]} relay" if n < len(_PLACES) else f"Relay {n + 1}" for n in range(count))
+    return [Service(name, OWNERS[n % len(OWNERS)], "Relays") for n, name in enumerate(names)]
+
+
+def is_unreachable(service: Service, node: int, nodes: int) -> bool:
+    """Whether this node's link to the service is broken. It takes three nodes to outvote one."""
+    return service == BAD_LINK and node == 2 and nodes >= 3
+
+
+def fleet_file(services: Sequence[Service], address: tuple[str, int]) -> bytes:
+    """Return the services as CSV for `fleet apply`. address: of the demo's web server."""
+    site = f"http://{address[0]}:{address[1]}"
+    rows = (
+        (each.name, f"{site}/{each.id}" if each.response_ms else "", *each.owner, each.group, each.weight)
+        for each in services
+    )
+    return "".join(to_csv(("name", "url", "owner", "email", "account", "group", "weight"), rows)).encode()
 
 
 class Flaky(Follower):
-    """Misses so many of ten turns, in a row. shift: when it begins with that."""
+    """Misses the first `missed` of `every` turns."""
 
-    def __init__(self, name: str, version: str, missed: int, shift: int) -> None:
+    def __init__(self, name: str, version: str, missed: int, every: int) -> None:
         super().__init__(name, version)
-        self._missed, self._shift = missed, shift
+        self._missed, self._every = missed, every
 
     def answers(self, interval: int) -> list[Command]:
-        """Nothing, if it misses this turn."""
-        return [] if (interval + self._shift) % 10 < self._missed else super().answers(interval)
+        """Return nothing in a turn that it misses."""
+        return [] if interval % self._every < self._missed else super().answers(interval)
 
 
-class Spammer(Follower):
-    """Answers its turns. In one of ten it also sends so many answers out of turn that it is banned."""
-
-    def __init__(self, name: str, version: str, burst: int, shift: int) -> None:
-        super().__init__(name, version)
-        self._burst, self._shift = burst, shift
-
-    def answers(self, interval: int) -> list[Command]:
-        """Its answer, and in one of ten turns the others behind it."""
-        burst = self._burst if (interval + self._shift) % 10 == 0 else 0
-        return super().answers(interval) + [self.report(interval + 1000 + n) for n in range(burst)]
-
-
-def fleet(count: int, version: str, max_spam: int) -> list[Follower]:
-    """count followers: from four on one is outdated, 5 in 12 are flaky, 2 in 12 spammers, the rest reliable.
-
-    Of two, one is flaky; of three, one is a spammer as well. version, max_spam: those of the cluster's rules.
-    """
-    outdated = 1 if count >= 4 else 0
-    flaky = max(1, count * 5 // 12) if count >= 2 else 0
-    spammers = max(1, count // 6) if count >= 3 else 0
-    reliable = count - outdated - flaky - spammers
-    digits = max(2, len(str(count)))
+def followers_of(services: Sequence[Service], version: str) -> list[Follower]:
+    """Return a follower for each relay. The second one drops out now and then."""
     return [
-        *(Follower(f"reliable-{n:0{digits}}", version) for n in range(1, reliable + 1)),
-        *(Flaky(f"flaky-{n:0{digits}}", version, MISSED[(n - 1) % 5], 3 * n) for n in range(1, flaky + 1)),
-        *(Spammer(f"spammer-{n:0{digits}}", version, max_spam, 5 * n) for n in range(1, spammers + 1)),
-        *(Follower(f"outdated-{n:0{digits}}", f"{version}-old") for n in range(1, outdated + 1)),
+        Flaky(each.id, version, missed=2, every=300) if n == 1 else Follower(each.id, version)
+        for n, each in enumerate(services)
     ]

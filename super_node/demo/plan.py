@@ -13,17 +13,10 @@ from super_node.runtime.sockets import try_port
 from super_node.settings import DEMO_CLUSTER, Member, Settings
 
 MARKER = ".super-node-demo"  # stands in a directory that the demo made, and may empty
-# Small enough that somebody is banned, and comes back, while one watches. The flaky followers and the
-# failing services alone excuse nobody.
-QUICK_RULES = {
-    "interval_ms": 2000,
-    "ban_threshold": 4,
-    "ban_cooldown_s": 30,
-    "max_spam": 5,
-    "excuse_above_percent": 50,
-    "away_notice_s": 0,
-}
-PAY_PLAN = {"period": "day", "currency": "EUR", "pool": "150", "min_measured_percent": 10}
+QUICK_RULES = {"interval_ms": 2000, "away_notice_s": 0}
+PAY_PLAN = {"currency": "EUR", "pool": "900", "steps": {"90": "0.5", "97": "0.75", "99": "1"}}
+PAYER = {"payer_name": "Alder Valley Network", "payer_iban": "DE89370400440532013000"}
+WEB = {"title": "Alder Valley Network", "contact": "operator@example.org", "public": True}
 
 
 class DemoError(Exception):
@@ -55,8 +48,9 @@ def plan_settings(
     """The content of the demo's config.yaml: `base` with the demo's nodes, files and quick rules. The
     nodes may test services on this machine.
 
-    A rule given in the environment stays, and so does a pay plan. `security` is that of another cluster: it
-    is left out. So is database.uri: it may hold a password, and the nodes get it in their environment.
+    A rule or web.url given in the environment stays, and so does a pay plan. `security`, `web` and the payer
+    are those of another cluster, and are left out. So is database.uri: it may hold a password, and the nodes
+    get it in their environment.
     """
     tree: dict[str, Any] = msgspec.to_builtins(base)
     tree["cluster"] = {"name": DEMO_CLUSTER, "nodes": [msgspec.to_builtins(member) for member in members]}
@@ -65,6 +59,8 @@ def plan_settings(
     for key, value in QUICK_RULES.items():
         if f"SUPER_NODE_REWARDS__{key.upper()}" not in environ:
             tree["rewards"][key] = value
+    tree["web"] = WEB | {"url": base.web.url if "SUPER_NODE_WEB__URL" in environ else None}
+    tree["payouts"] = {key: it for key, it in tree["payouts"].items() if not key.startswith("payer_")} | PAYER
     if base.payouts.currency is None:
         tree["payouts"] |= PAY_PLAN
     del tree["database"]["uri"], tree["security"]

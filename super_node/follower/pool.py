@@ -139,7 +139,6 @@ class FollowerPool:
         self._node_count = len(set(nodes))
         self._refused_by: set[Address] = set()  # since it last got in
         self._stopping = threading.Event()
-        self._silent_until = 0.0  # time.monotonic()
         self._time_of_day = time_of_day
         self._ahead_s = time_of_day() - time.monotonic()
         self._thread = threading.Thread(target=self._run, name="followers", daemon=True)
@@ -153,10 +152,6 @@ class FollowerPool:
         self._stopping.set()
         if wait and self._thread.is_alive():
             self._thread.join()
-
-    def fall_silent(self, seconds: float) -> None:
-        """Has nobody say anything for so long, as if the network was gone. Any thread."""
-        self._silent_until = time.monotonic() + seconds
 
     @property
     def refused(self) -> bool:
@@ -202,10 +197,7 @@ class FollowerPool:
         log.info("connected to node %s:%d", *link.address)
         while not self._stopping.is_set() and not self.refused:
             now = time.monotonic()
-            silent = now < self._silent_until
-            if silent:
-                self._stopping.wait(self._silent_until - now)
-            if self._machine_slept() or silent:
+            if self._machine_slept():
                 for each in self.followers:
                     each.forget_turn()
             awake = [each for each in self.followers if each.wakes_at <= now and not each.refused]

@@ -15,10 +15,10 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
-from decimal import Decimal
 from pathlib import Path
 from typing import Any
-from urllib.request import urlopen
+from urllib.parse import urlencode, urljoin
+from urllib.request import HTTPCookieProcessor, OpenerDirector, build_opener
 
 import pytest
 import redis
@@ -76,6 +76,9 @@ class RunningDemo:
         assert found, f"no line {title!r} in the output:\n{self.output()}"
         return shlex.split(found[1], comments=True)
 
+    def links(self) -> list[str]:
+        return re.findall(r"http\S+/login/\S+", self.output())
+
     def ask(self, *words: str) -> Any:
         """The answer of the first node that gives one."""
         problem: Exception | None = None
@@ -126,7 +129,7 @@ def started(directory: Path, *options: str) -> Iterator[RunningDemo]:
     running = RunningDemo(directory, *options)
     try:
         eventually(
-            lambda: "Ctrl-C" in running.output() or running.process.poll() is not None,
+            lambda: "login-link" in running.output() or running.process.poll() is not None,
             "the lines that say where to look",
             100,
         )
@@ -147,72 +150,42 @@ def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningDemo]:
         yield running
 
 
-def test_balances_grow_and_shrink(demo: RunningDemo) -> None:
-    expected = {"node-1", "node-2", "node-3", "flaky-01", "reliable-01", "spammer-01"}
-    eventually(lambda: expected <= demo.balances().keys(), "members and followers in REWARD TOP", 30)
+def test_points_grow_and_shrink(demo: RunningDemo) -> None:
     before = demo.balances()
 
     def moved() -> bool:
-        now = demo.balances()
-        changes = {name: now[name] - before[name] for name in before}
-        return any(change >= 20 for change in changes.values()) and any(c < 0 for c in changes.values())
+        changes = {name: points - before[name] for name, points in demo.balances().items()}
+        return changes.pop("boathouse-hotspot") < 0 == changes.pop("photo-archive") < min(changes.values())
 
-    eventually(moved, "balances that grew and balances that shrank", 30)
-    assert {name for name in demo.balances() if name.startswith("reliable")} == {
-        f"reliable-{number:02}" for number in range(1, 5)
-    }
-
-
-def test_somebody_is_banned_and_the_wrong_version_refused(demo: RunningDemo) -> None:
-    eventually(lambda: re.search(r"banned flaky-01 until \S+ misses", demo.output()), "a ban for misses", 30)
-    eventually(lambda: re.search(r"banned spammer-\d+ until \S+ spam", demo.output()), "a ban for spam", 30)
-    followers_log = demo.directory / "demo" / "logs" / "followers.log"
-    eventually(lambda: "outdated-01: not admitted: VERSION" in followers_log.read_text(), "the refusal", 30)
-    with pytest.raises(redis.ResponseError, match=r"^NOFOLLOWER"):
-        demo.info("outdated-01")
-    assert all(demo.info(f"reliable-{number:02}")["state"] == "active" for number in range(1, 5))
-
-
-def test_it_shows_the_rules_at_work(demo: RunningDemo) -> None:
-    for told in (
-        r"warned \S+: misses \d of 4",
-        r"excused interval \d+: \d+ of \d+ missed it",
-        r"adjusted flaky-01 by 25: its switch was down",
-        r"(payout \S+: [1-9]\d* points to \d+ followers)\n(.*\n)*.*\1",  # twice the same
-    ):
-        eventually(lambda told=told: re.search(told, demo.output()), told, 60)
-    assert not re.search(r"warned \S+: banned", demo.output())  # which "banned …" has told already
+    eventually(moved, "points for all but the services that are down or in maintenance", 30)
 
 
 def test_web_services_are_judged_by_the_majority(demo: RunningDemo) -> None:
-    eventually(lambda: "/f/mine" in demo.output(), "the lines about the services", 30)
-    for name, told in {
-        "web-healthy": r"paid \+30 \(.*200 in",
-        "web-bad-link": r"paid \+10 \(.*200 in",
-        "web-one-place": r"missed -5 \(.*2 and 3: connection closed without an HTTP response",
-        "web-slow": r"missed -5 \(.*(too slowly|but no answer)",
-        "web-broken": r"missed -5 \(.*wrong status 500",
-        "web-away": r"excused \(maintenance: a new disk",
-    }.items():
-        shown = re.compile(rf"{name}(\n +| now: ){told}")
-        eventually(lambda shown=shown: shown.search(demo.output()), shown.pattern, 40)
-        link = demo.line(name)[-1]
-        with urlopen(link, timeout=10) as page:
-            assert link.endswith(f"/f/{name}") and page.status == 200
+    for told in (
+        r"Water Tower gateway: up, \+60 points \(.*200 in",
+        r"Boathouse hotspot: missed, -5 points \(.*wrong status 503",
+        r"Photo archive: excused \(maintenance: moving to larger disks",
+    ):
+        eventually(lambda told=told: re.search(told, demo.output()), told, 40)
     why = "node 2: connection closed without an HTTP response; 1 and 3: 200 in"
-    eventually(lambda: demo.info("web-bad-link")["why"].startswith(why), "one node outvoted", 30)
-    eventually(lambda: "banned web-broken" in demo.output(), "the ban of a service", 30)
-    away = demo.info("web-away")
-    assert (away["earned"], away["state"]) == (0, "active")
+    eventually(lambda: demo.info("water-tower-gateway")["why"].startswith(why), "one node outvoted", 30)
 
 
-def test_it_shows_each_owner_with_its_pay_so_far(demo: RunningDemo) -> None:
-    eventually(lambda: "/o/carla-rossi" in demo.output(), "the pay so far", 30)
-    owners = re.findall(r"(\w+ \w+) +([0-9.]+) EUR +(http\S+)", demo.output())
-    assert [name for name, _, _ in owners] == ["Ann Meyer", "Bob Novak", "Carla Rossi"]
-    assert 0 < sum(Decimal(amount) for _, amount, _ in owners) <= 150
-    with urlopen(owners[0][2], timeout=10) as page:
-        assert page.status == 200
+def test_each_link_logs_its_role_in(demo: RunningDemo) -> None:
+    for link, (path, text) in zip(
+        demo.links(),
+        [("/people", "Bob Novak"), ("/payouts", "Review"), ("/requests", "Outage of Town Hall gateway")],
+        strict=True,
+    ):
+        browser = build_opener(HTTPCookieProcessor())
+
+        def read(url: str, form: bytes | None = None, browser: OpenerDirector = browser) -> str:
+            with browser.open(url, form, timeout=30) as page:
+                return str(page.read().decode())
+
+        read(link, urlencode(re.findall(r'name="(\w+)"[^>]* value="(.*?)"', read(link))).encode())
+        page = read(urljoin(link, path))
+        assert text in page and "Log out" in page
 
 
 def test_mongosh_shows_the_same(demo: RunningDemo, require_tool: Callable[[str], str]) -> None:
@@ -244,11 +217,11 @@ def test_mongosh_shows_the_same(demo: RunningDemo, require_tool: Callable[[str],
     eventually(lambda: rewards().keys() == demo.balances().keys(), "the same followers in mongosh", 30)
     for each in rewards().values():
         assert each["amount"] == each["earned"] - each["penalties"] - each["claimed"] + each["adjusted"]
-    intervals = evaluate("db.intervals.find({node: 'reliable-01'}).sort({interval: 1}).toArray()")
+    intervals = evaluate("db.intervals.find({node: 'mill-lane-relay'}).sort({interval: 1}).toArray()")
     assert len(intervals) >= 2
     assert {"hit"} <= {each["outcome"] for each in intervals}
     for each in intervals:
-        assert each["_id"] == {"interval": each["interval"], "node": "reliable-01"}
+        assert each["_id"] == {"interval": each["interval"], "node": "mill-lane-relay"}
 
 
 def test_status_as_the_demo_tells_to_ask_for_it(demo: RunningDemo) -> None:
@@ -264,8 +237,8 @@ def test_status_as_the_demo_tells_to_ask_for_it(demo: RunningDemo) -> None:
 def test_it_goes_on_when_the_leader_is_killed(demo: RunningDemo) -> None:
     leader = int(demo.ask("RAFT", "LEADER")[0])
     [pid] = [pid for pid, command in demo.processes().items() if f"super_node.py --id {leader} " in command]
-    eventually(lambda: "reliable-01" in demo.balances(), "a follower that has joined", 30)
-    before = demo.info("reliable-01")["earned"]
+    eventually(lambda: "mill-lane-relay" in demo.balances(), "a follower that has joined", 30)
+    before = demo.info("mill-lane-relay")["earned"]
     told = len(demo.output())
     os.kill(pid, signal.SIGKILL)
     eventually(
@@ -274,9 +247,9 @@ def test_it_goes_on_when_the_leader_is_killed(demo: RunningDemo) -> None:
 
     next_leader = re.compile(r"node \d is the leader, term")
     eventually(lambda: next_leader.search(demo.output(), told), "the next leader in the demo's output", 20)
-    eventually(lambda: demo.info("reliable-01")["earned"] >= before + 20, "further rewards", 20)
-    before = demo.info("web-healthy")["earned"]
-    eventually(lambda: demo.info("web-healthy")["earned"] > before, "a service that two nodes pay", 20)
+    eventually(lambda: demo.info("mill-lane-relay")["earned"] >= before + 20, "further rewards", 20)
+    before = demo.info("town-hall-gateway")["earned"]
+    eventually(lambda: demo.info("town-hall-gateway")["earned"] > before, "a service that two nodes pay", 20)
     assert demo.process.poll() is None
 
     (advice,) = re.findall(r"to start it again: (.*)", demo.output())
@@ -299,22 +272,32 @@ def test_a_secure_demo_in_a_terminal(
             done = subprocess.run(demo.line(title), cwd=ROOT, capture_output=True, text=True, timeout=30)
             return done.stdout + done.stderr
 
-        eventually(lambda: "reliable-01" in type_in("balances"), "the balances, for an admin", 30)
+        eventually(lambda: "mill-lane-relay" in type_in("points"), "the balances, for an admin", 30)
         eventually(lambda: "misses_in_row" in type_in("one follower"), "a follower that sees itself", 30)
         assert "NOPERM" in type_in("not allowed")
         assert "leader: node" in type_in("status")
-        eventually(lambda: "/f/mine" in demo.output(), "the lines about the services", 30)
-        offered = re.search(r"echo mine.*\n.* fleet apply .*", demo.output())
-        assert offered
-        script = offered[0].replace(":8000/", f":{demo.ports + 200}/")
-        subprocess.run(["sh", "-ec", script], cwd=ROOT, check=True, timeout=30)
-        eventually(lambda: re.search(r"mine\n[1-9]", type_in("balances")), "points for one's own service", 30)
-        below = re.compile(rf"warned .*https://127.0.0.1:{demo.ports + 201}/", re.DOTALL)
+        assert [link[:6] for link in demo.links()] == ["https:"] * 3
+        with (tmp_path / "demo" / "fleet.csv").open("a") as file:
+            file.write(f"mine,http://127.0.0.1:{demo.ports + 200}/\n")
+        assert "mine" in type_in("the fleet")
+        eventually(lambda: re.search(r"mine\n[1-9]", type_in("points")), "points for one's own service", 30)
+        below = re.compile(rf"Boathouse hotspot: .*https://127.0.0.1:{demo.ports + 201}/", re.DOTALL)
         eventually(lambda: below.search(demo.output()), "the dashboard's address below the news", 30)
+
+
+def test_a_kept_demo_has_its_changes_and_new_links(tmp_path: Path) -> None:
+    with started(tmp_path, "--keep", "--followers", "0") as demo:  # with nothing to keep yet
+        links = demo.links()
+        demo.ask("REQUEST", "ACCEPT", "town-hall-mast", "our fault")
+        demo.ask("LOGIN", "REVOKE", "treasurer")
+    with started(tmp_path, "--keep", "--followers", "0") as demo:
+        assert json.loads(demo.ask("REQUEST", "LIST", "0", "OPEN"))["requests"] == []
+        assert len({*links, *demo.links()}) == 5
+        assert "no link: the access of treasurer was revoked" in demo.output()
 
 
 def test_news_tell_the_time_of_day() -> None:
     shown = readable_news("banned flaky-01 until 1795314567167 misses")
     assert shown.startswith("banned flaky-01 until ")
     assert "1795314567167" not in shown
-    assert readable_news("joined reliable-01") == "joined reliable-01"
+    assert readable_news("joined mill-lane-relay") == "joined mill-lane-relay"

@@ -33,13 +33,20 @@ def test_many_nodes_have_no_port_in_common() -> None:
 
 def test_the_demo_settings_are_valid_and_hold_no_uri(tmp_path: Path) -> None:
     base = settings_from({"database": {"uri": "mongodb://u:hunter2@h"}, "rewards": {"reward": 7}})
-    tree = plan_settings(base, plan_members(5, 9000), tmp_path, {"SUPER_NODE_REWARDS__MAX_SPAM": "10"})
+    tree = plan_settings(base, plan_members(5, 9000), tmp_path, {"SUPER_NODE_REWARDS__INTERVAL_MS": "60000"})
     settings = settings_from(tree)
     assert "hunter2" not in str(tree)
     assert len(settings.cluster.nodes) == 5
     assert settings.storage.data_dir == str(tmp_path / "nodes")
-    assert (settings.rewards.reward, settings.rewards.ban_threshold, settings.rewards.max_spam) == (7, 4, 10)
+    assert (settings.rewards.reward, settings.rewards.interval_ms) == (7, 60_000)
     assert list(settings.checks.networks) == ["public", "127.0.0.1"]
+
+
+def test_the_address_and_the_bank_account_of_a_real_cluster_stay_out(tmp_path: Path) -> None:
+    payer = {"payer_iban": "NL91ABNA0417164300", "payer_bic": "ABNANL2A"}
+    base = settings_from({"web": {"url": "https://fleet.example.org"}, "payouts": payer})
+    tree = plan_settings(base, plan_members(3, 9000), tmp_path, {})
+    assert "ABNA" not in str(tree) and settings_from(tree).web.url is None
 
 
 def test_children_take_their_settings_from_the_file() -> None:

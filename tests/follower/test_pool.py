@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from super_node.demo.fleet import Flaky, Spammer
+from super_node.demo.fleet import Flaky
 from super_node.follower.access_file import Access, to_text
 from super_node.follower.pool import LISTEN_S, Follower, FollowerPool, readable_outcome
 from super_node.security.authority import make_ca
@@ -257,11 +257,17 @@ def test_leaves_at_the_end_if_asked_to(cluster: FakeCluster, start: Start) -> No
     assert cluster.left == ["a"]
 
 
+class Spammer(Follower):
+    def answers(self, interval: int) -> list[list[str]]:
+        strays = range(1001, 1006) if interval == 10 else ()
+        return [self.report(each) for each in (interval, *strays)]
+
+
 def test_the_flaky_miss_turns_and_the_spammers_answer_out_of_turn(cluster: FakeCluster, start: Start) -> None:
     start(
         Follower("good"),
-        Flaky("flaky", "1.0", missed=3, shift=0),
-        Spammer("spammer", "1.0", burst=5, shift=0),
+        Flaky("flaky", "1.0", missed=3, every=10),
+        Spammer("spammer", "1.0"),
     )
     for _ in range(10):
         number = cluster.open()

@@ -1,0 +1,41 @@
+"""The demo's login links, one for each role."""
+
+from __future__ import annotations
+
+from super_node.demo.fleet import DISPUTED
+from super_node.ledger.enrollment.logins import OPERATOR, OWNER, TREASURER
+from super_node.machine.logins import LONGEST_LINK_S
+from super_node.operations import people
+from super_node.runtime.asking import Asker, ClusterError
+
+_TASKS = {
+    OPERATOR: "decide the dispute, edit the fleet, invite people",
+    TREASURER: "review the closed period, download its SEPA file",
+    OWNER: f"see the services, the pay and the dispute of {DISPUTED.owner.name}",
+}
+
+
+def login_lines(cluster: Asker, site: str, command: str) -> list[str]:
+    """Create the users that are missing, and return the text with their links.
+
+    command: `login-link` as the user would type it. A link has its own line, which makes it easy to copy."""
+    lines = [f"Log in. Each link works once, within {LONGEST_LINK_S // 3600} hours.", ""]
+    for role, task in _TASKS.items():
+        lines += [f"  As the {role}: {task}", f"    {_link(cluster, site, role)}"]
+    return [
+        *lines,
+        "",
+        "A browser holds one login at a time: open a second role in a private window.",
+        f"For a new link (also with {TREASURER}, or --owner {DISPUTED.owner.id}):",
+        f"    {command} {OPERATOR}",
+    ]
+
+
+def _link(cluster: Asker, site: str, role: str) -> str:
+    try:
+        user = people.add_owner(cluster, DISPUTED.owner.id) if role == OWNER else role
+        if role != OWNER:
+            people.add_staff(cluster, user, role)
+        return people.make_link(cluster, site, user, LONGEST_LINK_S)
+    except ClusterError as error:  # in kept data, the user may be revoked
+        return f"no link: {error}"

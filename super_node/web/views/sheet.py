@@ -102,7 +102,9 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
         plan = applied or _run(plan_sheet, form, sheet)
         free_in_steps(sheet.entries)
         if applied:
-            return done(f"The sheet is applied: {summary(applied, prune=prune)}.", url_for("sheet.upload"))
+            message = f"The sheet is applied: {summary(applied, prune=prune)}."
+            free_in_steps(applied.changes)
+            return done(message, url_for("sheet.upload"))
     if action == "download":
         return download("changes.csv", review_file(plan, prune=prune), CSV)
     if plan.errors:

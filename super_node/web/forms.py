@@ -5,8 +5,9 @@ from __future__ import annotations
 import base64
 import io
 import re
+import zlib
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import wtforms
@@ -98,17 +99,20 @@ class CarriedFile(wtforms.HiddenField):
     """Takes an upload from its preview to its confirmation, which may reach another node."""
 
     def put(self, name: str, content: bytes) -> None:
-        """Carry this file."""
+        """Carry this file, compressed: each copy of a large page holds the interpreter."""
+        content = zlib.compress(content, 1)
         pieces = [content[at : at + _PIECE] for at in range(0, len(content) + 1, _PIECE)]
         self.data = ".".join(base64.urlsafe_b64encode(each).decode() for each in (name.encode(), *pieces))
 
     def get(self) -> tuple[str, bytes]:
         """Return the file's name and content. Raises RefusedError."""
-        try:
+        with suppress(ValueError, zlib.error):
             name, first, *rest = map(base64.urlsafe_b64decode, (self.data or "").split("."))
-            return name.decode(), b"".join([first, *rest])
-        except ValueError:
-            raise RefusedError("ERR the file is missing: upload it again") from None
+            unpacker = zlib.decompressobj()
+            content = unpacker.decompress(b"".join([first, *rest]), MAX_FILE_BYTES + 1)
+            if unpacker.eof and len(content) <= MAX_FILE_BYTES:
+                return name.decode(), content
+        raise RefusedError("ERR the file is missing: upload it again")
 
 
 def uploaded(field: wtforms.Field) -> tuple[str, bytes]:

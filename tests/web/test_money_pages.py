@@ -8,6 +8,7 @@ import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import openpyxl
 import pytest
@@ -337,6 +338,8 @@ def test_a_reply_reads_no_file_and_applies_only_as_previewed(
         refused = tess.send("/payouts/bank", "Show", file=("reply.xml", content))
         assert refused.invalid == ["file"] and "hunter2" not in refused.text
     stale = tess.send("/payouts/bank", "Show", file=reply(club))
+    with mock.patch("super_node.web.forms.MAX_FILE_BYTES", 100):  # the carried file unpacks to more
+        assert tess.send(stale, "Record").invalid == ["file"]
     club.ok("MONEY", "RETURN", read_payments(club)[0].id, "by hand")
     assert (tess.send(stale, "Record").code, club.states()) == (422, ["returned", "exported"])
 

@@ -36,6 +36,8 @@ class _Owners(asking.Paged):
 
 
 class AccountForm(Form):
+    """Proposes an account."""
+
     account = wtforms.StringField(
         "New account",
         description="An IBAN, an Ethereum address, or the email address of a PayPal account.",

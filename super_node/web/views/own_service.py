@@ -32,6 +32,8 @@ pages = Routes("own_service")
 
 
 class MaintenanceForm(Form):
+    """Announces a window."""
+
     begin = wtforms.DateTimeLocalField("Start", [Optional()])
     minutes = wtforms.IntegerField(
         "Duration in minutes", [InputRequired(), NumberRange(1, YEAR_S // 60)], default=60
@@ -40,12 +42,16 @@ class MaintenanceForm(Form):
 
 
 class DisputeForm(Form):
+    """Disputes one outage."""
+
     begins_at = wtforms.IntegerField(validators=[InputRequired()], widget=HiddenInput())
     until = wtforms.IntegerField(validators=[InputRequired()], widget=HiddenInput())
     note = wtforms.TextAreaField("Why should this not count?", **one_line(MAX_NOTE_BYTES, required=True))
 
 
 class UrlForm(Form):
+    """Proposes a URL."""
+
     url = wtforms.StringField(
         "New URL", description="Such as https://example.org/health.", **one_line(MAX_URL_BYTES, required=True)
     )

@@ -30,6 +30,8 @@ pages = Routes("requests")
 
 
 class Decision(Form):
+    """Accepts or rejects a request."""
+
     reason = wtforms.TextAreaField(
         "Reason", description="The owner reads it. A rejection requires one.", **one_line(MAX_REASON_BYTES)
     )

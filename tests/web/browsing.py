@@ -6,7 +6,7 @@ import http.client
 import io
 import ssl
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from functools import partial
 from html.parser import HTMLParser
@@ -103,6 +103,15 @@ class Visitor:
             else http.client.HTTPConnection
         )
         self.cookies: dict[str, str] = {}
+        self._kept: http.client.HTTPConnection | None = None
+
+    def _connection(self) -> http.client.HTTPConnection:
+        return self._connect("127.0.0.1", self.port, timeout=60)
+
+    def keep_alive(self) -> http.client.HTTPConnection:
+        """Use one connection from now on, which saves the TLS handshakes. The caller closes it."""
+        self._kept = self._connection()
+        return self._kept
 
     def request(self, method: str, url: str, values: dict[str, Any] | None = None) -> Document:
         """Send one request. A file is (name, content), and None leaves a field out."""
@@ -114,7 +123,7 @@ class Visitor:
             }
             boundary, body = encode_multipart({k: v for k, v in values.items() if v is not None} | files)
             headers["Content-Type"] = f"multipart/form-data; boundary={boundary}"
-        with closing(self._connect("127.0.0.1", self.port, timeout=60)) as connection:
+        with nullcontext(self._kept) if self._kept else closing(self._connection()) as connection:
             connection.request(method, url, body, headers)
             page = Document(url, connection.getresponse())
         for line in page.headers.get_all("Set-Cookie", ()):

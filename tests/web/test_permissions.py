@@ -88,8 +88,9 @@ def logged_in(net: Network, who: str) -> tuple[Visitor, dict[str, str]]:
 
 
 @pytest.mark.parametrize("who", ["nobody", "bob", "viewer", "treasurer", "ann", "operator"])
-def test_every_route_admits_only_its_roles(net: Network, who: str) -> None:
+def test_every_route_admits_only_its_roles(net: Network, who: str, request: pytest.FixtureRequest) -> None:
     (visitor, token), wrong = logged_in(net, who), []
+    request.addfinalizer(visitor.keep_alive().close)
     audited = net.cluster.ask("FLEET", "AUDIT")
     for method, url, endpoint in sorted(requests(), key=lambda each: each[1] == "/logout"):
         is_admitted = endpoint is not None and who in admitted(endpoint)

@@ -17,6 +17,7 @@ from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.check_types import MOST_WORDS_8, Check, parse_check, parse_check_8
 from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
+from super_node.security.users import checked_rule
 
 _NOT_UPGRADED = Error(
     "ERR this URL or option requires release 0.9.0 on every node: upgrade the nodes that run an older release"
@@ -112,6 +113,11 @@ def _login(connection: Connection, words: Words) -> Error | None:
         return Error(f"ERR the user {words[2].decode()} already exists in the users file")
     if any(rule.startswith((b">", b"<")) for rule in words[5:]):  # it must not reach the log
         return Error("ERR LOGIN ADD takes no password: use ACL SETUSER")
+    try:
+        for rule in filter(None, words[5:]):
+            checked_rule(rule.decode("utf-8", "surrogateescape"))
+    except ValueError as problem:
+        return Error(f"ERR invalid rule: {problem}")
     return None
 
 

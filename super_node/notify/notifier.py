@@ -461,7 +461,7 @@ class Notifier:
                 done = partial(self._events_sent, address, events[-1].serial)
                 if events[0].kind not in OF_LOGIN:
                     message = messages.of_events(self._name, self.site, events, self.network)
-                elif found := logins.with_links(self._marks, self._name, self.site, events, self.network):
+                elif found := self._with_links(events):
                     message = found
                 else:
                     done()
@@ -473,6 +473,13 @@ class Notifier:
             else:
                 continue
             self._begin(address, queue.whose, message, done)
+
+    def _with_links(self, events: list[Event]) -> Message | None:
+        try:
+            return logins.with_links(self._marks, self._name, self.site, events, self.network)
+        except NoPermissionError:
+            self._say("a login link was not mailed: add +notice|link to this user's rules")
+            return None
 
     def _collect(self) -> None:
         for address, sending in [*self._sending.items()]:

@@ -72,6 +72,12 @@ MAX_FILE_BYTES = 256 * 1024 * 1024  # about a million users
 MAX_LINE = 1024 * 1024  # characters
 _MOST_PROBLEMS = 50  # that are told of one file
 _WORK_S, _PAUSE_S = 0.0005, 0.0001
+# Commands that can do the work of others. A category grants one only if the user may also run those.
+_AMOUNTS_TO = {
+    b"NOTICE LINK": (b"ACL SETUSER",),
+    b"REQUEST ACCEPT": (b"OWNER SET", b"FOLLOWER SET", b"FLEET EXCUSE"),
+    b"FLEET TESTALL": (b"FLEET TEST",),
+}
 
 
 class UsersError(ValueError):
@@ -301,11 +307,11 @@ def _may_say(rules: Sequence[str], each: Command) -> bool:
     belongs_to = {f"@{category}" for category in _categories(each)}
     for rule in reversed(rules):
         gives, what = rule[0] == "+", rule[1:]
-        if what in (name, "@all") or (what and what == each.granted_with):
+        if what == name or (what and what == each.granted_with):
             return gives
         for_admins = gives and each.admin and what not in ("@admin", "@dangerous")
-        if (what == container or what in belongs_to) and not for_admins:
-            return gives
+        if what == "@all" or ((what == container or what in belongs_to) and not for_admins):
+            return gives and all(_may_say(rules, COMMANDS[it]) for it in _AMOUNTS_TO.get(each.name, ()))
     return False
 
 

@@ -11,6 +11,7 @@ from typing import IO, Any
 from urllib.parse import urlencode
 
 import flask
+import h11
 from flask import Flask, Response, request, url_for
 from werkzeug.exceptions import HTTPException, MethodNotAllowed
 
@@ -26,6 +27,7 @@ from super_node.web.jobs import DETACH_S, Job
 from super_node.web.pages import (
     HTML,
     INTERNAL_ERROR,
+    MAX_BODY_BYTES,
     MAX_UPLOAD_BYTES,
     POLICY,
     TEXT,
@@ -40,7 +42,9 @@ from super_node.web.views import ROUTES
 from super_node.web.visit import ENVIRON_KEY, Visit, visit
 from super_node.web.wsgi import HttpRequest, Rest, Segment, decoded_path, environ_of
 
-MOST_REQUESTS = 128  # that are running or waiting
+# Requests that are running or waiting. Those of monitors and those that hold a file are counted separately.
+MOST_REQUESTS, MOST_UPLOADED = 128, 4
+_OF_MONITORS = ("/metrics", "/status")
 _INSTANT = ("/health/", "/static/")  # these never wait, and must be answered however busy the node is
 _UNKNOWN = "monitoring.unknown"
 
@@ -120,22 +124,32 @@ class Application:
 
     def __init__(self, site: Site) -> None:
         self._site, self._app = site, flask_app()
-        self._places = threading.Semaphore(MOST_REQUESTS)
+        self._pages, self._monitors = threading.Semaphore(MOST_REQUESTS), threading.Semaphore(MOST_REQUESTS)
+        self._uploads = threading.Semaphore(MOST_UPLOADED)
 
     def begin(self, http: HttpRequest) -> Page | Later:
         """Answer a request on a thread of its own. This call does not wait."""
-        job = Job()
-        if self._path_of(http).startswith(_INSTANT):
+        job, path = Job(), self._path_of(http)
+        if path.startswith(_INSTANT):
             return self.answer(http, job)
-        if not self._places.acquire(blocking=False):
+        is_upload = len(http.body or b"") > MAX_BODY_BYTES
+        places = self._uploads if is_upload else self._monitors if path in _OF_MONITORS else self._pages
+        if not places.acquire(blocking=False):
             return refusal(BUSY)
-        threading.Thread(target=self._run, args=(http, job), name="http-request", daemon=True).start()
+        thread = threading.Thread(
+            target=self._run, args=(http, job, places), name="http-request", daemon=True
+        )
+        try:
+            thread.start()
+        except RuntimeError:  # the system's limit of threads
+            places.release()
+            return refusal(BUSY)
         return Later(job.result, DETACH_S, partial(self._detach, job))
 
-    def _run(self, http: HttpRequest, job: Job) -> None:
+    def _run(self, http: HttpRequest, job: Job, places: threading.Semaphore) -> None:
         with self._site.lanes.shared():
             page = self.answer(http, job)
-        self._places.release()
+        places.release()
         job.result.set_result(page)
 
     def _detach(self, job: Job) -> Page | None:
@@ -151,7 +165,9 @@ class Application:
             environ = environ_of(http, self._site.root, self._path_of(http)) | {ENVIRON_KEY: its}
             with self._app.request_context(environ):
                 response = self._app.full_dispatch_request()
-                headers = (it for it in response.headers if it[0] not in ("Content-Type", "Content-Length"))
+                headers = [it for it in response.headers if it[0] not in ("Content-Type", "Content-Length")]
+                # An invalid header must raise here, because on the HTTP thread it would stop the node.
+                h11.Response(status_code=200, headers=[*response.headers])
                 return Page(response.status_code, response.content_type, response.get_data(), tuple(headers))
         except Exception:
             log.exception("a page cannot be served")

@@ -42,7 +42,7 @@ def admit(route: Route, arguments: Mapping[str, Any]) -> None:
         return
     if not site.users.digest and not is_ours(headers.get("host", ""), site.status(), site.settings.web.url):
         raise PageError(_NOT_OURS)
-    sessions.identify(read_only=route.dashboard)
+    sessions.identify(route)
     if not visit.is_logged_in and not route.dashboard:
         raise RefusedError(NO_AUTH)
     if denial := route.needs.denial(visit.user, arguments):

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
 from super_node.clients import acl_commands, cluster_commands  # noqa: F401  # they describe commands
-from super_node.commands import COMMANDS, Error
+from super_node.commands import COMMANDS, Error, Reach
 from super_node.machine import machine  # noqa: F401  # likewise
 from super_node.security.users import NO_AUTH, User
 
@@ -38,8 +38,12 @@ class Needs:
                 return NOT_OWN
             names = self.owner
         follower = arguments.get("follower", "").encode()
-        denials = (user.refusal(COMMANDS[each], [*each.split(), follower]) for each in map(str.encode, names))
-        return next(filter(None, denials), None)
+        for found in (COMMANDS[name.encode()] for name in names):
+            if found.reach is Reach.COMMAND and user.may_run(found):
+                continue  # the route also lists the commands that this one carries
+            if denial := user.refusal(found, [*found.name.split(), follower]):
+                return denial
+        return None
 
 
 PUBLIC = Needs()  # nobody is asked for a login

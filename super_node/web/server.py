@@ -315,11 +315,6 @@ class HttpServer:
 
     def _respond(self, fd: int, request: HttpRequest) -> Page | Later:
         client = self._clients[fd]
-        if (
-            request.body is None
-            and sum(it.exchange.is_uploading for it in self._clients.values()) >= MAX_UPLOADS
-        ):
-            return refusal("BUSY this node is receiving too many files: try again")
         if isinstance(client.sock, TlsSocket):
             named = client.sock.user(self.site.status().cluster_name)
             request = request._replace(certificate_user=named, secure=True)
@@ -457,5 +452,8 @@ class HttpServer:
     def _finish(self, client: _Client, page: Page) -> None:
         del self._waiting[client]
         self._renew_deadline(client)
+        uploading = (each.exchange.is_uploading for each in self._clients.values())
+        if page.code == HTTPStatus.CONTINUE and sum(uploading) >= MAX_UPLOADS:
+            page = refusal("BUSY this node is receiving too many files: try again")
         client.exchange.finish(page)
         self._go_on(client)

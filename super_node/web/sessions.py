@@ -24,8 +24,10 @@ from super_node.commands import RefusedError
 from super_node.runtime.asking import TRY_AGAIN, OldRulesError
 from super_node.security.rights import NAME, mark_of
 from super_node.security.users import WRONG_PASS, User, hash_of
+from super_node.status import why_no_quorum
 from super_node.web.lanes import aside
 from super_node.web.pages import PageError, refusal
+from super_node.web.routes import WHOLE_FLEET, Route
 from super_node.web.visit import ENVIRON_KEY, Visit, visit
 
 _TOKEN = re.compile(rf"({NAME.pattern}:)?[0-9a-f]{{64}}")
@@ -94,18 +96,25 @@ def ask(*command: str) -> Any:
             time.sleep(_PAUSE_S)
 
 
-def identify(*, read_only: bool) -> None:
+def identify(route: Route | None = None) -> None:
     """Set the visit's user from its session, or else from Basic authentication or a client certificate.
 
-    Raises RefusedError or PageError."""
+    A session needs a quorum. Without one, a route of the dashboard falls back on the other ways, and the
+    cluster's own state does so without waiting for an election. Raises RefusedError or PageError."""
     users, authorization = visit.site.users, visit.http.headers.get("authorization")
+    has_other = authorization or visit.http.certificate_user or "basic" in request.args
+    is_optional = (
+        route
+        and route.dashboard
+        and (has_other or not route.needs.denial(users.default, request.view_args or {}))
+    )
+    is_urgent = route and route.needs is WHOLE_FLEET and why_no_quorum(visit.site.status())
     try:
-        if user := _session_user():
+        if not (is_optional and is_urgent) and (user := _session_user()):
             visit.user, visit.is_logged_in, visit.has_session = user, True, True
             return
-    except RefusedError:  # without a quorum, the users of the file can still see the cluster's state
-        has_other = authorization or visit.http.certificate_user or "basic" in request.args
-        if not (read_only and (has_other or users.default.logged_in)):
+    except RefusedError:
+        if not is_optional:
             raise
     if authorization:
         if (user := with_password(*credentials(authorization))) is None:

@@ -14,7 +14,7 @@ from super_node.notify.addresses import Addresses
 from super_node.notify.delivery import Message, send
 from super_node.notify.marks import LEASE_S
 from super_node.operations import people
-from super_node.runtime.asking import ClusterError
+from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.security.users import hash_of
 from tests.notify.test_notifier import World
@@ -157,3 +157,17 @@ def test_a_restore_revives_neither_a_session_nor_a_revoked_owner(office: Office)
     assert office.has_session()
     backup.directory().after_restore(serial)
     assert not office.has_session() and office.ask("~USERSOF", ANN) == []
+
+
+def test_a_notifier_that_may_not_make_links_still_sends_other_mail() -> None:
+    class Restricted(Office):
+        def ask(self, *command: str) -> Any:
+            if command[:2] == ("NOTICE", "LINK"):
+                raise NoPermissionError("NOPERM")
+            return super().ask(*command)
+
+    office = Restricted()
+    office.start()
+    office.request_link()
+    office.ask("OWNER", "SET", "ann", "ACCOUNT", "pay@example.org")
+    assert not office.secrets() and office.got and "+notice|link" in "".join(office.log)

@@ -6,7 +6,9 @@ import json
 import re
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import pytest
 from msgspec.structs import replace
@@ -16,7 +18,8 @@ from super_node.operations import people
 from super_node.remote.cluster import connect
 from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.settings import LoginSettings, Settings, WebSettings
-from super_node.web import app
+from super_node.web import app, gate, server
+from super_node.web.lanes import aside
 from super_node.web.pages import MAX_BODY_BYTES
 from super_node.web.site import Site
 from super_node.web.views import login
@@ -238,3 +241,70 @@ def test_a_proxy_may_keep_or_remove_the_path_of_the_web_url(root: str) -> None:
         )
         assert {f"Path={root}", "Secure"} <= set(dict(page.headers)["Set-Cookie"].split("; "))
     assert json.loads(answer(site, "/status").body)["term"] == 7
+
+
+@pytest.mark.parametrize(
+    ("rules", "command", "is_permitted"),
+    [
+        ("+@all -acl", "NOTICE LINK admin hash a@example.org", False),
+        ("+notice|mark", "NOTICE LINK admin hash a@example.org", True),
+        ("+@all -owner|set", "REQUEST ACCEPT r", False),
+        ("+@admin -fleet|excuse", "REQUEST ACCEPT r", False),
+        ("+@admin", "REQUEST ACCEPT r", True),
+        ("+request|accept", "REQUEST ACCEPT r", True),
+        ("+@all -fleet|test", "FLEET TESTALL web", False),
+    ],
+)
+def test_a_broad_rule_gives_no_way_around_a_denied_command(
+    net: Network, rules: str, command: str, is_permitted: bool
+) -> None:
+    net.cluster.ask("ACL", "SETUSER", "broad", "reset", "on", "~*", *rules.split())
+    assert (net.cluster.ask("ACL", "DRYRUN", "broad", *command.split()) == "OK") == is_permitted
+
+
+def test_a_misspelled_rule_creates_no_user(net: Network) -> None:
+    with pytest.raises(ClusterError, match="no such command"):
+        net.cluster.ask("LOGIN", "ADD", "misspelled", "other", "", "on", "~*", "+@all", "-flushal")
+
+
+def test_an_owners_name_needs_access_to_the_owners_page(net: Network) -> None:
+    net.cluster.ask("OWNER", "SET", "o7", "NAME", "Ann Meyer")
+    net.cluster.ask("FOLLOWER", "SET", "web", "ENROLL", "OWNER", "o7")
+    net.cluster.ask("ACL", "SETUSER", "web", "on", f">{SECRET}", "~follower:web", "+@followers")
+    program = net.visitor()
+    program.headers = {"Authorization": basic("web")}
+    for visitor, name in ((program, None), (net.visitor(owner="o7"), "Ann Meyer")):
+        shown = json.loads(visitor.get("/api/v1/followers/web").body)
+        assert (shown["owner"], shown.get("owner_name")) == ("o7", name)
+
+
+def test_a_session_does_not_delay_the_state_of_a_cluster_without_a_leader() -> None:
+    asked: list[bytes] = []
+    site = Site(lambda: status(leader_id=None), submit=lambda it: bool(asked.append(it.commands[0][0])))
+    for path in ("/cluster", "/api/v1/overview"):
+        assert answer(site, path, cookie=f"super-node-login=olga:{'0' * 64}").code == 200
+    assert b"~TICKET" not in asked
+
+
+def test_uploads_that_begin_together_are_limited(net: Network, monkeypatch: pytest.MonkeyPatch) -> None:
+    operator, together, admit = net.visitor("operator"), threading.Barrier(2), gate.admit
+
+    def admit_together(*arguments: Any) -> None:
+        if visit.http.body is None:
+            with aside():
+                together.wait(30)
+        admit(*arguments)
+
+    monkeypatch.setattr(gate, "admit", admit_together)
+    monkeypatch.setattr(server, "MAX_UPLOADS", 1)
+    with ThreadPoolExecutor() as pool:
+        sent = pool.map(lambda _: operator.request("POST", "/sheet", {"file": ("a", bytes(4 << 20))}), "ab")
+        assert sorted(each.code for each in sent) == [400, 503]
+
+
+@pytest.mark.parametrize(("denied", "code"), [("-acl", 200), ("-fleet|apply", 403)])
+def test_a_restricted_admin_can_open_the_sheet(net: Network, denied: str, code: int) -> None:
+    net.cluster.ask("ACL", "SETUSER", "editor", "on", f">{SECRET}", "~*", "+@all", denied)
+    editor = net.visitor()
+    editor.headers["Authorization"] = basic("editor")
+    assert editor.get("/sheet").code == code

@@ -6,6 +6,7 @@ import http.client
 import json
 import socket
 import ssl
+import threading
 import time
 from base64 import b64encode
 from contextlib import ExitStack
@@ -19,9 +20,13 @@ from super_node.clients.request import Request
 from super_node.commands import Error, Reply
 from super_node.security.tls import client_name
 from super_node.security.users import Users
+from super_node.web import app
 from super_node.web.app import Application
+from super_node.web.pages import MAX_BODY_BYTES, TEXT, Page
 from super_node.web.server import HttpServer
+from super_node.web.site import Site
 from super_node.web.views import monitoring
+from super_node.web.wsgi import HttpRequest
 from tests.support.certificates import Authority
 from tests.web.conftest import Serve
 from tests.web.web_support import get, status
@@ -126,6 +131,34 @@ def test_a_fault_in_a_page_costs_only_that_page(
     assert get(server, "/metrics")[0] == 500
     assert "RuntimeError: broken" in caplog.text
     assert get(server) == (200, b"live\n")
+
+
+def test_a_lack_of_threads_costs_only_that_page(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(app, "MOST_REQUESTS", 1)
+    server = serve()
+    with monkeypatch.context() as patch:
+        patch.setattr(threading.Thread, "start", broken)
+        assert get(server, "/cluster")[0] == 503
+    assert get(server, "/cluster")[0] == 200
+
+
+@pytest.mark.parametrize("value", ["bücher.example", "a\0"])
+def test_an_invalid_header_costs_only_that_page(serve: Serve, value: str) -> None:
+    server = serve(metrics=lambda: Page(200, TEXT, b"", (("Location", value),)))
+    assert (get(server, "/metrics")[0], get(server)[0]) == (500, 200)
+
+
+@pytest.mark.parametrize(("limit", "size"), [("MOST_REQUESTS", 0), ("MOST_UPLOADED", MAX_BODY_BYTES + 1)])
+def test_waiting_requests_are_limited_and_keep_no_monitor_out(
+    monkeypatch: pytest.MonkeyPatch, limit: str, size: int
+) -> None:
+    monkeypatch.setattr(app, limit, 1)
+    site = Site(status, metrics=lambda: Page(200, TEXT, b""))
+    application, request = Application(site), HttpRequest("POST", "/sheet", {}, bytes(size))
+    with site.lanes.shared():
+        first, second = application.begin(request), application.begin(request)
+        scrape = application.begin(HttpRequest("GET", "/metrics", {}))
+    assert (first.result.result(30).code, second.code, scrape.result.result(30).code) == (401, 503, 200)
 
 
 def test_a_taken_port_is_named(server: HttpServer) -> None:

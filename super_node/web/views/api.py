@@ -77,8 +77,15 @@ def newest(kind: str) -> Page:
 
 @pages.get("/api/v1/followers/<path:follower>", ONE_FOLLOWER)
 def one_follower(follower: str) -> Page:
-    text = visit.read("~FOLLOWER", follower)
-    return _for_anybody(bool(visit.site.users.digest), text) if _is_anybody() else _as_is(text)
+    shown = msgspec.json.decode(visit.read("~FOLLOWER", follower))
+    if OWNERS.denial(visit.user, {}):
+        shown.pop("owner_name", None)
+    if _is_anybody():
+        if not visit.site.users.digest:
+            del shown["address"]
+        if check := shown.get("check"):
+            check |= {field: hide(check[field]) for field, hide in PRIVATE_FIELDS.items() if check.get(field)}
+    return json_page(shown)
 
 
 @pages.get("/api/v1/records/<path:follower>", ONE_FOLLOWER)
@@ -144,18 +151,6 @@ def _as_is(text: str) -> Page:
 
 def _audit(text: str) -> Page:
     return _audit_for_anybody(text) if _is_anybody() else _as_is(text)
-
-
-def _for_anybody(address: bool, text: str) -> Page:
-    """Return a follower as a client sees it that has not logged in. address: whether to show that field."""
-    shown = msgspec.json.decode(text)
-    if not address:
-        del shown["address"]
-    if visit.site.users.digest:
-        shown.pop("owner_name", None)
-    if check := shown.get("check"):
-        check |= {field: hide(check[field]) for field, hide in PRIVATE_FIELDS.items() if check.get(field)}
-    return json_page(shown)
 
 
 def _audit_for_anybody(text: str) -> Page:

@@ -19,7 +19,7 @@ pages = Routes("jobs", dashboard=True)  # it must not wait in the lanes of the w
 @pages.get("/jobs/<int:node>/<key>", ANY_USER)
 def watch(node: int, key: str) -> Page | Response:
     if not visit.is_logged_in:  # an open dashboard ignores a session that it cannot check during an election
-        sessions.identify(read_only=False)
+        sessions.identify()
     if not visit.is_logged_in:
         raise RefusedError(NO_AUTH)
     job, status = visit.site.jobs.find(key, visit.user.name), visit.site.status()

@@ -1336,7 +1336,7 @@ commands:
         as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets.
         `max_weight` is the highest weight that the cluster accepts; it is missing until all nodes are upgraded to 0.10.0.
         A follower with [values from a browser form](../guides/fleet.md#changes-made-in-the-browser) has `edits`, each with
-        `field`, `user`, `at` and the `former` names
+        `field`, `user`, `at` and the `former` names or owners
     errors: *invalid
   FLEET AUDIT:
     notes: The ledger keeps [the latest entries](limits.md#history). [The audit trail](../guides/audit.md) lists the actions.

@@ -140,9 +140,9 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Public announcements", announcements.MAX_ANNOUNCEMENTS, "The oldest is removed"),
         ("Text of an announcement", _size(announcement_commands.MAX_TEXT_BYTES), _REJECTED),
         (
-            "Former names by which a file finds a follower or an owner that was renamed in the browser",
+            "Former names or owners that a file is compared with after changes in the browser",
             edits.MAX_FORMER_NAMES,
-            "The most recent former name is replaced",
+            "The most recent one is replaced",
         ),
         ("Corrections by `fleet excuse`", correction_commands.MAX_CORRECTIONS, _REJECTED),
         ("Open requests of one owner", requests.MAX_OPEN_EACH, _REJECTED),

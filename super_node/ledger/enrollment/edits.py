@@ -27,7 +27,7 @@ _CHANGED = {
 
 
 class Edit(msgspec.Struct, frozen=True, gc=False):
-    """Who set a field in a browser, and when. former: of a name, the names that older files may have."""
+    """Who set a field in a browser, and when. former: the names or owner ids that older files may have."""
 
     field: str
     user: str
@@ -62,8 +62,9 @@ class Edits:
             edits = {each: Edit(each, entry.user, entry.at) for each in (field, *given)}
         elif entry.in_browser:
             former = list(replaced.former if replaced else ())
-            if field == "name":  # the first name stays, because a file has set it
-                former[MAX_FORMER_NAMES - 1 :] = [msgspec.json.decode(entry.old) or its_id]
+            if field in ("name", "owner"):  # the first value stays, because a file has set it
+                unset = its_id if field == "name" else ""
+                former[MAX_FORMER_NAMES - 1 :] = [msgspec.json.decode(entry.old) or unset]
             edits[field] = Edit(field, entry.user, entry.at, tuple(former))
         if edits:
             self.by_subject[f"{kind} {its_id}"] = tuple(edits.values())

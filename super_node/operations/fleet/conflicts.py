@@ -56,6 +56,6 @@ class Conflicts:
         return self._found[-1].is_kept
 
 
-def former_names(current: Follower | Owner) -> tuple[str, ...]:
-    """Return the names that were replaced in a browser."""
-    return tuple(name for each in current.edits for name in each.former)
+def replaced(current: Follower | Owner, field: str) -> tuple[str, ...]:
+    """Return the names or the owner ids that were replaced in a browser."""
+    return tuple(value for each in current.edits if each.field == field for value in each.former)

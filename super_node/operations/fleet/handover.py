@@ -10,6 +10,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Iterable, Iterator
 
+from super_node.operations.fleet.conflicts import replaced
 from super_node.operations.fleet.roster import Follower, Owner, Roster, folded
 from super_node.operations.fleet.sheet import Problem
 from super_node.runtime.wording import worded
@@ -23,10 +24,7 @@ _DETAILS = {"account": "account", "email": "e-mail address"}
 def inherited(moves: Collection[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
     """Yield an error for each transfer that gives the new owner a detail of the former owner."""
     in_file = {owner.id: owner for _, _, owner in moves if owner}
-    for row, follower, buyer in moves:
-        seller = roster.owner_of(follower) if follower else None
-        if not seller or not buyer or buyer.id == seller.id or may_share(buyer, sharing):
-            continue
+    for row, seller, buyer in _sales(moves, roster, sharing):
         for column, noun in _DETAILS.items():
             theirs = {getattr(each, column).lower() for each in (seller, in_file.get(seller.id, seller))}
             if (value := _new_value(buyer, roster, column)) and value in theirs:
@@ -45,10 +43,7 @@ def inherited(moves: Collection[Move], roster: Roster, sharing: Collection[str])
 
 def inherited_details(moves: Iterable[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
     """Yield a warning for each transfer that gives the new owner the former owner's holder or street."""
-    for row, follower, buyer in moves:
-        seller = roster.owner_of(follower) if follower else None
-        if not seller or not buyer or buyer.id == seller.id or may_share(buyer, sharing):
-            continue
+    for row, seller, buyer in _sales(moves, roster, sharing):
         for column, field in (("account holder", "holder"), ("owner street", "street")):
             if (value := _new_value(buyer, roster, field)) and value == getattr(seller, field).lower():
                 message = f"{buyer.name!r} gets the same {field} as the former owner {seller.name!r}"
@@ -80,6 +75,17 @@ def renamed(row: int, old: Owner, new: Owner) -> Iterator[Problem]:
 def may_share(owner: Owner, sharing: Collection[str]) -> bool:
     """Whether --allow-shared has the owner's name or id."""
     return any(each == owner.id or folded(each) == folded(owner.name) for each in sharing)
+
+
+def _sales(
+    moves: Iterable[Move], roster: Roster, sharing: Collection[str]
+) -> Iterator[tuple[int, Owner, Owner]]:
+    """Yield each row with a seller and the buyer. The transfer may have been made in the browser already."""
+    for row, follower, buyer in moves:
+        if follower and buyer and not may_share(buyer, sharing):
+            for each in dict.fromkeys((follower.owner, *replaced(follower, "owner"))):
+                if each and each != buyer.id and (seller := roster.owners.get(each)):
+                    yield row, seller, buyer
 
 
 def _new_value(owner: Owner, roster: Roster, column: str) -> str:

@@ -21,7 +21,7 @@ from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
 from super_node.operations.fleet.check_change import HIDDEN, CheckError, Fields, check_change
-from super_node.operations.fleet.conflicts import Conflict, Conflicts, Overwrite, former_names, keep_all
+from super_node.operations.fleet.conflicts import Conflict, Conflicts, Overwrite, keep_all, replaced
 from super_node.operations.fleet.handover import (
     inherited,
     inherited_details,
@@ -123,12 +123,12 @@ def make_plan(
         _Row(entry, follower_id, roster.followers.get(follower_id), owner, at in matching.by_trait)
         for at, (entry, follower_id, owner) in enumerate(zip(entries, matching.ids, owners, strict=True))
     ]
+    _check_transfers(plan, rows, roster, sharing)  # a buyer's details apply even if the transfer does not
     for row in rows:
         if row.current and row.current.edits:
             _keep_edits(row, row.current, roster, conflicts)
     if prune:
         _keep_additions(plan, matching, conflicts)
-    _check_transfers(plan, rows, roster, sharing)
     _refuse_similar_groups(plan, rows, roster, prune=prune)
     changes = _plan_followers(plan, rows, roster, max_weight, advance)
     if "url" in sheet.headers:
@@ -147,7 +147,7 @@ def _match_followers(plan: Plan, entries: list[Entry], roster: Roster, *, prune:
         Wanted(each.row, each.fields.get("id", ""), each.fields.get("name", ""), each.url) for each in entries
     ]
     known = (
-        Known(each.id, each.name, each.url, each.retired, former_names(each))
+        Known(each.id, each.name, each.url, each.retired, replaced(each, "name"))
         for each in roster.followers.values()
     )
     matching = _note(plan, Matching(_FOLLOWERS._replace(noun=follower_noun()), wanted, known, prune=prune))
@@ -298,7 +298,7 @@ def plan_owners(
     # An owner that shares an e-mail address is not the address's other owner under a new name.
     wanted = [it._replace(trait="") if may_share(Owner(it.id, it.name), sharing) else it for it in wanted]
     known = (
-        Known(each.id, each.name, each.email.lower(), former_names=former_names(each))
+        Known(each.id, each.name, each.email.lower(), former_names=replaced(each, "name"))
         for each in roster.owners.values()
     )
     matching = _note(plan, Matching(_OWNERS, wanted, known, prune=False))

@@ -71,6 +71,15 @@ def test_other_cells_apply_and_overwriting_ends_the_protection(admin: Admin) -> 
     assert admin.apply(OLD.replace(",2", ",3")) == {("change", "Roof"): {"weight": (2, 3)}}
 
 
+@pytest.mark.parametrize("buyer", ["Bob", "Cem"])
+def test_a_buyer_inherits_nothing_after_a_transfer_in_the_browser(admin: Admin, buyer: str) -> None:
+    in_browser(admin, "FOLLOWER SET Roof OWNER Bob")
+    sold = OLD.replace("Ann", buyer) + "Mill,HOST/mill,Ann,,,,,,1\n"
+    messages = admin.errors(sold, *KEEP).values()
+    assert ["former owner 'Ann'" in each for each in messages] == [True, True]
+    assert admin.apply(sold, *KEEP, "--allow-shared", buyer)
+
+
 def test_an_export_whose_secrets_have_moved_is_a_conflict(admin: Admin) -> None:
     admin.apply("name,header\nRoof,X-Key: one")
     old = exported(admin)

@@ -183,6 +183,27 @@ def test_the_review_has_warnings_first_and_the_change(club: Club, tess: Visitor)
     assert re.search(f"1 open dispute.*{BOB}.*without an account.*{ANN}.*To pay", tess.get(before.url).text)
 
 
+def test_a_payout_tells_of_a_dispute_that_was_accepted_since(club: Club, tess: Visitor) -> None:
+    club.day(s_2=3)
+    payout, period = make(tess), list_periods(club)[1]
+    dispute(club, "d", "s-2", period.begins_at, period.until, "it was up")
+    club.ok("REQUEST", "ACCEPT", "d")
+    assert "was excused after" in tess.get(payout).text
+    tess.send(click(tess, payout, "Undo"), "Undo")
+    club.do.now_ms += 1
+    payout = make(tess)
+    assert "was excused after" not in tess.get(payout).text
+    assert transfers(export(tess, payout)) == [("100.00", IBAN), ("200.00", IBAN)]
+
+
+def test_a_payout_tells_of_a_payment_that_is_no_longer_owed(club: Club, tess: Visitor) -> None:
+    form = click(tess, make(tess), "Change state for Bob")
+    first = tess.send(form, "Save", outcome="returned", reason="a mistake")
+    second = tess.send(click(tess, first, "pay what is owed"), MAKE)
+    tess.send(form.url, "Save", outcome="paid", reason="it has arrived")
+    assert f"negative balance: {BOB} -200.00" in tess.get(second.url).text
+
+
 def test_only_the_reviewed_amounts_are_paid(club: Club, tess: Visitor, otto: Visitor) -> None:
     url = f"/payouts/periods/{club.period}"
     assert tess.get(f"{url}?pool=much").invalid == ["pool"]

@@ -121,7 +121,8 @@ def draft_files(
         _require_approval(books)
         if not books.exports:
             _recompute(cluster, payout, progress)
-        files.risks.extend(_overdrawn(cluster, payout, files))
+        in_files = {each.owner for its in files.transfers.values() for each in its}
+        files.risks.extend(overdrawn(cluster, payout, in_files))
     for name, each in ((name, each) for name, each in latest.items() if files.transfers[name]):
         files.export.warnings.extend(
             _repeat_warnings(payout, _file(request, order, name), each, is_same=name in repeated)
@@ -147,22 +148,21 @@ def _require_approval(books: PayoutState) -> None:
         )
 
 
-def _overdrawn(cluster: Asker, payout: PeriodPayout, files: PaymentFiles) -> Iterator[str]:
+def overdrawn(cluster: Asker, payout: PeriodPayout, owners: set[str]) -> Iterator[str]:
     """Warn of owners who are no longer owed their payment, as after a deduction or a confirmed earlier
     transfer."""
     balances = (each for each in read_balances(cluster, "OWED") if each.currency == payout.plan.currency)
     negative = {each.owner: each.owed for each in balances if each.owed.startswith("-")}
-    in_files = {each.owner for its in files.transfers.values() for each in its} & negative.keys()
     if named := [
         f"{owner_label(it.owner)} {negative[it.owner]} ({it.id})"
         for it in payout.payments
-        if it.owner in in_files
+        if it.owner in owners and it.owner in negative
     ]:
         yield (
             f"these owners now have a negative balance: {money_list.some(named)}. To set the payment off "
             + worded(
                 "against it, run `money return PAYMENT --reason TEXT` before the export",
-                page="against it, mark the payment as returned before you download the file",
+                page="against it, mark the payment as returned before you send it",
             )
         )
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.money.journal import DUE, EXPORTED, RETURNED, as_decimal, decimals_of, exact
-from super_node.operations.payouts import money_list, runs
+from super_node.operations.payouts import exports, money_list, runs
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.pay.books import PayoutState, read_payments
@@ -117,6 +117,20 @@ def version_of(books: PayoutState | None) -> str:
     """Return a hash that changes with a payout's accounts, its exports and the states of its payments."""
     seen = books and (books.fingerprint, books.states, len(books.exports))
     return hashlib.sha256(msgspec.json.encode(seen)).hexdigest()
+
+
+def changes_since(cluster: Asker, known: Payout, payout: PeriodPayout) -> list[str]:
+    """Return warnings about what has changed since a payout was made, while it can still be corrected."""
+    due = {each.owner for each in payout.payments if each.state == DUE}
+    warnings = [*exports.overdrawn(cluster, payout, due)] if due else []
+    is_unsent = len(due) == len(payout.payments) and payout.books and not payout.books.is_imported
+    if is_unsent and known.begun_at and (payout.period.corrected_at or 0) >= known.begun_at:
+        warnings.append(
+            "downtime in this period was excused after the payout was made. If no money is sent yet, undo "
+            "the payout and make it again. Otherwise the next payout has the back pay, which can reduce "
+            "its pool"
+        )
+    return warnings
 
 
 def failed_accounts(cluster: Asker, preview: PeriodPayout) -> list[str]:

@@ -39,7 +39,7 @@ from super_node.web.visit import visit
 _LISTED = 24  # periods and payouts on a page
 _FINISHED = {"paid": 1, "undone": 1, "complete": 1, "expired": 2}  # these states are listed last
 _MADE = "The payout is made. No money has been sent yet."
-_EXISTS = "This payout had already been made, so nothing was added."
+_EXISTS = "Nothing was added, because this payout already exists. Check that it pays what you intended."
 _RECORD = ("PERIOD RECORD", "PERIOD COMMIT")
 
 pages = Routes("payouts")
@@ -223,6 +223,7 @@ def _show(known: Payout, found: PeriodPayout, form: Reviewed) -> Response:
         payout=found,
         books=found.books,
         step=step,
+        warnings=[*reviews.changes_since(visit.cluster, known, found), *found.warnings] if step else [],
         plan=in_words(found.plan, period.kind) if known.period and known.sha256 else "",
         disputes=open_disputes(visit.cluster, period.begins_at, period.until) if step else [],
         files=downloads.planned_files(found),

@@ -19,6 +19,7 @@ from xml.sax.saxutils import escape, quoteattr
 
 Cell = str | int | float | Decimal | None  # a Decimal is money, and is shown with all of its decimals
 
+XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
 MOST_ROWS = 1_048_575  # below the head: Excel opens no more
 _MARK = b"super node: "  # and the title: the comment of the ZIP file, which spreadsheets drop when they save
 _SAMPLE = 1000  # rows that decide the columns' widths

@@ -15,6 +15,7 @@ from flask import flash, redirect, render_template, request, send_file
 from werkzeug import Response
 
 from super_node.commands import RefusedError
+from super_node.ledger import arguments
 from super_node.runtime.asking import TRY_AGAIN, ClusterError
 from super_node.settings import ConfigError
 from super_node.web.pages import HTML, MAX_UPLOAD_BYTES
@@ -72,6 +73,24 @@ def refusals(form: wtforms.Form, field: wtforms.Field | None = None) -> Iterator
             refuse(
                 form, field, sentence(error.problem if field and isinstance(error, ConfigError) else error)
             )
+
+
+def one_line(max_bytes: int, *, required: bool = False) -> dict[str, Any]:
+    """Return the options of a field whose text the ledger stores as one line."""
+
+    def validate(_form: wtforms.Form, field: wtforms.Field) -> None:
+        if len(field.data.encode()) > max_bytes:
+            raise wtforms.ValidationError("This text is too long: shorten it.")
+        try:
+            arguments.line(field.data.encode(), "this text", max_bytes)
+        except RefusedError as error:
+            raise wtforms.ValidationError(sentence(error)) from None
+
+    return {
+        "filters": [lambda text: " ".join((text or "").split())],
+        "validators": [*[wtforms.validators.DataRequired()] * required, validate],
+        "render_kw": {"maxlength": max_bytes},
+    }
 
 
 def show(template: str, **context: Any) -> Response:

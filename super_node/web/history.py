@@ -22,7 +22,7 @@ from super_node.database.report import (
     notes,
     total,
 )
-from super_node.database.xlsx import to_xlsx
+from super_node.database.xlsx import XLSX, to_xlsx
 from super_node.ledger.enrollment.tenure import Tenure
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.threads import DaemonThreads
@@ -34,7 +34,6 @@ MOST_LINES = 10_000  # of a file: a megabyte as CSV
 PERIODS = (1, 7, 30)  # days
 ON_RECORD = 10  # of each kind, for the owner of a follower
 CSV = "text/csv; charset=utf-8"
-XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
 _READERS = 4
 _Result = TypeVar("_Result")
 _NOT_HERE = ("follower", "banned_s")

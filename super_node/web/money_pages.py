@@ -6,12 +6,9 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TypeVar
 
-from anyascii import anyascii
 from flask import abort, request, url_for
-from wtforms import BooleanField, Field, HiddenField, ValidationError
+from wtforms import BooleanField, Field, HiddenField
 
-from super_node.commands import RefusedError
-from super_node.ledger.arguments import MAX_REASON_BYTES, line
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import read_payout
@@ -21,6 +18,7 @@ from super_node.pay.reading import Payout, find_payout
 from super_node.runtime.asking import OldRulesError
 from super_node.runtime.wording import owner_label
 from super_node.settings import ConfigError
+from super_node.web.fleet_view import searchable
 from super_node.web.forms import Form, Paged, refusals, refuse, sentence
 from super_node.web.visit import visit
 
@@ -50,14 +48,6 @@ class Reviewed(Form):
         return not self.errors
 
 
-def is_reason(_form: object, field: Field) -> None:
-    """Validate a reason for the books."""
-    try:
-        line((field.data or "").encode(), "the reason", MAX_REASON_BYTES)
-    except RefusedError as error:
-        raise ValidationError(sentence(error)) from None
-
-
 @contextmanager
 def money_refusals(form: Form, fields: dict[str, Field] | None = None) -> Iterator[None]:
     """Like `refusals`, for the errors of a payout. fields: by the key that a ConfigError names."""
@@ -75,15 +65,11 @@ def money_refusals(form: Form, fields: dict[str, Field] | None = None) -> Iterat
 
 def searched(rows: Sequence[_Row], owner_of: Callable[[_Row], str]) -> Paged[_Row]:
     """Return a page of the rows whose owner's name or id has the parameter `q`."""
-    if wanted := _folded(request.args.get("q", "").strip()):
+    if wanted := searchable(request.args.get("q", "").strip()):
         rows = [
-            each for each in rows if wanted in _folded(f"{owner_label(owner_of(each))}\n{owner_of(each)}")
+            each for each in rows if wanted in searchable(f"{owner_label(owner_of(each))}\n{owner_of(each)}")
         ]
     return Paged(rows)
-
-
-def _folded(text: str) -> str:
-    return anyascii(text).lower()
 
 
 def payout_url(name: str) -> str:

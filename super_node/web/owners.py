@@ -14,8 +14,9 @@ from super_node.commands import RefusedError
 from super_node.database.report import Records
 from super_node.ledger import arguments
 from super_node.ledger.state import OWNER
+from super_node.operations.fleet.roster import Owner, RosterPage
 from super_node.pay.books import Balances, Payments
-from super_node.pay.reading import Owner, Owners, as_payout
+from super_node.pay.reading import as_payout
 from super_node.runtime.asking import OldRulesError, ask_json
 from super_node.settings import Settings
 from super_node.web.boards import Boards
@@ -65,7 +66,7 @@ class OwnerPages:
 
     def by_id(self, owner_id: str) -> Owner | None:
         """Return an owner. OWNER LIST returns just that owner if it is asked in the role of its login."""
-        found = ask_json(self._cluster, Owners, "~FOR", "http", f"{OWNER}{owner_id}", "OWNER", "LIST")
+        found = ask_json(self._cluster, RosterPage, "~FOR", "http", f"{OWNER}{owner_id}", "OWNER", "LIST")
         return next(iter(found.owners), None)
 
     def _read_earnings(self) -> Earnings:

@@ -116,7 +116,9 @@ class Roster(msgspec.Struct):
         return self.owners.get(follower.owner) or (Owner(follower.owner) if follower.owner else None)
 
 
-class _Page(Paged):
+class RosterPage(Paged):
+    """A page of FLEET LIST or OWNER LIST."""
+
     followers: tuple[Follower, ...] = ()
     owners: tuple[Owner, ...] = ()
     max_weight: int | None = None
@@ -126,7 +128,7 @@ def read_roster(cluster: Asker, advance: Callable[[int], None] = lambda _count: 
     """Read all that the login may see. `advance` gets the size of each page. Raises ClusterError."""
     roster = Roster()
     for command in ("FLEET", "OWNER"):  # in this order, so that every follower's owner is included
-        for page in ask_pages(cluster, _Page, command, "LIST"):
+        for page in ask_pages(cluster, RosterPage, command, "LIST"):
             roster.followers.update((each.id, each) for each in page.followers)
             roster.owners.update((each.id, each) for each in page.owners)
             roster.max_weight = page.max_weight or roster.max_weight

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from super_node.database.xlsx import Cell, to_xlsx
+from super_node.database.xlsx import XLSX, Cell, to_xlsx
 from super_node.ledger.money.journal import DUE
 from super_node.operations.books import Totals, amount_columns
 from super_node.operations.payouts import money_list
@@ -36,7 +36,6 @@ from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress
 from super_node.settings import ConfigError, PayoutSettings, settings_from
 
-XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
 _MOST_SEARCHED = 24  # payouts, for the payer's details
 
 

@@ -9,7 +9,7 @@ from werkzeug import Response
 from wtforms import BooleanField, DateTimeLocalField, SelectChoice, SelectField, StringField, TextAreaField
 from wtforms.validators import DataRequired, InputRequired, Optional
 
-from super_node.ledger import arguments
+from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.measurement.windows import MAX_WEEKLY_S
 from super_node.ledger.notification.announcement_commands import parse_text, parse_title
 from super_node.ledger.notification.announcements import MAX_ANNOUNCEMENTS
@@ -17,7 +17,8 @@ from super_node.ledger.times import YEAR_S
 from super_node.operations.announcements import list_announcements, post_announcement, remove_announcement
 from super_node.operations.fleet.maintenance import announce_window, cancel_window, list_windows
 from super_node.operations.fleet.roster import read_roster
-from super_node.web.forms import Form, done, refusals, refuse, show
+from super_node.operations.own_maintenance import local_ms
+from super_node.web.forms import Form, done, one_line, refusals, refuse, show
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
@@ -44,8 +45,8 @@ class WindowForm(Form):
     weekly = BooleanField("Repeat every week")
     reason = StringField(
         "Reason",
-        [DataRequired()],
         description="Owners see the reason. The public sees only the time and the group.",
+        **one_line(MAX_REASON_BYTES, required=True),
     )
 
 
@@ -114,21 +115,19 @@ def _announce(form: WindowForm, window_id: str) -> None:
         refuse(
             form, form.ends, f"Choose a future end, after the start and within {most_s // 86_400} days of it."
         )
-    with refusals(form, form.reason):
-        reason = arguments.reason((form.reason.data or "").encode())
     if not form.errors:
         begin, group = str(begin_s) if begin_s > now_s else "now", form.group.data or None
-        announce_window(visit.cluster, window_id, begin, str(length_s), reason, group=group, weekly=zone)
+        announce_window(
+            visit.cluster, window_id, begin, str(length_s), form.data["reason"], group=group, weekly=zone
+        )
 
 
 def _seconds(form: WindowForm, field: DateTimeLocalField) -> int | None:
     """Return a field's local time as Unix time."""
-    if field.data is None:
-        return None
-    local = field.data.replace(tzinfo=visit.zone)
-    if local.utcoffset() != local.replace(fold=1).utcoffset():
-        refuse(form, field, "The clocks change at this time: choose an earlier or a later time.")
-    return int(local.timestamp())
+    if field.data:
+        with refusals(form, field):
+            return local_ms(field.data, visit.zone) // 1000
+    return None
 
 
 @pages.post("/announcements/maintenance/cancel", Needs("FLEET CANCEL", "FLEET WINDOWS"))

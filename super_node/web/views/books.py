@@ -10,6 +10,7 @@ from werkzeug import Response
 from wtforms import FileField, HiddenField, RadioField, SelectChoice, SelectField, StringField
 from wtforms.validators import DataRequired, InputRequired, Regexp
 
+from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.money.journal import CANCELLED, DUE, OPEN_STATES, PAID, RETURNED
 from super_node.operations import books
 from super_node.operations.payouts import downloads
@@ -20,11 +21,21 @@ from super_node.pay.money import display
 from super_node.pay.reading import read_owners
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import owner_label
-from super_node.web.forms import CarriedFile, Form, Paged, done, download, refusals, refuse, show, uploaded
+from super_node.web.forms import (
+    CarriedFile,
+    Form,
+    Paged,
+    done,
+    download,
+    one_line,
+    refusals,
+    refuse,
+    show,
+    uploaded,
+)
 from super_node.web.money_pages import (
     READ,
     Reviewed,
-    is_reason,
     money_refusals,
     payout_url,
     searched,
@@ -71,7 +82,7 @@ class AdjustForm(Form):
     )
     currency = SelectField("Currency")
     reason = StringField(
-        "Reason", [DataRequired("Enter a reason."), is_reason], description="The owner's statement shows it."
+        "Reason", description="The owner's statement shows it.", **one_line(MAX_REASON_BYTES, required=True)
     )
 
 
@@ -112,8 +123,8 @@ class PaymentForm(Reviewed):
     outcome = RadioField("What has happened?", [InputRequired("Choose what has happened.")])
     reason = StringField(
         "Reason",
-        [is_reason],
         description="Required for a return, or to correct one. The owner's statement shows it.",
+        **one_line(MAX_REASON_BYTES),
     )
 
 
@@ -131,7 +142,7 @@ def payment() -> Response:
     form = PaymentForm()
     form.outcome.choices = [SelectChoice(*each) for each in choices.items()]
     if form.confirms(f"{found.state} {found.at} {found.account}"):
-        is_paid, reason = form.outcome.data == PAID, (form.reason.data or "").strip() or None
+        is_paid, reason = form.outcome.data == PAID, form.reason.data or None
         if reason is None and not (is_paid and found.state in OPEN_STATES):
             refuse(form, form.reason, "Enter a reason.")
         else:

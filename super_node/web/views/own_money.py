@@ -13,26 +13,19 @@ from werkzeug import Response
 from super_node.ledger.arguments import MAX_NAME_BYTES
 from super_node.ledger.enrollment.request_commands import MAX_NOTE_BYTES
 from super_node.ledger.enrollment.requests import ACCOUNT
-from super_node.ledger.state import OWNER
 from super_node.operations import requests
 from super_node.operations.fleet.roster import Owner
 from super_node.operations.yearly_statement import read_year
 from super_node.pay.books import read_balances, read_payments
-from super_node.runtime import asking
-from super_node.web.forms import Form, Paged, done, refusals, show
+from super_node.web.forms import Form, Paged, done, one_line, refusals, show
 from super_node.web.owners import is_id
 from super_node.web.pages import NOT_FOUND, PageError, number
-from super_node.web.request_parts import one_line
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
 BOOKS = Needs("MONEY ENTRIES", "OWNER LIST", owner=["FLEET LIST", "OWNER LIST"])
 
 pages = Routes("own_money")
-
-
-class _Owners(asking.Paged):
-    owners: list[Owner]
 
 
 class AccountForm(Form):
@@ -86,7 +79,6 @@ def account(owner: str) -> Response:
 
 
 def _find(owner: str) -> Owner:
-    words = "~FOR", "http", OWNER + owner, "OWNER", "LIST"
-    if not is_id(owner) or not (found := asking.ask_json(visit.site.reader, _Owners, *words).owners):
+    if not is_id(owner) or not (found := visit.site.owners.by_id(owner)):
         raise PageError(NOT_FOUND)
-    return found[0]
+    return found

@@ -18,9 +18,9 @@ from super_node.ledger.enrollment.requests import DISPUTE, URL
 from super_node.ledger.measurement.check_types import MAX_URL_BYTES
 from super_node.ledger.times import YEAR_S
 from super_node.operations import own_maintenance, requests
-from super_node.web.forms import Form, done, refusals, refuse, sentence, show
+from super_node.web.evidence import evidence
+from super_node.web.forms import Form, done, one_line, refusals, refuse, sentence, show
 from super_node.web.pages import number
-from super_node.web.request_parts import evidence, one_line
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 

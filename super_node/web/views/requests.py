@@ -17,9 +17,9 @@ from super_node.operations import requests
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.operations.request_costs import account_effect, dispute_costs
 from super_node.operations.requests import Request
-from super_node.web.forms import Form, done, refusals, refuse, show
+from super_node.web.evidence import evidence
+from super_node.web.forms import Form, done, one_line, refusals, refuse, show
 from super_node.web.pages import PageError, number, refusal
-from super_node.web.request_parts import evidence, one_line
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 

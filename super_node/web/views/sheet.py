@@ -10,6 +10,7 @@ from flask import abort, request, url_for
 from werkzeug import Response
 from wtforms import BooleanField, FileField, HiddenField, StringField, TextAreaField, ValidationError
 
+from super_node.database.xlsx import XLSX
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.export import example_file, export_file
 from super_node.operations.fleet.plan import Plan
@@ -19,7 +20,7 @@ from super_node.operations.fleet.sheet import Sheet, SheetError, parse_encoding,
 from super_node.runtime.progress import begin_step
 from super_node.runtime.threads import free_in_steps
 from super_node.web.forms import CarriedFile, Form, done, download, refusals, refuse, sentence, show, uploaded
-from super_node.web.history import CSV, XLSX
+from super_node.web.history import CSV
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 

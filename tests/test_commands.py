@@ -61,6 +61,7 @@ OWN = (
     b"FLEET",
     b"OWNER",
     b"REQUEST",
+    b"LOGIN",
     b"MONEY",
     b"PLAN",
 )  # Redis does not have them

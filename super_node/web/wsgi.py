@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import io
 import re
+import string
 import sys
 from typing import Any, NamedTuple
-from urllib.parse import unquote
+from urllib.parse import quote, unquote
 
 from werkzeug.routing import BaseConverter
 
@@ -56,7 +57,7 @@ def environ_of(request: HttpRequest, root: str, path: str) -> dict[str, Any]:
         "REQUEST_METHOD": request.method,
         "SCRIPT_NAME": root,
         "PATH_INFO": path,
-        "QUERY_STRING": request.target.partition("?")[2],
+        "QUERY_STRING": quote(request.target.partition("?")[2], string.punctuation, "latin-1"),  # as ASCII
         "CONTENT_TYPE": headers.get("content-type", ""),
         "CONTENT_LENGTH": str(len(body)),
         "REMOTE_ADDR": request.address,

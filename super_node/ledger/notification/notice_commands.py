@@ -215,7 +215,7 @@ def list_payments(ledger: Ledger, _context: Context, words: Words) -> Reply:
 @_command(
     "NOTICE CONTEXT [name ...]",
     READ,
-    words=(2, 2 + NOTICES_A_PAGE),
+    words=(2, ANY),
     slow=True,
     nested=False,
     rules=Rules.REQUESTS,
@@ -223,6 +223,8 @@ def list_payments(ledger: Ledger, _context: Context, words: Words) -> Reply:
     help="Returns the time zone, the operators' addresses, and the display names of up to 200 followers",
 )
 def show_context(ledger: Ledger, context: Context, words: Words) -> Reply:
+    if len(words) > 2 + NOTICES_A_PAGE:
+        raise RefusedError(wrong_use(COMMANDS[b"NOTICE CONTEXT"]))
     periods = ledger.periods.begun(context.at_ms)
     return [
         periods[-1].zone if periods else "UTC",

@@ -37,7 +37,10 @@ def test_neither_an_import_nor_a_payout_causes_an_election(tmp_path: Path) -> No
     plan = {"period": "day", "currency": "EUR", "pool": 500_000, "steps": {0: 1}, "min_measured_percent": 0}
     rows = (f"Dach {n},Müller {n % OWNERS},{IBAN}\n" for n in range(SERVICES))
     sheet = "fleet.csv", "".join(["name,owner,account\n", *rows]).encode()
-    program, rewards = node_ending_on_demand(tmp_path / "end"), {"interval_ms": 15_000, "ban_threshold": 100}
+    program, rewards = (
+        node_ending_on_demand(tmp_path / "end"),
+        {"interval_ms": 15_000, "ban_threshold": 100, "excuse_above_percent": 100},
+    )
     with (
         running(tmp_path, program=program, payouts=plan, rewards=rewards) as cluster,
         connect(load_settings(cluster.config, {}), 30) as asker,

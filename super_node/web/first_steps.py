@@ -35,10 +35,12 @@ def first_steps(site: Site, *, is_operator: bool) -> FirstSteps | None:
         if not is_new(site.board()):
             return None
         # This read also proves that an empty ledger is not merely one whose log is still being applied.
-        owners = site.reader.ask("LOGIN", "LIST", "0", "OWNERS", patience_s=_PATIENCE_S)
+        reply = site.reader.ask("LOGIN", "LIST", "0", "OWNERS", patience_s=_PATIENCE_S)
+        if (owners := msgspec.json.decode(reply)["logins"]) and not is_operator:
+            return None
         board = site.boards.recent(_PATIENCE_S)
     except RefusedError:
         return None
-    invited = any(each["state"] != "none" for each in msgspec.json.decode(owners)["logins"])
+    invited = any(each["state"] != "none" for each in owners)
     steps = FirstSteps(bool(board.rows), board.plan is not None, invited)
     return steps if is_new(board) and not all(steps) else None

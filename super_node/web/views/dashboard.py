@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 from flask import redirect, render_template, url_for
@@ -33,7 +34,10 @@ def fleet() -> Page | Response:
     if visit.user.owner:
         return redirect(url_for("owners.page", typed=visit.user.owner))
     is_operator = visit.is_logged_in and _SETUP.denial(visit.user, {}) is None
-    return frame("fleet.html", steps=first_steps(visit.site, is_operator=is_operator))
+    page = frame("fleet.html", steps=first_steps(visit.site, is_operator=is_operator))
+    with suppress(RefusedError):
+        visit.site.boards.recent(patience_s=0)  # the worker scans while the browser loads the scripts
+    return page
 
 
 @pages.get("/f/<follower>", ONE_FOLLOWER)

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
 
-from super_node.ledger.notification.notice_commands import NOTICES_A_PAGE
+from super_node.ledger.notification.notice_commands import NAMES_AT_ONCE
 from super_node.notify.marks import Marks
 from super_node.runtime.asking import NoPermissionError, OldRulesError
 from super_node.runtime.zones import zone_named
@@ -27,8 +27,8 @@ class Network:
         """Update the fields, and the names of these followers. Raises ClusterError or LeaseLost."""
         ids = [*dict.fromkeys(followers)]
         with suppress(OldRulesError, NoPermissionError):  # messages then have ids and UTC
-            for begin in range(0, len(ids) or 1, NOTICES_A_PAGE):
-                some = ids[begin : begin + NOTICES_A_PAGE]
+            for begin in range(0, len(ids) or 1, NAMES_AT_ONCE):
+                some = ids[begin : begin + NAMES_AT_ONCE]
                 reply = marks.read(tuple[str, int, list[str], list[str]], "CONTEXT", *some)
                 zone, pays_for_time, self.operators, names = reply
                 self.pays_for_time = bool(pays_for_time)

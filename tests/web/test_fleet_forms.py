@@ -17,6 +17,7 @@ from super_node.operations.fleet.maintenance import list_windows
 from super_node.operations.fleet.roster import Follower, Owner, read_roster
 from super_node.operations.fleet.sheet import read_sheet
 from tests.cli.fleet.fleet_support import IBAN, OTHER_IBAN
+from tests.support.waiting import eventually
 from tests.web.browsing import Document, Network, Visitor, assert_accessible, log_in, network
 
 ZONE = ZoneInfo("Europe/Berlin")
@@ -48,7 +49,10 @@ class Operator(Visitor):
 @pytest.fixture(scope="module")
 def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
     folder = tmp_path_factory.mktemp("forms")
-    with network(folder, 2, checks={"networks": ["127.0.0.1"]}, payouts={"timezone": ZONE.key}) as made:
+    rewards = {"interval_ms": 5000}  # a probe's timeout follows the interval
+    with network(
+        folder, 2, rewards=rewards, checks={"networks": ["127.0.0.1"]}, payouts={"timezone": ZONE.key}
+    ) as made:
         yield made
 
 
@@ -138,14 +142,24 @@ def test_an_accepted_proposal_is_kept(olga: Operator) -> None:
     assert "nothing to apply" in olga.preview(SHEET).text and olga.owner("ann").account == OTHER_IBAN
 
 
+def probed(olga: Operator, form: Document | str, result: str, **values: str) -> Document:
+    """Press Test until both nodes have this result. A node abstains while its machine is too busy."""
+
+    def tested() -> Document:
+        page = olga.send(form, "Test", **values)
+        assert f"Node 1 {result}" in page.text and f"Node 2 {result}" in page.text, page.text
+        return page
+
+    return eventually(tested, f"the result {result}", 60)
+
+
 def test_a_service_is_tested_added_retired_and_enrolled_again(olga: Operator) -> None:
-    page = olga.send("/services/new", "Test", name="Mühle", url=olga.url, status="201", owner="Cem")
-    assert "Node 1 Failed" in page.text and "Node 2 Failed" in page.text
+    page = probed(olga, "/services/new", "Failed", name="Mühle", url=olga.url, status="201", owner="Cem")
     page = olga.send(page, "Save", status="x", weight="0")
     assert page.invalid == ["owner", "weight", "status"]
     page = olga.send(page, "Save", status="", weight="3", new_owner="y")
     assert (olga.service("Mühle").weight, olga.service("Mühle").owner) == (3, olga.owner("Cem").id)
-    assert "Node 2 Passed" in olga.send(page, "Test").text
+    probed(olga, page, "Passed")
     assert olga.send("/services/new", "Save", name="mühle").invalid == ["name"]
     retired = olga.send(page, "Retire")
     assert olga.send(page, "Save", weight="4").code == 200 and olga.service("Mühle").retired
@@ -156,7 +170,7 @@ def test_a_service_is_tested_added_retired_and_enrolled_again(olga: Operator) ->
 def test_secrets_are_hidden_kept_and_not_sent_elsewhere(olga: Operator) -> None:
     page, before = olga.get(ROOF), olga.service("roof").secrets
     assert b"s3cret" not in page.body and page.form("Save").values.keys() >= OPTION_COLUMNS.keys()
-    assert "Node 2 Passed" in olga.send(page, "Test", text="live").text
+    probed(olga, page, "Passed", text="live")
     for button in ("Test", "Save"):
         assert olga.send(page, button, url=f"http://127.0.0.1:{olga.net.ports[1]}/").invalid == ["url"]
     olga.send(page, "Save", url=f"{olga.url}?new")

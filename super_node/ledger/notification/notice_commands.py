@@ -48,6 +48,7 @@ LONGEST_ADDRESS = 1024
 MOST_ADDRESSES = 100_000
 MOST_MARKS, LONGEST_MARK = 500_000, 32 << 10
 NOTICES_A_PAGE, FOLLOWERS_A_PAGE, MARKS_A_PAGE = 200, 1000, 500
+NAMES_AT_ONCE = 200  # of NOTICE CONTEXT
 
 _command = partial(command, on=Ledger, group="followers", admin=True, rules=Rules.NOTICES)
 
@@ -223,7 +224,7 @@ def list_payments(ledger: Ledger, _context: Context, words: Words) -> Reply:
     help="Returns the time zone, the operators' addresses, and the display names of up to 200 followers",
 )
 def show_context(ledger: Ledger, context: Context, words: Words) -> Reply:
-    if len(words) > 2 + NOTICES_A_PAGE:
+    if len(words) > 2 + NAMES_AT_ONCE:
         raise RefusedError(wrong_use(COMMANDS[b"NOTICE CONTEXT"]))
     periods = ledger.periods.begun(context.at_ms)
     return [

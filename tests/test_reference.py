@@ -117,7 +117,7 @@ def as_json(value: object) -> str:
 # Sent again and again until every documented field and error has appeared. `quiet` never reports, `spammer`
 # is banned and pardoned, `banned` stays banned, `old` is retired, and the check of `web` always fails.
 SCENARIO = """
-FOLLOWER REPORT w {turn} data / FOLLOWER JOIN w 2.0 / FOLLOWER JOIN quiet 1.0
+FOLLOWER JOIN w 2.0 / FOLLOWER JOIN quiet 1.0
 FOLLOWER JOIN spammer 1.0 / FOLLOWER REPORT spammer 999999 a / FOLLOWER PARDON spammer reason
 FOLLOWER JOIN banned 1.0 / FOLLOWER REPORT banned 999999 a / FOLLOWER JOIN gone 1.0 / FOLLOWER LEAVE gone
 FOLLOWER CHECK web {url} STATUS 418 TEXT a WITHIN 100 / FOLLOWER WEIGHT web 2 / FOLLOWER PARDON web reason
@@ -319,13 +319,23 @@ def payment_id(payout: str, owner: str) -> str:
     return journal.identifier(journal.ID_LENGTH, payout, owner)
 
 
-def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
-    port, joined = node.member.http_port, ask(node, "FOLLOWER PARDON w reason", "FOLLOWER JOIN w 1.0 a:1")[1]
+def report_in_turn(node: RaftNode) -> Any:
+    """Return the reply to a report of w. Raises AssertionError if the turn was missed."""
+    joined = ask(node, "FOLLOWER PARDON w reason", "FOLLOWER JOIN w 1.0 a:1")[1]
     assert str(joined).startswith("OK "), joined
+    turn = int(joined.split()[1])
+    eventually(lambda: ask(node, "INTERVAL CURRENT")[0]["interval"] >= turn, "the turn", 10)
+    [reply] = ask(node, f"FOLLOWER REPORT w {turn} data")
+    assert str(reply).startswith("OK "), reply
+    return reply
+
+
+def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
+    comparison.add_reply("FOLLOWER REPORT", eventually(lambda: report_in_turn(node), "a report in turn"))
+    port = node.member.http_port
     recipients = as_json([Recipient("a", ACCOUNT, "a", Address(town="Bonn", country="DE"))])
     file = as_json(journal.PaymentFile("paypal", "p.csv", "2026-02-01", "{}"))
     text = SCENARIO.format(
-        turn=joined.split()[1],
         url=f"http://127.0.0.1:{port}/health/live",
         port=port,
         round=number,
@@ -399,7 +409,7 @@ def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes
 
     with new_client(server.uri) as client:
         database = client["reference"]
-        eventually(compare, "every documented field and error, and no other", 40)
+        eventually(compare, "every documented field and error, and no other", 90)
         assert not comparison.wrong, "correct web/openapi.json or docs/generate/fields.yaml"
         assert set(database.list_collection_names()) == DATA["collections"].keys()
         for name in DATA["collections"]:

@@ -36,6 +36,7 @@ ARGUMENTS: dict[str, list[str | int]] = {
     "FOLLOWER CHECK": ["w", "OFF"], "FOLLOWER WEIGHT": ["w", 2], "FOLLOWER AWAY": ["w", "now", 9, "why"],
     "FOLLOWER BACK": ["w"], "FOLLOWER NOTIFY": ["w", "OFF"], "FLEET APPLY": ["run", "OWNER", "SET", "o"],
     "FLEET ANNOUNCE": ["w", "now", 9, "why"], "FLEET EXCUSE": ["c", "-9s", "now", "why"],
+    "REQUEST ACCOUNT": ["r", "o", "o@example.org", "holder"],
     "EVAL": [Lock.LUA_RELEASE_SCRIPT, 1, "k", "v"],
     "EVALSHA": ["4d15273b16b10c15e1d9202cbe93c959ab7d250b", 1, "n", 1],
 }  # fmt: skip
@@ -108,7 +109,7 @@ def test_without_a_quorum_every_command_is_refused_in_time(cluster: Cluster, how
         for attempt in range(2):
             answers = ask_all([(port, words) for words in commands], LIMIT_S)
             codes = {word(reply) for reply, _ in answers}
-            assert codes <= REFUSED, (attempt, codes)
+            assert codes <= REFUSED, (attempt, [reply for reply, _ in answers if word(reply) not in REFUSED])
             if attempt:
                 assert codes == {"CLUSTERDOWN"}
         slowest = max(seconds for _, seconds in answers)

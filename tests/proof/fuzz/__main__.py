@@ -19,8 +19,6 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-INSTRUMENTED = ["raft", "clients", "machine", "ledger", "settings", "security", "remote", "cli", "web"]
-INSTRUMENTED += ["tables", "runtime"]
 MEASURED_EVERY = 2000  # inputs whose memory is measured
 
 
@@ -67,7 +65,7 @@ def fuzz(name: str, runs: int, seed: int, corpus: Path) -> None:
     except ImportError:  # it has no wheel for this Python
         from tests.proof.fuzz.registry import TARGETS
     else:
-        with atheris.instrument_imports(include=INSTRUMENTED):
+        with atheris.instrument_imports(include=["super_node"]):
             from tests.proof.fuzz.registry import TARGETS
     target = TARGETS[name]
     crashes = HERE / f"crashes-{name}"
@@ -111,7 +109,8 @@ def fuzz(name: str, runs: int, seed: int, corpus: Path) -> None:
     for each in target.seeds():
         (corpus / hashlib.sha256(each).hexdigest()[:16]).write_bytes(each)
     limits = [f"-max_len={target.max_bytes}", "-timeout=60", "-rss_limit_mb=1500"]
-    options = [f"-seed={seed}", *limits, f"-artifact_prefix={crashes}/", str(corpus)]
+    # A seed adds no coverage if C code or another process decodes it, so libFuzzer must be told to keep it.
+    options = [f"-seed={seed}", "-keep_seed=1", *limits, f"-artifact_prefix={crashes}/", str(corpus)]
     atheris.Setup([sys.argv[0], *options], one, custom_mutator=custom)
     atheris.Fuzz()
 

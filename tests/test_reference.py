@@ -201,6 +201,8 @@ class Comparison:
                     self.add(place, f"{path}[].{name}", each, types)
 
     def add_reply(self, command: str, reply: Any) -> None:
+        if str(reply).split()[0] in ("CLUSTERDOWN", "INDETERMINATE"):  # possible for any command
+            return
         shape = DATA["commands"][command].get("reply", "")
         if isinstance(reply, hiredis.ReplyError):
             self.seen[command].add(str(reply).split()[0])
@@ -319,19 +321,19 @@ def payment_id(payout: str, owner: str) -> str:
     return journal.identifier(journal.ID_LENGTH, payout, owner)
 
 
-def report_in_turn(node: RaftNode) -> Any:
-    """Return the reply to a report of w. Raises AssertionError if the turn was missed."""
+def report_in_turn(node: RaftNode, comparison: Comparison) -> bool:
+    """Send a report of w in its next turn, and return whether it was accepted."""
     joined = ask(node, "FOLLOWER PARDON w reason", "FOLLOWER JOIN w 1.0 a:1")[1]
     assert str(joined).startswith("OK "), joined
     turn = int(joined.split()[1])
     eventually(lambda: ask(node, "INTERVAL CURRENT")[0]["interval"] >= turn, "the turn", 10)
     [reply] = ask(node, f"FOLLOWER REPORT w {turn} data")
-    assert str(reply).startswith("OK "), reply
-    return reply
+    comparison.add_reply("FOLLOWER REPORT", reply)
+    return str(reply).startswith("OK ")
 
 
 def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
-    comparison.add_reply("FOLLOWER REPORT", eventually(lambda: report_in_turn(node), "a report in turn"))
+    eventually(lambda: report_in_turn(node, comparison), "a report in turn", 10)
     port = node.member.http_port
     recipients = as_json([Recipient("a", ACCOUNT, "a", Address(town="Bonn", country="DE"))])
     file = as_json(journal.PaymentFile("paypal", "p.csv", "2026-02-01", "{}"))
@@ -354,8 +356,7 @@ def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
             commands.append(name + " \x7f" * (max(spec.fewest, 3) - len(name.split())))
     for command, reply in zip(commands, ask(node, *commands), strict=True):
         name = "ONCE" if command.startswith("ONCE") else " ".join(command.split()[:2])
-        if str(reply).split()[0] not in ("CLUSTERDOWN", "INDETERMINATE"):  # possible for any command
-            comparison.add_reply(name, reply)
+        comparison.add_reply(name, reply)
 
 
 def add_upgraded_follower(comparison: Comparison) -> None:
@@ -409,7 +410,7 @@ def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes
 
     with new_client(server.uri) as client:
         database = client["reference"]
-        eventually(compare, "every documented field and error, and no other", 90)
+        eventually(compare, "every documented field and error, and no other", 40)
         assert not comparison.wrong, "correct web/openapi.json or docs/generate/fields.yaml"
         assert set(database.list_collection_names()) == DATA["collections"].keys()
         for name in DATA["collections"]:

@@ -265,8 +265,8 @@ def _check_document(check: Check) -> Document:
     if rules >= Rules.CHECK_OPTIONS:
         del document["secrets_lost"]  # a fact about the cluster's state, which a restore derives again
         document["secrets_index"] = Int64(check.secrets_index)
-        if check.fresh is not None:
-            document["fresh"]["lag"] = Int64(check.fresh[1])
+        for fresh in filter(None, (each["fresh"] for each in (document, *document.get("also", ())))):
+            fresh["lag"] = Int64(fresh["lag"])
     return document
 
 

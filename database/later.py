@@ -356,15 +356,9 @@ def _terms(document: Document) -> Terms:
 
 def _check(document: Document) -> Check:
     """Return a check with empty secrets. The restore fills them in from the backup if it can."""
-    json, fresh = document.get("json"), plain(document.get("fresh"))
-    return _row(
-        Check,
-        document,
-        headers=tuple((name, "") for name in document.get("headers", ())),
-        credentials="" if document.get("credentials") else None,
-        json=json and (json["path"], json["op"], json["value"]),
-        fresh=fresh and (fresh["path"], fresh["lag"]),
-        secrets_lost=bool(document.get("secrets_index")),
+    index = int(document.get("secrets_index", 0))
+    return msgspec.structs.replace(
+        Check.from_shown(plain(document)), secrets_index=index, secrets_lost=bool(index)
     )
 
 

@@ -38,6 +38,8 @@ from super_node.ledger.enrollment import (
 )
 from super_node.ledger.measurement import (
     away,
+    check_options,
+    check_parser,
     check_types,
     correction_commands,
     intervals,
@@ -168,15 +170,15 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("`data` of `FOLLOWER REPORT`", _size(arguments.MAX_DATA_BYTES), _REJECTED),
     ],
     "Health checks": [
-        ("URL", _size(check_types.MAX_URL_BYTES), _REJECTED),
-        ("`TEXT`; a path or value of `JSON` or `FRESH`", _size(check_types.MAX_TEXT_BYTES), _REJECTED),
+        ("URL", _size(check_parser.MAX_URL_BYTES), _REJECTED),
+        ("`TEXT`; a path or value of `JSON` or `FRESH`", _size(check_options.MAX_TEXT_BYTES), _REJECTED),
         ("`BODY` and the headers together; `SEND`", _size(check_types.MAX_SENT_BYTES), _REJECTED),
-        ("Headers", check_types.MAX_HEADERS, _REJECTED),
-        ("Name of a header", _longest(check_types._TOKEN, b"a"), _REJECTED),
-        ("`REDIRECTS`", check_types.MAX_REDIRECTS, _REJECTED),
-        ("`WITHIN`", _time(check_types.MAX_WITHIN_MS / 1000), _REJECTED),
-        ("`CERT`", f"{check_types.MAX_CERT_DAYS:,} days", _REJECTED),
-        ("Lag of `FRESH`", check_types.MAX_LAG, _REJECTED),
+        ("Headers", check_options.MAX_HEADERS, _REJECTED),
+        ("Name of a header", _longest(check_options._TOKEN, b"a"), _REJECTED),
+        ("`REDIRECTS`", check_options.MAX_REDIRECTS, _REJECTED),
+        ("`WITHIN`", _time(check_options.MAX_WITHIN_MS / 1000), _REJECTED),
+        ("`CERT`", f"{check_options.MAX_CERT_DAYS:,} days", _REJECTED),
+        ("Lag of `FRESH`", check_options.MAX_LAG, _REJECTED),
         ("Addresses of one host name", dial.MOST_ADDRESSES, "The probe does not try the others"),
         (
             f"""Body of a response, after decompression. Each piece counts as at least

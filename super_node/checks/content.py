@@ -16,7 +16,7 @@ from typing import Any
 
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.result import Number, Result
-from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.check_types import Endpoint
 from super_node.ledger.measurement.findings import Fault, Saw
 
 MOST_BYTES = 1024 * 1024  # of a body, after decompression
@@ -55,7 +55,7 @@ class Body:
         return 0 if self.full else None
 
 
-def judge(check: Check, status: int, body: Body, content_type: bytes) -> Result:
+def judge(check: Endpoint, status: int, body: Body, content_type: bytes) -> Result:
     """Return the result for a response whose status is right."""
     if check.text and not _has_text(body.data, content_type, check.text):
         return Result(Saw.NO_TEXT, status)
@@ -90,7 +90,7 @@ def _decoded(data: bytearray, content_type: bytes) -> str:
         return data.decode("cp1252", "replace")
 
 
-def _judge_json(check: Check, status: int, text: str) -> Result:
+def _judge_json(check: Endpoint, status: int, text: str) -> Result:
     try:
         document = json.loads(text)
     except ValueError:

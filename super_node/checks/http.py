@@ -29,7 +29,7 @@ from super_node.checks.names import ascii_host
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
 from super_node.checks.trust import bundle
-from super_node.ledger.measurement.check_types import TYPES, Check, Target
+from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
 from super_node.ledger.measurement.findings import Fault, Saw
 from super_node.runtime.program import VERSION
 
@@ -106,7 +106,7 @@ class Probe:
             pycurl.SSL_EC_CURVES: _KEY_EXCHANGES,
         }
 
-    async def run(self, check: Check, target: Target, attempt: Attempt) -> Result:
+    async def run(self, check: Endpoint, target: Target, attempt: Attempt) -> Result:
         """The service's time is the sum over all requests. CERT applies to the check's own URL."""
         origin, method, body = target[:3], method_of(check), check.body
         service_s, days_left, passing_days = 0.0, None, []
@@ -136,7 +136,7 @@ class Probe:
         result.service_s, result.certificate_days = service_s, min(passing_days, default=None)
         return result
 
-    async def _judge(self, check: Check, response: _Response, attempt: Attempt) -> Result:
+    async def _judge(self, check: Endpoint, response: _Response, attempt: Attempt) -> Result:
         """Judge large bodies one at a time, and let the loop run in between.
 
         Several in a row would stall this process, and a stall excuses the timeouts of all running probes."""
@@ -152,7 +152,7 @@ class Probe:
             raise ProbeError(Saw.STALLED, Fault.INCOMPLETE)
         return result
 
-    async def _fetch(self, check: Check, target: Target, attempt: Attempt, request: Options) -> _Response:
+    async def _fetch(self, check: Endpoint, target: Target, attempt: Attempt, request: Options) -> _Response:
         with await attempt.connect(target.host, target.port) as line, closing(pycurl.Curl()) as curl:
             exchange = _Exchange(curl, line, target, check)
             exchange.prepare(self._options | request)
@@ -168,16 +168,16 @@ class Probe:
             )
 
 
-def method_of(check: Check) -> str:
+def method_of(check: Endpoint) -> str:
     """Return the method of a check's first request."""
     return check.method or ("GET" if check.body is None else "POST")
 
 
-def _passes(check: Check, status: int) -> bool:
+def _passes(check: Endpoint, status: int) -> bool:
     return 200 <= status < 300 if check.status is None else status == check.status
 
 
-def _request(check: Check, method: str, body: str | None, *, with_secrets: bool) -> Options:
+def _request(check: Endpoint, method: str, body: str | None, *, with_secrets: bool) -> Options:
     """Return libcurl's options for a request's method, headers and body."""
     headers = list(check.headers) if with_secrets else []
     defaults = {"Expect": ""}  # an empty value removes libcurl's own header
@@ -213,7 +213,7 @@ def _redirected(location: bytes) -> Target:
         if url.scheme in ("http", "https"):
             path = (url.path or "/") + (f"?{url.query}" if url.query else "")
             host = ascii_host(unquote(url.hostname or ""))
-            return Target(url.scheme, host, url.port or TYPES[url.scheme].port, path)
+            return Target(url.scheme, host, url.port or TYPES[url.scheme].port or 0, path)
     except ValueError:
         pass
     raise ProbeError(Saw.GARBLED, Fault.REDIRECT)
@@ -230,7 +230,7 @@ class _Arrival(NamedTuple):
 class _Exchange:
     """One request and its response."""
 
-    def __init__(self, curl: pycurl.Curl, line: Line, target: Target, check: Check) -> None:
+    def __init__(self, curl: pycurl.Curl, line: Line, target: Target, check: Endpoint) -> None:
         self._curl, self._line, self._target, self._check = curl, line, target, check
         self._timeout = asyncio.timeout(None)
         self._opens = self._header_lines = self._encodings = self._progress_calls = 0

@@ -18,7 +18,8 @@ from super_node.checks.jsonpath import compile_path
 from super_node.checks.names import Names, ascii_host, resolve
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
-from super_node.ledger.measurement.check_types import TYPES, Check, Target, parse_check
+from super_node.ledger.measurement.check_parser import parse_check
+from super_node.ledger.measurement.check_types import TYPES, Check, Endpoint, Target
 from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, RESPONDED, SILENT, Saw
 
 # A control's timeout, as a share of the probe's. It starts by half time, so it ends before the probe does.
@@ -33,7 +34,7 @@ class TypeProbe(Protocol):
 
     def __init__(self, setup: Setup) -> None: ...
 
-    async def run(self, check: Check, target: Target, attempt: Attempt) -> Result:
+    async def run(self, check: Endpoint, target: Target, attempt: Attempt) -> Result:
         """Probe a service through `attempt.connect`. target: with an ASCII host. Raises ProbeError."""
 
 
@@ -60,16 +61,16 @@ class Prober:
         self, setup: Setup, resolve: Callable[[str], list[str]] = resolve, line: type[Line] = Line
     ) -> None:
         self._guard, self._names, self._line = Guard(setup.settings.networks), Names(resolve), line
+        self._setup = setup
         self._types: dict[str, TypeProbe] = {
-            module: import_module(f"super_node.checks.{module}").Probe(setup)
-            for module in {each.module for each in TYPES.values()}
+            module: import_module(f"super_node.checks.{module}").Probe(setup) for module in ("http", "tcp")
         }
         self._references = [parse_check(url.encode(), []) for url in setup.settings.reference]
         self._resolver, self._network = _Control(self._resolver_works), _Control(self._reference_answers)
         # None unless the references are silent. Then: the widest scope in which a service has responded.
         self._scope_reached: int | None = None
 
-    async def probe(self, check: Check, wait_s: float, extra_s: float = 0.0) -> Result:
+    async def probe(self, check: Endpoint, wait_s: float, extra_s: float = 0.0) -> Result:
         """Return what the service does within wait_s. Lookups extend that time by up to extra_s.
 
         The caller applies WITHIN and FRESH."""
@@ -118,7 +119,7 @@ class Prober:
             controls.append(self._network)
         return controls
 
-    async def _run(self, check: Check, attempt: Attempt) -> Result:
+    async def _run(self, check: Endpoint, attempt: Attempt) -> Result:
         try:
             target = _usable_target(check)
             async with attempt.timeout:
@@ -162,10 +163,10 @@ class _NoGuard(Guard):
 _ANY_ADDRESS = _NoGuard(())
 
 
-def _usable_target(check: Check) -> Target:
+def _usable_target(check: Endpoint) -> Target:
     """Return the target with an ASCII host. Raises ProbeError if no probe could apply the check."""
     try:
-        if check.secrets_lost:
+        if isinstance(check, Check) and check.secrets_lost:
             raise ValueError("a restore has lost its headers and credentials")
         for option in filter(None, (check.json, check.fresh)):
             compile_path(option[0])

@@ -39,7 +39,7 @@ from super_node.checks.rounds import (
     framed,
 )
 from super_node.commands import RefusedError
-from super_node.ledger.measurement.check_types import parse_check
+from super_node.ledger.measurement.check_parser import parse_check
 from super_node.runtime.sockets import Poller, send_waiting
 from super_node.security.pem import UnfitFileError, read_certificates
 from super_node.security.quiet_log import QuietLog

@@ -2,10 +2,20 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from fractions import Fraction
 
-from super_node.ledger.measurement.findings import Saw, join_status
+from super_node.ledger.measurement.findings import (
+    FAILED,
+    PASSED,
+    REFERENCE_ANSWERED,
+    RESPONDED,
+    SILENT,
+    Saw,
+    join_position,
+    join_status,
+)
 
 Number = int | Fraction
 
@@ -36,7 +46,7 @@ class Result:
 
     def for_finding(self) -> tuple[Saw, int]:
         """Return the code and the number of the finding."""
-        if self.saw is Saw.STATUS:
+        if self.saw in (Saw.STATUS, Saw.PASSED):
             return self.saw, join_status(self.number, self.certificate_days)
         return self.saw, self.number
 
@@ -44,6 +54,23 @@ class Result:
         """Return the nearest code and number that nodes know before Rules.CURL_PROBES."""
         has_number = Saw.STATUS <= self.saw <= Saw.BAD_CERTIFICATE
         return _NEAREST_IN_VERSION_8.get(self.saw, self.saw), self.number if has_number else 0
+
+
+def combine(results: Sequence[Result]) -> Result:
+    """Return a service's result from those of its endpoints: the first abstention, or else the first failure.
+
+    A node that cannot probe one endpoint could never pass the service, so no failure counts either."""
+    if len(results) == 1:
+        return results[0]
+    others = [(position, each) for position, each in enumerate(results, 1) if each.saw not in PASSED]
+    if not others:
+        days = min((it.certificate_days for it in results if it.certificate_days is not None), default=None)
+        slowest_s = max(each.service_s or 0 for each in results)
+        return Result(Saw.PASSED, len(results), service_s=slowest_s, certificate_days=days)
+    position, first = min(others, key=lambda each: each[1].saw in FAILED)
+    network_works = first.saw in SILENT and any(each.saw in RESPONDED for each in results)
+    number = join_position(position, REFERENCE_ANSWERED if network_works else first.number)
+    return replace(first, saw=Saw.BEHIND if first.saw is Saw.STALE else first.saw, number=number)
 
 
 class ProbeError(Exception):

@@ -9,7 +9,7 @@ from super_node.checks.content import Body
 from super_node.checks.dial import Attempt, Line
 from super_node.checks.result import Result
 from super_node.checks.rounds import Setup
-from super_node.ledger.measurement.check_types import Check, Target
+from super_node.ledger.measurement.check_types import Endpoint, Target
 from super_node.ledger.measurement.findings import Fault, Saw
 
 
@@ -19,7 +19,7 @@ class Probe:
     def __init__(self, setup: Setup) -> None:
         pass
 
-    async def run(self, check: Check, target: Target, attempt: Attempt) -> Result:
+    async def run(self, check: Endpoint, target: Target, attempt: Attempt) -> Result:
         """The service's time ends with the text, or without TEXT with the handshake."""
         with await attempt.connect(target.host, target.port) as line:
             attempt.if_late, began = Result(Saw.STALLED, Fault.TCP), time.monotonic()

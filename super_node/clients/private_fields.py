@@ -30,7 +30,15 @@ def must_hide(connection: Connection, words: Words) -> bool:
 
 def hide(answer: bytes) -> bytes:
     """Return an encoded reply of FOLLOWER INFO without the private parts of the check."""
-    return _change_values(answer, {"check": lambda check: _change_values(check, _HIDERS)})
+    return _change_values(answer, {"check": _hide_check})
+
+
+def _hide_check(check: bytes) -> bytes:
+    return _change_values(check, _HIDERS)
+
+
+def _for_each(change: Callable[[bytes], bytes]) -> Callable[[bytes], bytes]:
+    return lambda array: array[: array.index(b"\n") + 1] + b"".join(map(change, array_items(array)))
 
 
 def _hider(change: Callable[[str], str]) -> Callable[[bytes], bytes]:
@@ -42,6 +50,7 @@ def _hider(change: Callable[[str], str]) -> Callable[[bytes], bytes]:
 
 
 _HIDERS = {field: _hider(change) for field, change in PRIVATE_FIELDS.items()}
+_HIDERS |= {"more_send": _for_each(_HIDERS["send"]), "also": _for_each(_hide_check)}
 
 
 def _change_values(encoded: bytes, changes: dict[str, Callable[[bytes], bytes]]) -> bytes:

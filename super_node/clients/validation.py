@@ -14,14 +14,13 @@ from super_node.clients.connection import Connection
 from super_node.commands import COMMANDS, Command, Error, Reach, RefusedError, Words, lookup
 from super_node.ledger.enrollment import owner_commands, roster
 from super_node.ledger.measurement import windows
-from super_node.ledger.measurement.check_types import MOST_WORDS_8, Check, parse_check, parse_check_8
+from super_node.ledger.measurement.check_parser import MOST_WORDS_8, SCHEMES_9, parse_check, parse_check_8
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.versioned import rules_needed
 from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
 from super_node.security.users import checked_rule
 
-_NOT_UPGRADED = Error(
-    "ERR this URL or option requires release 0.9.0 on every node: upgrade the nodes that run an older release"
-)
 _NO_PAYEE_DETAILS = Error(
     "ERR an account holder or a postal address requires release 0.10.0 on every node: "
     "upgrade the nodes that run an older release"
@@ -44,11 +43,19 @@ def why_not_logged(connection: Connection, found: Command, words: Words) -> Erro
 
 
 def _follower_check(connection: Connection, words: Words) -> Error | None:
-    if error := _paths(parse_check(words[3], words[4:])):
+    check = parse_check(words[3], words[4:])
+    if error := _unusable(connection, check):
         return error
     if connection.server.backend.known_rules() < Rules.CHECK_OPTIONS and not _fits_version_8(words):
-        return _NOT_UPGRADED
+        return _not_upgraded("0.9.0")
     return None
+
+
+def _not_upgraded(release: str) -> Error:
+    return Error(
+        f"ERR this URL or option requires release {release} on every node: "
+        "upgrade the nodes that run an older release"
+    )
 
 
 def _fits_version_8(words: Words) -> bool:
@@ -59,20 +66,25 @@ def _fits_version_8(words: Words) -> bool:
     return len(words) <= MOST_WORDS_8
 
 
-def _follower_set(_connection: Connection, words: Words) -> Error | None:
-    if {b"JSON", b"FRESH"}.isdisjoint(map(bytes.upper, words)):
+def _follower_set(connection: Connection, words: Words) -> Error | None:
+    has_paths = not {b"JSON", b"FRESH", b"AGE"}.isdisjoint(map(bytes.upper, words))
+    if not has_paths and connection.server.backend.known_rules() >= Rules.CHECK_TYPES:
         return None
-    check = roster.split_settings(words).check
-    return _paths(parse_check(check[0], check[1:])) if len(check) > 1 else None
+    settings = roster.split_settings(words)
+    has_url = settings.check and b"/" in settings.check[0]
+    return _unusable(connection, settings.parse_check()[0]) if has_url else None
 
 
-def _paths(check: Check) -> Error | None:
-    for option, values in (("JSON", check.json), ("FRESH", check.fresh)):
+def _unusable(connection: Connection, check: Check) -> Error | None:
+    for option, path in (use for each in check.endpoints for use in each.paths):
         try:
-            if values is not None:
-                compile_path(values[0])
+            compile_path(path)
         except ValueError as error:
             return Error(f"ERR {option} has an {error}")
+    if connection.server.backend.known_rules() < Rules.CHECK_TYPES and (
+        rules_needed(check) >= Rules.CHECK_TYPES or check.target.scheme not in SCHEMES_9
+    ):
+        return _not_upgraded("0.10.0")
     return None
 
 

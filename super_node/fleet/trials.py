@@ -19,7 +19,9 @@ from super_node.commands import ANY, NODE, Error, RefusedError, Reply, Words, co
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.roster import split_settings
 from super_node.ledger.enrollment.services import checked_id
-from super_node.ledger.measurement.check_types import SYNTAX, Check, parse_check
+from super_node.ledger.measurement.check_options import SYNTAX
+from super_node.ledger.measurement.check_parser import parse_check
+from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import Saw, pack
 from super_node.ledger.measurement.why import Why
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE
@@ -42,6 +44,7 @@ class _Waiting(NamedTuple):
     """A probe of this node. number: for its TrialReply."""
 
     number: int
+    check: Check
     deliver: Callable[[TrialReply], object]
     result: Future[Tried]
     deadline_ms: float
@@ -90,9 +93,11 @@ class Trials:
             raise RefusedError(_FULL)
         policy = self._machine.ledger.policy
         length_ms = self._interval_ms if policy is None else policy.interval_ms
-        limit_s = LIMIT_S + (check.within_ms or 0) / 1000
+        limit_s = LIMIT_S + max(each.within_ms or 0 for each in check.endpoints) / 1000
         trial = Trial(next(self._numbers), name, check, length_ms, time.monotonic() + limit_s)
-        self._waiting.append(_Waiting(number, deliver, self._tester.probe_now(trial), now + 1000 * limit_s))
+        self._waiting.append(
+            _Waiting(number, check, deliver, self._tester.probe_now(trial), now + 1000 * limit_s)
+        )
         return self._waiting[-1].deadline_ms
 
     def _survey(self, request: Request, now: float) -> None:
@@ -138,13 +143,13 @@ class Trials:
 
     def _draft_of(self, words: Words) -> tuple[str, Check]:
         """Return what _check_of does, for FLEET TESTALL. Raises RefusedError."""
-        name, (options, given) = checked_id(words[2]), split_settings(words)
-        if options.keys() - {"keepsecrets"}:
+        name, settings = checked_id(words[2]), split_settings(words)
+        if settings.options.keys() - {"keepsecrets"}:
             raise RefusedError("ERR invalid option: use KEEPSECRETS or CHECK")
-        if not given:
+        if not settings.check:
             return self._check_of(words[:3])
-        check = parse_check(given[0], given[1:])
-        return "", check.keeping_secrets(self._machine.ledger.terms.of(name).check) if options else check
+        check, keeping = settings.parse_check()
+        return "", check.keeping_secrets(self._machine.ledger.terms.of(name).check, keeping)
 
     def _check_of(self, words: Words) -> tuple[str, Check]:
         """Return the follower's id, or "" for a URL, and the check. Raises RefusedError."""
@@ -166,7 +171,7 @@ class Trials:
         """Reply for the probes that have ended or are overdue."""
         for each in [each for each in self._waiting if each.result.done() or each.deadline_ms <= now]:
             self._waiting.remove(each)
-            each.deliver(_reply(each.number, each.result.result() if each.result.done() else _NO_RESULT))
+            each.deliver(_reply(each, each.result.result() if each.result.done() else _NO_RESULT))
         for number in [number for number, each in self._surveys.items() if each.due_ms <= now]:
             survey, voters = self._surveys.pop(number), self._state.configuration.voters
             results: list[Reply] = [
@@ -183,9 +188,9 @@ class Trials:
         return min(own + [each.due_ms for each in self._surveys.values()])
 
 
-def _reply(number: int, tried: Tried) -> TrialReply:
-    (seen,) = Why(0, 0, None, {0: tried.finding}, []).seen()
-    return TrialReply(number, seen["code"], seen["saw"], seen["ms"], tried.note or None)
+def _reply(probe: _Waiting, tried: Tried) -> TrialReply:
+    (seen,) = Why(0, 0, None, {0: tried.finding}, []).naming_parts_of(probe.check).seen()
+    return TrialReply(probe.number, seen["code"], seen["saw"], seen["ms"], tried.note or None)
 
 
 def _fields(reply: TrialReply) -> dict[str, Reply]:

@@ -12,9 +12,9 @@ import msgspec
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.enrollment import requests
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.descriptions import REDIRECT_STATUSES
+from super_node.ledger.measurement.findings import Saw, split_position
 from super_node.ledger.measurement.uptime import split_reason
-from super_node.ledger.measurement.why import REDIRECT_STATUSES
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.notification import notices, watch
@@ -264,6 +264,8 @@ def _told(event: Event, network: Network) -> tuple[str, list[str]]:
 def _reason(event: Event) -> str:
     """Return why a service is down. The ledger's descriptions are terse, and replicated, so they stay."""
     code, number = split_reason(event.of)
+    if split_position(code, number)[0]:
+        return event.why  # it names the check
     if code == Saw.WRONG_STATUS:
         hint = " (set or raise REDIRECTS to follow it)" * (number in REDIRECT_STATUSES)
         return f"unexpected HTTP status {number}{hint}"

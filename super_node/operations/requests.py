@@ -10,7 +10,7 @@ import msgspec
 from super_node.checks.guard import Guard, address_of
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment import requests
-from super_node.ledger.measurement.check_types import parse_check
+from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.findings import FAILED, PASSED, Saw
 from super_node.runtime.asking import Asker, ClusterError, OldRulesError, Paged, ask_json
 

@@ -60,6 +60,8 @@ class Rules(IntEnum):
     ANNOUNCEMENTS = 10  # public announcements; a window records when it was announced or canceled
     SHARED_TRIALS = 10  # a node probes a service at once when another node asks
 
+    CHECK_TYPES = 10  # WebSocket, gRPC, TLS, DNS and ICMP; several checks and conditions; CONNECT, PIN, AGE
+
     LARGE_WEIGHTS = 10  # a weight may be as large as a stake
     OWN_POINTS = 10  # a new owner gets neither the points nor the history of a former owner
 

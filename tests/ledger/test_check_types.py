@@ -15,7 +15,9 @@ from hypothesis import strategies as st
 from super_node.commands import RefusedError
 from super_node.ledger import versioned
 from super_node.ledger.enrollment import services
-from super_node.ledger.measurement.check_types import OPTIONS, TYPES, Check, parse_check, parse_check_8
+from super_node.ledger.measurement.check_options import OPTIONS
+from super_node.ledger.measurement.check_parser import parse_check, parse_check_8
+from super_node.ledger.measurement.check_types import TYPES, Check
 from super_node.ledger.state import InvariantError
 from super_node.runtime.rules import Rules
 from tests.ledger.ledger_driver import Driver

@@ -9,7 +9,8 @@ from collections.abc import Sequence
 from super_node.cli.options import add_json
 from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.commands import RefusedError
-from super_node.ledger.measurement.check_types import SYNTAX, parse_check
+from super_node.ledger.measurement.check_options import SYNTAX
+from super_node.ledger.measurement.check_parser import parse_check
 from super_node.operations.fleet.roster import RETRY_S
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, checked_follower, decide
 from super_node.remote.cluster import connect

@@ -22,7 +22,8 @@ from super_node.ledger.enrollment import owner_commands, requests, roster
 from super_node.ledger.enrollment.requests import ACCEPTED, ACCOUNT, DISPUTE, OPEN, URL, Request
 from super_node.ledger.enrollment.tenure import Tenure
 from super_node.ledger.measurement import correction_commands, evidence
-from super_node.ledger.measurement.check_types import OPTIONS, Check, parse_check
+from super_node.ledger.measurement.check_parser import parse_check, words_keeping_secrets
+from super_node.ledger.measurement.check_types import Check, target_of
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.notification import notices
 from super_node.ledger.outbox import DAY_MS
@@ -222,21 +223,17 @@ def _carry_out(ledger: Ledger, context: Context, request: Request) -> None:
         words = _words("OWNER", "SET", request.owner, "ACCOUNT", request.value, "HOLDER", request.holder)
         owner_commands.set_owner(ledger, context, words)
     elif (check := ledger.terms.of(request.follower).check) and check.url != request.value:
-        words = _words("FOLLOWER", "SET", request.follower, "KEEPSECRETS", "CHECK", request.value)
-        roster.set_follower(ledger, context, words + _options(check))
+        roster.set_follower(ledger, context, _url_command(request, check))
 
 
 def _words(*values: object) -> Words:
     return [str(each).encode() for each in values]
 
 
-def _options(check: Check) -> Words:
-    """Return the arguments that set a check's options, without its secrets."""
-    words = []
-    for name, option in OPTIONS.items():
-        if name != "HEADER" and (value := getattr(check, option.field)):
-            words += _words(name, *(value if isinstance(value, tuple) else (value,)))
-    return words
+def _url_command(request: Request, check: Check) -> Words:
+    """Return the command that gives the service's first check the proposed URL."""
+    change = words_keeping_secrets(replace(check, url=request.value))
+    return _words("FOLLOWER", "SET", request.follower) + change
 
 
 def obstacle(ledger: Ledger, request: Request) -> str:
@@ -261,10 +258,12 @@ def _url_obstacle(ledger: Ledger, request: Request) -> str:
         return ""
     if terms.check.url != request.old:
         return "the URL has changed since the proposal"
-    if terms.check.secrets_index and not terms.check.has_origin_of(request.value):
+    if terms.check.has_secrets and not terms.check.has_origin_of(request.value):
         return f"the check's secret headers or password would go to another server, so {_BY_HAND}"
+    if (terms.check.connect or terms.check.pin) and terms.check.target.host != target_of(request.value).host:
+        return f"the check's CONNECT or PIN belongs to the current host, so {_BY_HAND}"
     try:
-        parse_check(request.value.encode(), _options(terms.check))
+        roster.split_settings(_url_command(request, terms.check)).parse_check()
     except RefusedError:
         return f"the check has options that do not fit the new URL, so {_BY_HAND}"
     return ""

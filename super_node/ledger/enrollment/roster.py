@@ -24,14 +24,15 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment import admission, edits, owner_commands, services
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
-from super_node.ledger.measurement.check_types import Check, parse_check
+from super_node.ledger.measurement.check_parser import parse_change
+from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Timesheet
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money import booking
 from super_node.ledger.notification.notice_commands import remove_address
 from super_node.ledger.notification.notices import Lease, request_lease
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
+from super_node.runtime.rules import NEWEST, Rules
 
 MAX_TRANSFERS = 1000  # of one follower
 FORMER_OWNERS_WINDOW = "announced by the former owner"
@@ -48,6 +49,11 @@ class Settings(NamedTuple):
 
     options: dict[str, bytes]
     check: Words
+
+    def parse_check(self, rules: int = NEWEST) -> tuple[Check, list[int]]:
+        """Return the check, and the positions of the endpoints with KEEPSECRETS. Raises RefusedError."""
+        check, keeping = parse_change(self.check, rules)
+        return check, [0] * ("keepsecrets" in self.options) + keeping
 
 
 def split_settings(words: Words) -> Settings:
@@ -125,14 +131,10 @@ def _changes(ledger: Ledger, context: Context, follower_id: str, settings: Setti
     if len(settings.check) == 1 and settings.check[0].upper() in (b"OFF", b""):
         changes["check"] = None
     elif settings.check:
-        check: Check = parse_check(settings.check[0], settings.check[1:])
+        check, keeping = settings.parse_check(context.rules)
         before = ledger.terms.of(follower_id).check
         services.require_room(ledger, follower_id)
-        changes["check"] = (
-            check.keeping_secrets(before)
-            if "keepsecrets" in given
-            else check.replacing(before, context.index)
-        )
+        changes["check"] = check.keeping_secrets(before, keeping).replacing(before, context.index)
     return changes
 
 
@@ -197,7 +199,7 @@ def why_not_up(ledger: Ledger, follower: Follower, timesheet: Timesheet) -> str 
     if timesheet.removed and timesheet.outage:
         return "an admin removed it"
     if timesheet.outage:
-        return str(timesheet.outage.shown()["reason"])
+        return str(timesheet.outage.shown(ledger.trails.get(follower.id))["reason"])
     if timesheet.health == MAINTENANCE:
         away = ledger.terms.away_between(follower.id, timesheet.until - 1, timesheet.until)
         return away.reason if away else None

@@ -12,14 +12,9 @@ from super_node.ledger.enrollment import admission
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.enrollment.terms import MAX_CHECKS, MOST_POINTS, Terms
 from super_node.ledger.measurement import unmeasured
-from super_node.ledger.measurement.check_types import (
-    MOST_WORDS_8,
-    SYNTAX,
-    USE_8,
-    Check,
-    parse_check,
-    parse_check_8,
-)
+from super_node.ledger.measurement.check_options import SYNTAX
+from super_node.ledger.measurement.check_parser import MOST_WORDS_8, USE_8, parse_check, parse_check_8
+from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import Findings
 from super_node.ledger.measurement.intervals import ClosedInterval, Decided, OpenInterval
 from super_node.ledger.measurement.why import Trail, Why
@@ -46,7 +41,7 @@ _admin = partial(
 @_admin(
     f"FOLLOWER CHECK name url {SYNTAX}",
     words=(4, ANY),
-    help="Admits a follower and sets its HTTP, HTTPS or TCP health check; OFF removes the check",
+    help="Admits a follower and sets its health checks; OFF removes them",
 )
 def set_check(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Replace the follower's check. After OFF the follower has to report."""
@@ -70,7 +65,7 @@ def _parse(words: Words, rules: int) -> Check:
     if rules < Rules.CHECK_OPTIONS:
         return parse_check_8(words[3], words[4:])
     try:
-        return parse_check(words[3], words[4:])
+        return parse_check(words[3], words[4:], rules)
     except RefusedError:
         if rules >= Rules.CHECKS_OF_8 and len(words) <= MOST_WORDS_8:
             with suppress(RefusedError):
@@ -219,4 +214,5 @@ class Explainer:
         if name not in self._ledger.trails:
             self._ledger.trails[name] = Trail()
         why = Why(interval.number, interval.opened_at, excuse, seen, cut_off)
+        why = why.naming_parts_of(self._ledger.terms.in_force(name).check)
         return self._ledger.trails[name].add(why, missed=outcome == MISSED)

@@ -16,7 +16,7 @@ from msgspec import Meta
 
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.field_types import Long, Spans, Time
-from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, Check
+from super_node.ledger.measurement.check_types import Check, without_private
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.ledger.points.policy import Amount
 from super_node.runtime.rules import Rules
@@ -129,9 +129,14 @@ def audited(value: Any) -> Any:
     that may hold a key."""
     if not isinstance(value, Check):
         return value or None
-    shown = {name: each for name, each in value.shown(Rules.OWNERS).items() if each}
-    hidden = {name: hide(shown[name]) for name, hide in PRIVATE_FIELDS.items() if name in shown}
-    return shown | hidden | ({"secrets_index": value.secrets_index} if value.secrets_index else {})
+    shown = _those_set(without_private(value.shown(Rules.CHECK_TYPES)))
+    if value.also:
+        shown["also"] = list(map(_those_set, shown["also"]))
+    return shown | ({"secrets_index": value.secrets_index} if value.secrets_index else {})
+
+
+def _those_set(fields: dict[str, Any]) -> dict[str, Any]:
+    return {name: each for name, each in fields.items() if each}
 
 
 class AllTerms:

@@ -1,7 +1,9 @@
-"""The types of health check, their options, and the parser of FOLLOWER CHECK's arguments.
+"""The types of health check, and a check as the ledger stores it.
 
-TYPES and OPTIONS are the only description of both: the parser, its errors and the command's syntax follow
-from them. A URL is stored as it was typed, without its credentials and fragment. The prober applies IDNA and
+TYPES, with OPTIONS in check_options.py, is the only description of checks: the parser, its errors, the
+command's syntax, the sheet's columns and the form follow from them.
+
+A URL is stored as it was typed, without its credentials and fragment. The prober applies IDNA and
 percent-encoding, because the ledger must not depend on Unicode tables.
 
 Header values and credentials are secrets. Whatever shows a check uses `Check.shown`, and no error repeats an
@@ -12,57 +14,73 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from operator import itemgetter
 from typing import Annotated, Any, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
-from super_node.commands import RefusedError, Words
-from super_node.ledger import arguments
+from super_node.commands import RefusedError
 from super_node.runtime.rules import Rules
 
-MAX_URL_BYTES, MAX_TEXT_BYTES, MAX_HEADERS, MAX_REDIRECTS = 1024, 256, 8, 10
-MAX_SENT_BYTES = 4096  # BODY, SEND and the headers together: 80 MiB for the most checks that a cluster takes
-MAX_LAG = 10**15
-MAX_WITHIN_MS, MAX_CERT_DAYS = 30_000, 3650
-METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")
-OPERATORS = ("==", "!=", "<", "<=", ">", ">=")
+MAX_SENT_BYTES = 4096  # of all BODY, SEND and headers of a service: 80 MiB for the most checks of a cluster
+DNS_TYPES = ("A", "AAAA", "CAA", "CNAME", "DNSKEY", "DS", "HTTPS", "MX", "NS", "PTR", "SOA", "SRV", "TXT")
 
 
 class CheckType(NamedTuple):
-    """What a URL scheme stands for. port: the default, or 0 if the URL must name one. web: whether the URL
-    may have a path and credentials. module: the file in checks/ that probes it."""
+    """What a URL scheme stands for."""
 
-    module: str
-    port: int
-    web: bool
+    module: str  # the file in checks/ that probes it
+    port: int | None  # the default; 0 if the URL must name one; None if the protocol has no ports
     options: tuple[str, ...]
+    form: str = "host:port"  # of the URL, for messages
+    path: str = "/"  # a regular expression for the path with the query
 
+    @property
+    def web(self) -> bool:
+        """Whether the check may have headers and credentials."""
+        return "HEADER" in self.options
 
-_HTTP = ("STATUS", "TEXT", "WITHIN", "METHOD", "BODY", "HEADER", "JSON", "FRESH", "REDIRECTS")
-TYPES = {
-    "http": CheckType("http", 80, web=True, options=_HTTP),
-    "https": CheckType("http", 443, web=True, options=(*_HTTP, "CERT")),
-    "tcp": CheckType("tcp", 0, web=False, options=("WITHIN", "SEND", "TEXT")),
-}
 
 _LABEL = r"[^\x00-,./:-@\[-^`{-\xa0]{1,63}"  # letters, digits, "-", "_" and characters beyond ASCII
-_URL = re.compile(
+_ALL = ("WITHIN", "CONNECT")
+_TLS = ("CERT", "PIN", "INSECURE")
+_REPLY = ("TEXT", "JSON", "FRESH", "PEERS", "AGE")
+_HTTP = (*_ALL, *_REPLY, "HEADER", "STATUS", "METHOD", "BODY", "REDIRECTS")
+_WEBSOCKET = (*_ALL, *_REPLY, "HEADER", "SEND")
+_GRPC = (*_ALL, "HEADER", "TEXT")
+_ANY_PATH = "host/path", ".*"
+_METHOD = "host:port[/service[/method]]", r"(/[\w.-]{1,127})*/?"
+_QUESTION = (
+    f"server/name?type=A, with one of the types {' '.join(DNS_TYPES)}",
+    rf"/(?=[^?]{{1,254}}(\?|$))({_LABEL}(\.{_LABEL})*\.?|\.)(\?type=({'|'.join(DNS_TYPES)}))?",
+)
+TYPES = {
+    "http": CheckType("http", 80, _HTTP, *_ANY_PATH),
+    "https": CheckType("http", 443, _HTTP + _TLS, *_ANY_PATH),
+    "tcp": CheckType("tcp", 0, (*_ALL, "SEND", "TEXT")),
+    "ws": CheckType("websocket", 80, _WEBSOCKET, *_ANY_PATH),
+    "wss": CheckType("websocket", 443, _WEBSOCKET + _TLS, *_ANY_PATH),
+    "grpc": CheckType("grpc", 0, _GRPC, *_METHOD),
+    "grpcs": CheckType("grpc", 443, _GRPC + _TLS, *_METHOD),
+    "tls": CheckType("tls", 443, _ALL + _TLS),
+    "starttls": CheckType("starttls", 25, _ALL + _TLS),
+    "dns": CheckType("dns", 53, (*_ALL, "TEXT"), *_QUESTION),
+    "icmp": CheckType("icmp", None, _ALL, "host"),
+}
+
+URL = re.compile(
     rf"(?P<scheme>[a-z]+)://(?:\[(?P<ipv6>[0-9a-f:.]{{2,45}})\]|(?P<host>{_LABEL}(?:\.{_LABEL})*\.?))"
     r"(?::(?P<port>[0-9]{1,5}))?(?P<path>[/?][^\x00-\x1f#\x7f-\x9f]*)?",
     re.ASCII | re.IGNORECASE,
 )
-_CREDENTIALS = re.compile(r"([^/]*//)([^/?\\]*)@(.*)")
-_TO_ESCAPE = re.compile(rb"%(?![0-9A-Fa-f]{2})|[^A-Za-z0-9._~%-]")
-_ESCAPED_CONTROL = re.compile(r"%(?:[01][0-9A-Fa-f]|7[Ff])")
-_TOKEN = re.compile(rb"[!#$%&'*+.^_`|~0-9A-Za-z-]{1,64}")  # RFC 9110, 5.6.2
-_REDIRECTING = (301, 302, 303, 307, 308)
 
 
 class Target(NamedTuple):
     """The parts of a check's URL. host and path are as typed, so they may need IDNA and percent-encoding.
-    port: 0 if tcp names none. path: with the query."""
+    port: 0 if there is none. path: with the query."""
 
     scheme: str
     host: str
@@ -70,17 +88,31 @@ class Target(NamedTuple):
     path: str
 
 
-def _target(parts: re.Match[str]) -> Target:
+def target_of(url: str) -> Target:
+    """Return the parts of a URL that matches URL, and whose scheme is in TYPES."""
+    parts = URL.fullmatch(url)
+    assert parts is not None
     scheme, path = parts["scheme"].lower(), parts["path"] or ""
     host = (parts["host"] or parts["ipv6"]).encode().lower().decode()  # of ASCII letters only
-    return Target(scheme, host, int(parts["port"] or TYPES[scheme].port), "/" + path.removeprefix("/"))
+    return Target(scheme, host, int(parts["port"] or TYPES[scheme].port or 0), "/" + path.removeprefix("/"))
 
 
-class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A health check. An option that was not given is None; without `status`, 200 to 299 pass."""
+def address_url(address: str) -> str:
+    """Return the value of CONNECT as a URL."""
+    return f"tcp://[{address}]" if address.count(":") > 1 and "[" not in address else f"tcp://{address}"
 
-    url: str  # matches _URL
-    status: int | None = None
+
+Comparison = tuple[str, str, str]  # JSONPath, operator, value
+Secrets = tuple[tuple[tuple[str, str], ...], str | None]  # headers, credentials
+_NO_SECRETS: Secrets = (), None
+_FIELDS_8 = ("url", "status", "text", "within_ms", "certificate_days")
+
+
+class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """One URL with its options, which users know as a check. An option that was not given has its default."""
+
+    url: str  # matches URL
+    status: int | None = None  # without this and `statuses`, 200 to 299 pass
     text: str | None = None  # must be in the first MiB of the response
     within_ms: int | None = None
     certificate_days: int | None = None  # that are left at least
@@ -88,12 +120,19 @@ class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
     body: Annotated[str | None, Rules.CHECK_OPTIONS] = None
     headers: Annotated[tuple[tuple[str, str], ...], Rules.CHECK_OPTIONS] = ()  # the values are secrets
     credentials: Annotated[str | None, Rules.CHECK_OPTIONS] = None  # a secret: user:password, percent-encoded
-    json: Annotated[tuple[str, str, str] | None, Rules.CHECK_OPTIONS] = None  # JSONPath, operator, value
+    json: Annotated[Comparison | None, Rules.CHECK_OPTIONS] = None
     fresh: Annotated[tuple[str, int] | None, Rules.CHECK_OPTIONS] = None  # JSONPath, allowed lag
     redirects: Annotated[int, Rules.CHECK_OPTIONS] = 0
     send: Annotated[str | None, Rules.CHECK_OPTIONS] = None
-    secrets_index: Annotated[int, Rules.CHECK_OPTIONS] = 0  # the entry that set the secrets; 0 without any
-    secrets_lost: Annotated[bool, Rules.CHECK_OPTIONS] = False  # by a restore: they are empty, do not probe
+    statuses: Annotated[str | None, Rules.CHECK_TYPES] = None  # such as 200-299,401
+    more_text: Annotated[tuple[str, ...], Rules.CHECK_TYPES] = ()  # the uses of TEXT after the first
+    more_json: Annotated[tuple[Comparison, ...], Rules.CHECK_TYPES] = ()
+    more_send: Annotated[tuple[str, ...], Rules.CHECK_TYPES] = ()
+    connect: Annotated[str | None, Rules.CHECK_TYPES] = None  # a host, with or without a port
+    pin: Annotated[str | None, Rules.CHECK_TYPES] = None  # a SHA-256 digest in hexadecimal
+    insecure: Annotated[bool, Rules.CHECK_TYPES] = False
+    age: Annotated[tuple[str, int] | None, Rules.CHECK_TYPES] = None  # JSONPath, seconds
+    peers: Annotated[str | None, Rules.CHECK_TYPES] = None
 
     def __repr__(self) -> str:
         """Keep the secrets and the query out of logs and tracebacks."""
@@ -102,69 +141,241 @@ class Check(msgspec.Struct, frozen=True, array_like=True, gc=False):
     @property
     def target(self) -> Target:
         """The parts of the URL."""
-        parts = _URL.fullmatch(self.url)
-        assert parts is not None
-        return _target(parts)
+        return target_of(self.url)
+
+    @property
+    def dialed(self) -> Target:
+        """The target with the host and the port that a probe connects to."""
+        target = self.target
+        if self.connect is None:
+            return target
+        _, host, port, _ = target_of(address_url(self.connect))
+        return target._replace(host=host, port=port or target.port)
+
+    @property
+    def dialed_host(self) -> str:
+        """The host that a probe connects to."""
+        return self.dialed.host
+
+    @property
+    def texts(self) -> tuple[str, ...]:
+        """All uses of TEXT."""
+        return (self.text, *self.more_text) if self.text else ()
+
+    @property
+    def comparisons(self) -> tuple[Comparison, ...]:
+        """All uses of JSON."""
+        return (self.json, *self.more_json) if self.json else ()
+
+    @property
+    def messages(self) -> tuple[str, ...]:
+        """All uses of SEND."""
+        return (self.send, *self.more_send) if self.send else ()
+
+    @property
+    def paths(self) -> list[tuple[str, str]]:
+        """Each option that reads JSON, with its JSONPath."""
+        uses = [*(("JSON", each) for each in self.comparisons), ("AGE", self.age), ("FRESH", self.fresh)]
+        return [(option, values[0]) for option, values in uses if values]
+
+    @property
+    def http_method(self) -> str:
+        """The method of the first request."""
+        return self.method or ("GET" if self.body is None else "POST")
+
+    @property
+    def peer_group(self) -> tuple[str, str, str]:
+        """What the checks that FRESH compares have in common: PEERS, or else the request and the JSONPath."""
+        if self.peers or not self.fresh:
+            return "PEERS", (self.peers or "").casefold(), ""
+        return self.http_method, self.body or "\n".join(self.messages), self.fresh[0]
+
+    @property
+    def secrets(self) -> Secrets:
+        """The headers and the credentials."""
+        return self.headers, self.credentials
+
+    @property
+    def has_secrets(self) -> bool:
+        """Whether this endpoint has a header or credentials."""
+        return self.secrets != _NO_SECRETS
+
+    def accepts(self, status: int) -> bool:
+        """Whether an HTTP status passes."""
+        if self.statuses is not None:
+            return any(int(each[:3]) <= status <= int(each[-3:]) for each in self.statuses.split(","))
+        return 200 <= status < 300 if self.status is None else status == self.status
+
+    def has_origin_of(self, url: str) -> bool:
+        """Whether another check's URL has the same scheme, host and port."""
+        return self.target[:3] == target_of(url)[:3]
+
+    def may_get_secrets_of(self, stored: Endpoint) -> bool:
+        """Whether a probe would send stored secrets to the same server, and trust no other certificate."""
+        return (
+            self.has_origin_of(stored.url)
+            and self.connect == stored.connect
+            and (stored.insecure or (not self.insecure and self.pin in (None, stored.pin)))
+        )
 
     def shown(self, rules: int) -> dict[str, Any]:
-        """Return the check without its secrets, as FOLLOWER INFO has it under a rules version."""
+        """Return the check without its secrets, as FOLLOWER INFO has it under a rules version.
+
+        The fields of Rules.CHECK_TYPES appear only if they are set: `fleet apply` of 0.9.0 compares the whole
+        map with its own."""
         fields = {name: getattr(self, name) for name in _FIELDS_8}
         if rules < Rules.CHECK_OPTIONS:
             return fields
+        comparisons = [dict(zip(("path", "op", "value"), each, strict=True)) for each in self.comparisons]
+        newer = {
+            "statuses": self.statuses,
+            "more_text": list(self.more_text),
+            "more_json": comparisons[1:],
+            "more_send": list(self.more_send),
+            "connect": self.connect,
+            "pin": self.pin,
+            "insecure": int(self.insecure),
+            "age": self.age and dict(zip(("path", "seconds"), self.age, strict=True)),
+            "peers": self.peers,
+        }
         return fields | {
             "method": self.method,
             "body": self.body,
             "headers": [name for name, _ in self.headers],
             "credentials": int(self.credentials is not None),
-            "json": self.json and dict(zip(("path", "op", "value"), self.json, strict=True)),
+            "json": self.json and comparisons[0],
             "fresh": self.fresh and dict(zip(("path", "lag"), self.fresh, strict=True)),
             "redirects": self.redirects,
             "send": self.send,
-            "secrets_lost": int(self.secrets_lost),
+            **{name: value for name, value in newer.items() if value},
         }
+
+
+class Check(Endpoint, frozen=True):
+    """All that decides whether a service is up: this endpoint, and those in `also`."""
+
+    secrets_index: Annotated[int, Rules.CHECK_OPTIONS] = 0  # the entry that set the secrets; 0 without any
+    secrets_lost: Annotated[bool, Rules.CHECK_OPTIONS] = False  # by a restore: they are empty, do not probe
+    also: Annotated[tuple[Endpoint, ...], Rules.CHECK_TYPES] = ()
+
+    @property
+    def endpoints(self) -> tuple[Endpoint, ...]:
+        """All endpoints, beginning with this one."""
+        return (self, *self.also)
+
+    def shown(self, rules: int) -> dict[str, Any]:
+        """See Endpoint.shown."""
+        fields = super().shown(rules)
+        if rules >= Rules.CHECK_OPTIONS:
+            fields["secrets_lost"] = int(self.secrets_lost)
+        if self.also:
+            fields["also"] = [each.shown(rules) for each in self.also]
+        return fields
+
+    @classmethod
+    def from_shown(cls, shown: Mapping[str, Any]) -> Check:
+        """Return the check that `shown` describes, with empty secrets."""
+        also = tuple(Endpoint(**_unshown(each)) for each in shown.get("also", ()))
+        return cls(**_unshown(shown), also=also, secrets_lost=bool(shown.get("secrets_lost")))
+
+    def refuse_large(self) -> None:
+        """Raise RefusedError if a probe would send too much."""
+        sent = [
+            text
+            for each in self.endpoints
+            for text in (each.body, *each.messages, *map("".join, each.headers))
+        ]
+        if len("".join(filter(None, sent)).encode()) > MAX_SENT_BYTES:
+            what = (
+                "BODY, SEND and the headers of all checks"
+                if self.also or self.send
+                else "BODY and the headers"
+            )
+            raise RefusedError(f"ERR {what} together are longer than {MAX_SENT_BYTES} bytes")
+
+    def _all_secrets(self) -> dict[int, Secrets]:
+        return {at: each.secrets for at, each in enumerate(self.endpoints) if each.has_secrets}
+
+    def _with_secrets(self, secrets: Mapping[int, Secrets], *, lost: bool) -> Check:
+        """Return this check with other secrets for some endpoints, by their positions."""
+        fields = {at: {"headers": each[0], "credentials": each[1]} for at, each in secrets.items()}
+        also = tuple(replace(each, **fields.get(at, {})) for at, each in enumerate(self.also, 1))
+        return replace(self, **fields.get(0, {}), also=also, secrets_lost=lost)
 
     def replacing(self, before: Check | None, index: int) -> Check:
         """Return this check with its secrets_index, when log entry `index` sets it in place of `before`."""
-        if not self.headers and self.credentials is None:
+        if not (secrets := self._all_secrets()):
             return self
-        if before is not None and (before.headers, before.credentials) == (self.headers, self.credentials):
+        if before is not None and before._all_secrets() == secrets:
             index = before.secrets_index
-        return msgspec.structs.replace(self, secrets_index=index)
+        return replace(self, secrets_index=index)
 
-    def keeping_secrets(self, before: Check | None) -> Check:
-        """Return this check with the headers and credentials of `before`. Raises RefusedError."""
-        if self.headers or self.credentials is not None:
+    def keeping_secrets(self, before: Check | None, positions: Sequence[int]) -> Check:
+        """Return this check with the secrets of `before` in some endpoints. Raises RefusedError."""
+        if not self._all_secrets().keys().isdisjoint(positions):
             raise RefusedError(
                 "ERR KEEPSECRETS keeps all headers and credentials: give none, or leave it out"
             )
-        if before is None or not before.secrets_index or not TYPES[self.target.scheme].web:
+        positions = [at for at in positions if TYPES[self.endpoints[at].target.scheme].web]
+        if before is None or not before._all_secrets() or not positions:
             return self
-        if not self.has_origin_of(before.url):
-            raise RefusedError(
-                "ERR KEEPSECRETS does not send secrets to another scheme, host or port: give them"
-            )
-        kept = ("headers", "credentials", "secrets_index", "secrets_lost")
-        check = msgspec.structs.replace(self, **{name: getattr(before, name) for name in kept})
-        _refuse_large(check)
+        kept = {at: before.source_of_secrets(self.endpoints[at], at).secrets for at in positions}
+        check = self._with_secrets(kept, lost=before.secrets_lost)
+        check.refuse_large()
         return check
 
-    def has_origin_of(self, url: str) -> bool:
-        """Whether another check's URL has the same scheme, host and port."""
-        return self.target[:3] == Check(url).target[:3]
+    def source_of_secrets(self, new: Endpoint, position: int) -> Endpoint:
+        """Return the stored endpoint whose secrets a new endpoint keeps: the most similar one with the same
+        server, since checks may have been added, removed or reordered. Raises RefusedError."""
+        stored = self.endpoints
+
+        def similarity(at: int) -> tuple[bool, bool, bool]:
+            is_same = all(getattr(stored[at], name) == getattr(new, name) for name in _NOT_SECRET)
+            return is_same, stored[at].url == new.url, at == position
+
+        same_origin = [at for at in self._all_secrets() if new.has_origin_of(stored[at].url)]
+        if allowed := [at for at in same_origin if new.may_get_secrets_of(stored[at])]:
+            return stored[max(allowed, key=similarity)]
+        change = (
+            "after a change of CONNECT, PIN or INSECURE" if same_origin else "to another scheme, host or port"
+        )
+        raise RefusedError(f"ERR KEEPSECRETS does not send secrets {change}: give them")
 
     def secrets_digest(self, follower_id: str) -> str | None:
         """Return a hash by which a client can compare its secrets with these; None without any."""
-        if not self.headers and self.credentials is None:
+        if not (secrets := self._all_secrets()):
             return None
-        return hashlib.sha256(msgspec.json.encode([follower_id, self.headers, self.credentials])).hexdigest()
+        first = secrets.pop(0, _NO_SECRETS)
+        return hashlib.sha256(msgspec.json.encode([follower_id, *first, *secrets.items()])).hexdigest()
 
     def with_secrets_of(self, older: Check | None) -> Check:
         """Return this check, which was read from MongoDB, with a backup's secrets if they are still valid."""
         if not self.secrets_lost or older is None or older.secrets_index != self.secrets_index:
             return self
-        return msgspec.structs.replace(
-            self, headers=older.headers, credentials=older.credentials, secrets_lost=older.secrets_lost
-        )
+        return self._with_secrets(older._all_secrets(), lost=older.secrets_lost)
+
+
+_NOT_SECRET = [name for name in Endpoint.__struct_fields__ if name not in ("headers", "credentials")]
+
+
+def _unshown(shown: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of the Endpoint that `shown` describes."""
+    fields = {name: shown[name] for name in _NOT_SECRET if shown.get(name)}
+    comparison = itemgetter("path", "op", "value")
+    readers: dict[str, Callable[[Any], object]] = {
+        "json": comparison,
+        "fresh": itemgetter("path", "lag"),
+        "age": itemgetter("path", "seconds"),
+        "more_text": tuple,
+        "more_send": tuple,
+        "more_json": lambda uses: tuple(map(comparison, uses)),
+        "insecure": bool,
+    }
+    return fields | {
+        **{name: read(fields[name]) for name, read in readers.items() if name in fields},
+        "headers": tuple((name, "") for name in shown.get("headers", ())),
+        "credentials": "" if shown.get("credentials") else None,
+    }
 
 
 # What a client that has not logged in sees of the fields of Check.shown that may hold a key.
@@ -175,261 +386,13 @@ PRIVATE_FIELDS: dict[str, Callable[[str], str]] = {
 }
 
 
-# --- The options. A parser takes the option's name and its values, and raises RefusedError ---
-
-
-def _number(name: str, raw: bytes, *, low: int, high: int, unit_ms: int = 0) -> int:
-    name = f"{name} ({low} to {high})"
-    return (
-        arguments.duration(raw, name, low, high, unit_ms)
-        if unit_ms
-        else arguments.whole(raw, name, low, high)
-    )
-
-
-def _line(name: str, raw: bytes, max_bytes: int = MAX_TEXT_BYTES) -> str:
-    if not raw:
-        raise RefusedError(f"ERR {name} is empty: give a value, or leave the option out")
-    return arguments.line(raw, name, max_bytes)
-
-
-def _lines(name: str, raw: bytes) -> str:
-    _line(name, raw.translate(bytes.maketrans(b"\t\r\n", b"   ")), MAX_SENT_BYTES)
-    return raw.decode()
-
-
-def _one_of(name: str, raw: bytes, *, choices: tuple[str, ...]) -> str:
-    choice = raw.upper().decode("latin-1")
-    if choice not in choices:
-        raise RefusedError(f"ERR {name} must be one of {' '.join(choices)}")
-    return choice
-
-
-def _header(name: str, header: bytes, value: bytes) -> tuple[str, str]:
-    if _TOKEN.fullmatch(header) is None:
-        raise RefusedError(
-            f"ERR invalid {name} name: give the name (at most 64 characters, no colon or space) "
-            "and the value as two arguments"
-        )
-    if header.lower() in (b"content-length", b"transfer-encoding"):
-        raise RefusedError(f"ERR {name} cannot set {header.decode()}: it follows from BODY")
-    return header.decode(), _line(f"the value of {name}", value.strip(b" "), MAX_SENT_BYTES)
-
-
-def _json(name: str, path: bytes, operator: bytes, value: bytes) -> tuple[str, str, str]:
-    return (
-        _line(f"the path of {name}", path),
-        _one_of(f"the operator of {name}", operator, choices=OPERATORS),
-        _line(f"the value of {name}", value),
-    )
-
-
-def _fresh(name: str, path: bytes, lag: bytes) -> tuple[str, int]:
-    return _line(f"the path of {name}", path), _number(f"the lag of {name}", lag, low=0, high=MAX_LAG)
-
-
-class Option(NamedTuple):
-    """An option of FOLLOWER CHECK. values: the names of its arguments. field: of Check. most: how often it
-    may be given; if more than once, the field is a tuple. label, hint: for its field in a service's form."""
-
-    values: tuple[str, ...]
-    field: str
-    parse: Callable[..., Any]
-    most: int = 1
-    label: str = ""
-    hint: str = ""
-
-
-OPTIONS = {
-    "STATUS": Option(
-        ("n",),
-        "status",
-        partial(_number, low=200, high=599),
-        label="Status code",
-        hint="By default, 200 to 299 pass.",
-    ),
-    "TEXT": Option(
-        ("text",), "text", _line, label="Required text", hint="The response must contain this text."
-    ),
-    "WITHIN": Option(
-        ("ms",),
-        "within_ms",
-        partial(_number, low=1, high=MAX_WITHIN_MS, unit_ms=1),
-        label="Time limit",
-        hint="In milliseconds, or as in 2s.",
-    ),
-    "CERT": Option(
-        ("days",),
-        "certificate_days",
-        partial(_number, low=1, high=MAX_CERT_DAYS, unit_ms=86_400_000),
-        label="Certificate days",
-        hint="The certificate must be valid for at least this many more days.",
-    ),
-    "METHOD": Option(
-        ("method",),
-        "method",
-        partial(_one_of, choices=METHODS),
-        label="Request method",
-        hint="By default GET, or POST with a body.",
-    ),
-    "BODY": Option(
-        ("text",),
-        "body",
-        _lines,
-        label="Request body",
-        hint="Put keys into a header, because the body is not secret.",
-    ),
-    "HEADER": Option(
-        ("name", "value"),
-        "headers",
-        _header,
-        most=MAX_HEADERS,
-        label="Request headers",
-        hint="One “Name: value” on each line. Saved values are never shown.",
-    ),
-    "JSON": Option(
-        ("path", "op", "value"), "json", _json, label="JSON condition", hint="As in “$.status == ok”."
-    ),
-    "FRESH": Option(
-        ("path", "n"),
-        "fresh",
-        _fresh,
-        label="Freshness",
-        hint="The JSON path of a counter and its allowed lag, as in “$.result 5”.",
-    ),
-    "REDIRECTS": Option(
-        ("n",),
-        "redirects",
-        partial(_number, low=0, high=MAX_REDIRECTS),
-        label="Redirects to follow",
-        hint="By default, none.",
-    ),
-    "SEND": Option(("text",), "send", _lines, label="Text to send", hint="As in “PING\\r\\n”."),
-}
-SYNTAX = " ".join(
-    f"[{name} {' '.join(each.values)}{' ...' * (each.most > 1)}]" for name, each in OPTIONS.items()
-)
-
-
-# --- The parser ---
-
-
-def parse_check(raw_url: bytes, options: Words) -> Check:
-    """Return the check that FOLLOWER CHECK's arguments describe. Raises RefusedError."""
-    url, credentials = _parse_url(raw_url)
-    if not options:
-        return Check(url, credentials=credentials)
-    check = Check(url, credentials=credentials, **_parse_options(Check(url).target.scheme, options))
-    _refuse_contradictions(check)
-    _refuse_large(check)
-    return check
-
-
-def _refuse_large(check: Check) -> None:
-    sent = [check.body or "", check.send or "", *(name + value for name, value in check.headers)]
-    if len("".join(sent).encode()) > MAX_SENT_BYTES:
-        raise RefusedError(f"ERR BODY and the headers together are longer than {MAX_SENT_BYTES} bytes")
-
-
-def _parse_url(raw: bytes) -> tuple[str, str | None]:
-    """Return the URL without its credentials and fragment, and the credentials."""
-    url, credentials = arguments.line(raw, "the URL", MAX_URL_BYTES).strip(" ").partition("#")[0], None
-    if found := _CREDENTIALS.fullmatch(url):
-        url, credentials = found[1] + found[3], _parse_credentials(found[2])
-    parts = _URL.fullmatch(url)
-    if parts is None or parts["scheme"].lower() not in TYPES:
-        forms = (f"{scheme}://host{'/path' if each.web else ':port'}" for scheme, each in TYPES.items())
-        raise RefusedError(f"ERR invalid URL: use {' or '.join(forms)}")
-    scheme, _, port, path = _target(parts)
-    if not 1 <= port <= 65535:
-        raise RefusedError("ERR invalid URL: give a port from 1 to 65535")
-    if not TYPES[scheme].web and (path != "/" or credentials is not None):
-        raise RefusedError(f"ERR invalid URL: {scheme}:// takes no path, user or password")
-    return url, credentials
-
-
-def _parse_credentials(typed: str) -> str | None:
-    """Return user:password with both parts percent-encoded. Escapes that were typed stay as they are."""
-    if _ESCAPED_CONTROL.search(typed):
-        raise RefusedError("ERR invalid URL: the user or password has control characters")
-    user, _, password = typed.encode().partition(b":")
-    escaped = (_TO_ESCAPE.sub(lambda found: b"%%%02X" % found[0][0], each) for each in (user, password))
-    return b":".join(escaped).decode() if user or password else None
-
-
-def _parse_options(scheme: str, words: Words) -> dict[str, Any]:
-    """Return the values of the options by their fields."""
-    fields: dict[str, Any] = {}
-    at, last = 0, "the URL"
-    while at < len(words):
-        name = words[at].upper().decode("latin-1")
-        if name not in TYPES[scheme].options:
-            which = f"'{name}'" if name in OPTIONS else f"after {last} (quote a value that has spaces)"
-            known = ", ".join(sorted(TYPES[scheme].options))
-            raise RefusedError(f"ERR invalid option {which}: {scheme} takes {known}")
-        option = OPTIONS[name]
-        values = words[at + 1 : at + 1 + len(option.values)]
-        if len(values) < len(option.values):
-            raise RefusedError(f"ERR invalid option '{name}': use {name} {' '.join(option.values)}")
-        value = option.parse(name, *values)
-        if option.most > 1:
-            value = (*fields.get(option.field, ()), value)
-            if len(value) > option.most:
-                raise RefusedError(f"ERR {name} can be given at most {option.most} times")
-        elif option.field in fields:
-            raise RefusedError(f"ERR {name} is given twice: a check takes it once")
-        fields[option.field] = value
-        at, last = at + 1 + len(values), name
-    return fields
-
-
-def _refuse_contradictions(check: Check) -> None:
-    names = [name.lower() for name, _ in check.headers]
-    if len(set(names)) < len(names):
-        raise RefusedError("ERR HEADER is given twice with the same name: join the values with a comma")
-    if check.credentials is not None and "authorization" in names:
-        raise RefusedError("ERR give either a user and password in the URL or HEADER Authorization")
-    if check.method == "HEAD" and (check.body or check.text or check.json or check.fresh):
-        raise RefusedError("ERR METHOD HEAD has no body: leave out BODY, TEXT, JSON and FRESH, or use GET")
-    if check.redirects and check.status in _REDIRECTING:
-        raise RefusedError(f"ERR STATUS {check.status} is a redirect, which REDIRECTS follows: leave one out")
-
-
-# --- Rules version 8. What it accepts and its error texts are replicated state, so they never change ---
-
-_FIELDS_8 = ("url", "status", "text", "within_ms", "certificate_days")
-_OPTIONS_8 = {
-    "tcp": ("WITHIN",),
-    "http": ("STATUS", "TEXT", "WITHIN"),
-    "https": ("CERT", "STATUS", "TEXT", "WITHIN"),
-}
-_RANGES_8 = {"STATUS": (200, 599), "WITHIN": (1, 30_000), "CERT": (1, 3650)}
-MOST_WORDS_8 = 12
-USE_8 = "ERR use FOLLOWER CHECK name url [STATUS n] [TEXT text] [WITHIN ms] [CERT days]"
-
-
-def parse_check_8(raw_url: bytes, options: Words) -> Check:
-    """Return the check as rules version 8 reads it. Raises RefusedError."""
-    url = raw_url.decode("latin-1")
-    if len(url) > MAX_URL_BYTES:
-        raise RefusedError(f"ERR the URL is longer than {MAX_URL_BYTES} bytes")
-    parts = _URL.fullmatch(url) if url.isascii() and " " not in url else None
-    if parts is None or parts["scheme"].lower() not in _OPTIONS_8:
-        wanted = "http://host/path, https://host/path or tcp://host:port"
-        raise RefusedError(f"ERR invalid URL: {wanted} wanted, in ASCII, without user, spaces or #")
-    scheme, _, port, path = Check(url).target
-    if not 1 <= port <= 65535 or (scheme == "tcp" and path != "/"):
-        raise RefusedError("ERR invalid URL: a port is 1 to 65535; tcp:// wants one, and no path")
-    fields: dict[str, Any] = {}
-    for at in range(0, len(options), 2):
-        name = options[at].upper().decode("latin-1")
-        if name not in _OPTIONS_8[scheme] or at + 1 == len(options):
-            shown, known = arguments.shown(options[at]), ", ".join(_OPTIONS_8[scheme])
-            raise RefusedError(f"ERR invalid option '{shown}': {scheme} takes {known}, each with a value")
-        option, value = OPTIONS[name], options[at + 1]
-        if name in _RANGES_8:
-            low, high = _RANGES_8[name]
-            fields[option.field] = arguments.integer(value, f"{name} ({low} to {high})", low, high)
-        else:
-            fields[option.field] = option.parse(name, value) if value else None
-    return Check(url, **fields)
+def without_private(shown: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the result of Check.shown with PRIVATE_FIELDS applied to all endpoints and messages."""
+    hidden: dict[str, Any] = {
+        name: hide(shown[name]) for name, hide in PRIVATE_FIELDS.items() if shown.get(name)
+    }
+    if "more_send" in shown:
+        hidden["more_send"] = list(map(PRIVATE_FIELDS["send"], shown["more_send"]))
+    if "also" in shown:
+        hidden["also"] = list(map(without_private, shown["also"]))
+    return {**shown, **hidden}

@@ -34,7 +34,7 @@ def list_outages(ledger: Ledger, context: Context, words: Words) -> Reply:
     follower = ledger.known(arguments.follower_id(words[2]))
     terms, whys = ledger.terms.of(follower.id), kept(ledger, follower.id)
     found = [
-        outage.shown()
+        outage.shown(ledger.trails.get(follower.id))
         | {"from": begin, "until": end, "ongoing": outage.until is None}
         | {"probes": [shown(each, context) for each in between(whys, begin, end)]}
         for begin, end, outage in outages(ledger, follower, Tenure.of(terms, terms.owner).spans)

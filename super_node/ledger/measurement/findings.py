@@ -35,6 +35,7 @@ class Saw(IntEnum):
     STATUS = 10  # number: see join_status
     CONNECTED = 11
     PONG = 12
+    PASSED = 13  # another type, or several checks. number: join_status with the count of checks, or with 0
     # It answered, but not as it should.
     WRONG_STATUS = 20  # number: the status
     NO_TEXT = 21  # likewise; 0 for tcp
@@ -51,10 +52,18 @@ class Saw(IntEnum):
     NO_ROUTE = 32
     NO_ADDRESS = 33  # the name was not resolved
     NO_PONG = 34
+    NO_REPLY = 35  # to a datagram
+    # It answered, but not as it should: the codes of Rules.CHECK_TYPES.
+    UNMET = 40  # a condition. number: see join_condition
+    BEHIND = 41  # STALE for any type, and with room for a position
+    GRPC_STATUS = 42  # number: the status
+    NOT_SERVING = 43  # number: the ServingStatus of gRPC's health service
+    DNS_ERROR = 44  # number: the response code; 0 if there is no record of the type
+    WRONG_PIN = 45
 
 
 class Fault(IntEnum):
-    """The detail of GARBLED, STALLED or WRONG_JSON. The values are stored in the log."""
+    """The detail of GARBLED, STALLED, WRONG_JSON or UNMET. The values are stored in the log."""
 
     TCP = 1  # while a tcp check sent or waited for its text, or a stream lacked its text
     TLS = 2  # in the handshake
@@ -68,11 +77,21 @@ class Fault(IntEnum):
     NO_PATH = 10
     WRONG_VALUE = 11
     NO_NUMBER = 12  # at the path of FRESH
+    NO_TEXT = 13
+    NO_TIME = 14  # at the path of AGE
+    TOO_OLD = 15
+    IN_FUTURE = 16
+    NO_MESSAGE = 17  # on a WebSocket
+    WEBSOCKET = 18  # the protocol is broken, or is another one
+    GRPC = 19
+    DNS = 20
+    STARTTLS = 21
 
 
 REFERENCE_ANSWERED = 1  # the node reached one of its checks.reference at that time, so its network works
 CERTIFICATE_NOTICE_DAYS = 14  # how long before a certificate fails the check its owner is notified
-_STATUS_BITS = 10
+_STATUS_BITS, _FAULT_BITS, _NUMBER_BITS = 10, 6, 12
+LARGEST_NUMBER = (1 << _NUMBER_BITS) - 1  # beside a position
 
 
 def join_status(status: int, certificate_days: int | None) -> int:
@@ -89,6 +108,26 @@ def split_status(number: int) -> tuple[int, int | None]:
     return status, days - 1 if days else None
 
 
+def join_condition(fault: Fault, use: int) -> int:
+    """Return the number of Saw.UNMET. use: which TEXT or JSON has failed, from 0."""
+    return use << _FAULT_BITS | fault
+
+
+def split_condition(number: int) -> tuple[int, int]:
+    """Return the two values that join_condition has included."""
+    return number % (1 << _FAULT_BITS), number >> _FAULT_BITS
+
+
+def join_position(position: int, number: int) -> int:
+    """Return the number of a finding that is not a pass. position: which of several checks, from 1."""
+    return position << _NUMBER_BITS | min(max(number, 0), LARGEST_NUMBER)
+
+
+def split_position(code: int, number: int) -> tuple[int, int]:
+    """Return the two values that join_position has included. The position of a service's only check is 0."""
+    return (0, number) if code in PASSED or code == Saw.STALE else divmod(number, 1 << _NUMBER_BITS)
+
+
 def pack(saw: Saw, number: int, after_ms: float, took_ms: float) -> bytes:
     """One finding. A number that does not fit becomes the nearest that does."""
     number, after, took = max(number, 0), max(round(after_ms), -(2**31)), max(round(took_ms), 0)
@@ -98,7 +137,7 @@ def pack(saw: Saw, number: int, after_ms: float, took_ms: float) -> bytes:
 PASSED = frozenset(each for each in Saw if Saw.STATUS <= each < Saw.WRONG_STATUS)
 FAILED = frozenset(each for each in Saw if each >= Saw.WRONG_STATUS)
 NOT_DIALED = frozenset((Saw.FORBIDDEN, Saw.UNDIALABLE))
-SILENT = frozenset((Saw.REFUSED, Saw.TIMEOUT, Saw.NO_ROUTE, Saw.NO_ADDRESS, Saw.NO_PONG))
+SILENT = frozenset((Saw.REFUSED, Saw.TIMEOUT, Saw.NO_ROUTE, Saw.NO_ADDRESS, Saw.NO_PONG, Saw.NO_REPLY))
 RESPONDED = (PASSED | FAILED) - SILENT
 _OF_SERVICES = (PASSED | FAILED) - {Saw.PONG, Saw.NO_PONG}
 _NO_SERVICE_TESTED = bytes(set(range(256)) - _OF_SERVICES)
@@ -151,7 +190,10 @@ class Findings(msgspec.Struct, frozen=True, array_like=True):
 
     def _reached_reference(self, node: int) -> bool:
         findings = FINDING.iter_unpack(self.by_node[node])
-        return any(number == REFERENCE_ANSWERED and code in SILENT for code, number, _, _ in findings)
+        return any(
+            number & LARGEST_NUMBER == REFERENCE_ANSWERED and code in SILENT
+            for code, number, _, _ in findings
+        )
 
     def outcomes(self, cut_off: Sequence[int]) -> dict[str, int]:
         """What the nodes make of each turn."""

@@ -18,7 +18,8 @@ import msgspec
 
 from super_node.ledger.enrollment.terms import Away
 from super_node.ledger.field_types import Spans
-from super_node.ledger.measurement.why import describe
+from super_node.ledger.measurement.descriptions import describe
+from super_node.ledger.measurement.why import Trail
 from super_node.runtime.rules import NEWEST, Rules
 
 UNKNOWN, UP, DOWN, MAINTENANCE = range(4)
@@ -49,9 +50,9 @@ def split_reason(reason: int) -> tuple[int, int]:
     return divmod(reason, 1 << 16)
 
 
-def describe_reason(reason: int) -> tuple[str, str]:
+def describe_reason(reason: int, part: str = "") -> tuple[str, str]:
     """Return the public code and the description of an outage's reason."""
-    return _REASONS.get(reason) or describe(*split_reason(reason))
+    return _REASONS.get(reason) or describe(*split_reason(reason), part)
 
 
 def percent(up: float, down: float, rules: int = NEWEST, steps: Sequence[Fraction] = ()) -> float | None:
@@ -100,9 +101,10 @@ class Outage(NamedTuple):
     until: int | None
     reason: int
 
-    def shown(self) -> dict[str, int | str | None]:
-        """Return the fields that replies have."""
-        code, words = describe_reason(self.reason)
+    def shown(self, trail: Trail | None = None) -> dict[str, int | str | None]:
+        """Return the fields that replies have. trail: the follower's, to name the check that has failed."""
+        part = trail.part(*split_reason(self.reason), self.begins_at, self.until) if trail else ""
+        code, words = describe_reason(self.reason, part)
         return {"from": self.begins_at, "until": self.until, "code": code, "reason": words}
 
 
@@ -200,9 +202,9 @@ class Timesheet(msgspec.Struct, array_like=True, gc=False):
         """Return the kept outages that have ended, oldest first."""
         return list(map(Outage._make, _OUTAGE.iter_unpack(self.outages)))
 
-    def shown_outages(self) -> list[dict[str, int | str | None]]:
+    def shown_outages(self, trail: Trail | None = None) -> list[dict[str, int | str | None]]:
         """Return the current outage and the kept ones as replies have them, newest first."""
-        return [each.shown() for each in (self.outage, *reversed(self.past_outages())) if each]
+        return [each.shown(trail) for each in (self.outage, *reversed(self.past_outages())) if each]
 
     def keep(self, outage: Outage, followers: int) -> None:
         """Keep an outage that has ended. followers: how many the ledger holds."""

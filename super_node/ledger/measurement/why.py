@@ -10,99 +10,26 @@ from typing import Annotated, Any
 
 import msgspec
 
-from super_node.ledger.measurement.findings import FINDING, PASSED, Fault, Saw, split_status
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.descriptions import describe, name_part
+from super_node.ledger.measurement.findings import FINDING, PASSED, SILENT, Saw, split_position
 from super_node.runtime.rules import NEWEST, Rules
 
 KEPT_TURNS = 10  # of each follower; MongoDB has the earlier ones
 KEPT_FAILURES = 20  # outages of each follower whose first failed turn is kept
-REDIRECT_STATUSES = (301, 302, 303, 307, 308)
 _DAY_MS, _QUARTER_MS = 86_400_000, 900_000
 # Some turns: when the first opened; how many they are, were missed, and have a time; its sum; the longest.
 _POINT = struct.Struct("<qHHHIH")
 _MOST_TURNS = 0xFFFF  # in a point
 _TIMED = PASSED | {Saw.SLOW}
 
-# Before Rules.CURL_PROBES. Replies are replicated state, so these never change.
-_WORDS_8: dict[int, str] = {
-    Saw.NOTHING: "no word",
-    Saw.FORBIDDEN: "not tested, as checks.networks does not allow the address",
-    Saw.BUSY: "too busy to test",
-    Saw.STATUS: "{}",
-    Saw.CONNECTED: "connected",
-    Saw.PONG: "ping answered",
-    Saw.WRONG_STATUS: "wrong status {}",
-    Saw.NO_TEXT: "{} without the text",
-    Saw.SLOW: "answered too slowly",
-    Saw.CERTIFICATE_ENDS: "the certificate ends in {} days",
-    Saw.BAD_CERTIFICATE: "the certificate is not trusted (OpenSSL's error {})",
-    Saw.GARBLED: "connected, but no proper answer",
-    Saw.STALLED: "connected, but no answer",
-    Saw.REFUSED: "connection refused",
-    Saw.TIMEOUT: "no answer",
-    Saw.NO_ROUTE: "no route to it",
-    Saw.NO_ADDRESS: "its name has no address",
-    Saw.NO_PONG: "no answer to pings",
-}
-# Every failure of a probe names its layer: DNS, connection, TLS or HTTP.
-_WORDS = _WORDS_8 | {
-    Saw.FORBIDDEN: "not probed, as checks.networks does not allow the address",
-    Saw.BUSY: "too busy to probe",
-    Saw.UNDIALABLE: "not probed, as this node cannot dial the address (no IPv6, or no route)",
-    Saw.OFFLINE: "not probed, as this node's own network or resolver is down",
-    Saw.UNUSABLE: "not probed, as this node cannot use the check (see its log)",
-    Saw.WRONG_STATUS: "wrong status {} (HTTP)",
-    Saw.NO_TEXT: "{} without the text (HTTP)",
-    Saw.SLOW: "answered too slowly (HTTP)",
-    Saw.CERTIFICATE_ENDS: "the certificate ends in {} days (TLS)",
-    Saw.GARBLED: "connection accepted, but no proper answer",
-    Saw.STALLED: "connection accepted, but no answer",
-    Saw.WRONG_JSON: "wrong JSON (HTTP)",
-    Saw.STALE: "stale: {} behind the median of its peers (HTTP)",
-    Saw.TIMEOUT: "no answer to the connection attempt",
-    Saw.NO_ROUTE: "no route to it (connection)",
-    Saw.NO_ADDRESS: "its name has no address (DNS)",
-}
-# By code and number.
-_DETAILS: dict[tuple[int, int], str] = {
-    **{
-        (Saw.WRONG_STATUS, status): f"wrong status {status} (HTTP; set or raise REDIRECTS to follow it)"
-        for status in REDIRECT_STATUSES
-    },
-    (Saw.NO_TEXT, 0): "connection ended without the text",
-    (Saw.SLOW, 0): "answered too slowly (connection)",
-    (Saw.GARBLED, Fault.TCP): "connection accepted, but then reset",
-    (Saw.GARBLED, Fault.TLS): "the TLS handshake failed",
-    (Saw.GARBLED, Fault.NO_RESPONSE): "connection closed without an HTTP response",
-    (Saw.GARBLED, Fault.HTTP): "the response is not valid HTTP",
-    (Saw.GARBLED, Fault.INCOMPLETE): "the HTTP response broke off",
-    (Saw.GARBLED, Fault.ENCODING): "the HTTP response cannot be decompressed",
-    (Saw.GARBLED, Fault.REDIRECT): "an HTTP redirect to an invalid URL",
-    (Saw.STALLED, Fault.TCP): "connection accepted, but the text did not arrive",
-    (Saw.STALLED, Fault.TLS): "connected, but no answer to the TLS handshake",
-    (Saw.STALLED, Fault.NO_RESPONSE): "connected, but no answer to the HTTP request",
-    (Saw.STALLED, Fault.INCOMPLETE): "the HTTP response did not end",
-    (Saw.WRONG_JSON, Fault.NOT_JSON): "the HTTP response is not JSON",
-    (Saw.WRONG_JSON, Fault.TOO_LARGE): "the JSON is too large or too complex to evaluate (HTTP)",
-    (Saw.WRONG_JSON, Fault.NO_PATH): "the JSON has nothing at the path (HTTP)",
-    (Saw.WRONG_JSON, Fault.WRONG_VALUE): "the JSON has a wrong value at the path (HTTP)",
-    (Saw.WRONG_JSON, Fault.NO_NUMBER): "the JSON has no number at the path of FRESH (HTTP)",
-    (Saw.STALE, 0xFFFF): "stale: 65535 or more behind the median of its peers (HTTP)",
-}
-# By X509_V_ERR of OpenSSL's x509_vfy.h.
-_CERTIFICATES = {
-    9: "the certificate is not valid yet",
-    10: "the certificate has expired",
-    **dict.fromkeys((18, 19), "the certificate is self-signed"),
-    20: "the certificate's issuer is unknown",
-    **dict.fromkeys((62, 64), "the certificate is for another name"),
-}
 _NOT_COUNTED = " (not counted: it reached nothing)"
-_WITH_TIME = _TIMED | {Saw.WRONG_STATUS, Saw.NO_TEXT, Saw.WRONG_JSON, Saw.STALLED, Saw.TIMEOUT}
+_WITH_TIME = _TIMED | {Saw.WRONG_STATUS, Saw.NO_TEXT, Saw.WRONG_JSON, Saw.STALLED, Saw.TIMEOUT, Saw.NO_REPLY}
 _node, _ms = itemgetter("node"), itemgetter("ms")
 _encode = msgspec.msgpack.Encoder().encode
 
 
-class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class Why(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
     """Of one turn. found: each voting node's finding; none in a maintenance."""
 
     interval: int
@@ -110,6 +37,26 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
     excuse: str | None
     found: dict[int, bytes]
     cut_off: list[int]
+    # Since Rules.CHECK_TYPES, and not packed if empty: the code and the number of findings, with name_part.
+    parts: tuple[tuple[int, int, str], ...] = ()
+
+    def naming_parts_of(self, check: Check | None) -> Why:
+        """Return this turn with the names of the checks and conditions that failed, as they are now."""
+        if check is None:
+            return self
+        failures = {FINDING.unpack(each)[:2] for each in self.found.values() if each[0] not in PASSED}
+        if not failures:
+            return self
+        named = (
+            (*each, name_part(check, *each))
+            for each in sorted(failures)
+            if check.also or each[0] == Saw.UNMET
+        )
+        return msgspec.structs.replace(self, parts=tuple(each for each in named if each[2]))
+
+    def part(self, code: int, number: int) -> str:
+        """Return the name of the check or condition that a finding is about, or ""."""
+        return next((each[2] for each in self.parts if each[:2] == (code, number)), "") if self.parts else ""
 
     @classmethod
     def decode(cls, data: bytes) -> Why:
@@ -126,7 +73,9 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
         rows = []
         for node, finding in self.found.items():
             code, number, after_ms, took_ms = FINDING.unpack(finding)
-            name, words = _described(code, number, node in self.cut_off, rules)
+            name, words = describe(code, number, self.part(code, number), rules)
+            if node in self.cut_off and code in SILENT:
+                words += _NOT_COUNTED
             at = None if name == "nothing" else self.opened_at + after_ms
             took = took_ms if code in _WITH_TIME and name != "nothing" else None
             rows.append({"node": node, "at": at, "code": name, "saw": words, "ms": took})
@@ -148,30 +97,6 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 _decode = msgspec.msgpack.Decoder(Why).decode
-
-
-@lru_cache(maxsize=1000)  # most findings are alike
-def _described(code: int, number: int, cut_off: bool, rules: int) -> tuple[str, str]:
-    """Return a finding's public code and its description under a rules version."""
-    is_new = rules >= Rules.CURL_PROBES
-    table = _WORDS if is_new else _WORDS_8
-    saw = Saw(code) if code in table else Saw.NOTHING
-    words = table[saw].format(number)
-    if saw is Saw.BAD_CERTIFICATE:
-        words = _CERTIFICATES.get(number, words) + " (TLS)" * is_new
-    elif is_new and saw is Saw.STATUS:
-        status, days = split_status(number)
-        words = str(status) + " (certificate expires soon)" * (days is not None)
-    elif is_new:
-        words = _DETAILS.get((saw, number), words)
-    if cut_off and saw >= Saw.REFUSED:
-        words += _NOT_COUNTED
-    return saw.name.lower(), words
-
-
-def describe(code: int, number: int) -> tuple[str, str]:
-    """Return a finding's public code and its description."""
-    return _described(code, number, False, NEWEST)
 
 
 def _said_by(rows: Sequence[dict[str, Any]]) -> str:
@@ -204,6 +129,15 @@ class Trail(msgspec.Struct, array_like=True, gc=False):
         """Keep the latest turn as evidence, unless the current outage has some already."""
         if not self.first_failures or Why.decode(self.first_failures[-1]).opened_at < down_since:
             self.first_failures = (*self.first_failures[1 - KEPT_FAILURES :], self.latest[0])
+
+    def part(self, code: int, number: int, since: int, until: int | None) -> str:
+        """Return Why.part for the reason of an outage, or "" if none of its turns is kept."""
+        if code != Saw.UNMET and not split_position(code, number)[0]:
+            return ""
+        for why in map(Why.decode, (*self.latest, *reversed(self.first_failures))):
+            if since <= why.opened_at and (until is None or why.opened_at < until) and why.part(code, number):
+                return why.part(code, number)
+        return ""
 
     def add(self, why: Why, *, missed: bool) -> bytes:
         """Keep one more turn. Returns it packed."""

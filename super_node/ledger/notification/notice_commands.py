@@ -28,7 +28,7 @@ from super_node.ledger import arguments
 from super_node.ledger.arguments import integer
 from super_node.ledger.enrollment.followers import MEMBER
 from super_node.ledger.enrollment.owner_commands import MAIL, abbreviated, email_of
-from super_node.ledger.measurement.uptime import describe_reason
+from super_node.ledger.measurement.uptime import Outage
 from super_node.ledger.money.payments import Page
 from super_node.ledger.notification.notices import (
     MOST_WATCHED,
@@ -130,7 +130,13 @@ def _as_now(ledger: Ledger, notice: Notice, rules: int) -> list[Reply]:
     address, _ = _address_of(ledger, follower.id)
     checked, trail = follower.id in ledger.terms.checked, ledger.trails.get(follower.id)
     if notice.kind in (DOWN, FLAPPING):
-        return [address, follower.state, int(checked), describe_reason(notice.of)[1]]
+        since = notice.number if notice.kind == DOWN else 0
+        return [
+            address,
+            follower.state,
+            int(checked),
+            Outage(since, notice.at, notice.of).shown(trail)["reason"],
+        ]
     miss = trail.miss() if trail is not None and (checked or follower.kind == MEMBER) else None
     return [address, follower.state, int(checked), miss.sentence(rules=rules) if miss else ""]
 

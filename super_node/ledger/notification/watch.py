@@ -83,5 +83,5 @@ class Watch(msgspec.Struct, array_like=True, gc=False):
 
 def certificate_days(findings: Mapping[int, bytes]) -> list[int]:
     """Return the days until the certificate fails the check, from each node that saw it expire soon."""
-    numbers = [FINDING.unpack(each)[1] for each in findings.values() if each[0] == Saw.STATUS]
+    numbers = [FINDING.unpack(each)[1] for each in findings.values() if each[0] in (Saw.STATUS, Saw.PASSED)]
     return [days for _, days in map(split_status, numbers) if days is not None]

@@ -83,7 +83,7 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
         info["was_away"] = [each.shown() for each in ended if tenure.contains(each.until)]
     if context.rules >= Rules.UPTIME:
         info |= _time(ledger, context, follower)
-        info["outages"] = outages_within(ledger.timesheet_of(follower), tenure)
+        info["outages"] = outages_within(ledger, follower, tenure)
         info["removed"] = bool(info["removed"])
     if context.rules >= Rules.REQUESTS:
         owner = ledger.owners.get(terms.owner)

@@ -16,7 +16,7 @@ from super_node.ledger.enrollment.tenure import ALWAYS, Tenure, readable, restri
 from super_node.ledger.enrollment.terms import FormerOwner
 from super_node.ledger.measurement import away
 from super_node.ledger.measurement.intervals import ClosedInterval, OpenInterval
-from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet
+from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.measurement.why import Trail
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -103,13 +103,15 @@ def _time(ledger: Ledger, context: Context, follower: Follower, tenure: Tenure) 
         **{name: round(seconds) for name, seconds in timesheet.totals.seconds().items()},
         **{name: None if value is None else f"{value:.2f}" for name, value in percentages.items()},
         "counted_until": timesheet.until,
-        "outages": outages_within(timesheet, tenure)[:_INFO_OUTCOMES],
+        "outages": outages_within(ledger, follower, tenure)[:_INFO_OUTCOMES],
     }
 
 
-def outages_within(timesheet: Timesheet, tenure: Tenure) -> list[dict[str, Any]]:
+def outages_within(ledger: Ledger, follower: Follower, tenure: Tenure) -> list[dict[str, Any]]:
     """Return the outages that reach into a tenure as replies have them, newest first."""
-    outages: list[dict[str, Any]] = timesheet.shown_outages()
+    outages: list[dict[str, Any]] = ledger.timesheet_of(follower).shown_outages(
+        ledger.trails.get(follower.id)
+    )
     return [each for each in outages if tenure.overlaps(each["from"], each["until"])]
 
 

@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
-from super_node.ledger.measurement.check_types import OPTIONS
+from super_node.ledger.measurement.check_options import OPTIONS
 
 _OPTION_SYNONYMS = {
     "status": ("status code", "http status", "expected status"),

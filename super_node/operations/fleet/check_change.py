@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from super_node.commands import RefusedError
-from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, TYPES, Check, parse_check
+from super_node.ledger.measurement.check_parser import parse_check
+from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, TYPES, Check
 from super_node.operations.fleet.cells import SECRET_COLUMNS, UNCHANGED, Values, join_option, options_of
 from super_node.operations.fleet.roster import Follower
 from super_node.operations.fleet.sheet import Entry, as_bytes, reason

@@ -24,7 +24,8 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment.owner_commands import parse_account, parse_email, parse_payee_field
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
-from super_node.ledger.measurement.check_types import Check, parse_check
+from super_node.ledger.measurement.check_parser import parse_check
+from super_node.ledger.measurement.check_types import Check
 from super_node.operations.fleet import yaml_table
 from super_node.operations.fleet.cells import (
     ADDRESS_COLUMNS,

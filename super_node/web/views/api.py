@@ -16,7 +16,7 @@ from super_node.database.report import (
 )
 from super_node.ledger.arguments import follower_id
 from super_node.ledger.enrollment.tenure import ALWAYS, Tenure
-from super_node.ledger.measurement.check_types import PRIVATE_FIELDS
+from super_node.ledger.measurement.check_types import without_private
 from super_node.web import history
 from super_node.web.files import OPENAPI
 from super_node.web.pages import JSON, MAX_NUMBER, Page, json_page, number, refusal
@@ -84,7 +84,7 @@ def one_follower(follower: str) -> Page:
         if not visit.site.users.digest:
             del shown["address"]
         if check := shown.get("check"):
-            check |= {field: hide(check[field]) for field, hide in PRIVATE_FIELDS.items() if check.get(field)}
+            shown["check"] = without_private(check)
     return json_page(shown)
 
 

@@ -15,7 +15,7 @@ from wtforms.widgets import HiddenInput
 from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.enrollment.request_commands import MAX_NOTE_BYTES
 from super_node.ledger.enrollment.requests import DISPUTE, URL
-from super_node.ledger.measurement.check_types import MAX_URL_BYTES
+from super_node.ledger.measurement.check_parser import MAX_URL_BYTES
 from super_node.ledger.times import YEAR_S
 from super_node.operations import own_maintenance, requests
 from super_node.web.evidence import evidence

@@ -11,7 +11,8 @@ from werkzeug import Response
 from wtforms import BooleanField, Field, HiddenField, StringField, TextAreaField
 from wtforms.validators import DataRequired
 
-from super_node.ledger.measurement.check_types import TYPES, Option
+from super_node.ledger.measurement.check_options import Option
+from super_node.ledger.measurement.check_types import TYPES
 from super_node.operations.fleet import single
 from super_node.operations.fleet.apply import warn_of_addresses
 from super_node.operations.fleet.cells import OPTION_COLUMNS

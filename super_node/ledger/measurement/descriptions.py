@@ -1,0 +1,190 @@
+"""A finding in words. Replies are replicated state, so the words of a released rules version never change."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+
+from super_node.ledger.measurement.check_types import Check, Endpoint
+from super_node.ledger.measurement.findings import (
+    LARGEST_NUMBER,
+    Fault,
+    Saw,
+    split_condition,
+    split_position,
+    split_status,
+)
+from super_node.runtime.rules import NEWEST, Rules
+
+REDIRECT_STATUSES = (301, 302, 303, 307, 308)
+MAX_PART = 100  # characters of a URL or a condition in a description
+
+# Before Rules.CURL_PROBES.
+_WORDS_8: dict[int, str] = {
+    Saw.NOTHING: "no word",
+    Saw.FORBIDDEN: "not tested, as checks.networks does not allow the address",
+    Saw.BUSY: "too busy to test",
+    Saw.STATUS: "{}",
+    Saw.CONNECTED: "connected",
+    Saw.PONG: "ping answered",
+    Saw.WRONG_STATUS: "wrong status {}",
+    Saw.NO_TEXT: "{} without the text",
+    Saw.SLOW: "answered too slowly",
+    Saw.CERTIFICATE_ENDS: "the certificate ends in {} days",
+    Saw.BAD_CERTIFICATE: "the certificate is not trusted (OpenSSL's error {})",
+    Saw.GARBLED: "connected, but no proper answer",
+    Saw.STALLED: "connected, but no answer",
+    Saw.REFUSED: "connection refused",
+    Saw.TIMEOUT: "no answer",
+    Saw.NO_ROUTE: "no route to it",
+    Saw.NO_ADDRESS: "its name has no address",
+    Saw.NO_PONG: "no answer to pings",
+}
+# Every failure of a probe names its layer: DNS, connection, TLS or HTTP.
+_WORDS_9 = _WORDS_8 | {
+    Saw.FORBIDDEN: "not probed, as checks.networks does not allow the address",
+    Saw.BUSY: "too busy to probe",
+    Saw.UNDIALABLE: "not probed, as this node cannot dial the address (no IPv6, or no route)",
+    Saw.OFFLINE: "not probed, as this node's own network or resolver is down",
+    Saw.UNUSABLE: "not probed, as this node cannot use the check (see its log)",
+    Saw.WRONG_STATUS: "wrong status {} (HTTP)",
+    Saw.NO_TEXT: "{} without the text (HTTP)",
+    Saw.SLOW: "answered too slowly (HTTP)",
+    Saw.CERTIFICATE_ENDS: "the certificate ends in {} days (TLS)",
+    Saw.GARBLED: "connection accepted, but no proper answer",
+    Saw.STALLED: "connection accepted, but no answer",
+    Saw.WRONG_JSON: "wrong JSON (HTTP)",
+    Saw.STALE: "stale: {} behind the median of its peers (HTTP)",
+    Saw.TIMEOUT: "no answer to the connection attempt",
+    Saw.NO_ROUTE: "no route to it (connection)",
+    Saw.NO_ADDRESS: "its name has no address (DNS)",
+}
+_WORDS = _WORDS_9 | {
+    Saw.PASSED: "all {} checks passed",
+    Saw.NO_REPLY: "no reply",
+    Saw.UNMET: "a condition is not met",
+    Saw.BEHIND: "stale: {} behind the median of its peers",
+    Saw.GRPC_STATUS: "gRPC status {}",
+    Saw.NOT_SERVING: "the health service does not report SERVING (gRPC)",
+    Saw.DNS_ERROR: "response code {} (DNS)",
+    Saw.WRONG_PIN: "the certificate does not match PIN (TLS)",
+}
+_SAME_AS = {Saw.BEHIND: Saw.STALE, Saw.WRONG_PIN: Saw.BAD_CERTIFICATE}  # in their public codes
+_GRPC_STATUSES = (
+    *("CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS"),
+    *("PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE"),
+    "UNIMPLEMENTED: name a method of the server in the URL",
+    *("INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED"),
+)
+_DNS_ERRORS = ("FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED")
+# By the Fault of Saw.UNMET: the finding whose public code it has, and the words.
+_UNMET: dict[int, tuple[Saw, str]] = {
+    Fault.NO_TEXT: (Saw.NO_TEXT, "the reply does not have the text"),
+    Fault.NOT_JSON: (Saw.WRONG_JSON, "the reply is not JSON"),
+    Fault.TOO_LARGE: (Saw.WRONG_JSON, "the reply is too large or too complex to evaluate"),
+    Fault.NO_PATH: (Saw.WRONG_JSON, "the JSON has nothing at the path"),
+    Fault.WRONG_VALUE: (Saw.WRONG_JSON, "the JSON has a wrong value at the path"),
+    Fault.NO_NUMBER: (Saw.WRONG_JSON, "the JSON has no number at the path of FRESH"),
+    Fault.NO_TIME: (Saw.WRONG_JSON, "the JSON has no timestamp at the path of AGE"),
+    Fault.TOO_OLD: (Saw.STALE, "the timestamp is too old"),
+    Fault.IN_FUTURE: (Saw.WRONG_JSON, "the timestamp is in the future"),
+}
+# By code and number.
+_DETAILS: dict[tuple[int, int], str] = {
+    **{
+        (Saw.WRONG_STATUS, status): f"wrong status {status} (HTTP; set or raise REDIRECTS to follow it)"
+        for status in REDIRECT_STATUSES
+    },
+    (Saw.NO_TEXT, 0): "connection ended without the text",
+    (Saw.SLOW, 0): "answered too slowly (connection)",
+    (Saw.GARBLED, Fault.TCP): "connection accepted, but then reset",
+    (Saw.GARBLED, Fault.TLS): "the TLS handshake failed",
+    (Saw.GARBLED, Fault.NO_RESPONSE): "connection closed without an HTTP response",
+    (Saw.GARBLED, Fault.HTTP): "the response is not valid HTTP",
+    (Saw.GARBLED, Fault.INCOMPLETE): "the HTTP response broke off",
+    (Saw.GARBLED, Fault.ENCODING): "the HTTP response cannot be decompressed",
+    (Saw.GARBLED, Fault.REDIRECT): "an HTTP redirect to an invalid URL",
+    (Saw.STALLED, Fault.TCP): "connection accepted, but the text did not arrive",
+    (Saw.STALLED, Fault.TLS): "connected, but no answer to the TLS handshake",
+    (Saw.STALLED, Fault.NO_RESPONSE): "connected, but no answer to the HTTP request",
+    (Saw.STALLED, Fault.INCOMPLETE): "the HTTP response did not end",
+    (Saw.WRONG_JSON, Fault.NOT_JSON): "the HTTP response is not JSON",
+    (Saw.WRONG_JSON, Fault.TOO_LARGE): "the JSON is too large or too complex to evaluate (HTTP)",
+    (Saw.WRONG_JSON, Fault.NO_PATH): "the JSON has nothing at the path (HTTP)",
+    (Saw.WRONG_JSON, Fault.WRONG_VALUE): "the JSON has a wrong value at the path (HTTP)",
+    (Saw.WRONG_JSON, Fault.NO_NUMBER): "the JSON has no number at the path of FRESH (HTTP)",
+    (Saw.STALE, 0xFFFF): "stale: 65535 or more behind the median of its peers (HTTP)",
+    (Saw.BEHIND, LARGEST_NUMBER): f"stale: {LARGEST_NUMBER} or more behind the median of its peers",
+    (Saw.PASSED, 0): "passed",
+    (Saw.GARBLED, Fault.NO_MESSAGE): "the WebSocket was closed without a reply",
+    (Saw.GARBLED, Fault.WEBSOCKET): "the reply is not valid WebSocket",
+    (Saw.GARBLED, Fault.GRPC): "the reply is not valid gRPC",
+    (Saw.GARBLED, Fault.DNS): "the reply is not valid DNS",
+    (Saw.GARBLED, Fault.STARTTLS): "the server did not accept STARTTLS",
+    (Saw.STALLED, Fault.NO_MESSAGE): "the WebSocket opened, but no reply arrived",
+    (Saw.STALLED, Fault.GRPC): "connected, but the gRPC call did not end",
+    (Saw.STALLED, Fault.DNS): "connected, but no reply to the DNS query",
+    (Saw.STALLED, Fault.STARTTLS): "connected, but no greeting or no reply to STARTTLS",
+    (Saw.DNS_ERROR, 0): "the name has no record of this type (DNS)",
+    **{(Saw.DNS_ERROR, code): f"response code {name} (DNS)" for code, name in enumerate(_DNS_ERRORS, 1)},
+    **{
+        (Saw.GRPC_STATUS, code): f"gRPC status {code} ({name})" for code, name in enumerate(_GRPC_STATUSES, 1)
+    },
+}
+# By X509_V_ERR of OpenSSL's x509_vfy.h.
+_CERTIFICATES = {
+    9: "the certificate is not valid yet",
+    10: "the certificate has expired",
+    **dict.fromkeys((18, 19), "the certificate is self-signed"),
+    20: "the certificate's issuer is unknown",
+    **dict.fromkeys((62, 64), "the certificate is for another name"),
+}
+
+
+@lru_cache(maxsize=1000)  # most findings are alike
+def describe(code: int, number: int, part: str = "", rules: int = NEWEST) -> tuple[str, str]:
+    """Return a finding's public code and its description. part: from name_part, if it is known."""
+    is_new = rules >= Rules.CURL_PROBES
+    table = _WORDS if rules >= Rules.CHECK_TYPES else _WORDS_9 if is_new else _WORDS_8
+    saw = Saw(code) if code in table else Saw.NOTHING
+    position, number = split_position(code, number) if table is _WORDS else (0, number)
+    words = table[saw].format(number)
+    if saw is Saw.BAD_CERTIFICATE:
+        words = _CERTIFICATES.get(number, words) + " (TLS)" * is_new
+    elif is_new and saw in (Saw.STATUS, Saw.PASSED):
+        number, days = split_status(number)
+        words = _DETAILS.get((saw, number), table[saw].format(number))
+        words += " (certificate expires soon)" * (days is not None)
+    elif saw is Saw.UNMET:
+        saw, words = _UNMET.get(split_condition(number)[0], (Saw.WRONG_JSON, words))
+    elif is_new:
+        words = _DETAILS.get((saw, number), words)
+    if part or position:
+        words = f"{part or f'check {position}'}: {words}"
+    return _SAME_AS.get(saw, saw).name.lower(), words
+
+
+def name_part(check: Check, code: int, number: int) -> str:
+    """Return which of several checks, and which condition, a finding is about; "" if that is evident."""
+    position, number = split_position(code, number)
+    if position > len(check.endpoints):
+        return ""
+    endpoint = check.endpoints[max(position - 1, 0)]
+    place = _shortened(endpoint.url.partition("?")[0]) + (
+        f" at {endpoint.connect}" if endpoint.connect else ""
+    )
+    condition = _shortened(_condition(endpoint, *split_condition(number))) if code == Saw.UNMET else ""
+    return ", ".join(filter(None, (f"check {position} ({place})" if position else "", condition)))
+
+
+def _condition(endpoint: Endpoint, fault: int, use: int) -> str:
+    if fault == Fault.NO_TEXT and use < len(endpoint.texts):
+        return f"TEXT {endpoint.texts[use]}"
+    if fault in (Fault.NO_PATH, Fault.WRONG_VALUE) and use < len(endpoint.comparisons):
+        return "JSON " + " ".join(endpoint.comparisons[use])
+    if fault in (Fault.TOO_OLD, Fault.IN_FUTURE) and endpoint.age:
+        return "AGE {} {}s".format(*endpoint.age)
+    return ""
+
+
+def _shortened(text: str) -> str:
+    return text if len(text) <= MAX_PART else text[: MAX_PART - 1] + "…"

@@ -8,7 +8,7 @@ from typing import AnyStr
 
 from docs.generate.markdown import Blocks, link, table
 from super_node import commands
-from super_node.checks import content, dial, http, rounds
+from super_node.checks import content, curl, dial, http, rounds
 from super_node.cli.payouts import verify
 from super_node.clients import (
     connection,
@@ -186,8 +186,8 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             _size(content.MOST_BYTES),
             "The probe [judges what it has read](measurement.md#what-a-probe-reads)",
         ),
-        ("Bytes received for a response", _size(http.MOST_WIRE_BYTES), "The probe fails"),
-        ("Header lines of a response", http.MOST_HEADER_LINES, "The probe fails"),
+        ("Bytes received for a response", _size(curl.MOST_WIRE_BYTES), "The probe fails"),
+        ("Header lines of a response", curl.MOST_HEADER_LINES, "The probe fails"),
         ("CPU time for `JSON` and `FRESH`", _time(content.JSON_CPU_S), "The probe fails"),
         ("Concurrent `fleet test` probes on one node", rounds.MOST_TRIALS, "`BUSY`"),
     ],

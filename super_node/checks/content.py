@@ -1,9 +1,12 @@
-"""Applies TEXT, JSON and the path of FRESH to a response. The service controls the response, so every step is
+"""Applies TEXT, JSON, AGE and the path of FRESH to replies. The service controls them, so every step is
 bounded."""
 
 from __future__ import annotations
 
+import asyncio
 import codecs
+import time
+from datetime import UTC, datetime
 import gc
 import json
 import operator
@@ -14,14 +17,18 @@ from contextlib import contextmanager, suppress
 from fractions import Fraction
 from typing import Any
 
+from super_node.checks.dial import Attempt
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.result import Number, Result
 from super_node.ledger.measurement.check_types import Endpoint
-from super_node.ledger.measurement.findings import Fault, Saw
+from super_node.ledger.measurement.findings import Fault, Saw, join_condition
 
 MOST_BYTES = 1024 * 1024  # of a body, after decompression
 LEAST_PIECE = 16  # bytes that a piece counts for, so that a body in single bytes costs little
-JSON_CPU_S = 0.1  # to parse a body and evaluate the paths
+JSON_CPU_S = 0.1  # to parse a probe's replies and evaluate the paths
+LARGE_BODY = 32 * 1024  # bytes; a smaller body is judged at once
+AHEAD_S = 60  # AGE accepts a timestamp at least this far in the future
+_YEAR_5000 = 10**11  # roughly, in seconds since 1970. A larger timestamp has a finer unit
 
 _CHARSET = re.compile(rb"""(?:charset|encoding) ?= ?["']?([\w.:-]{1,30})""", re.IGNORECASE)
 _MARKS = {codecs.BOM_UTF8: "utf-8-sig", codecs.BOM_UTF16_LE: "utf-16", codecs.BOM_UTF16_BE: "utf-16"}
@@ -55,23 +62,103 @@ class Body:
         return 0 if self.full else None
 
 
-def judge(check: Endpoint, status: int, body: Body, content_type: bytes) -> Result:
-    """Return the result for a response whose status is right."""
-    if check.text and not _has_text(body.data, content_type, check.text):
-        return Result(Saw.NO_TEXT, status)
-    if not (check.json or check.fresh):
-        return Result(Saw.STATUS, status)
-    if body.full:
-        return Result(Saw.WRONG_JSON, Fault.TOO_LARGE)
-    try:
-        with _cpu_limit(JSON_CPU_S):
-            return _judge_json(check, status, _decoded(body.data, content_type))
-    except (_TooCostlyError, RecursionError):
-        return Result(Saw.WRONG_JSON, Fault.TOO_LARGE)
+async def take_turn(body: Body, attempt: Attempt, judging: asyncio.Lock) -> None:
+    """Wait so that large bodies are judged one at a time, and the loop runs in between.
+
+    Several in a row would stall this process, and a stall costs all running probes their results."""
+    if len(body.data) >= LARGE_BODY:
+        began = time.monotonic()
+        attempt.timeout.reschedule(None)  # the service has responded in time
+        async with judging:
+            await asyncio.sleep(0)
+        attempt.deadline += time.monotonic() - began
+        attempt.timeout.reschedule(attempt.deadline)
 
 
-def _has_text(data: bytearray, content_type: bytes, text: str) -> bool:
-    return text.encode() in data or text in _decoded(data, content_type)
+def judge(check: Endpoint, status: int, body: Body, content_type: bytes = b"", asked_at: float = 0.0) -> Result:
+    """Return the result for one response. status: its HTTP status, which is right; 0 for other types."""
+    conditions = Conditions(check, asked_at)
+    conditions.apply(body, content_type)
+    result = conditions.result()
+    if status and result.saw is Saw.PASSED:
+        result.saw, result.number = Saw.STATUS, status
+    elif status and not (check.more_text or check.more_json or check.age):  # nodes of 0.9.0 know these
+        is_text = result.number == Fault.NO_TEXT
+        result.saw, result.number = (Saw.NO_TEXT, status) if is_text else (Saw.WRONG_JSON, result.number)
+    return result
+
+
+class Conditions:
+    """The conditions of a check that no reply has met yet.
+
+    asked_at: when the probe began, by time.time(). AGE counts up to then, so a slow node ages nothing."""
+
+    def __init__(self, check: Endpoint, asked_at: float) -> None:
+        self._check, self._asked_at = check, asked_at
+        self._texts = dict(enumerate(check.texts))
+        self._paths = check.paths
+        self._faults = dict.fromkeys(range(len(self._paths)), Fault.NOT_JSON)  # of the unmet ones among them
+        self._value: Number | None = None
+        self._cpu_left_s = JSON_CPU_S
+
+    def apply(self, reply: Body, content_type: bytes = b"", *, also_listed: bool = False) -> None:
+        """Note what a reply meets. also_listed: a path that finds nothing is also applied to `[reply]`, so
+        that a filter can select one of several replies."""
+        self._texts = {use: each for use, each in self._texts.items() if each.encode() not in reply.data}
+        if not self._texts and not self._faults:
+            return
+        text = _decoded(reply.data, content_type)
+        self._texts = {use: each for use, each in self._texts.items() if each not in text}
+        if not self._faults:
+            return
+        began = time.thread_time()
+        try:
+            if reply.full or self._cpu_left_s <= 0:
+                raise _TooCostlyError
+            with cpu_limit(self._cpu_left_s):
+                self._apply_paths(text, also_listed)
+        except (_TooCostlyError, RecursionError):
+            self._faults = dict.fromkeys(self._faults, Fault.TOO_LARGE)
+        self._cpu_left_s -= time.thread_time() - began
+
+    def result(self) -> Result:
+        """Return the first condition that is not met, or else a pass."""
+        for use in self._texts:
+            return Result(Saw.UNMET, join_condition(Fault.NO_TEXT, use))
+        for use, fault in self._faults.items():
+            return Result(Saw.UNMET, join_condition(fault, use if self._paths[use][0] == "JSON" else 0))
+        return Result(Saw.PASSED, value=self._value)
+
+    def _apply_paths(self, text: str, also_listed: bool) -> None:
+        try:
+            document = json.loads(text)
+        except ValueError:
+            return
+        for use, before in list(self._faults.items()):
+            path = self._paths[use][1]
+            found = _find(path, document) or (_find(path, [document]) if also_listed else [])
+            if (fault := self._fault(use, found)) is None:
+                del self._faults[use]
+            elif found or before is Fault.NOT_JSON:  # a wrong value says more than another reply without one
+                self._faults[use] = fault
+
+    def _fault(self, use: int, found: list[object]) -> Fault | None:
+        option, first = self._paths[use][0], found[0] if found else None
+        if option == "JSON":
+            _, op, typed = self._check.comparisons[use]
+            if not found:
+                return Fault.NO_PATH
+            return None if all(compare(each, op, typed) for each in found) else Fault.WRONG_VALUE
+        if option == "FRESH":
+            self._value = number_of(first)
+            return Fault.NO_NUMBER if self._value is None else None
+        assert self._check.age is not None
+        moment, most_s = time_of(first), self._check.age[1]
+        if moment is None:
+            return Fault.NO_TIME
+        if moment > time.time() + max(most_s, AHEAD_S):
+            return Fault.IN_FUTURE
+        return Fault.TOO_OLD if moment < self._asked_at - most_s else None
 
 
 def _decoded(data: bytearray, content_type: bytes) -> str:
@@ -90,25 +177,6 @@ def _decoded(data: bytearray, content_type: bytes) -> str:
         return data.decode("cp1252", "replace")
 
 
-def _judge_json(check: Endpoint, status: int, text: str) -> Result:
-    try:
-        document = json.loads(text)
-    except ValueError:
-        return Result(Saw.WRONG_JSON, Fault.NOT_JSON)
-    if check.json:
-        path, op, typed = check.json
-        if not (found := _find(path, document)):
-            return Result(Saw.WRONG_JSON, Fault.NO_PATH)
-        if not all(compare(each, op, typed) for each in found):
-            return Result(Saw.WRONG_JSON, Fault.WRONG_VALUE)
-    value = None
-    if check.fresh:
-        found = _find(check.fresh[0], document)
-        if not found or (value := number_of(found[0])) is None:
-            return Result(Saw.WRONG_JSON, Fault.NO_NUMBER)
-    return Result(Saw.STATUS, status, value=value)
-
-
 def _find(path: str, document: Any) -> list[object]:
     try:
         return [node.value for node in compile_path(path).finditer(document)]
@@ -125,6 +193,17 @@ def number_of(value: object) -> Number | None:
             return int(text, 16)
         if _DECIMAL.fullmatch(text):
             return int(text) if text.isdigit() else Fraction(text)
+    return None
+
+
+def time_of(value: object) -> float | None:
+    """Return the Unix time of an ISO 8601 timestamp, or of a number of seconds, ms, µs or ns since 1970."""
+    if (number := number_of(value)) is not None:
+        return next((float(number / 1000**n) for n in range(4) if 0 <= number < _YEAR_5000 * 1000**n), None)
+    if isinstance(value, str):
+        with suppress(ValueError):
+            moment = datetime.fromisoformat(value.upper())
+            return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
     return None
 
 
@@ -156,7 +235,7 @@ class _TooCostlyError(Exception):
 
 
 @contextmanager
-def _cpu_limit(seconds: float) -> Iterator[None]:
+def cpu_limit(seconds: float) -> Iterator[None]:
     """Raise _TooCostlyError in the block when it has used this much CPU time. For the main thread only."""
     running = True
 

@@ -1,6 +1,6 @@
 """Opens a probe's connections: resolves the name, applies the guard, and dials (RFC 8305).
 
-Every check type gets its sockets here, and libcurl neither resolves nor dials. So the guard judges exactly
+Every check type gets its addresses here, and libcurl neither resolves nor dials. So the guard judges exactly
 the addresses that are dialed. The error of each address is also known, which libcurl does not report, and
 which distinguishes a node without IPv6 from a service that is down.
 """
@@ -9,29 +9,56 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import math
 import os
 import socket
 import struct
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
 from itertools import chain, zip_longest
+from typing import Any, TypeVar
 
 from super_node.checks.guard import Address, Guard, address_of
 from super_node.checks.names import NO_SUCH_NAME, Names
 from super_node.checks.result import ProbeError, Result
+from super_node.ledger.measurement.check_types import Target
 from super_node.ledger.measurement.findings import Saw
 
 PRIVATE, PUBLIC = 1, 2  # scopes: a node that reaches one also reaches those below it
 MOST_ADDRESSES = 4  # of one name
 NEXT_ADDRESS_S = 0.25  # RFC 8305
+FIRST_WINDOW = 14_600  # bytes that TCP sends before it waits for an acknowledgment (RFC 6928)
 _ONLY_PUBLIC = Guard(["public"])
 _SHORT_OF = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EAGAIN)
 # If all of a name's addresses fail, the probe reports the failure that comes first here.
-_PRECEDENCE = (Saw.REFUSED, Saw.TIMEOUT, Saw.BUSY, Saw.NO_ROUTE, Saw.OFFLINE, Saw.UNDIALABLE)
+_PRECEDENCE = (Saw.REFUSED, Saw.TIMEOUT, Saw.NO_REPLY, Saw.BUSY, Saw.UNUSABLE, Saw.NO_ROUTE, Saw.OFFLINE, Saw.UNDIALABLE)
 # tcpi_last_data_recv (ms ago), tcpi_rtt (µs) and tcpi_bytes_received of linux/tcp.h
 _TCP_INFO = struct.Struct("=52xI12xI56xQ")
 _JIFFY_S = 0.01  # the coarsest resolution of tcpi_last_data_recv
+
+
+_Reached = TypeVar("_Reached")
+Dial = Callable[[Address, int], Coroutine[Any, Any, _Reached]]  # contacts an address and port. Raises ProbeError
+
+
+async def readable(sock: socket.socket, until: float | None = None) -> None:
+    """Wait until the socket has data or an error, or until that time by time.monotonic()."""
+    loop = asyncio.get_running_loop()
+    ready = loop.create_future()
+    loop.add_reader(sock.fileno(), _wake, ready)
+    timer = None if until is None else loop.call_at(until, _wake, ready)
+    try:
+        await ready
+    finally:
+        loop.remove_reader(sock.fileno())
+        if timer is not None:
+            timer.cancel()
+
+
+def _wake(waiter: asyncio.Future[None]) -> None:
+    if not waiter.done():
+        waiter.set_result(None)
 
 
 class Line(socket.socket):
@@ -49,7 +76,7 @@ class Line(socket.socket):
         """Wait for the handshake. Raises OSError."""
         loop = asyncio.get_running_loop()
         writable = loop.create_future()
-        loop.add_writer(self.fileno(), lambda: None if writable.done() else writable.set_result(None))
+        loop.add_writer(self.fileno(), _wake, writable)
         try:
             await writable
         finally:
@@ -57,6 +84,23 @@ class Line(socket.socket):
         if code := self.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
         self.round_trip_s = self._info()[1] / 1e6
+
+    async def receive(self, most: int = 65_536) -> bytes:
+        """Return the next bytes, or none at the end of the stream. Raises OSError."""
+        while True:
+            await readable(self)
+            with suppress(BlockingIOError):
+                return self.recv(most)
+
+    def transit_s(self, size: int) -> float:
+        """Return the time that TCP needs for a request and a response of `size` bytes.
+
+        The first window takes one round trip, and each further round trip doubles the window."""
+        return max(math.ceil(math.log2(size / FIRST_WINDOW + 1)), 1) * self.round_trip_s
+
+    def service_s(self, took_s: float, read_at: float, size: int = 0) -> float:
+        """Return the service's own part of the time until this process had read a response, at `read_at`."""
+        return max(took_s - self.unread_s(read_at) - self.transit_s(size), 0)
 
     def received(self) -> int:
         """Return the number of bytes that have arrived."""
@@ -79,7 +123,11 @@ class Attempt:
 
     if_late: the result if the time runs out now; a check type updates it as the probe advances.
     name_is_unknown: the resolver has replied that the name has no address.
-    addresses: the allowed ones of the latest host."""
+    addresses: the allowed ones of the latest host.
+    target: the check's own. dialed: where CONNECT sends its connections.
+    asked_at: when the probe began, by time.time()."""
+
+    target = dialed = Target("", "", 0, "")
 
     def __init__(self, guard: Guard, names: Names, line: type[Line], wait_s: float, extra_s: float) -> None:
         self._guard, self._names, self._line, self._extra_s = guard, names, line, extra_s
@@ -87,6 +135,7 @@ class Attempt:
         self.deadline = asyncio.get_running_loop().time() + wait_s
         self.timeout = asyncio.timeout_at(self.deadline)
         self.if_late = Result(Saw.NO_ADDRESS)
+        self.wait_s, self.asked_at = wait_s, time.time()
         self.queued_s = 0.0
         self.name_is_unknown = False
         self.addresses: list[Address] = []
@@ -98,6 +147,12 @@ class Attempt:
 
     async def connect(self, host: str, port: int) -> Line:
         """Return a connection, which the caller closes. host: from ascii_host. Raises ProbeError."""
+        return await self.reach(host, port, self._dial, Saw.TIMEOUT)
+
+    async def reach(self, host: str, port: int, dial: Dial[_Reached], silence: Saw) -> _Reached:
+        """Return what `dial` gets from the first allowed address that responds. Raises ProbeError."""
+        if host == self.target.host:
+            host, port = self.dialed.host, self.dialed.port if port == self.target.port else port
         try:
             found = [address_of(host)]
         except ValueError:
@@ -106,13 +161,13 @@ class Attempt:
         if not allowed:
             note = f"checks.networks does not allow its address {found[0]}; add the address to probe it"
             raise ProbeError(Saw.FORBIDDEN, note=note)
-        self.if_late = Result(Saw.TIMEOUT)
+        self.if_late = Result(silence)
         if len(allowed) == 1:
-            return await self._dial(allowed[0], port)
+            return await dial(allowed[0], port)
         first = [each for each in allowed if each.version == allowed[0].version]
         other = [each for each in allowed if each.version != allowed[0].version]
         alternating = [each for each in chain(*zip_longest(first, other)) if each is not None]
-        return await self._race(alternating[:MOST_ADDRESSES], port)
+        return await self._race(alternating[:MOST_ADDRESSES], port, dial)
 
     async def _look_up(self, host: str) -> list[Address]:
         """Return the name's addresses, and extend the deadline by the time of the lookup, up to extra_s."""
@@ -133,14 +188,14 @@ class Attempt:
     def _was_queued(self, seconds: float) -> None:
         self.queued_s += seconds
 
-    async def _race(self, addresses: list[Address], port: int) -> Line:
-        """Return the first connection. The next address is dialed after a delay, or when one fails."""
-        tries: list[asyncio.Task[Line]] = []
+    async def _race(self, addresses: list[Address], port: int, dial: Dial[_Reached]) -> _Reached:
+        """Return the first success. The next address is dialed after a delay, or when one fails."""
+        tries: list[asyncio.Task[_Reached]] = []
         won = None
         try:
             while won is None:
                 if addresses:
-                    tries.append(asyncio.create_task(self._dial(addresses.pop(0), port)))
+                    tries.append(asyncio.create_task(dial(addresses.pop(0), port)))
                 pending = [each for each in tries if not each.done()]
                 if not pending:
                     raise _most_significant(each.exception() for each in tries)
@@ -150,8 +205,9 @@ class Attempt:
             return won.result()
         finally:
             for each in tries:
-                if each is not won and not each.cancel() and not each.exception():
-                    each.result().close()
+                is_spare = each is not won and not each.cancel() and not each.exception()
+                if is_spare and isinstance(line := each.result(), Line):
+                    line.close()
 
     async def _dial(self, address: Address, port: int) -> Line:
         began, started = time.monotonic(), False
@@ -165,12 +221,12 @@ class Attempt:
                 line.close()
                 raise
         except OSError as error:
-            raise _failure(error, address, started) from None
+            raise failure(error, address, started) from None
         line.dial_s = time.monotonic() - began
         return line
 
 
-def _failure(error: OSError, address: Address, started: bool) -> ProbeError:
+def failure(error: OSError, address: Address, started: bool) -> ProbeError:
     """Classify the error of one address. started: a packet was sent, so the error came from the network."""
     if isinstance(error, ConnectionError):
         return ProbeError(Saw.REFUSED)

@@ -1,17 +1,18 @@
 """Runs one probe within its timeout, and decides whether a silence is the node's own fault.
 
-Each check type is a module that TYPES in ledger/measurement/check_types.py names. It defines a class
-`Probe`, as `TypeProbe` describes.
+Each check type is a module that TYPES in ledger/measurement/check_types.py names. It defines a function
+`probe`, as `TypeProbe` describes.
 """
 
 from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from importlib import import_module
 from typing import Any, Protocol
 
+from super_node.checks.curl import Client
 from super_node.checks.dial import Attempt, Line
 from super_node.checks.guard import Guard
 from super_node.checks.jsonpath import compile_path
@@ -29,13 +30,11 @@ _DEAD_REFERENCES = "no URL in checks.reference responds, although services do; c
 _NO_ROUTE_HERE = (Saw.UNDIALABLE, Saw.OFFLINE)
 
 
-class TypeProbe(Protocol):
-    """Probes the services of one check type."""
-
-    def __init__(self, setup: Setup) -> None: ...
-
-    async def run(self, check: Endpoint, target: Target, attempt: Attempt) -> Result:
-        """Probe a service through `attempt.connect`. target: with an ASCII host. Raises ProbeError."""
+# Probes a service through the Attempt. The Target has an ASCII host. Raises ProbeError.
+TypeProbe = Callable[[Endpoint, Target, Attempt, Client], Awaitable[Result]]
+_PROBES: dict[str, TypeProbe] = {
+    scheme: import_module(f"super_node.checks.{each.module}").probe for scheme, each in TYPES.items()
+}
 
 
 class _Control:
@@ -61,10 +60,7 @@ class Prober:
         self, setup: Setup, resolve: Callable[[str], list[str]] = resolve, line: type[Line] = Line
     ) -> None:
         self._guard, self._names, self._line = Guard(setup.settings.networks), Names(resolve), line
-        self._setup = setup
-        self._types: dict[str, TypeProbe] = {
-            module: import_module(f"super_node.checks.{module}").Probe(setup) for module in ("http", "tcp")
-        }
+        self._client = Client(setup)
         self._references = [parse_check(url.encode(), []) for url in setup.settings.reference]
         self._resolver, self._network = _Control(self._resolver_works), _Control(self._reference_answers)
         # None unless the references are silent. Then: the widest scope in which a service has responded.
@@ -121,9 +117,9 @@ class Prober:
 
     async def _run(self, check: Endpoint, attempt: Attempt) -> Result:
         try:
-            target = _usable_target(check)
+            attempt.target, attempt.dialed = _usable_targets(check)
             async with attempt.timeout:
-                return await self._types[TYPES[target.scheme].module].run(check, target, attempt)
+                return await _PROBES[attempt.target.scheme](check, attempt.target, attempt, self._client)
         except TimeoutError:
             return attempt.if_late
         except ProbeError as error:
@@ -163,14 +159,18 @@ class _NoGuard(Guard):
 _ANY_ADDRESS = _NoGuard(())
 
 
-def _usable_target(check: Endpoint) -> Target:
-    """Return the target with an ASCII host. Raises ProbeError if no probe could apply the check."""
+def _usable_targets(check: Endpoint) -> tuple[Target, Target]:
+    """Return `target` and `dialed` with ASCII hosts. Raises ProbeError if no probe could apply the check."""
     try:
         if isinstance(check, Check) and check.secrets_lost:
             raise ValueError("a restore has lost its headers and credentials")
-        for option in filter(None, (check.json, check.fresh)):
-            compile_path(option[0])
-        target = check.target
-        return target._replace(host=ascii_host(target.host))
+        for _, path in check.paths:
+            compile_path(path)
+        target = _in_ascii(check.target)
+        return target, _in_ascii(check.dialed) if check.connect else target
     except ValueError as error:
         raise ProbeError(Saw.UNUSABLE, note=f"its check is unusable ({error}); set it again") from None
+
+
+def _in_ascii(target: Target) -> Target:
+    return target._replace(host=ascii_host(target.host))

@@ -1,4 +1,4 @@
-"""The CAs that https probes trust: the system's, and those of checks.ca.
+"""What probes trust, and for how long: the system's CAs, those of checks.ca, and pinned certificates.
 
 The libcurl in pycurl's wheel does not know where this system keeps its CAs. libcurl also parses CAs only once
 if they are all in one file, and for every connection otherwise.
@@ -6,13 +6,23 @@ if they are all in one file, and for every connection otherwise.
 
 from __future__ import annotations
 
+import base64
 import ctypes
+import hashlib
+import warnings
+from functools import cached_property, lru_cache
+from typing import TYPE_CHECKING
 import os
 import re
 import ssl
 from contextlib import suppress
 from pathlib import Path
 
+if TYPE_CHECKING:
+    from cryptography.x509 import Certificate, Name
+
+MOST_CHAIN = 10  # certificates of a service that CERT considers
+MOST_PINS = 200_000  # more than a cluster can have at once
 # Where Debian, Red Hat, SUSE and Alpine keep their CAs, for a Python that was built on another system.
 _BUNDLES = (
     *("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"),
@@ -21,20 +31,113 @@ _BUNDLES = (
 _CERTIFICATE = re.compile(rb"-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END [A-Z ]+-----")
 
 
-def bundle(own: str) -> str:
-    """Return the path of a file in memory with the system's CAs and the PEM certificates in `own`."""
+Served = dict[bytes, bytes]  # a certificate, as libcurl describes it
+
+
+class Trust:
+    """own: the PEM certificates of checks.ca. bundle: the path of a file in memory with all CAs.
+    pinned_keys: for each PIN that a certificate has matched, its public key's digest as libcurl takes it."""
+
+    def __init__(self, own: str) -> None:
+        # Through ctypes, because a Python that was built for an old C library lacks os.memfd_create.
+        descriptor = ctypes.CDLL(None, use_errno=True).memfd_create(b"ca-bundle", 0)
+        if descriptor < 0:
+            raise OSError(ctypes.get_errno(), "memfd_create has failed")
+        self.bundle = f"/proc/self/fd/{descriptor}"
+        self.pinned_keys: dict[str, str] = {}
+        self._cas = [*dict.fromkeys(_system_cas()), *_CERTIFICATE.findall(own.encode())]
+        if not self._store(self._cas):  # OpenSSL rejects the whole file for one damaged certificate
+            self._cas = [each for each in self._cas if self._store([each])]
+            self._store(self._cas)
+
+    def _store(self, certificates: list[bytes]) -> bool:
+        """Write the bundle, and return whether OpenSSL can read it."""
+        Path(self.bundle).write_bytes(b"\n".join([*certificates, b""]))
+        try:
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(self.bundle)
+        except ssl.SSLError:
+            return False
+        return True
+
+    def matches(self, pin: str, served: Served) -> bool:
+        """Whether a PIN is the SHA-256 digest of a certificate or of its public key."""
+        der = ssl.PEM_cert_to_DER_cert(served[b"Cert"].decode())
+        key = hashlib.sha256(_public_key(der))
+        if pin not in (hashlib.sha256(der).hexdigest(), key.hexdigest()):
+            return False
+        self.pinned_keys[pin] = "sha256//" + base64.b64encode(key.digest()).decode()
+        if len(self.pinned_keys) > MOST_PINS:
+            del self.pinned_keys[next(iter(self.pinned_keys))]
+        return True
+
+    def expiry(self, chain: list[Served]) -> float:
+        """Return when the first certificate expires between the service's own, chain[0], and a trusted CA.
+
+        Servers also send certificates that are not needed, such as a cross-signed root. Those do not count."""
+        expiry, *later = (_seconds(each[b"Expire date"]) for each in chain[:MOST_CHAIN])
+        if min(later, default=expiry) >= expiry:
+            return expiry
+        current, *others = (_parsed(each[b"Cert"]) for each in chain[:MOST_CHAIN])
+        while current is not None and current.issuer not in self._anchors:
+            issuers = [each for each in others if each and each.subject == current.issuer]
+            if current := max(issuers, key=_end, default=None):
+                others.remove(current)
+                expiry = min(expiry, _end(current))
+        return min(expiry, self._anchors[current.issuer]) if current else expiry
+
+    @cached_property
+    def _anchors(self) -> dict[Name, float]:
+        """When the last trusted CA with each name expires."""
+        return {each.subject: _end(each) for each in sorted(filter(None, map(_parsed, self._cas)), key=_end)}
+
+
+@lru_cache(maxsize=1000)
+def _seconds(date: bytes) -> float:
+    """Return the Unix time of a certificate's date. An unverified certificate can have an invalid date."""
+    try:
+        return ssl.cert_time_to_seconds(date.decode())
+    except ValueError:
+        return 0
+
+
+def _end(certificate: Certificate) -> float:
+    return certificate.not_valid_after_utc.timestamp()
+
+
+def _parsed(pem: bytes) -> Certificate | None:
+    """Return a certificate, or None if `cryptography`, which is stricter than OpenSSL, rejects it."""
+    from cryptography import x509  # here, because few chains need it
+
+    with suppress(Exception), warnings.catch_warnings(action="ignore"):
+        certificate = x509.load_pem_x509_certificate(pem)
+        _ = certificate.subject, certificate.issuer, _end(certificate)  # parsed only when they are read
+        return certificate
+    return None
+
+
+def _public_key(der: bytes) -> bytes:
+    """Return a certificate's SubjectPublicKeyInfo (RFC 5280, 4.1).
+
+    `cryptography` would reject the nonconforming certificates of many devices, for which PIN exists."""
+
+    def element(at: int) -> tuple[int, int]:
+        """Return where the content of the DER element at this offset begins and ends."""
+        size = int.from_bytes(der[at + 1 : at + 2])
+        begin = at + 2 + max(size - 0x80, 0)
+        return begin, begin + (size if size < 0x80 else int.from_bytes(der[at + 2 : begin]))
+
+    at = element(element(0)[0])[0]
+    for _ in range(5 + der.startswith(b"\xa0", at)):  # the fields before it; the version is optional
+        at = element(at)[1]
+    return der[at : element(at)[1]]
+
+
+def _system_cas() -> list[bytes]:
     paths = ssl.get_default_verify_paths()  # follows SSL_CERT_FILE and SSL_CERT_DIR
     files = [Path(paths.cafile)] if paths.cafile else []
     for directory in os.environ.get(paths.openssl_capath_env, paths.openssl_capath).split(os.pathsep):
         files += Path(directory).glob("????????.[0-9]")  # the names under which OpenSSL looks for a CA
-    found = _certificates(files) or _certificates([*map(Path, _BUNDLES)])
-    # Through ctypes, because a Python that was built for an old C library lacks os.memfd_create.
-    descriptor = ctypes.CDLL(None, use_errno=True).memfd_create(b"ca-bundle", 0)
-    if descriptor < 0:
-        raise OSError(ctypes.get_errno(), "memfd_create has failed")
-    with os.fdopen(descriptor, "wb", closefd=False) as file:
-        file.write(b"\n".join([*dict.fromkeys(found), own.encode()]))
-    return f"/proc/self/fd/{descriptor}"
+    return _certificates(files) or _certificates([*map(Path, _BUNDLES)])
 
 
 def _certificates(files: list[Path]) -> list[bytes]:

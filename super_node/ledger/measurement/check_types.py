@@ -43,6 +43,11 @@ class CheckType(NamedTuple):
         """Whether the check may have headers and credentials."""
         return "HEADER" in self.options
 
+    @property
+    def tls(self) -> bool:
+        """Whether the connection has TLS."""
+        return "CERT" in self.options
+
 
 _LABEL = r"[^\x00-,./:-@\[-^`{-\xa0]{1,63}"  # letters, digits, "-", "_" and characters beyond ASCII
 _ALL = ("WITHIN", "CONNECT")

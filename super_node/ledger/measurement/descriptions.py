@@ -39,7 +39,7 @@ _WORDS_8: dict[int, str] = {
     Saw.NO_ADDRESS: "its name has no address",
     Saw.NO_PONG: "no answer to pings",
 }
-# Every failure of a probe names its layer: DNS, connection, TLS or HTTP.
+# Every failure of a probe names its layer or its condition.
 _WORDS_9 = _WORDS_8 | {
     Saw.FORBIDDEN: "not probed, as checks.networks does not allow the address",
     Saw.BUSY: "too busy to probe",
@@ -60,15 +60,17 @@ _WORDS_9 = _WORDS_8 | {
 }
 _WORDS = _WORDS_9 | {
     Saw.PASSED: "all {} checks passed",
-    Saw.NO_REPLY: "no reply",
+    Saw.NO_REPLY: "no reply to the ping or DNS query",
     Saw.UNMET: "a condition is not met",
     Saw.BEHIND: "stale: {} behind the median of its peers",
     Saw.GRPC_STATUS: "gRPC status {}",
     Saw.NOT_SERVING: "the health service does not report SERVING (gRPC)",
     Saw.DNS_ERROR: "response code {} (DNS)",
+    Saw.NO_UPGRADE: "status {} instead of an upgrade to WebSocket (HTTP)",
     Saw.WRONG_PIN: "the certificate does not match PIN (TLS)",
 }
-_SAME_AS = {Saw.BEHIND: Saw.STALE, Saw.WRONG_PIN: Saw.BAD_CERTIFICATE}  # in their public codes
+# Findings that share a public code.
+_SAME_AS = {Saw.NO_UPGRADE: Saw.WRONG_STATUS, Saw.BEHIND: Saw.STALE, Saw.WRONG_PIN: Saw.BAD_CERTIFICATE}
 _GRPC_STATUSES = (
     *("CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS"),
     *("PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE"),

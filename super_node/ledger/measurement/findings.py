@@ -57,9 +57,10 @@ class Saw(IntEnum):
     UNMET = 40  # a condition. number: see join_condition
     BEHIND = 41  # STALE for any type, and with room for a position
     GRPC_STATUS = 42  # number: the status
-    NOT_SERVING = 43  # number: the ServingStatus of gRPC's health service
+    NOT_SERVING = 43  # according to gRPC's health service
     DNS_ERROR = 44  # number: the response code; 0 if there is no record of the type
     WRONG_PIN = 45
+    NO_UPGRADE = 46  # to a WebSocket. number: the HTTP status
 
 
 class Fault(IntEnum):

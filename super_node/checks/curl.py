@@ -1,0 +1,230 @@
+"""Runs libcurl over connections from checks/dial.py, for the check types that use TLS or HTTP.
+
+Each transfer has a new handle, connection and TLS session, so that no earlier success hides a fault.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import math
+import string
+import time
+from contextlib import suppress
+from typing import Self
+from urllib.parse import quote, unquote_to_bytes
+
+import pycurl
+
+from super_node.checks.content import MOST_BYTES
+from super_node.checks.dial import Attempt, Line
+from super_node.checks.result import ProbeError, Result
+from super_node.checks.rounds import Setup
+from super_node.checks.trust import Trust
+from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
+from super_node.ledger.measurement.findings import PASSED, Fault, Saw
+from super_node.runtime.program import VERSION
+
+# Ends a stream that decodes to nothing. The count includes what waits in the socket's buffer.
+MOST_WIRE_BYTES = 16 * MOST_BYTES
+MOST_HEADER_LINES = 5000
+# The same on every node. The first is offered in the handshake, and is the cheapest.
+_KEY_EXCHANGES = "X25519:P-256:P-384:P-521:X448:ffdhe2048:ffdhe3072:ffdhe4096"
+_OTHER_NAME = 62  # X509_V_ERR_HOSTNAME_MISMATCH; libcurl compares the name itself
+
+Options = dict[int, object]  # of libcurl
+
+
+class Client:
+    """What all transfers share. judging: see content.take_turn."""
+
+    def __init__(self, setup: Setup) -> None:
+        self.judging = asyncio.Lock()
+        self.trust = Trust(setup.ca)
+        self.multi = pycurl.AsyncCurlMulti()
+        self.multi.setopt(pycurl.M_PIPELINING, pycurl.PIPE_NOTHING)
+        self.options: Options = {
+            # libcurl never dials this address. It only keeps libcurl from resolving the host.
+            pycurl.CONNECT_TO: ["::127.0.0.1:"],
+            pycurl.SOCKOPTFUNCTION: lambda *_: pycurl.SOCKOPT_ALREADY_CONNECTED,
+            pycurl.PROXY: "",
+            pycurl.NOSIGNAL: 1,
+            pycurl.FRESH_CONNECT: 1,
+            pycurl.FORBID_REUSE: 1,
+            pycurl.PATH_AS_IS: 1,
+            pycurl.USERAGENT: f"super-node/{VERSION} (check by node {setup.node})",
+            pycurl.NOPROGRESS: 0,
+            pycurl.CAINFO: self.trust.bundle,
+            pycurl.CAPATH: None,
+            pycurl.OPT_CERTINFO: 1,
+            pycurl.SSL_SESSIONID_CACHE: 0,
+            pycurl.SSL_EC_CURVES: _KEY_EXCHANGES,
+        }
+
+    async def connect(self, check: Endpoint, target: Target, attempt: Attempt) -> Line:
+        """Return a connection for a request. Raises ProbeError.
+
+        libcurl can verify a public key before it sends secrets, but not a certificate's fingerprint. So the
+        first probe of a PIN learns the key in a handshake of its own."""
+        if check.pin and check.pin not in self.trust.pinned_keys and _is_own_tls(target, attempt):
+            line = await attempt.connect(target.host, target.port)
+            with Handshake(self, line, check, target, attempt) as handshake:
+                await handshake.perform()
+        return await attempt.connect(target.host, target.port)
+
+
+def _is_own_tls(target: Target, attempt: Attempt) -> bool:
+    """Whether PIN and INSECURE apply. After a redirect to another host, they do not."""
+    return TYPES[target.scheme].tls and target.host == attempt.target.host
+
+
+def header_lines(check: Endpoint, defaults: dict[str, str], *, with_secrets: bool = True) -> list[bytes]:
+    """Return a request's headers. An empty default removes libcurl's own header."""
+    headers = list(check.headers) if with_secrets else []
+    if with_secrets and check.credentials is not None:
+        user, _, password = check.credentials.partition(":")
+        encoded = base64.b64encode(unquote_to_bytes(f"{user}:{password}")).decode()
+        defaults = defaults | {"Authorization": f"Basic {encoded}"}
+    given = {name.lower() for name, _ in headers}
+    headers += [each for each in defaults.items() if each[0].lower() not in given]
+    return [f"{name}: {value}".encode() for name, value in headers]
+
+
+class Transfer:
+    """One exchange over a connection. As a context manager, it closes both. A check type subclasses it."""
+
+    protocol = "http"  # libcurl's scheme without TLS
+
+    def __init__(self, client: Client, line: Line, check: Endpoint, target: Target, attempt: Attempt) -> None:
+        self.client, self.line, self.check, self.target, self.attempt = client, line, check, target, attempt
+        self.curl = pycurl.Curl()
+        self.opens = 0  # connections that libcurl has asked for
+        self.read_at = 0.0  # when libcurl last worked on the transfer
+        self._has_tls = TYPES[target.scheme].tls
+        self._verifies = not ((check.pin or check.insecure) and _is_own_tls(target, attempt))
+        self._header_lines = self._progress_calls = 0
+        self._done: asyncio.Future[pycurl.Curl] | None = None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is asyncio.CancelledError and self.in_handshake():
+            self.attempt.if_late = Result(Saw.STALLED, Fault.TLS)
+        self.stop()
+        self.curl.close()
+        self.line.close()
+
+    def start(self, options: Options) -> asyncio.Future[pycurl.Curl]:
+        """Start the transfer. The future raises pycurl.error."""
+        _, host, port, path = self.target
+        origin = f"{self.protocol}{'s' * self._has_tls}://{f'[{host}]' if ':' in host else host}:{port}"
+        options = self.client.options | options
+        options |= {
+            pycurl.URL: origin + quote(path, safe=string.punctuation),
+            pycurl.OPENSOCKETFUNCTION: self._on_open,
+            pycurl.HEADERFUNCTION: self._on_header,
+            pycurl.WRITEFUNCTION: self.on_body,
+            pycurl.XFERINFOFUNCTION: self._on_progress,
+        }
+        if not self._verifies:
+            options |= {pycurl.SSL_VERIFYPEER: 0, pycurl.SSL_VERIFYHOST: 0}
+            if self.check.pin and pycurl.CONNECT_ONLY not in options:
+                options[pycurl.PINNEDPUBLICKEY] = self.client.trust.pinned_keys[self.check.pin]
+        for option, value in options.items():
+            self.curl.setopt(option, value)
+        self._done = self.client.multi.add_handle(self.curl)
+        return self._done
+
+    def stop(self) -> None:
+        """End the transfer, if it has not ended."""
+        if self._done is not None and self._done.done() and not self._done.cancelled():
+            self._done.exception()  # or asyncio logs that nobody has seen it
+            return
+        with suppress(RuntimeError):  # a cancellation has removed the handle already
+            self.client.multi.remove_handle(self.curl)
+
+    def on_header(self, line: bytes) -> int | None:
+        """Take a header or trailer line in lower case. Return 0 to end the transfer."""
+        return None
+
+    def on_body(self, piece: bytes) -> int | None:
+        """Take a piece of the body. Return 0 to end the transfer."""
+        return None
+
+    def _on_open(self, *_: object) -> object:
+        self.opens += 1
+        return self.line if self.opens == 1 else pycurl.SOCKET_BAD
+
+    def _on_header(self, line: bytes) -> int | None:
+        self._header_lines += 1
+        return 0 if self._header_lines > MOST_HEADER_LINES else self.on_header(line.lower())
+
+    def _on_progress(self, *_: int) -> int:
+        self._progress_calls += 1
+        self.read_at = time.monotonic()
+        return int(self._progress_calls % 16 == 0 and self.line.received() > MOST_WIRE_BYTES)
+
+    def status(self) -> int:
+        """Return the response's HTTP status, or 0."""
+        return int(self.curl.getinfo(pycurl.RESPONSE_CODE))
+
+    def in_handshake(self) -> bool:
+        """Whether the TLS handshake has not succeeded."""
+        return self._has_tls and not self.curl.getinfo(pycurl.APPCONNECT_TIME)
+
+    def setup_failure(self, error: BaseException | None) -> ProbeError | None:
+        """Return the result for libcurl's error if it has occurred before the request."""
+        code = error.args[0] if error else None
+        if code == pycurl.E_SSL_CACERT_BADFILE:
+            note = "this node has no usable CA certificates; install the system's, or set checks.ca"
+            return ProbeError(Saw.UNUSABLE, note=note)
+        if code == pycurl.E_SSL_PINNEDPUBKEYNOTMATCH:
+            return ProbeError(Saw.WRONG_PIN)
+        if code == pycurl.E_PEER_FAILED_VERIFICATION:
+            verified = self.curl.getinfo(pycurl.SSL_VERIFYRESULT)
+            return ProbeError(Saw.BAD_CERTIFICATE, verified if verified > 1 else _OTHER_NAME)
+        return ProbeError(Saw.GARBLED, Fault.TLS) if self.in_handshake() else None
+
+    def days_left(self) -> int | None:
+        """Return the whole days until a certificate expires; None if that does not matter to the check.
+
+        Raises ProbeError if the certificate does not match PIN."""
+        if not self._has_tls:
+            return None
+        chain = [dict(each) for each in self.curl.getinfo_raw(pycurl.INFO_CERTINFO)]
+        if not self._verifies:
+            if self.check.pin and not self.client.trust.matches(self.check.pin, chain[0]):
+                raise ProbeError(Saw.WRONG_PIN)
+            if self.check.certificate_days is None:
+                return None
+            del chain[1:]
+        return math.floor((self.client.trust.expiry(chain) - time.time()) / 86_400)
+
+
+def judge_expiry(result: Result, check: Endpoint, days_left: int | None) -> Result:
+    """Apply CERT to a result, and return the result. days_left: from Transfer.days_left."""
+    if days_left is not None:
+        result.certificate_days = days_left - (check.certificate_days or 0)
+        if result.saw in PASSED and check.certificate_days and result.certificate_days < 0:
+            result.saw, result.number = Saw.CERTIFICATE_ENDS, max(days_left, 0)
+    return result
+
+
+class Handshake(Transfer):
+    """A TLS handshake, after which nothing is sent."""
+
+    async def perform(self) -> Result:
+        """The service's time excludes two round trips, which TLS 1.2 needs. Raises ProbeError."""
+        try:
+            await self.start({pycurl.CONNECT_ONLY: 1, pycurl.SSL_ENABLE_ALPN: self.offers_http})
+        except pycurl.error as error:
+            raise self.setup_failure(error) or ProbeError(Saw.GARBLED, Fault.TLS) from None
+        took_s = self.curl.getinfo(pycurl.APPCONNECT_TIME) - self.line.round_trip_s
+        result = Result(Saw.PASSED, service_s=self.line.service_s(took_s, self.read_at))
+        return judge_expiry(result, self.check, self.days_left())
+
+    @property
+    def offers_http(self) -> bool:
+        """A server for another protocol may refuse a handshake that offers only HTTP (RFC 7301, 3.2)."""
+        return TYPES[self.target.scheme].web

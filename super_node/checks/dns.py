@@ -1,0 +1,104 @@
+"""The check type dns: ask a name server one question over UDP, and over TCP if the answer is truncated."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+from functools import lru_cache
+from ipaddress import ip_address
+
+import dns.exception
+import dns.message
+from dns.rdata import Rdata
+from dns.rdtypes.txtbase import TXTBase
+from dns.rdatatype import AAAA, TXT, A
+
+from super_node.checks.content import JSON_CPU_S, cpu_limit
+from super_node.checks.curl import Client
+from super_node.checks.datagrams import TRIES, Reply, exchange
+from super_node.checks.dial import Attempt, failure
+from super_node.checks.guard import Address
+from super_node.checks.names import ascii_host
+from super_node.checks.result import ProbeError, Result
+from super_node.ledger.measurement.check_types import Endpoint, Target
+from super_node.ledger.measurement.findings import LARGEST_NUMBER, Fault, Saw, join_condition
+
+UDP_BYTES = 1232  # the usual limit, with which no packet is fragmented
+_ID = slice(0, 2)
+_TRUNCATED = 0x02  # in a message's third byte
+
+
+async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Client) -> Result:
+    """See probe.TypeProbe. The service's time is the round trip over UDP."""
+    query, wire = _query(target.path)
+    requests = [os.urandom(1) + bytes([number]) + wire[2:] for number in range(TRIES)]
+
+    async def ask(address: Address, port: int) -> Reply:
+        try:
+            sock = socket.socket(socket.AF_INET if address.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM)
+        except OSError as error:
+            raise failure(error, address, started=False) from None
+        return await exchange(sock, address, port, requests, _ID, attempt.wait_s)
+
+    request, data, round_trip_s = await attempt.reach(target.host, target.port, ask, Saw.NO_REPLY)
+    if int.from_bytes(data[2:3]) & _TRUNCATED:
+        data = await _over_tcp(request, target, attempt)
+    result = judge(check, query, data)
+    result.service_s = round_trip_s
+    return result
+
+
+@lru_cache(maxsize=1000)
+def _query(path: str) -> tuple[dns.message.Message, bytes]:
+    """Return the query for /NAME?type=TYPE, and its bytes. Raises ProbeError."""
+    name, _, kind = path[1:].partition("?")
+    try:
+        name = name if name == "." else ascii_host(name)
+        query = dns.message.make_query(name, kind.partition("=")[2] or "A", use_edns=0, payload=UDP_BYTES, id=0)
+    except (ValueError, dns.exception.DNSException):
+        raise ProbeError(Saw.UNUSABLE, note="its check asks for an invalid name; set it again") from None
+    return query, query.to_wire()
+
+
+async def _over_tcp(request: bytes, target: Target, attempt: Attempt) -> bytes:
+    """Return the reply as far as it arrives. Each message follows its length in two bytes."""
+    with await attempt.connect(target.host, target.port) as line:
+        attempt.if_late, data = Result(Saw.STALLED, Fault.DNS), bytearray()
+        try:
+            await asyncio.get_running_loop().sock_sendall(line, len(request).to_bytes(2) + request)
+            while len(data) < 2 + int.from_bytes(data[:2]) and (piece := await line.receive()):
+                data += piece
+        except OSError:
+            return b""
+        return bytes(data[2:])
+
+
+def judge(check: Endpoint, query: dns.message.Message, data: bytes) -> Result:
+    """Return the result for a reply, whatever its id."""
+    try:
+        with cpu_limit(JSON_CPU_S):
+            reply = dns.message.from_wire(b"\0\0" + data[2:], one_rr_per_rrset=True, ignore_trailing=True)
+            records = [record for each in reply.answer for record in each]
+            found = [any(_has(record, text) for record in records) for text in check.texts]
+    except Exception:  # noqa: BLE001 - whatever the reply causes is the service's miss, and no abstention
+        return Result(Saw.GARBLED, Fault.DNS)
+    if not query.is_response(reply):
+        return Result(Saw.GARBLED, Fault.DNS)
+    if reply.rcode() or not records:
+        return Result(Saw.DNS_ERROR, reply.rcode())
+    if not all(found):
+        return Result(Saw.UNMET, join_condition(Fault.NO_TEXT, found.index(False)))
+    return Result(Saw.PASSED)
+
+
+def _has(record: Rdata, text: str) -> bool:
+    """Whether a record is this address, or contains this text. 10.0.0.12 does not pass for 10.0.0.1."""
+    if record.rdtype in (A, AAAA):
+        try:
+            return ip_address(text) == ip_address(record.to_text())
+        except ValueError:
+            return False
+    if isinstance(record, TXTBase):  # a long text is split into several strings
+        return text.encode() in b"".join(record.strings)
+    return text.lower() in record.to_text().lower()

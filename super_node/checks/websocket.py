@@ -1,0 +1,138 @@
+"""The check types ws and wss: send the messages, and read replies until each condition is met by one of them.
+
+libcurl does TLS and the upgrade, and wsproto the frames. A reply that meets no condition can be a greeting or
+the confirmation of a subscription, so a probe with an unmet condition reads until its timeout.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from contextlib import suppress
+
+import pycurl
+from wsproto.connection import Connection, ConnectionState, ConnectionType
+from wsproto.events import CloseConnection, Event, Message, Ping, TextMessage
+
+from super_node.checks.content import Body, Conditions, take_turn
+from super_node.checks.curl import Client, Transfer, header_lines, judge_expiry
+from super_node.checks.dial import Attempt, Line
+from super_node.checks.result import ProbeError, Result
+from super_node.ledger.measurement.check_types import Endpoint, Target
+from super_node.ledger.measurement.findings import Fault, Saw
+
+MOST_FRAMES = 2000
+_SWITCHING, _NORMAL_CLOSURE = 101, 1000
+
+
+async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Client) -> Result:
+    """See probe.TypeProbe."""
+    if "ws" not in pycurl.version_info()[8]:
+        raise ProbeError(Saw.UNUSABLE, note="this node's libcurl lacks WebSocket; install the wheel of pycurl")
+    with _Session(client, await client.connect(check, target, attempt), check, target, attempt) as session:
+        return await session.perform()
+
+
+class _Session(Transfer):
+    protocol = "ws"
+
+    def __init__(self, client: Client, line: Line, check: Endpoint, target: Target, attempt: Attempt) -> None:
+        super().__init__(client, line, check, target, attempt)
+        self._frames = Connection(ConnectionType.CLIENT)
+        self._received = Body(keep=True)
+        self._has_news = asyncio.Event()
+        self._is_switching = False
+        self._upgraded_at = self._last_byte_at = 0.0
+        self._parsed = self._frame_count = 0
+
+    async def perform(self) -> Result:
+        """The service's time is that of the replies, or else that of the upgrade. Raises ProbeError."""
+        check, info = self.check, self.curl.getinfo
+        await self._upgrade()
+        days_left = self.days_left()
+        try:
+            if check.send or check.text or check.paths:
+                return judge_expiry(await self._converse(), check, days_left)
+            took_s = info(pycurl.STARTTRANSFER_TIME) - info(pycurl.PRETRANSFER_TIME)
+            result = Result(Saw.PASSED, service_s=self.line.service_s(took_s, self._upgraded_at))
+            return judge_expiry(result, check, days_left)
+        finally:
+            self._send(CloseConnection(_NORMAL_CLOSURE))
+
+    async def _upgrade(self) -> None:
+        self.attempt.if_late = Result(Saw.STALLED, Fault.NO_RESPONSE)
+        options = {pycurl.WS_OPTIONS: pycurl.WS_RAW_MODE, pycurl.HTTPHEADER: header_lines(self.check, {})}
+        self._ended = self.start(options)
+        self._ended.add_done_callback(lambda _: self._has_news.set())
+        await self._has_news.wait()
+        if self._upgraded_at:
+            return
+        if self.status() >= 200:
+            raise ProbeError(Saw.NO_UPGRADE, self.status())
+        raise self.setup_failure(self._ended.exception()) or ProbeError(Saw.GARBLED, Fault.WEBSOCKET)
+
+    async def _converse(self) -> Result:
+        conditions, result = Conditions(self.check, self.attempt.asked_at), Result(Saw.GARBLED, Fault.NO_MESSAGE)
+        self.attempt.if_late = Result(Saw.STALLED, Fault.NO_MESSAGE)
+        self._send(*map(TextMessage, self.check.messages))
+        sent_at = time.monotonic()
+        while (message := await self._next_message()) is not None:
+            service_s = self.line.service_s(self._last_byte_at - sent_at, self._last_byte_at, self._parsed)
+            await take_turn(message, self.attempt, self.client.judging)
+            conditions.apply(message, also_listed=True)
+            self.attempt.if_late = result = conditions.result()
+            if result.saw is Saw.PASSED:
+                result.service_s = service_s
+                break
+        return result
+
+    async def _next_message(self) -> Body | None:
+        """Return a whole message, or None if the service has closed the WebSocket. Raises ProbeError."""
+        message = Body(keep=True)
+        while (event := await self._next_event()) is not None:
+            if isinstance(event, CloseConnection):
+                if self._frames.state is ConnectionState.OPEN:  # wsproto reports an invalid frame this way
+                    raise ProbeError(Saw.GARBLED, Fault.WEBSOCKET)
+                break
+            if isinstance(event, Ping):
+                self._send(event.response())
+            elif isinstance(event, Message):
+                message.add(event.data.encode() if isinstance(event.data, str) else event.data)
+                if event.message_finished:
+                    return message
+        return None
+
+    async def _next_event(self) -> Event | None:
+        self._frame_count += 1
+        while self._frame_count <= MOST_FRAMES:
+            if (event := next(self._frames.events(), None)) is not None:
+                return event
+            if unparsed := self._received.data[self._parsed :]:
+                self._frames.receive_data(bytes(unparsed))
+                self._parsed += len(unparsed)
+            elif self._received.full:
+                break
+            elif self._ended.done():
+                return None
+            else:
+                self._has_news.clear()
+                await self._has_news.wait()
+        raise ProbeError(Saw.UNMET, Fault.TOO_LARGE)
+
+    def _send(self, *events: Event) -> None:
+        """A check's messages fit into the socket's buffer. If the connection is broken, no reply comes."""
+        if events and not self._ended.done():
+            with suppress(pycurl.error, BlockingIOError):
+                self.curl.ws_send(b"".join(map(self._frames.send, events)), 0)
+
+    def on_header(self, line: bytes) -> None:
+        if line.startswith(b"http/"):
+            self._is_switching = line.split()[1:2] == [b"%d" % _SWITCHING]
+        elif self._is_switching and line.isspace():
+            self._upgraded_at = time.monotonic()
+            self._has_news.set()
+
+    def on_body(self, piece: bytes) -> int | None:
+        self._last_byte_at = time.monotonic()
+        self._has_news.set()
+        return self._received.add(piece)

@@ -50,6 +50,7 @@ spec:
         runAsGroup: 1000
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        sysctls: [{name: net.ipv4.ping_group_range, value: 1000 1000}]  # for icmp:// checks
         seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:

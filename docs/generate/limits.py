@@ -8,7 +8,7 @@ from typing import AnyStr
 
 from docs.generate.markdown import Blocks, link, table
 from super_node import commands
-from super_node.checks import content, curl, dial, http, rounds
+from super_node.checks import content, curl, dial, rounds
 from super_node.cli.payouts import verify
 from super_node.clients import (
     connection,

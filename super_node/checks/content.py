@@ -5,15 +5,15 @@ from __future__ import annotations
 
 import asyncio
 import codecs
-import time
-from datetime import UTC, datetime
 import gc
 import json
 import operator
 import re
 import signal
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
 from fractions import Fraction
 from typing import Any
 
@@ -75,7 +75,9 @@ async def take_turn(body: Body, attempt: Attempt, judging: asyncio.Lock) -> None
         attempt.timeout.reschedule(attempt.deadline)
 
 
-def judge(check: Endpoint, status: int, body: Body, content_type: bytes = b"", asked_at: float = 0.0) -> Result:
+def judge(
+    check: Endpoint, status: int, body: Body, content_type: bytes = b"", asked_at: float = 0.0
+) -> Result:
     """Return the result for one response. status: its HTTP status, which is right; 0 for other types."""
     conditions = Conditions(check, asked_at)
     conditions.apply(body, content_type)
@@ -139,8 +141,8 @@ class Conditions:
             found = _find(path, document) or (_find(path, [document]) if also_listed else [])
             if (fault := self._fault(use, found)) is None:
                 del self._faults[use]
-            elif found or before is Fault.NOT_JSON:  # a wrong value says more than another reply without one
-                self._faults[use] = fault
+            else:  # of the reply that came closest
+                self._faults[use] = max(before, fault)
 
     def _fault(self, use: int, found: list[object]) -> Fault | None:
         option, first = self._paths[use][0], found[0] if found else None

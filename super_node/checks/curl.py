@@ -144,11 +144,11 @@ class Transfer:
         with suppress(RuntimeError):  # a cancellation has removed the handle already
             self.client.multi.remove_handle(self.curl)
 
-    def on_header(self, line: bytes) -> int | None:
+    def on_header(self, _line: bytes, /) -> int | None:
         """Take a header or trailer line in lower case. Return 0 to end the transfer."""
         return None
 
-    def on_body(self, piece: bytes) -> int | None:
+    def on_body(self, _piece: bytes, /) -> int | None:
         """Take a piece of the body. Return 0 to end the transfer."""
         return None
 

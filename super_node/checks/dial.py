@@ -32,14 +32,25 @@ FIRST_WINDOW = 14_600  # bytes that TCP sends before it waits for an acknowledgm
 _ONLY_PUBLIC = Guard(["public"])
 _SHORT_OF = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EAGAIN)
 # If all of a name's addresses fail, the probe reports the failure that comes first here.
-_PRECEDENCE = (Saw.REFUSED, Saw.TIMEOUT, Saw.NO_REPLY, Saw.BUSY, Saw.UNUSABLE, Saw.NO_ROUTE, Saw.OFFLINE, Saw.UNDIALABLE)
+_PRECEDENCE = (
+    Saw.REFUSED,
+    Saw.TIMEOUT,
+    Saw.NO_REPLY,
+    Saw.BUSY,
+    Saw.UNUSABLE,
+    Saw.NO_ROUTE,
+    Saw.OFFLINE,
+    Saw.UNDIALABLE,
+)
 # tcpi_last_data_recv (ms ago), tcpi_rtt (µs) and tcpi_bytes_received of linux/tcp.h
 _TCP_INFO = struct.Struct("=52xI12xI56xQ")
 _JIFFY_S = 0.01  # the coarsest resolution of tcpi_last_data_recv
 
 
 _Reached = TypeVar("_Reached")
-Dial = Callable[[Address, int], Coroutine[Any, Any, _Reached]]  # contacts an address and port. Raises ProbeError
+Dial = Callable[
+    [Address, int], Coroutine[Any, Any, _Reached]
+]  # contacts an address and port. Raises ProbeError
 
 
 async def readable(sock: socket.socket, until: float | None = None) -> None:

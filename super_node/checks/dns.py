@@ -11,8 +11,8 @@ from ipaddress import ip_address
 import dns.exception
 import dns.message
 from dns.rdata import Rdata
+from dns.rdatatype import AAAA, A
 from dns.rdtypes.txtbase import TXTBase
-from dns.rdatatype import AAAA, TXT, A
 
 from super_node.checks.content import JSON_CPU_S, cpu_limit
 from super_node.checks.curl import Client
@@ -22,21 +22,23 @@ from super_node.checks.guard import Address
 from super_node.checks.names import ascii_host
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_types import Endpoint, Target
-from super_node.ledger.measurement.findings import LARGEST_NUMBER, Fault, Saw, join_condition
+from super_node.ledger.measurement.findings import Fault, Saw, join_condition
 
 UDP_BYTES = 1232  # the usual limit, with which no packet is fragmented
 _ID = slice(0, 2)
 _TRUNCATED = 0x02  # in a message's third byte
 
 
-async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Client) -> Result:
+async def probe(check: Endpoint, target: Target, attempt: Attempt, _client: Client) -> Result:
     """See probe.TypeProbe. The service's time is the round trip over UDP."""
     query, wire = _query(target.path)
     requests = [os.urandom(1) + bytes([number]) + wire[2:] for number in range(TRIES)]
 
     async def ask(address: Address, port: int) -> Reply:
         try:
-            sock = socket.socket(socket.AF_INET if address.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM)
+            sock = socket.socket(
+                socket.AF_INET if address.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM
+            )
         except OSError as error:
             raise failure(error, address, started=False) from None
         return await exchange(sock, address, port, requests, _ID, attempt.wait_s)
@@ -55,7 +57,9 @@ def _query(path: str) -> tuple[dns.message.Message, bytes]:
     name, _, kind = path[1:].partition("?")
     try:
         name = name if name == "." else ascii_host(name)
-        query = dns.message.make_query(name, kind.partition("=")[2] or "A", use_edns=0, payload=UDP_BYTES, id=0)
+        query = dns.message.make_query(
+            name, kind.partition("=")[2] or "A", use_edns=0, payload=UDP_BYTES, id=0
+        )
     except (ValueError, dns.exception.DNSException):
         raise ProbeError(Saw.UNUSABLE, note="its check asks for an invalid name; set it again") from None
     return query, query.to_wire()

@@ -11,7 +11,6 @@ from collections.abc import Mapping
 from contextlib import suppress
 from statistics import median_low
 
-from super_node.checks.http import method_of
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.result import Number, Result
 from super_node.ledger.measurement.check_types import Check
@@ -27,7 +26,7 @@ def peers_of(check: Check) -> Peers:
     path = check.fresh[0]
     with suppress(ValueError):
         path = str(compile_path(path))  # the same for every spelling
-    return method_of(check), check.body or "", path
+    return check.http_method, check.body or "", path
 
 
 class Freshness:

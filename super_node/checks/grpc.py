@@ -1,8 +1,8 @@
 """The check types grpc and grpcs: one call over HTTP/2, judged by its `grpc-status`.
 
-    grpc://host:port                  asks the standard health service about the server
-    grpc://host:port/service          asks it about one service
-    grpc://host:port/service/method   calls the method with an empty request
+grpc://host:port                  asks the standard health service about the server
+grpc://host:port/service          asks it about one service
+grpc://host:port/service/method   calls the method with an empty request
 """
 
 from __future__ import annotations
@@ -59,7 +59,9 @@ class _Call(Transfer):
                 raise failure from None
         if self._code is None:
             is_proxy_error = self.status() not in (0, 200)
-            return Result(Saw.WRONG_STATUS, self.status()) if is_proxy_error else Result(Saw.GARBLED, Fault.GRPC)
+            return (
+                Result(Saw.WRONG_STATUS, self.status()) if is_proxy_error else Result(Saw.GARBLED, Fault.GRPC)
+            )
         if self._code:
             return Result(Saw.GRPC_STATUS, self._code)
         if self.target.path.endswith(_HEALTH) and not self._reply.data.startswith(_SERVING, _PREFIX.size):

@@ -9,16 +9,12 @@ cannot be told from a slow page that will break off, and is read until the timeo
 from __future__ import annotations
 
 import asyncio
-import base64
 import json
-import math
 import re
-import ssl
 import string
 import time
-from contextlib import closing, suppress
 from typing import NamedTuple
-from urllib.parse import quote, unquote, unquote_to_bytes, urlsplit
+from urllib.parse import quote, unquote, urlsplit
 
 import pycurl
 
@@ -27,11 +23,8 @@ from super_node.checks.curl import Client, Options, Transfer, header_lines, judg
 from super_node.checks.dial import Attempt, Line
 from super_node.checks.names import ascii_host
 from super_node.checks.result import ProbeError, Result
-from super_node.checks.rounds import Setup
-from super_node.checks.trust import bundle
 from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
 from super_node.ledger.measurement.findings import Fault, Saw
-from super_node.runtime.program import VERSION
 
 LARGE_DOWNLOAD = 64 * 1024  # bytes; a body with a smaller length must end in time
 STREAM_S = 1.0  # how long a declared stream is still read, to see whether it breaks off
@@ -121,7 +114,9 @@ def _judge(check: Endpoint, response: _Response, attempt: Attempt) -> Result:
     return result
 
 
-async def _fetch(check: Endpoint, target: Target, attempt: Attempt, client: Client, request: Options) -> _Response:
+async def _fetch(
+    check: Endpoint, target: Target, attempt: Attempt, client: Client, request: Options
+) -> _Response:
     with _Exchange(client, await client.connect(check, target, attempt), check, target, attempt) as exchange:
         is_open = await exchange.perform(request)
         return _Response(

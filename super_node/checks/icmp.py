@@ -26,7 +26,7 @@ _VERSIONS = {4: (socket.AF_INET, socket.IPPROTO_ICMP, 8), 6: (socket.AF_INET6, s
 _NOT_ALLOWED = (errno.EACCES, errno.EPERM, errno.EPROTONOSUPPORT)
 
 
-async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Client) -> Result:
+async def probe(_check: Endpoint, target: Target, attempt: Attempt, _client: Client) -> Result:
     """See probe.TypeProbe. The service's time is the round trip."""
 
     async def ping(address: Address, _port: int) -> Reply:

@@ -10,7 +10,7 @@ import asyncio
 import math
 from collections.abc import Awaitable, Callable, Coroutine
 from importlib import import_module
-from typing import Any, Protocol
+from typing import Any
 
 from super_node.checks.curl import Client
 from super_node.checks.dial import Attempt, Line

@@ -6,14 +6,14 @@ import asyncio
 import time
 
 from super_node.checks.content import Body
+from super_node.checks.curl import Client
 from super_node.checks.dial import Attempt, Line
 from super_node.checks.result import Result
-from super_node.checks.curl import Client
 from super_node.ledger.measurement.check_types import Endpoint, Target
 from super_node.ledger.measurement.findings import Fault, Saw, join_condition
 
 
-async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Client) -> Result:
+async def probe(check: Endpoint, target: Target, attempt: Attempt, _client: Client) -> Result:
     """See probe.TypeProbe. The service's time ends with the text, or without TEXT with the handshake."""
     with await attempt.connect(target.host, target.port) as line:
         attempt.if_late, began = Result(Saw.STALLED, Fault.TCP), time.monotonic()
@@ -29,7 +29,9 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
         except OSError:
             return Result(Saw.GARBLED, Fault.TCP)
         ended = time.monotonic()
-        return Result(Saw.CONNECTED, service_s=line.service_s(ended - began if check.text else line.dial_s, ended))
+        return Result(
+            Saw.CONNECTED, service_s=line.service_s(ended - began if check.text else line.dial_s, ended)
+        )
 
 
 async def _receives(line: Line, body: Body, text: bytes) -> bool:

@@ -9,14 +9,14 @@ from __future__ import annotations
 import base64
 import ctypes
 import hashlib
-import warnings
-from functools import cached_property, lru_cache
-from typing import TYPE_CHECKING
 import os
 import re
 import ssl
+import warnings
 from contextlib import suppress
+from functools import cached_property, lru_cache
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from cryptography.x509 import Certificate, Name
@@ -73,7 +73,7 @@ class Trust:
     def expiry(self, chain: list[Served]) -> float:
         """Return when the first certificate expires between the service's own, chain[0], and a trusted CA.
 
-        Servers also send certificates that are not needed, such as a cross-signed root. Those do not count."""
+        A certificate that is sent but not needed, such as a cross-signed root, does not count."""
         expiry, *later = (_seconds(each[b"Expire date"]) for each in chain[:MOST_CHAIN])
         if min(later, default=expiry) >= expiry:
             return expiry

@@ -22,13 +22,16 @@ from super_node.ledger.measurement.check_types import Endpoint, Target
 from super_node.ledger.measurement.findings import Fault, Saw
 
 MOST_FRAMES = 2000
+_OLDEST_LIBCURL = 0x081000  # 8.16, the first that sends on a WebSocket from a read callback
 _SWITCHING, _NORMAL_CLOSURE = 101, 1000
 
 
 async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Client) -> Result:
     """See probe.TypeProbe."""
-    if "ws" not in pycurl.version_info()[8]:
-        raise ProbeError(Saw.UNUSABLE, note="this node's libcurl lacks WebSocket; install the wheel of pycurl")
+    if "ws" not in pycurl.version_info()[8] or pycurl.version_info()[2] < _OLDEST_LIBCURL:
+        raise ProbeError(
+            Saw.UNUSABLE, note="this node's libcurl is too old for WebSocket; install the wheel of pycurl"
+        )
     with _Session(client, await client.connect(check, target, attempt), check, target, attempt) as session:
         return await session.perform()
 
@@ -40,6 +43,7 @@ class _Session(Transfer):
         super().__init__(client, line, check, target, attempt)
         self._frames = Connection(ConnectionType.CLIENT)
         self._received = Body(keep=True)
+        self._unsent = b""
         self._has_news = asyncio.Event()
         self._is_switching = False
         self._upgraded_at = self._last_byte_at = 0.0
@@ -50,19 +54,26 @@ class _Session(Transfer):
         check, info = self.check, self.curl.getinfo
         await self._upgrade()
         days_left = self.days_left()
-        try:
-            if check.send or check.text or check.paths:
-                return judge_expiry(await self._converse(), check, days_left)
+        if check.send or check.text or check.paths:
+            result = await self._converse()
+        else:
             took_s = info(pycurl.STARTTRANSFER_TIME) - info(pycurl.PRETRANSFER_TIME)
             result = Result(Saw.PASSED, service_s=self.line.service_s(took_s, self._upgraded_at))
-            return judge_expiry(result, check, days_left)
-        finally:
-            self._send(CloseConnection(_NORMAL_CLOSURE))
+        self.attempt.if_late = judge_expiry(result, check, days_left)
+        self._send(CloseConnection(_NORMAL_CLOSURE))
+        await asyncio.sleep(0)  # libcurl sends it in the next iteration
+        return result
 
     async def _upgrade(self) -> None:
         self.attempt.if_late = Result(Saw.STALLED, Fault.NO_RESPONSE)
-        options = {pycurl.WS_OPTIONS: pycurl.WS_RAW_MODE, pycurl.HTTPHEADER: header_lines(self.check, {})}
-        self._ended = self.start(options)
+        self._ended = self.start(
+            {
+                pycurl.WS_OPTIONS: pycurl.WS_RAW_MODE,
+                pycurl.HTTPHEADER: header_lines(self.check, {}),
+                pycurl.UPLOAD: 1,  # after the upgrade, libcurl sends what it reads
+                pycurl.READFUNCTION: self._on_read,
+            }
+        )
         self._ended.add_done_callback(lambda _: self._has_news.set())
         await self._has_news.wait()
         if self._upgraded_at:
@@ -72,7 +83,10 @@ class _Session(Transfer):
         raise self.setup_failure(self._ended.exception()) or ProbeError(Saw.GARBLED, Fault.WEBSOCKET)
 
     async def _converse(self) -> Result:
-        conditions, result = Conditions(self.check, self.attempt.asked_at), Result(Saw.GARBLED, Fault.NO_MESSAGE)
+        conditions, result = (
+            Conditions(self.check, self.attempt.asked_at),
+            Result(Saw.GARBLED, Fault.NO_MESSAGE),
+        )
         self.attempt.if_late = Result(Saw.STALLED, Fault.NO_MESSAGE)
         self._send(*map(TextMessage, self.check.messages))
         sent_at = time.monotonic()
@@ -120,10 +134,14 @@ class _Session(Transfer):
         raise ProbeError(Saw.UNMET, Fault.TOO_LARGE)
 
     def _send(self, *events: Event) -> None:
-        """A check's messages fit into the socket's buffer. If the connection is broken, no reply comes."""
         if events and not self._ended.done():
-            with suppress(pycurl.error, BlockingIOError):
-                self.curl.ws_send(b"".join(map(self._frames.send, events)), 0)
+            self._unsent += b"".join(map(self._frames.send, events))
+            with suppress(pycurl.error):  # the connection is broken, which also ends the transfer
+                self.curl.pause(pycurl.PAUSE_CONT)
+
+    def _on_read(self, most: int) -> bytes | int:
+        piece, self._unsent = self._unsent[:most], self._unsent[most:]
+        return piece or pycurl.READFUNC_PAUSE
 
     def on_header(self, line: bytes) -> None:
         if line.startswith(b"http/"):

@@ -7,8 +7,8 @@ Annotate such a field with its version and give it a default. It may be anywhere
 Under an older version, snapshots and digests leave the field out, so nodes of two releases produce the same
 bytes. An older snapshot loads with the default. The field must keep the default under older versions.
 
-A reply that lists a struct's fields must use `type_at` or `downgrade` too. Policy, AwayRules and Why cannot
-have versioned fields: they are also encoded into log entries or packed into bytes.
+A reply that lists a struct's fields must use `type_at` or `downgrade` too. Policy and AwayRules cannot
+have versioned fields, because they are also encoded into log entries. Why.encode must leave them out itself.
 """
 
 from __future__ import annotations

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shlex
 import socket
 import time
 from collections.abc import Callable
@@ -12,7 +13,9 @@ from super_node.checks.dial import Line
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.checks.rounds import Setup
+from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.descriptions import describe, name_part
 from super_node.ledger.measurement.findings import Saw
 from super_node.settings import CheckSettings
 from tests.support.services import Answer
@@ -69,3 +72,19 @@ def endless(first: bytes, then: bytes, pause_s: float = 0) -> Answer:
             time.sleep(pause_s)
 
     return answer
+
+
+def parsed(line: str) -> Check:
+    """Return the check for the arguments of FOLLOWER CHECK, as a shell splits them."""
+    url, *options = (each.encode() for each in shlex.split(line))
+    return parse_check(url, options)
+
+
+def saw(*lines: str, **options: object) -> list[str]:
+    """Probe some checks, and return each result's public code, with the part of the check that has failed."""
+    checks = list(map(parsed, lines))
+    findings = [each.for_finding() for each in results(*checks, **options)]
+    return [
+        f"{describe(*it)[0]} {name_part(check, *it)}".strip()
+        for check, it in zip(checks, findings, strict=True)
+    ]

@@ -18,7 +18,7 @@ from tests.support.policy import members_json, policy_json
 PASSWORD = "a-secret-of-some-length"
 CHECKS = (
     "FOLLOWER CHECK web https://me:hunter2@a/ü?key=private BODY private\r\n HEADER Key hunter2 JSON a == 1",
-    "FOLLOWER CHECK tcp tcp://a:1 SEND private",
+    "FOLLOWER CHECK tcp tcp://a:1 SEND private AND ws://a/?key=private SEND private SEND private HEADER Key hunter2",
 )
 
 
@@ -93,7 +93,7 @@ def test_a_client_that_may_take_a_backup_sees_the_query(
     assert "?key=private" in reply and "hunter2" not in reply
 
 
-@pytest.mark.parametrize("option", ["JSON $[ == 1", "FRESH $..[ 1"])
+@pytest.mark.parametrize("option", ["JSON $[ == 1", "FRESH $..[ 1", "AGE $[ 1"])
 def test_an_invalid_path_does_not_reach_the_log(harness: Harness, option: str) -> None:
     wire, line = with_ledger(harness).connect(), f"FOLLOWER CHECK web http://a {option}"
     logged = len(harness.backend.logged)
@@ -110,6 +110,15 @@ def test_a_new_option_asks_for_the_upgrade_while_an_older_node_runs(harness: Har
     logged = len(harness.backend.logged)
     assert "twice" in str(ask(wire, "FOLLOWER CHECK web http://a" + " TEXT b" * 5))
     assert len(harness.backend.logged) == logged
+
+
+@pytest.mark.parametrize("check", ["icmp://a", "http://a STATUS 2xx", "http://a AND http://b"])
+def test_a_new_type_asks_for_the_upgrade_while_a_node_of_0_9_runs(harness: Harness, check: str) -> None:
+    wire = with_ledger(harness).connect()
+    harness.backend.newest_known, logged = Rules.CHECK_OPTIONS, len(harness.backend.logged)
+    replies = ask(wire, f"FOLLOWER CHECK web {check}", f"FOLLOWER SET web CHECK {check}")
+    assert all("0.10.0" in str(each) for each in replies) and len(harness.backend.logged) == logged
+    assert ask(wire, CHECKS[0], "FOLLOWER SET web CHECK OFF") == ["OK", "OK"]
 
 
 def test_no_error_or_log_repeats_a_secret(

@@ -57,9 +57,12 @@ def test_every_code_has_words_of_its_own() -> None:
 
 
 def test_every_failure_of_a_probe_names_its_layer() -> None:
-    for saw in FAILED - {Saw.NO_PONG}:
+    for saw in FAILED - {Saw.NO_PONG, Saw.UNMET, Saw.BEHIND}:  # the last two are conditions of any type
         for number in (0, *Fault, 62, 302, 500, 0xFFFF):
-            assert re.search("DNS|connection|TLS|HTTP", describe(saw, number)[1]), (saw, number)
+            assert re.search("DNS|connection|TLS|HTTP|WebSocket|gRPC", describe(saw, number)[1]), (
+                saw,
+                number,
+            )
     assert "REDIRECTS" in describe(Saw.WRONG_STATUS, 302)[1]
 
 

@@ -244,9 +244,11 @@ def problems() -> list[str]:
     ]
     found += [
         f"{kind.__name__} is also encoded outside snapshots, so it cannot have a versioned field"
-        for kind in (Policy, AwayRules, Why)
+        for kind in (Policy, AwayRules)
         if type_at(kind, FIRST) is not kind
     ]
+    if Why(1, 2, None, {}, []).encode() != msgspec.msgpack.encode([1, 2, None, {}, []]):
+        found.append("Why is packed into bytes, so it must leave out a versioned field that is not set")
     return found
 
 

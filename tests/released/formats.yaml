@@ -2619,8 +2619,18 @@ state in a snapshot 12:
   - fresh tuple[str, int] | None
   - redirects int
   - send str | None
+  - statuses str | None
+  - more_text tuple[str, ...]
+  - more_json tuple[tuple[str, str, str], ...]
+  - more_send tuple[str, ...]
+  - connect str | None
+  - pin str | None
+  - insecure bool
+  - age tuple[str, int] | None
+  - peers str | None
   - secrets_index int
   - secrets_lost bool
+  - also tuple[Endpoint, ...]
   CheckedPage:
   - sha256 str
   - first str
@@ -2705,6 +2715,29 @@ state in a snapshot 12:
     user: str
     at: int
     former: tuple[str, ...]
+  Endpoint:
+  - url str
+  - status int | None
+  - text str | None
+  - within_ms int | None
+  - certificate_days int | None
+  - method str | None
+  - body str | None
+  - headers tuple[tuple[str, str], ...]
+  - credentials str | None
+  - json tuple[str, str, str] | None
+  - fresh tuple[str, int] | None
+  - redirects int
+  - send str | None
+  - statuses str | None
+  - more_text tuple[str, ...]
+  - more_json tuple[tuple[str, str, str], ...]
+  - more_send tuple[str, ...]
+  - connect str | None
+  - pin str | None
+  - insecure bool
+  - age tuple[str, int] | None
+  - peers str | None
   Entry:
   - kind str
   - owner str
@@ -3098,6 +3131,7 @@ state in a snapshot 12:
   - excuse str | None
   - found dict[int, bytes]
   - cut_off list[int]
+  - parts tuple[tuple[int, int, str], ...]
   Window:
   - tag window
   - window str

@@ -29,7 +29,7 @@ _node, _ms = itemgetter("node"), itemgetter("ms")
 _encode = msgspec.msgpack.Encoder().encode
 
 
-class Why(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
+class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Of one turn. found: each voting node's finding; none in a maintenance."""
 
     interval: int
@@ -37,8 +37,7 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=
     excuse: str | None
     found: dict[int, bytes]
     cut_off: list[int]
-    # Since Rules.CHECK_TYPES, and not packed if empty: the code and the number of findings, with name_part.
-    parts: tuple[tuple[int, int, str], ...] = ()
+    parts: Annotated[tuple[tuple[int, int, str], ...], Rules.CHECK_TYPES] = ()  # code, number and name_part
 
     def naming_parts_of(self, check: Check | None) -> Why:
         """Return this turn with the names of the checks and conditions that failed, as they are now."""
@@ -64,8 +63,8 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=
         return _decode(data)
 
     def encode(self) -> bytes:
-        """Packed, as the ledger keeps it."""
-        return _encode(self)
+        """Packed, as the ledger keeps it. Without parts, the bytes are those of older rules versions."""
+        return _encode(self if self.parts else msgspec.structs.astuple(self)[:-1])
 
     def seen(self, rules: int = NEWEST) -> list[dict[str, Any]]:
         """Return each node's finding as fields: node, at, code, saw (a description), ms. A member does not

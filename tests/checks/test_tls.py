@@ -1,0 +1,183 @@
+"""The types tls and starttls, and what all types with TLS share: CAs, CERT, PIN, INSECURE and CONNECT."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import socket
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime, timedelta
+from functools import cache
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
+
+from super_node.ledger.measurement.check_types import TYPES
+from super_node.ledger.measurement.findings import PASSED, Fault, Saw
+from super_node.security.tls import Files
+from tests.checks.support import parsed, results, saw, seen
+from tests.support import servers
+from tests.support.services import page, service, silence
+
+WITH_TLS = [scheme for scheme, each in TYPES.items() if each.tls]
+key_of = cache(lambda _name: ec.generate_private_key(ec.SECP256R1()))
+
+
+def certificate(subject: str, issuer: str, days: int) -> bytes:
+    """Return a PEM certificate with this many whole days left. A subject without a dot is a CA."""
+    now, names = datetime.now(UTC), [x509.Name.from_rfc4514_string(f"CN={it}") for it in (issuer, subject)]
+    times = now - timedelta(900), now + timedelta(days + 0.5)
+    builder = x509.CertificateBuilder(
+        *names, key_of(subject).public_key(), x509.random_serial_number(), *times
+    )
+    use = (
+        x509.SubjectAlternativeName([x509.DNSName(subject)])
+        if "." in subject
+        else x509.BasicConstraints(True, None)
+    )
+    return builder.add_extension(use, False).sign(key_of(issuer), hashes.SHA256()).public_bytes(Encoding.PEM)
+
+
+def shop(directory: Path, days: int = 90, issuer: str = "root", *chain: tuple[str, str, int]) -> Files:
+    directory.mkdir(exist_ok=True)
+    files = Files(*(directory / each for each in ("cert", "key", "ca")))
+    files.cert.write_bytes(b"".join(certificate(*each) for each in (("shop.test", issuer, days), *chain)))
+    files.key.write_bytes(
+        key_of("shop.test").private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    )
+    files.ca.write_bytes(certificate("root", "root", 3000))
+    return files
+
+
+def fingerprint(files: Files) -> str:
+    words = ["openssl", "x509", "-noout", "-fingerprint", "-sha256", "-in", files.cert]
+    return repr(subprocess.check_output(words, text=True).strip())
+
+
+def server_for(scheme: str, files: Files):
+    site = f"listen ADDRESS ssl; ssl_certificate {files.cert}; ssl_certificate_key {files.key}; return 200;"
+    return {
+        "wss": servers.websockets(list, files),
+        "grpcs": servers.grpcio({"": True}, tls=files),
+        "starttls": servers.aiosmtpd(files),
+    }.get(scheme) or servers.nginx(files.cert.parent, site)
+
+
+@pytest.mark.needs_tool("nginx")
+@pytest.mark.parametrize("scheme", WITH_TLS)
+def test_every_type_judges_the_certificate_alike(scheme: str, tmp_path: Path) -> None:
+    files = shop(tmp_path, days=20)
+    key = key_of("shop.test").public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+    expected = {  # for a pass: the days until the check fails
+        "shop.test": 20,
+        "shop.test CERT 15": 5,
+        "shop.test CERT 21": (Saw.CERTIFICATE_ENDS, 20),
+        "other.test": (Saw.BAD_CERTIFICATE, 62),
+        "other.test INSECURE": None,
+        "other.test INSECURE CERT 21": (Saw.CERTIFICATE_ENDS, 20),
+        f"other.test PIN {fingerprint(files)}": None,
+        f"other.test PIN sha256//{base64.b64encode(hashlib.sha256(key).digest()).decode()}": None,
+        f"shop.test PIN {'ab' * 32}": (Saw.WRONG_PIN, 0),
+        "other.test CERT 1": (Saw.BAD_CERTIFICATE, 62),
+    }
+    with server_for(scheme, files) as port:
+        checks = [parsed(f"{scheme}://{each} CONNECT 127.0.0.1:{port}") for each in expected]
+        found = results(*checks, ca=files.ca, resolve=lambda _: [])
+        assert seen(checks[0]) == (Saw.BAD_CERTIFICATE, 20)
+    shown = (each.certificate_days if each.saw in PASSED else each.for_finding() for each in found)
+    assert dict(zip(expected, shown, strict=True)) == expected
+
+
+def test_a_pin_protects_the_secrets_and_names_one_certificate(tls: Files, tmp_path: Path) -> None:
+    expired, renewed = shop(tmp_path / "a", -5, "shop.test"), shop(tmp_path / "b")
+    with service(tls=expired) as right, service(tls=tls) as wrong, service(tls=renewed) as same_key:
+        options = f"PIN {fingerprint(expired)} HEADER X-Key secret"
+        found = saw(*(f"{each.url('https')} {options}" for each in (wrong, right, wrong, same_key)))
+    assert found == ["bad_certificate", "status", "bad_certificate", "bad_certificate"]
+    assert b"secret" in b"".join(right.requests) and not any(wrong.requests)
+
+
+def test_insecure_and_connect_end_at_a_redirect_to_another_host(tls: Files) -> None:
+    with service(tls=tls) as last, service(tls=tls) as first:
+        for host, expected in (
+            ("shop.test", "status"),
+            ("127.0.0.1", "bad_certificate"),
+            ("b.test", "forbidden"),
+        ):
+            first.answer = page(b"", 302, f"Location: {last.url('https', host)}\r\n".encode())
+            check = f"https://shop.test INSECURE REDIRECTS 1 CONNECT 127.0.0.1:{first.port}"
+            assert saw(check, resolve=lambda _: ["127.0.0.2"]) == [expected]
+    assert b"Host: shop.test\r\n" in first.requests[0]
+
+
+@pytest.mark.parametrize(
+    ("chain", "days"),
+    [
+        ([("issuing", "root", 3)], 3),
+        ([("issuing", "upper", 400), ("upper", "root", 4)], 4),
+        ([("issuing", "root", 400), ("root", "older root", 3)], 90),
+        ([("issuing", "root", 400), ("root", "older root", -3), ("unrelated", "root", 3)], 90),
+        ([("issuing", "root", 3), ("issuing", "root", 50)], 50),
+    ],
+)
+def test_cert_counts_the_intermediates_that_are_needed(chain: list, days: int, tmp_path: Path) -> None:
+    files = shop(tmp_path, 90, "issuing", *chain)
+    with service(tls=files) as it:
+        assert seen(parsed(f"{it.url('https', 'shop.test')} CERT 99"), ca=files.ca) == (
+            Saw.CERTIFICATE_ENDS,
+            days,
+        )
+
+
+def test_damaged_cas_are_skipped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    files, lines = shop(tmp_path), certificate("other", "other", 9).splitlines(keepends=True)
+    damaged = lines[:2] + lines[3:], [lines[0], b"\xff not base64\n", lines[-1]], lines[:-1]
+    (tmp_path / "bundle").write_bytes(b"".join(map(b"".join, damaged)) + files.ca.read_bytes())
+    (tmp_path / "0badbad0.0").write_bytes(b"".join(lines[:3] + lines[4:]))
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "bundle"))
+    monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path))
+    with service(tls=files) as it:
+        assert saw(it.url("https", "shop.test")) == ["status"]
+
+
+def test_a_handshake_that_fails_or_hangs() -> None:
+    with service() as plain, service(silence) as silent, servers.aiosmtpd(None) as port:
+        assert seen(parsed(plain.url("tls"))) == (Saw.GARBLED, Fault.TLS)
+        assert seen(parsed(silent.url("tls")), wait_s=1) == (Saw.STALLED, Fault.TLS)
+        assert seen(parsed(silent.url("starttls")), wait_s=1) == (Saw.STALLED, Fault.STARTTLS)
+        assert seen(parsed(f"starttls://127.0.0.1:{port}")) == (Saw.GARBLED, Fault.STARTTLS)
+
+
+DIALOGUES = {
+    "IMAP": ([b"* OK ready\r\n", b"A STARTTLS\r\n", b"* CAPABILITY\r\nA OK go\r\n"], "passed"),
+    "POP3": ([b"+OK ready\r\n", b"STLS\r\n", b"+OK\r\n"], "passed"),
+    "long greeting": (
+        [b"220-a\r\n220 b\r\n", b"EHLO [127.0.0.1]\r\n", b"250\n", b"STARTTLS\r\n", b"220\n"],
+        "passed",
+    ),
+    "out of service": ([b"421 busy\r\n"], "garbled"),
+    "endless greeting": ([b"220-\r\n" * 2000], "garbled"),
+}
+
+
+@pytest.mark.parametrize("name", DIALOGUES)
+def test_the_greeting_selects_the_dialogue(name: str, tls: Files) -> None:
+    (greeting, *rest), expected = DIALOGUES[name]
+
+    def serve() -> None:
+        with listener.accept()[0] as sock:
+            sock.sendall(greeting)
+            for command, reply in zip(rest[::2], rest[1::2], strict=True):
+                assert sock.recv(100) == command
+                sock.sendall(reply)
+            servers.server_context(tls).wrap_socket(sock, server_side=True).close()
+
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as threads:
+        listener.settimeout(30)
+        threads.submit(serve)
+        assert saw(f"starttls://127.0.0.1:{listener.getsockname()[1]}", ca=tls.ca) == [expected]

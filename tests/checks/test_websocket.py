@@ -1,0 +1,110 @@
+"""WebSocket probes against the library websockets, also behind nginx."""
+
+from __future__ import annotations
+
+import json
+import time
+from pathlib import Path
+from queue import SimpleQueue
+
+import pytest
+from websockets.sync.server import ServerConnection
+
+from super_node.ledger.measurement.findings import Fault, Saw
+from super_node.security.tls import Files
+from tests.checks.support import parsed, results, saw, seen
+from tests.support import servers
+from tests.support.services import service
+
+RESULTS = {"chain": "Polkadot", "health": {"peers": 12, "isSyncing": False}, "id": "0x1", "height": "0x1b4"}
+CALLS = " ".join(f"SEND '{json.dumps({'id': n, 'method': name})}'" for n, name in enumerate(RESULTS, 1))
+
+
+def rpc(connection: ServerConnection) -> None:
+    """Greet, require a pong, and reply in reverse order and in fragments, of which the last is empty."""
+    connection.send("welcome")
+    assert connection.ping().wait(30)
+    for call in reversed([json.loads(connection.recv()) for _ in RESULTS]):
+        reply = json.dumps({"id": call["id"], "result": RESULTS[call["method"]]})
+        connection.send([reply[:5], reply[5:]])
+
+
+@pytest.mark.parametrize("scheme", ["ws", "wss"])
+def test_each_condition_must_be_met_by_some_reply(scheme: str, tls: Files) -> None:
+    good = "TEXT welcome TEXT peers JSON result == Polkadot JSON result.peers >= 5"
+    with servers.websockets(rpc, tls if scheme == "wss" else None) as port:
+        check = f"{scheme}://localhost:{port}/ {CALLS} {good}"
+        (result,) = results(parsed(f"{check} FRESH $[?@.id==3].result 5"), ca=tls.ca)
+        assert (result.saw, result.value) == (Saw.PASSED, 1)
+        bad = "TEXT Kusama", "JSON result.isSyncing == true", "JSON $[?@.id==4].result == 1", "AGE result 60s"
+        codes = "no_text", "wrong_json", "wrong_json", "stale"
+        assert saw(*(f"{check} {each}" for each in bad), ca=tls.ca) == [
+            f"{code} {each}" for code, each in zip(codes, bad, strict=True)
+        ]
+
+
+def test_the_upgrade_alone_passes_and_carries_the_secrets_and_ends_with_a_normal_closure() -> None:
+    ended = SimpleQueue()
+    with servers.websockets(lambda it: ended.put((list(it), it))) as port:
+        assert saw(f"ws://ann:pw@rpc.test:{port}/a?b HEADER X-Key 7") == ["passed"]
+        messages, connection = ended.get(timeout=30)
+    request = connection.request
+    assert (messages, connection.close_code, request.path) == ([], 1000, "/a?b")
+    assert not {"expect", "transfer-encoding", "content-length"} & set(request.headers)
+    assert (request.headers["X-Key"], request.headers["Authorization"]) == ("7", "Basic YW5uOnB3")
+
+
+def flood(message: bytes | None):
+    def send(connection: ServerConnection) -> None:
+        while True:
+            connection.ping() if message is None else connection.send(message)
+
+    return send
+
+
+BEHAVIORS = {
+    "binary": (lambda it: it.send(b"\xffready"), (Saw.PASSED, 0)),
+    "large": (lambda it: it.send("." * 900_000 + "ready"), (Saw.PASSED, 0)),
+    "closes": (lambda _: None, (Saw.GARBLED, Fault.NO_MESSAGE)),
+    "invalid frame": (lambda it: it.socket.sendall(b"\xff\x00"), (Saw.GARBLED, Fault.WEBSOCKET)),
+    "too large": (flood(b"." * 2_000_000), (Saw.UNMET, Fault.TOO_LARGE)),
+    "empty messages": (flood(b""), (Saw.UNMET, Fault.TOO_LARGE)),
+    "pings": (flood(None), (Saw.UNMET, Fault.TOO_LARGE)),
+}
+
+
+@pytest.mark.parametrize("name", BEHAVIORS)
+def test_whatever_a_service_sends_has_a_result(name: str) -> None:
+    handler, expected = BEHAVIORS[name]
+    with servers.websockets(handler) as port:
+        assert seen(parsed(f"ws://localhost:{port} TEXT ready")) == expected
+
+
+def test_at_the_timeout_the_result_is_the_unmet_condition_or_else_the_silence() -> None:
+    with servers.websockets(lambda it: [it.send(each) for each in it if each != "quiet"]) as port:
+        url = f"ws://localhost:{port}"
+        assert saw(f"{url} SEND quiet", f"{url} SEND a TEXT b", wait_s=3) == ["stalled", "no_text TEXT b"]
+
+
+def test_the_time_is_that_of_the_reply() -> None:
+    with servers.websockets(lambda it: (it.recv(), time.sleep(0.3), it.send("late"), it.recv())) as port:
+        assert results(parsed(f"ws://localhost:{port} SEND a"))[0].service_s > 0.2
+
+
+def test_a_web_page_is_no_websocket() -> None:
+    with service() as page, service(b"SSH-2.0\r\n\r\n") as other:
+        assert seen(parsed(page.url("ws"))) == (Saw.NO_UPGRADE, 200)
+        assert seen(parsed(other.url("ws"))) == (Saw.GARBLED, Fault.WEBSOCKET)
+        assert seen(parsed(page.url("wss"))) == (Saw.GARBLED, Fault.TLS)
+
+
+@pytest.mark.needs_tool("nginx")
+def test_behind_a_proxy_that_also_offers_http_2(tls: Files, tmp_path: Path) -> None:
+    with servers.websockets(rpc) as behind:
+        site = f"""listen ADDRESS ssl http2; ssl_certificate {tls.cert}; ssl_certificate_key {tls.key};
+            location /down {{ return 502; }}
+            location / {{ proxy_pass http://127.0.0.1:{behind}; proxy_http_version 1.1;
+                proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade; }}"""
+        with servers.nginx(tmp_path, site) as port:
+            assert saw(f"wss://localhost:{port} {CALLS} TEXT Polkadot", ca=tls.ca) == ["passed"]
+            assert seen(parsed(f"wss://localhost:{port}/down"), ca=tls.ca) == (Saw.NO_UPGRADE, 502)

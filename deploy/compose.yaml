@@ -9,6 +9,7 @@ x-node: &node
   networks: [default, database]
   read_only: true
   cap_drop: [ALL]
+  sysctls: {net.ipv4.ping_group_range: 1000 1000}  # for icmp:// checks
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped
   stop_grace_period: 30s  # a leader hands over first

@@ -362,29 +362,35 @@ commands:
       outcome. The command replaces any previous check, and readmits a follower that has left or is retired. It does not
       lift a ban. After `FOLLOWER CHECK name OFF`, the follower must send reports.
       The command does not validate the address against `checks.networks`; each node does that when it probes.
-      The options from `METHOD` on require release 0.9.0 on every node. See
-      [Check a service](../guides/health-checks.md) for examples.
+      [Check a service](../guides/health-checks.md) lists the types and the options that each type takes. During an
+      upgrade, a type or option is rejected until every node supports it.
     arguments:
       url: >-
-        `http://…`, `https://…` or `tcp://host:port`, as a browser shows it, in up to 1,024 bytes of UTF-8. A fragment is
-        dropped. `user:password@` is a secret, and is sent as Basic authentication.
-      STATUS n: The required HTTP status, from 200 to 599. Without this option, 200 to 299 pass. Not for `tcp`.
-      TEXT text: Case-sensitive text of 1 to 256 bytes that the first MiB of the response must contain.
+        A URL with the scheme `http`, `https`, `ws`, `wss`, `grpc`, `grpcs`, `tcp`, `tls`, `starttls`, `dns` or `icmp`, in up
+        to 1,024 bytes of UTF-8. A fragment is dropped. `user:password@` is a secret, and is sent as Basic authentication.
+      STATUS codes: The HTTP statuses that pass, from 200 to 599, as in `401` or `200-299,401`. The default is `200-299`.
+      TEXT text: Case-sensitive text of 1 to 256 bytes that the first MiB of the response must contain. Write `AND` before a further `TEXT`.
       WITHIN ms: The longest response time of the service, without lookup and network distance, from 1 to 30,000.
-      CERT days: The number of days for which the certificate must remain valid, from 1 to 3,650. Only for `https`.
+      CERT days: The number of days for which the certificate and its intermediates must remain valid, from 1 to 3,650.
       METHOD method: >-
         `GET`, `HEAD`, `POST`, `PUT`, `PATCH`, `DELETE` or `OPTIONS`. The default is `POST` with `BODY`, and `GET`
-        without. Not for `tcp`.
-      BODY text: The request body, in UTF-8. The body and the headers together may have 4,096 bytes. Not for `tcp`.
-      HEADER name value: A request header. Up to 8 headers with different names. The value is a secret. Not for `tcp`.
+        without.
+      BODY text: The request body, in UTF-8. The body and the headers together may have 4,096 bytes.
+      HEADER name value: A request header. Up to 8 headers with different names. The value is a secret.
       JSON path op value: >-
         The value at this JSONPath must satisfy the comparison. `op` is `==`, `!=`, `<`, `<=`, `>` or `>=`. The path and
-        the value may have 256 bytes each. Not for `tcp`.
+        the value may have 256 bytes each.
       FRESH path n: >-
-        The number at this JSONPath may be at most `n` below the median of the services with the same method, body and
-        path. Not for `tcp`.
-      REDIRECTS n: The number of redirects to follow, from 0 to 10. The default is 0. Not for `tcp`.
-      SEND text: Up to 4,096 bytes of UTF-8 to send after connecting. Only for `tcp`.
+        The number at this JSONPath may be at most `n` below the median of the checks with the same `PEERS`, or else
+        with the same request and path.
+      REDIRECTS n: The number of redirects to follow, from 0 to 10. The default is 0.
+      SEND text: Up to 4,096 bytes of UTF-8 to send after connecting. On a WebSocket, each `SEND` is one text message.
+      PEERS name: The name of the checks that `FRESH` compares. Case is ignored.
+      AGE path duration: The timestamp at this JSONPath may be at most this old, from 1 second to 366 days.
+      CONNECT address: An IP address or host, with an optional port, to connect to in place of the URL's host.
+      PIN sha256: The SHA-256 digest of the only certificate or public key to accept, in hexadecimal or base64.
+      INSECURE: Accepts any certificate.
+      AND url-and-options: A further check, up to 8 in all. The service is up if all checks pass.
     reply: OK
     errors:
       NOFOLLOWER: "`OFF` was given for an unknown follower."
@@ -458,7 +464,10 @@ commands:
         for the former owner. The first owner also gets the time before. A transfer removes the address of
         `FOLLOWER NOTIFY`. Transfers are [limited](limits.md#the-fleet).
       WEIGHT n: As in `FOLLOWER WEIGHT`.
-      KEEPSECRETS: The new check keeps all headers and the credentials of the current check. It must not give any itself, and must have the same scheme, host and port.
+      KEEPSECRETS: >-
+        The new check keeps all headers and the credentials of the most similar current check. It must not give any itself,
+        must have the same scheme, host, port and `CONNECT`, and must not add `INSECURE` or another `PIN`. For a further
+        check, write `AND KEEPSECRETS url`.
       CHECK url …: As in `FOLLOWER CHECK`, including `OFF`. It must be the last option.
     reply: OK
     errors:
@@ -1135,7 +1144,7 @@ commands:
   REQUEST URL:
     arguments:
       id: *request_id
-      url: A URL without a user or password. The check keeps its options.
+      url: A URL without a user or password, for the service's first check. The check keeps its options.
     reply: OK
     errors: *request_errors
   REQUEST WITHDRAW:
@@ -1785,10 +1794,21 @@ collections:
       check.fresh:
       check.fresh.lag: (int64)
       check.redirects: (int32)
-      check.send: (string or null) The text that a tcp probe sends, or null
+      check.send: (string or null) The text that a tcp or WebSocket probe sends, or null
       check.secrets_index: >-
         (int64) The index of the log entry that last changed the header values or the password; 0 if there are none.
         `restore` uses it to decide whether a backup's secrets are current
+      check.statuses:
+      check.more_text:
+      check.more_json:
+      check.more_send:
+      check.connect:
+      check.pin:
+      check.insecure: (int32)
+      check.age:
+      check.age.seconds: (int32)
+      check.peers:
+      check.also:
       weight: (int32 or int64) An int64 from 2^31 on
       away: (array) The maintenance windows, in order, including past windows that still count against the budget
       away[].from: (date)

@@ -8,7 +8,7 @@ from typing import AnyStr
 
 from docs.generate.markdown import Blocks, link, table
 from super_node import commands
-from super_node.checks import content, curl, dial, rounds
+from super_node.checks import content, curl, dial, grpc, rounds, starttls, websocket
 from super_node.cli.payouts import verify
 from super_node.clients import (
     connection,
@@ -170,14 +170,22 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("`data` of `FOLLOWER REPORT`", _size(arguments.MAX_DATA_BYTES), _REJECTED),
     ],
     "Health checks": [
+        ("Checks of a service", check_parser.MAX_ENDPOINTS, _REJECTED),
+        ("Their URLs and options together", _size(check_parser.MAX_ARGUMENT_BYTES), _REJECTED),
+        ("Uses of `TEXT`, `JSON` or `SEND` in a check", check_options.MAX_USES, _REJECTED),
         ("URL", _size(check_parser.MAX_URL_BYTES), _REJECTED),
-        ("`TEXT`; a path or value of `JSON` or `FRESH`", _size(check_options.MAX_TEXT_BYTES), _REJECTED),
-        ("`BODY` and the headers together; `SEND`", _size(check_types.MAX_SENT_BYTES), _REJECTED),
+        (
+            "`TEXT`, `STATUS`, `PEERS`, `CONNECT`; a path or value",
+            _size(check_options.MAX_TEXT_BYTES),
+            _REJECTED,
+        ),
+        ("A service's `BODY`, `SEND` and headers together", _size(check_types.MAX_SENT_BYTES), _REJECTED),
         ("Headers", check_options.MAX_HEADERS, _REJECTED),
         ("Name of a header", _longest(check_options._TOKEN, b"a"), _REJECTED),
         ("`REDIRECTS`", check_options.MAX_REDIRECTS, _REJECTED),
         ("`WITHIN`", _time(check_options.MAX_WITHIN_MS / 1000), _REJECTED),
         ("`CERT`", f"{check_options.MAX_CERT_DAYS:,} days", _REJECTED),
+        ("`AGE`", _time(check_options.MAX_AGE_S), _REJECTED),
         ("Lag of `FRESH`", check_options.MAX_LAG, _REJECTED),
         ("Addresses of one host name", dial.MOST_ADDRESSES, "The probe does not try the others"),
         (
@@ -188,7 +196,10 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         ("Bytes received for a response", _size(curl.MOST_WIRE_BYTES), "The probe fails"),
         ("Header lines of a response", curl.MOST_HEADER_LINES, "The probe fails"),
-        ("CPU time for `JSON` and `FRESH`", _time(content.JSON_CPU_S), "The probe fails"),
+        ("Frames received on a WebSocket", websocket.MOST_FRAMES, "The probe fails"),
+        ("Pieces of a gRPC reply", grpc.MOST_PIECES, "The probe fails"),
+        ("A mail server's reply before STARTTLS", _size(starttls.MOST_REPLY_BYTES), "The probe fails"),
+        ("CPU time for `JSON`, `AGE` and `FRESH`", _time(content.JSON_CPU_S), "The probe fails"),
         ("Concurrent `fleet test` probes on one node", rounds.MOST_TRIALS, "`BUSY`"),
     ],
     "History": [

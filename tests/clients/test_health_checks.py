@@ -18,7 +18,8 @@ from tests.support.policy import members_json, policy_json
 PASSWORD = "a-secret-of-some-length"
 CHECKS = (
     "FOLLOWER CHECK web https://me:hunter2@a/ü?key=private BODY private\r\n HEADER Key hunter2 JSON a == 1",
-    "FOLLOWER CHECK tcp tcp://a:1 SEND private AND ws://a/?key=private SEND private SEND private HEADER Key hunter2",
+    "FOLLOWER CHECK tcp tcp://a:1 SEND private "
+    "AND ws://a/?key=private SEND private SEND private HEADER Key hunter2",
 )
 
 

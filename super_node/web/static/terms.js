@@ -4,7 +4,7 @@ import { responseChart } from "./charts.js";
 import { element, show } from "./elements.js";
 import { change, count, length, number, time } from "./words.js";
 
-const PASSED = ["status", "connected", "pong"];
+const PASSED = ["status", "connected", "passed", "pong"];
 const UNTESTED = ["nothing", "forbidden", "busy", "undialable", "offline", "unusable"];
 
 /** The maintenance that is under way, if any. */
@@ -20,29 +20,52 @@ export function drawTests(follower) {
   show("last-miss", miss && !missedSince && `Last miss: interval ${miss.interval}, ${time(miss.at)} (${miss.why}).`);
   const away = [...follower.was_away ?? [], ...follower.away ?? []].filter(({ from }) => from < Date.now());
   const turnMs = policy.interval_ms * policy.turn_every;
-  show("times", points.length > 0 && responseChart(points, turnMs, away, check?.within_ms));
+  show("times", points.length > 0 && responseChart(points, turnMs, away, check?.also ? null : check?.within_ms));
 }
 
 const literal = (text) => element("code", {}, text);
 
-function checked(check) {
-  const { url, status, text, within_ms, certificate_days, json, fresh, secrets_lost } = check;
-  const wanted = /^tcp/i.test(url)
-    ? ["accept a connection", text && ` and send the text “${text}”`]
-    : [`respond with ${status ? `status ${status}` : "a status from 200 to 299"}`, text && ` and the text “${text}”`];
+const listed = (items) => items.map((each, at) => [at > 0 && " and ", each]);
+
+// What a service must do, by the scheme of a check that is not http or https.
+const TASKS = [
+  [/^tcp/i, "accept a connection"], [/^ws/i, "open a WebSocket"], [/^grpc/i, "complete the gRPC call"],
+  [/^(start)?tls/i, "complete a TLS handshake"], [/^dns/i, "return a record"], [/^icmp/i, "reply to a ping"],
+];
+
+function conditions(check) {
+  const { url, status, statuses, text, more_text = [], within_ms, certificate_days, pin, insecure } = check;
+  const { json, more_json = [], fresh, peers, age } = check;
+  const task = TASKS.find(([scheme]) => scheme.test(url))?.[1];
+  const codes = statuses ?? status;
   return [
-    literal(url), " must ", wanted, within_ms && ` within ${number(within_ms, " ms")}`, ".",
+    literal(url), " must ", task ?? `respond with ${codes ? `status ${codes}` : "a status from 200 to 299"}`,
+    text && [` and ${task ? "send " : ""}the text `, listed([text, ...more_text].map((each) => `“${each}”`))],
+    within_ms && ` within ${number(within_ms, " ms")}`, ".",
+    pin && [" Its certificate or public key must have the fingerprint ", literal(pin), "."],
+    insecure > 0 && " Its certificate is not verified.",
     certificate_days && ` Its certificate must be valid for at least ${count(certificate_days, "more day")}.`,
-    json && [" The response must satisfy ", literal(`${json.path} ${json.op} ${json.value}`), "."],
-    fresh && [" The number at ", literal(fresh.path), ` may be at most ${number(fresh.lag)} behind the median of comparable services.`],
+    json && [" The response must satisfy ", listed([json, ...more_json].map(({ path, op, value }) => literal(`${path} ${op} ${value}`))), "."],
+    age && [" The timestamp at ", literal(age.path), ` may be at most ${length(age.seconds)} old.`],
+    fresh && [" The number at ", literal(fresh.path), ` may be at most ${number(fresh.lag)} behind the median of `,
+      peers ? `its peers in “${peers}”.` : "comparable services."],
     request(check),
+  ];
+}
+
+function checked(check) {
+  const { also, secrets_lost } = check;
+  return [
+    also
+      ? ["All of these checks must pass:", element("ol", {}, [check, ...also].map((each) => element("li", {}, conditions(each))))]
+      : conditions(check),
     secrets_lost > 0 && element("strong", { class: "bad" },
       " The service is not being probed: a restore lost the check's header values or password. An operator must enter them again."),
   ];
 }
 
 /** What a probe sends, unless it is a plain GET or a bare connection. */
-function request({ method, body, headers = [], credentials, redirects, send }) {
+function request({ method, body, headers = [], credentials, redirects, send, more_send = [], connect, url }) {
   const extras = [
     body && ["the body ", literal(body)],
     headers.length > 0 && `the header${headers.length > 1 ? "s" : ""} ${headers.join(", ")}`,
@@ -50,10 +73,12 @@ function request({ method, body, headers = [], credentials, redirects, send }) {
   ].filter(Boolean);
   return [
     (Boolean(method) || extras.length > 0) && [
-      ` The request is ${method ?? (body ? "POST" : "GET")}`, extras.map((each, at) => [at ? " and " : " with ", each]), ".",
+      ` The request is ${/^http/i.test(url) ? method ?? (body ? "POST" : "GET") : "sent"}`,
+      extras.map((each, at) => [at ? " and " : " with ", each]), ".",
     ],
     redirects > 0 && ` A probe follows up to ${count(redirects, "redirect")}.`,
-    send && [" A probe first sends ", literal(JSON.stringify(send)), "."],
+    send && [" A probe first sends ", listed([send, ...more_send].map((each) => literal(/[\t\r\n]/.test(each) ? JSON.stringify(each) : each))), "."],
+    connect && [" A probe connects to ", literal(connect), "."],
   ];
 }
 

@@ -101,6 +101,8 @@ def test_nodes_do_all_their_work_under_the_restrictions(machine: Machine) -> Non
 
     ask(machine, leader, "FOLLOWER CHECK web tcp://one:7301")
     eventually(lambda: ask(machine, leader, "FOLLOWER INFO web").count("code\nconnected") == 3, "three tests")
+    ask(machine, leader, "FOLLOWER CHECK router icmp://one")
+    eventually(lambda: ask(machine, leader, "FOLLOWER INFO router").count("code\npassed") == 3, "three pings")
 
     machine.type(f"systemctl stop super-node@{leader}")
     assert unit(machine, leader, "Result") == "success"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from tests.proof.fuzz import (
+    check_targets,
     client_targets,
     config_targets,
     machine_targets,
@@ -27,6 +28,7 @@ TARGETS: dict[str, Target] = {
         table_targets,
         tool_targets,
         web_targets,
+        check_targets,
     )
     for target in module.TARGETS
 }

@@ -161,7 +161,7 @@ MONEY RECONCILE DEBIT a {payment} / MONEY RETURN {payment} a / MONEY CONFIRM {pa
 MONEY ADJUST a 2 EUR a a{round} / MONEY MOVE a b 1 EUR a m{round} / MONEY OWED o {plan} run / REWARD UNDO o 0
 MONEY BALANCES 0 / MONEY PAYMENTS 0 / MONEY FIND {payment} / MONEY FIND {too_many} / MONEY JOURNAL 0
 """
-FOLLOWERS = ("w", "web", "tls", "rpc", "gone", "banned", "spammer", "old")
+FOLLOWERS = ("w", "web", "tls", "rpc", "ws", "set", "pin", "gone", "banned", "spammer", "old")
 PLAN = Plan(currency="EUR", decimals=0, pool="9", min_measured_percent=0)
 ACCOUNT = "a@example.org"
 SET_PLAN = f"PLAN SET 2026-01 {as_json(PlanFile(plan=as_json(PLAN)))}"
@@ -187,6 +187,7 @@ class Comparison:
 
     def add(self, place: str, path: str, value: Any, types: dict[type, str] = JSON_TYPES) -> None:
         """Note a value and its nested fields. The path "" is a whole reply or document."""
+        path = path.replace("check.also[].", "check.").replace("check.more_json[].", "check.json.")  # alike
         if path:
             self.seen[place].add(path)
             field, kind = self.documented[place].get(path), "null" if value is None else types[type(value)]

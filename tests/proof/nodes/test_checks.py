@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ import pytest
 
 from super_node.remote.link import fields
 from super_node.security.tls import node_name
+from tests.support import servers
 from tests.support.certificates import Authority
 from tests.support.cluster import PROGRAM, Cluster, running
 from tests.support.followers import history
@@ -81,6 +83,35 @@ def test_services_are_paid_through_the_loss_of_children_and_leader(tmp_path: Pat
         cluster.kill(*living, sig=signal.SIGTERM)
         assert [cluster.exit_code(n) for n in living] == [0, 0]
         assert not any(Path(f"/proc/{pid}").exists() for pid in children)
+
+
+@pytest.mark.needs_tool("dnsmasq")
+def test_a_service_with_several_checks_is_paid_once_and_its_failed_check_is_named(tmp_path: Path) -> None:
+    tls, reply = Authority(tmp_path / "ca").files("web", node_name("web", 1)), ['{"peers": 9}']
+    settings = {"networks": ["127.0.0.1"], "ca": str(tls.ca)}
+    with (
+        servers.websockets(lambda it: [it.send(reply[0]) for _ in it], tls) as ws,
+        servers.grpcio({"": True}, tls=tls) as grpc,
+        servers.aiosmtpd(tls) as mail,
+        ExitStack() as name_server,
+        running(tmp_path, rewards=REWARDS | {"interval_ms": 3000}, checks=settings) as cluster,
+    ):
+        dns = name_server.enter_context(servers.dnsmasq("--host-record=hub.test,10.0.0.1"))
+        checks = (
+            f"grpcs://localhost:{grpc} AND wss://localhost CONNECT 127.0.0.1:{ws} SEND health JSON peers >= 5 "
+            f"AND starttls://localhost:{mail} CERT 7 AND dns://127.0.0.1:{dns}/hub.test TEXT 10.0.0.1"
+        )
+        interval(cluster, 1)
+        cluster.execute(1, "FOLLOWER", "CHECK", "hub", *checks.split())
+        assert comes_to(cluster, "hub", "hit", "4 checks")["outcomes"][0][2] == 10
+        cluster.kill(cluster.leader())
+        comes_to(cluster, "hub", "hit")
+        name_server.close()
+        comes_to(cluster, "hub", "missed", "check 4 (dns://", "refused")
+        reply[0] = '{"peers": 2}'
+        info = comes_to(cluster, "hub", "missed", "check 2 (wss://", "JSON peers >= 5")
+        assert "://" in fields(info["outages"][0])["reason"]
+        cluster.agree()
 
 
 def test_a_node_that_may_not_dial_the_address_is_outvoted(tmp_path: Path) -> None:

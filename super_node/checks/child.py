@@ -21,11 +21,12 @@ from super_node.checks.names import CONTROL_LOOKUPS, LOOKUPS
 from super_node.checks.probe import Prober
 from super_node.checks.rounds import LENGTH, MOST_TRIALS, Order, Setup, Trial, framed
 from super_node.checks.schedule import Schedule
+from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
 from super_node.runtime.sockets import end_with_parent, give_way
 
 NICE = 10  # at 19 a busy machine would leave it nothing, and no service would be probed
 # The resolver has up to two sockets in a lookup. The constant part includes checks.reference.
-_OWN_FILES = 64 + 4 * LOOKUPS + 2 * CONTROL_LOOKUPS + MOST_TRIALS * MOST_ADDRESSES
+_OWN_FILES = 64 + 4 * LOOKUPS + 2 * CONTROL_LOOKUPS + MOST_TRIALS * MAX_ENDPOINTS * MOST_ADDRESSES
 _decode = msgspec.msgpack.Decoder(Order | Trial).decode
 
 
@@ -36,11 +37,6 @@ def slots_for(at_once: int) -> int:
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return max(min(at_once, (files - _OWN_FILES) // MOST_ADDRESSES), 1)
-
-
-def _set_policy(policy: int) -> None:
-    with suppress(OSError):  # a sandbox may forbid it
-        os.sched_setscheduler(0, policy, os.sched_param(0))
 
 
 async def serve(node: socket.socket) -> None:
@@ -56,15 +52,15 @@ async def serve(node: socket.socket) -> None:
     schedule = Schedule(Prober(setup), slots, lambda report: writer.write(framed(report)))
     gc.freeze()
     give_way(NICE)  # only now, or it would start too slowly on a busy machine
-    _set_policy(os.SCHED_BATCH)  # when it wakes, it does not push a node off its core
+    # Not SCHED_IDLE: a busy machine would starve the process, and leaving that policy needs privileges.
+    with suppress(OSError):  # a sandbox may forbid it
+        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))  # it pushes no node off its core
     with suppress(asyncio.IncompleteReadError, ConnectionError):
         while True:
             order = _decode(await receive())
             if isinstance(order, Trial):
                 schedule.probe_now(order).add_done_callback(lambda task: writer.write(framed(task.result())))
                 continue
-            if order.spare:
-                _set_policy(os.SCHED_IDLE)
             schedule.begin(order)
     os._exit(0)  # without waiting for the resolver's threads
 

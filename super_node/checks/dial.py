@@ -58,7 +58,7 @@ async def readable(sock: socket.socket, until: float | None = None) -> None:
     loop = asyncio.get_running_loop()
     ready = loop.create_future()
     loop.add_reader(sock.fileno(), _wake, ready)
-    timer = None if until is None else loop.call_at(until, _wake, ready)
+    timer = None if until is None else loop.call_later(until - time.monotonic(), _wake, ready)
     try:
         await ready
     finally:
@@ -149,6 +149,7 @@ class Attempt:
         self.wait_s, self.asked_at = wait_s, time.time()
         self.queued_s = 0.0
         self.name_is_unknown = False
+        self.own_address = ""  # see Result.address
         self.addresses: list[Address] = []
 
     @property
@@ -168,6 +169,8 @@ class Attempt:
             found = [address_of(host)]
         except ValueError:
             found = await self._look_up(host)
+            if host == self.dialed.host:
+                self.own_address = str(min(found, key=int))
         self.addresses = allowed = [each for each in found if self._guard.allows(each)]
         if not allowed:
             note = f"checks.networks does not allow its address {found[0]}; add the address to probe it"

@@ -1,64 +1,121 @@
 """The option FRESH: compares a service's number with the median of its peers.
 
-A number such as a block height grows with time. So a service is compared only with numbers that were read at
-the same moment or earlier: those of its own batch (checks/moments.py), and the latest of its other peers.
+A number such as a block height grows with time. So a probe is compared with the latest number of each peer
+whose probe started no later, and was answered soon enough to stand for that moment. Peers on different hosts
+are probed at the same moment (checks/moments.py), which keeps those numbers recent.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from bisect import bisect_left, insort
+from collections import deque
 from contextlib import suppress
-from statistics import median_low
+from dataclasses import dataclass, field
+from functools import lru_cache
+from heapq import heappop, heappush
+from itertools import count
 
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.result import Number, Result
-from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.check_types import Endpoint
 from super_node.ledger.measurement.findings import Saw
 
-Peers = tuple[str, str, str]  # what the services that are compared have in common: method, body and JSONPath
-Values = dict[str, tuple[int, Number]]  # by service: an interval, and the service's number in it
+Peers = tuple[str, str, str]  # see Endpoint.peer_group
 
 
-def peers_of(check: Check) -> Peers:
+def peers_of(endpoint: Endpoint) -> Peers:
     """Return the group of a check that has FRESH."""
-    assert check.fresh is not None
-    path = check.fresh[0]
+    method, request, path = endpoint.peer_group
+    return method, request, path and _normalized(path)
+
+
+@lru_cache(1024)
+def _normalized(path: str) -> str:
     with suppress(ValueError):
-        path = str(compile_path(path))  # the same for every spelling
-    return check.http_method, check.body or "", path
+        return str(compile_path(path))
+    return path
+
+
+@dataclass(slots=True)
+class Comparison:
+    """That of one probe. median: of the group, if the service is in its lower half."""
+
+    peers: Peers
+    name: str
+    began: float
+    median: Number | None = None
+
+    def judge(self, result: Result, lag: int) -> None:
+        """Change the result to STALE if its number is more than `lag` behind."""
+        if self.median is not None and result.value is not None and self.median - result.value > lag:
+            result.saw, result.number = Saw.STALE, min(math.ceil(self.median - result.value), 0xFFFF)
+
+
+@dataclass(slots=True)
+class _Group:
+    latest: dict[str, tuple[int, Number]] = field(default_factory=dict)  # by service, with the interval
+    ordered: list[Number] = field(default_factory=list)
+
+    def set(self, name: str, interval: int, value: Number | None) -> None:
+        if name in self.latest:
+            del self.ordered[bisect_left(self.ordered, self.latest.pop(name)[1])]
+        if value is not None:
+            self.latest[name] = interval, value
+            insort(self.ordered, value)
+
+    def median_for(self, name: str) -> Number | None:
+        """Return the low median, with this service's number as the lowest. So of two services, one that
+        reports too much cannot fail the other."""
+        own = self.latest.get(name)
+        place = (len(self.ordered) - (own is not None)) // 2 - 1
+        if place < 0:
+            return None
+        return self.ordered[place + (own is not None and own[1] <= self.ordered[place])]
 
 
 class Freshness:
-    """The latest number of every service with FRESH."""
+    """One number for each service in each group. Numbers and comparisons are applied in the order of time.
+
+    prompt_s: a number that arrives within this time stands for the start of its probe."""
 
     def __init__(self) -> None:
-        self._latest: dict[Peers, Values] = {}
+        self.prompt_s = 0.0
+        self._groups: dict[Peers, _Group] = {}
+        self._numbers: list[tuple[float, int, Comparison, int, Number | None]] = []  # a heap
+        self._comparisons: deque[Comparison] = deque()
+        self._serial = count()
 
     def forget_before(self, interval: int) -> None:
         """Drop the numbers of services that have not been probed since, such as removed ones."""
-        self._latest = {
-            peers: kept
-            for peers, values in self._latest.items()
-            if (kept := {name: each for name, each in values.items() if each[0] >= interval})
-        }
+        for group in self._groups.values():
+            for name in [name for name, each in group.latest.items() if each[0] < interval]:
+                group.set(name, interval, None)
+        self._groups = {peers: group for peers, group in self._groups.items() if group.latest}
 
-    def known(self, check: Check) -> Values:
-        """Return the numbers of a check's peers as they are now. Call it when a batch starts."""
-        return dict(self._latest.get(peers_of(check), {}))
+    def compare(self, name: str, endpoint: Endpoint, now: float) -> Comparison:
+        """Return the comparison for a probe that starts now. Its median is final after prompt_s."""
+        comparison = Comparison(peers_of(endpoint), name, now)
+        self._fill(comparison)
+        self._comparisons.append(comparison)
+        return comparison
 
-    def judge(self, interval: int, batch: Mapping[str, tuple[Check, Result]], earlier: Values) -> None:
-        """Change the batch's results to STALE where they lag. earlier: from known()."""
-        peers = peers_of(next(iter(batch.values()))[0])
-        read = {name: (interval, it.value) for name, (_, it) in batch.items() if it.value is not None}
-        for values in (earlier, self._latest.setdefault(peers, {})):
-            for name in batch:
-                values.pop(name, None)
-            values |= read
-        if not read:
-            return
-        # The low median: of two services, one that reports too much cannot fail the other.
-        median = median_low(value for _, value in earlier.values())
-        for check, result in batch.values():
-            if check.fresh and result.value is not None and median - result.value > check.fresh[1]:
-                result.saw, result.number = Saw.STALE, min(math.ceil(median - result.value), 0xFFFF)
+    def record(self, of: Comparison, interval: int, value: Number | None, now: float) -> None:
+        """Record the number of a probe that ends now. None withdraws the service's earlier number."""
+        heappush(self._numbers, (max(of.began, now - self.prompt_s), next(self._serial), of, interval, value))
+
+    def advance(self, now: float) -> None:
+        """Complete the comparisons that no further number can change."""
+        while self._comparisons and self._comparisons[0].began <= now - self.prompt_s:
+            self._apply_until(self._comparisons[0].began)
+            self._fill(self._comparisons.popleft())
+        self._apply_until(now - self.prompt_s)
+
+    def _apply_until(self, moment: float) -> None:
+        while self._numbers and self._numbers[0][0] <= moment:
+            _, _, of, interval, value = heappop(self._numbers)
+            self._groups.setdefault(of.peers, _Group()).set(of.name, interval, value)
+
+    def _fill(self, comparison: Comparison) -> None:
+        if group := self._groups.get(comparison.peers):
+            comparison.median = group.median_for(comparison.name)

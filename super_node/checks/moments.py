@@ -17,15 +17,17 @@ from collections import Counter
 from collections.abc import Container, Iterator, Mapping
 
 from super_node.checks.fresh import Peers, peers_of
+from super_node.checks.hosts import STEP_S, longest_gap_s, name_of
 from super_node.checks.rounds import Round, back_by_s
-from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.check_types import Check, Endpoint
 
 WAIT_S = 5.0
 BESIDES_WITHIN_S = 1.0  # for the handshakes and round trips, which WITHIN does not count
 BATCH = 100  # about so many services with the same FRESH request are probed at one moment, at most
+QUEUE_SHARE = 0.2  # of the time in which probes can start: reserved for those that wait for their hosts
 
 
-def wait_s(check: Check, length_s: float) -> float:
+def wait_s(check: Endpoint, length_s: float) -> float:
     """Return the probe's timeout."""
     return min(max(WAIT_S, (check.within_ms or 0) / 1000 + BESIDES_WITHIN_S), length_s / 2)
 
@@ -35,9 +37,22 @@ def slack_s(length_s: float) -> float:
     return min(length_s / 10, 2.0)
 
 
-def body_s(check: Check, length_s: float) -> float:
-    """Return the length of the interval's body for this check."""
-    return back_by_s(length_s) - wait_s(check, length_s) - slack_s(length_s)
+def leading(check: Check) -> Endpoint:
+    """Return the endpoint that is probed first: the first with FRESH, which its peers' moment is for."""
+    return next((each for each in check.endpoints if each.fresh), check) if check.also else check
+
+
+def body_s(batch: list[Check], length_s: float) -> float:
+    """Return the length of the interval's body for services that share a moment."""
+    gap_s = longest_gap_s(length_s)
+    needed_s = max(
+        wait_s(each, length_s) + len(check.also) * min(STEP_S, gap_s)
+        for check in batch
+        for each in check.endpoints
+    )
+    alone_s = (back_by_s(length_s) - needed_s - slack_s(length_s)) * (1 - QUEUE_SHARE)
+    # The names of a batch may turn out to have one address.
+    return max(alone_s - (len(batch) - 1) * gap_s, alone_s / 2)
 
 
 def in_body(tests: Round, carried: Container[str]) -> Iterator[tuple[float, list[str]]]:
@@ -45,9 +60,9 @@ def in_body(tests: Round, carried: Container[str]) -> Iterator[tuple[float, list
     seed, length_s = tests.seed or os.urandom(16), tests.length_ms / 1000
     # A round that arrives late, as after an election, spreads its overdue probes over the rest.
     passed_s = tests.passed_ms / 1000
-    for label, names in _batches(tests.checks):
+    for label, names in _batches(tests.checks, seed):
         if left := [name for name in names if name not in carried]:
-            last_s = min(body_s(tests.checks[name], length_s) for name in names)
+            last_s = body_s([tests.checks[name] for name in names], length_s)
             moment_s = _draw(seed, f"body {tests.interval} {label}") * last_s
             if moment_s < passed_s and passed_s > slack_s(length_s):
                 moment_s = passed_s + moment_s / passed_s * max(last_s - passed_s, 0)
@@ -57,25 +72,30 @@ def in_body(tests: Round, carried: Container[str]) -> Iterator[tuple[float, list
 def in_tail(tests: Round) -> Iterator[tuple[float, list[str]]]:
     """Yield seconds after the opening, and the upcoming services to probe then."""
     length_s = tests.length_ms / 1000
-    for label, names in _batches(tests.upcoming if tests.seed else {}):
+    for label, names in _batches(tests.upcoming if tests.seed else {}, tests.seed):
         moment_s = _draw(tests.seed, f"tail {tests.interval} {label}") * length_s
-        if moment_s >= min(body_s(tests.upcoming[name], length_s) for name in names):
+        if moment_s >= body_s([tests.upcoming[name] for name in names], length_s):
             yield moment_s, names
 
 
-def _batches(checks: Mapping[str, Check]) -> Iterator[tuple[str, list[str]]]:
-    """Yield the services that share a moment, with a label that is the same on all nodes."""
-    fresh = {name: peers_of(check) for name, check in checks.items() if check.fresh}
-    sizes = Counter(fresh.values())
-    batches: dict[tuple[Peers, int], list[str]] = {}
-    for name in checks:
-        if (peers := fresh.get(name)) is None:
-            yield name, [name]
-        else:
-            number = int(_draw(b"", name) * math.ceil(sizes[peers] / BATCH))
-            batches.setdefault((peers, number), []).append(name)
-    for (peers, number), names in batches.items():
-        yield " ".join((str(number), *peers)), names
+def _batches(checks: Mapping[str, Check], seed: bytes) -> Iterator[tuple[str, list[str]]]:
+    """Yield the services that share a moment, with a label that is the same on all nodes.
+
+    They are peers for FRESH that dial different names. Their order is random, as some may have to wait."""
+    layers: dict[tuple[Peers, int], list[str]] = {}
+    on_host: Counter[tuple[Peers, str]] = Counter()
+    fresh = {name: first for name, check in checks.items() if (first := leading(check)).fresh}
+    yield from ((name, [name]) for name in checks if name not in fresh)
+    for name in sorted(fresh):
+        peers, host = peers_of(fresh[name]), name_of(fresh[name])
+        layers.setdefault((peers, on_host[peers, host]), []).append(name)
+        on_host[peers, host] += 1
+    for (peers, layer), names in layers.items():
+        batches: dict[int, list[str]] = {}
+        for name in sorted(names, key=lambda name: _draw(seed, name)):
+            batches.setdefault(int(_draw(b"", name) * math.ceil(len(names) / BATCH)), []).append(name)
+        for number, batch in batches.items():
+            yield " ".join((str(layer), str(number), *peers)), batch
 
 
 def _draw(seed: bytes, label: str) -> float:

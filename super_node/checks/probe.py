@@ -100,7 +100,7 @@ class Prober:
                 result.saw = Saw.UNDIALABLE
         if self._scope_reached is not None and result.saw in RESPONDED:
             self._network.answer(wait_s).add_done_callback(lambda _: self._reached(attempt.scope))
-        result.queued_s = attempt.queued_s
+        result.queued_s, result.address = attempt.queued_s, attempt.own_address
         return result
 
     def _reached(self, scope: int) -> None:

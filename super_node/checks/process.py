@@ -1,8 +1,4 @@
-"""The node's side of the tests: a thread that starts the child (checks/child.py), feeds it and reads it.
-
-A child with many tests takes only processor time that nobody else wants, so that it does not slow the node.
-If that is not enough, a new child takes its share: without privileges no process gets its priority back.
-"""
+"""The node's side of the tests: a thread that starts the child (checks/child.py), feeds it and reads it."""
 
 from __future__ import annotations
 
@@ -23,7 +19,6 @@ from weakref import WeakValueDictionary
 
 import msgspec
 from cryptography.hazmat.primitives.serialization import Encoding
-from msgspec.structs import replace
 
 from super_node.checks.names import ascii_host
 from super_node.checks.rounds import (
@@ -50,8 +45,6 @@ log = logging.getLogger(__name__)
 COMMAND = (sys.executable, "-P", "-m", "super_node.checks.child")
 PATIENCE_S = 5.0  # a child hangs if it has not ended its round so long after back_by_s
 START_S = 30.0  # and none hangs before it is so old
-MANY_A_SECOND = 30  # tests; fewer cost the node nothing that shows
-SHARE_S = 3600.0  # after spare time was not enough, it is not tried for so long
 MOST_FOUND = 1000  # reports that the worker has not taken
 _LAST_WORDS = 500  # bytes of the child's standard error
 # All that the child gets of the environment: what Python, OpenSSL and the resolver go by.
@@ -80,7 +73,6 @@ class ChildTester:
         self._poller = Poller()
         self._stopping = False
         self._child: _Child | None = None
-        self._spare_from = 0.0
         self._notes = QuietLog(log, interval_s=600, capacity=32)
         self._losses = QuietLog(log)
 
@@ -129,15 +121,8 @@ class ChildTester:
             self._take(message)
         if time.monotonic() >= child.hangs_at:
             raise TimeoutError("it hangs")
-        if self._orders and child.spare and not child.kept_up:
-            log.info("this machine has no idle CPU time: probes now compete with other processes for the CPU")
-            self._drop().end()
-            self._poller.wake()
-            return
         if child.flush() and self._orders:
-            order = self._orders.pop()
-            many = 1000 * len(order.tests.checks) >= MANY_A_SECOND * order.tests.length_ms
-            child.send(replace(order, spare=many and child.kept_up and time.monotonic() >= self._spare_from))
+            child.send(self._orders.pop())
         while self._trials and child.flush():
             child.send_trial(self._trials.popleft())
 
@@ -153,15 +138,8 @@ class ChildTester:
             self.found.append((message.interval, message.findings))
             self._wake()
 
-    def _drop(self) -> _Child:
-        child, self._child = self._child, None
-        assert child is not None
-        if child.spare:
-            self._spare_from = time.monotonic() + SHARE_S
-        return child
-
     def _lose(self, error: Exception) -> None:
-        child = self._child and self._drop()
+        child, self._child = self._child, None
         what = f"cannot be started: {error}" if child is None else f"is lost: {error}, {child.end()}"
         text = f"the process that probes services {what}. This node probes again in the next interval"
         self._losses.warning("lost", "checks", text)
@@ -193,16 +171,9 @@ class _Child:
             )
             self._sockets = ours.pop_all()
         self.hangs_at = math.inf
-        self.spare = False  # see Order
-        self._busy = True  # in its last round; or it has had none
         self._started_by = time.monotonic() + START_S
         self._newest = (0, 0.0)  # the interval that was sent last, and when to give up waiting for its end
         self._unsent, self._unread, self._said = bytearray(framed(setup)), bytearray(), b""
-
-    @property
-    def kept_up(self) -> bool:
-        """Whether it has ended its last round, and had time for every test."""
-        return self.hangs_at == math.inf and not self._busy
 
     def flush(self) -> bool:
         """Whether the socket has taken all that was sent."""
@@ -211,8 +182,7 @@ class _Child:
 
     def send(self, order: Order) -> None:
         over = max(order.opened + back_by_s(order.tests.length_ms / 1000), time.monotonic()) + PATIENCE_S
-        self._newest, self._busy = (order.tests.interval, over), False
-        self.spare |= order.spare
+        self._newest = order.tests.interval, over
         self.hangs_at = min(self.hangs_at, max(over, self._started_by))
         self._unsent += framed(order)
         self.flush()
@@ -233,7 +203,6 @@ class _Child:
             if isinstance(report, Report):
                 interval, over = self._newest
                 self._started_by = 0.0
-                self._busy |= report.busy
                 self.hangs_at = math.inf if report.last and report.interval == interval else over
             yield report
         if ended:

@@ -43,6 +43,7 @@ class Result:
     value: Number | None = None
     queued_s: float = 0.0
     certificate_days: int | None = None
+    address: str = ""  # the lowest address of the check's own host, if its name was resolved
 
     def for_finding(self) -> tuple[Saw, int]:
         """Return the code and the number of the finding."""

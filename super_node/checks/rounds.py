@@ -25,7 +25,8 @@ class Round(msgspec.Struct, frozen=True, array_like=True):
 
     seed: a secret of all nodes, from which each derives the same moment for a probe. It is empty before
     Rules.CURL_PROBES. upcoming: the checks that the next interval is expected to have. turn_every: the number
-    of intervals from one turn of a service to its next."""
+    of intervals from one turn of a service to its next. phase: from 0 to below 1, and different on each
+    node; the share of a host's gap (checks/hosts.py) by which this node's probes follow their moments."""
 
     interval: int
     length_ms: int
@@ -34,6 +35,7 @@ class Round(msgspec.Struct, frozen=True, array_like=True):
     seed: bytes = b""
     upcoming: dict[str, Check] = {}
     turn_every: int = 1
+    phase: float = 0.0
 
 
 class Trial(msgspec.Struct, frozen=True, tag=True):
@@ -62,8 +64,8 @@ class Tester(Protocol):
     found: deque[tuple[int, dict[str, bytes]]]
 
     def begin(self, tests: Round) -> None:
-        """Starts the round and returns at once. The tester reports one finding for each check before the
-        interval ends, and cancels the unfinished probes of the round before. It may probe upcoming checks in
+        """Starts the round and returns at once. The tester reports one finding for each check, on time unless
+        it stalls, and cancels the unfinished probes of the round before. It may probe upcoming checks in
         this interval's tail, and reports those findings in the next round."""
 
     def probe_now(self, trial: Trial) -> Future[Tried]:
@@ -85,21 +87,18 @@ class Setup(msgspec.Struct, frozen=True):
 
 
 class Order(msgspec.Struct, frozen=True, tag=True):
-    """opened: when the interval opened by time.monotonic(), which is the same in all processes. spare:
-    from now on the child takes only processor time that nobody else wants."""
+    """opened: when the interval opened by time.monotonic(), which is the same in all processes."""
 
     tests: Round
     opened: float
-    spare: bool = False
 
 
 class Report(msgspec.Struct, tag=True):
-    """notes: lines for the node's log, by their cause. busy: a finding is BUSY. last: the round is over."""
+    """notes: lines for the node's log, by their cause. last: the round is over."""
 
     interval: int
     findings: dict[str, bytes] = {}
     notes: dict[str, str] = {}
-    busy: bool = False
     last: bool = False
 
 

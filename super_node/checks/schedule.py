@@ -1,71 +1,79 @@
-"""Starts each probe at its moment, reports the findings, and excuses failures that this node has caused."""
+"""Starts each probe at its moment, decides whether it counts, and reports the findings.
+
+Whether a probe counts must not depend on its result. A pass takes milliseconds and a silence the whole
+timeout, so anything that discards unfinished or disturbed probes would discard mostly failures. Therefore
+each probe has a *window*, the longest time that it could take. A probe starts only if its window fits into
+the interval. The node judges its own delays over the window, and reports the finding at the window's end,
+however early the service has responded.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import math
 import time
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from collections import OrderedDict
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from heapq import heappop, heappush
+from itertools import count
 from operator import attrgetter
 
 from msgspec.structs import replace
 
-from super_node.checks.fresh import Freshness, Values
-from super_node.checks.moments import WAIT_S, in_body, in_tail, slack_s, wait_s
+from super_node.checks.clock import JITTER_S, Clock
+from super_node.checks.fresh import Comparison, Freshness, peers_of
+from super_node.checks.hosts import STEP_S, Hosts, longest_gap_s
+from super_node.checks.moments import BESIDES_WITHIN_S, WAIT_S, in_body, in_tail, leading, slack_s, wait_s
 from super_node.checks.probe import Prober
-from super_node.checks.result import Result
+from super_node.checks.result import Result, combine
 from super_node.checks.rounds import Order, Report, Round, Trial, Tried, back_by_s
-from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.ledger.measurement.findings import PASSED, Saw, pack
 
 TICK_S = (0.005, 0.05)  # shortest, longest. Probes start at ticks: several together cost less than each alone
-JITTER_S = 0.003  # a tick that is no later than this is on time
 REPORT_S = (0.1, 1.0)  # between two reports: shortest, longest
-LOST_SHARE = 0.1  # of a probe's timeout: if this node has wasted more, the service has not failed
+MOST_STARTS = 24  # of different moments in one tick: a backlog that starts at once would stall the process
+LONGEST_STALL_S = 1.0  # during a longer one, a healthy service may give up on the connection
+NOISE_S = 0.05  # a shorter delay does not prevent the measurement of any WITHIN
+QUEUED_SHARE = 0.1  # of a probe's timeout: how long its lookups may wait for a thread
 MOST_NOTES = 4  # in a report
-# Results that this node can cause by keeping a service waiting.
-_FOR_LACK_OF_TIME = (Saw.NO_ADDRESS, Saw.TIMEOUT, Saw.STALLED, Saw.GARBLED)
-_TOO_LATE = "its probe started too late in the interval: this machine is slow, or checks.at_once too low"
+_TOO_LATE = (
+    "its probe could not start in time: this machine is slow, checks.at_once is too low, "
+    "or many probes of its host were due at once"
+)
 _DELAYED = "its probe was delayed: this machine is short of CPU time, or many names resolve slowly"
-
-
-class Lateness:
-    """Adds up by how much ticks were later than slack_s: the process was starved, stopped or busy."""
-
-    def __init__(self, slack_s: float) -> None:
-        self.slack_s, self._sum_s, self._due = slack_s, 0.0, math.inf
-
-    def so_far_s(self) -> float:
-        """Return the sum, including the tick that is due: after a stop, a probe may end before that tick."""
-        return self._sum_s + max(time.monotonic() - self._due - self.slack_s, 0)
-
-    def expect(self, tick: float) -> None:
-        """Record that a tick has come, and the time of the next."""
-        self._sum_s, self._due = self.so_far_s(), tick
-
-
-@dataclass(slots=True, eq=False)
-class _Batch:
-    """The jobs that share a moment. Their findings wait for each other. earlier: see Freshness.judge."""
-
-    interval: int
-    unfinished: int = 0
-    jobs: list[_Job] = field(default_factory=list)
-    earlier: Values | None = None
 
 
 @dataclass(slots=True, eq=False)
 class _Job:
-    """One probe. Times are monotonic. ends: when its finding must be ready."""
+    """The probes of one service for one turn or trial. Times are monotonic. ends: its windows must fit in
+    before. unsettled: the number of its probes whose windows are not over."""
 
     name: str
     check: Check
+    interval: int
+    length_s: float
     moment: float
     ends: float
-    batch: _Batch
+    trial: asyncio.Future[Result] | None = None
     began: float | None = None
-    took_s: float = 0.0
+    probes: Sequence[_Probe] = ()
+    unsettled: int = 0
+    result: Result | None = None
+
+
+@dataclass(slots=True, eq=False)
+class _Probe:
+    """That of one endpoint. window_s: by the loop's clock."""
+
+    job: _Job
+    endpoint: Endpoint
+    wait_s: float
+    began: float = 0.0
+    ended: float = 0.0
+    window_s: float = 0.0
+    comparison: Comparison | None = None
     result: Result | None = None
 
 
@@ -74,65 +82,68 @@ class Schedule:
 
     def __init__(self, prober: Prober, slots: int, send: Callable[[Report], object]) -> None:
         self._prober, self._slots, self._send = prober, slots, send
-        self._freshness = Freshness()
+        self._clock, self._hosts, self._freshness = Clock(self._tick), Hosts(), Freshness()
         self._order = Order(Round(0, 0, 0, {}), 0.0)
-        self._length_s = self._tick_s = self._reported = 0.0
-        self._report = Report(0)
-        self._unreported = 0  # findings of the current round
+        self._length_s = self._reported = 0.0
+        self._tick_s, self._ends = TICK_S[1], math.inf
+        self._report, self._serial = Report(0), count()
+        self._unreported: set[_Job] = set()  # of the current round
         self._upcoming: list[_Job] = []  # jobs in the tail, for the next round
-        self._due: list[_Job] = []  # the earliest last
-        self._running: dict[_Job, asyncio.Task[None]] = {}
         self._trials: set[asyncio.Task[Tried]] = set()  # the loop has only weak references to its tasks
-        self._timer: asyncio.Handle | None = None
-        # Any delay can make a response slow, but only long ones explain that none has come.
-        self._delays, self._stalls = Lateness(JITTER_S), Lateness(JITTER_S)
+        self._with_slot: set[_Probe] = set()
+        self._lacks_slots = False
+        # The stages of a job and its probes:
+        self._planned: list[_Job] = []  # the earliest last
+        self._queued: OrderedDict[str, list[tuple[int, int, _Job]]] = OrderedDict()  # a heap for each host
+        self._following: list[_Probe] = []  # their jobs have begun, and they wait for their hosts
+        self._running: dict[_Probe, asyncio.Task[None]] = {}
+        self._held: list[tuple[float, int, _Probe]] = []  # a heap, by the end of the window
 
     def begin(self, order: Order) -> None:
-        """Start a round. Unfinished probes of the round before are canceled."""
-        if self._report.findings:
-            self._flush()
+        """Start a round. The unreported jobs of the round before are canceled."""
         tests, carried = order.tests, self._carried_into(order)
-        for job in self._running.keys() - carried.values():
-            self._running.pop(job).cancel()
+        self._end_round(carried)
         self._order, self._length_s = order, tests.length_ms / 1000
-        self._report, self._unreported = Report(tests.interval), len(tests.checks)
-        self._reported = time.monotonic()
+        self._report, self._reported = Report(tests.interval), time.monotonic()
+        self._ends = order.opened + back_by_s(self._length_s)
+        self._hosts.begin(tests)
         self._freshness.forget_before(tests.interval - tests.turn_every)
-        strictest_s = min((it.within_ms or 1e9 for it in tests.checks.values()), default=1e9) / 1000
-        self._tick_s = _between(min(self._length_s / 100, strictest_s / 10), *TICK_S)
-        self._stalls.slack_s = max(JITTER_S, min(WAIT_S, self._length_s / 2) / 100)
-        ends = order.opened + back_by_s(self._length_s)
+        self._set_pace(self._length_s, tests.checks.values())
         # The child may have started, or read the order, long after the node sent it.
         now = replace(tests, passed_ms=round(1000 * (time.monotonic() - order.opened)))
-        own = self._jobs(in_body(now, carried), tests.checks, tests.interval, ends)
-        self._upcoming = self._jobs(in_tail(tests), tests.upcoming, tests.interval + 1, math.inf)
-        waiting = [job for job in carried.values() if job.began is None]
-        for job in waiting:
-            job.ends = ends
-        self._due = sorted([*waiting, *own, *self._upcoming], key=attrgetter("moment"))[::-1]
-        if not tests.checks:
+        own = [*carried.values(), *self._jobs(in_body(now, carried), tests.checks, tests.interval)]
+        self._upcoming = self._jobs(in_tail(tests), tests.upcoming, tests.interval + 1)
+        self._unreported = set(own)
+        for job in own:
+            job.ends = self._ends
+            if job.result is not None:
+                self._report_on(job, job.result)
+        waiting = [job for job in (*own, *self._upcoming) if job.began is None]
+        self._planned = sorted(waiting, key=attrgetter("moment"))[::-1]
+        if not own:
             self._flush(last=True)
-        for batch in {job.batch for job in carried.values()}:
-            self._take_over(batch, carried)
         self._tick()
 
     def probe_now(self, trial: Trial) -> asyncio.Task[Tried]:
-        """Start a probe that belongs to no round and takes none of the slots."""
+        """Start a job that belongs to no round, takes none of the slots, and ends with its probes."""
         task = asyncio.create_task(self._try(trial))
         self._trials.add(task)
         task.add_done_callback(self._trials.discard)
         return task
 
     async def _try(self, trial: Trial) -> Tried:
-        check, now = trial.check, time.monotonic()
-        job = _Job(trial.name, check, now, trial.ends, _Batch(0))
-        peers = self._freshness.known(check) if check.fresh else None
-        result = Result(Saw.BUSY) if now >= job.ends else await self._probe(job, trial.length_ms / 1000)
-        if result.saw is Saw.BUSY and result.note in ("", _TOO_LATE):
-            result.note = _DELAYED
-        if peers is not None:  # on a scratch copy: scheduled probes are not compared with a trial's number
-            Freshness().judge(0, {trial.name: (check, result)}, peers)
-        return Tried(trial.number, pack(*result.for_finding(), 0, 1000 * job.took_s), result.note)
+        now, future = time.monotonic(), asyncio.Future[Result]()
+        job = _Job(trial.name, trial.check, 0, trial.length_ms / 1000, now, trial.ends, future)
+        self._hosts.forget_idle(now)
+        if not self._length_s:
+            self._set_pace(trial.length_ms / 1000, [trial.check])
+        self._following += _open(job, now)
+        self._tick()
+        result = await future
+        finding = pack(*result.for_finding(), 0, 1000 * (result.service_s or 0))
+        return Tried(trial.number, finding, _DELAYED if result.note == _TOO_LATE else result.note)
+
+    # --- rounds ---
 
     def _carried_into(self, order: Order) -> dict[str, _Job]:
         """Return the jobs of the last tail that are valid for this round."""
@@ -146,114 +157,222 @@ class Schedule:
             if new.checks.get(job.name) == job.check and earliest <= job.moment <= latest
         }
 
-    def _take_over(self, batch: _Batch, carried: dict[str, _Job]) -> None:
-        was_finished = not batch.unfinished
-        batch.jobs = [job for job in batch.jobs if job.name in carried]
-        batch.unfinished = sum(job.result is None for job in batch.jobs)
-        if was_finished:
-            self._report_on(batch)
-        elif not batch.unfinished:
-            self._finish(batch)
+    def _end_round(self, carried: dict[str, _Job]) -> None:
+        now = time.monotonic()
+        note = _DELAYED if now >= self._order.opened + back_by_s(self._length_s) else ""
+        for job in (*self._unreported, *(job for job in self._upcoming if job.name not in carried)):
+            self._cancel(job, note)
+        self._queued.clear()
+        self._hosts.forget_idle(now)
+
+    def _set_pace(self, length_s: float, checks: Iterable[Check]) -> None:
+        limits_ms = (each.within_ms or math.inf for it in checks for each in it.endpoints)
+        strictest_s = min(limits_ms, default=math.inf) / 1000
+        usual_wait_s = min(WAIT_S, length_s / 2)
+        self._tick_s = _between(min(length_s / 100, strictest_s / 10), *TICK_S)
+        # A service loses a short delay only at the few steps in which it waits for the node.
+        self._clock.slack_s = max(JITTER_S, usual_wait_s / 25)
+        self._freshness.prompt_s = usual_wait_s / 5
 
     def _jobs(
-        self, moments: Iterable[tuple[float, list[str]]], checks: dict[str, Check], interval: int, ends: float
+        self, moments: Iterable[tuple[float, list[str]]], checks: dict[str, Check], interval: int
     ) -> list[_Job]:
-        jobs = []
+        jobs, hosts, phase = [], self._hosts, self._order.tests.phase
         for after_s, names in moments:
-            batch = _Batch(interval, len(names))
-            batch.jobs = [_Job(it, checks[it], self._order.opened + after_s, ends, batch) for it in names]
-            jobs += batch.jobs
+            moment = self._order.opened + after_s
+            if phase:
+                moment += phase * max(hosts.gap_s(hosts.of(leading(checks[name]))) for name in names)
+            jobs += [_Job(name, checks[name], interval, self._length_s, moment, math.inf) for name in names]
         return jobs
 
     def _tick(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-        self._start_due()
-        now = time.monotonic()
-        if self._report.findings and now - self._reported >= _between(self._length_s / 100, *REPORT_S):
+        now = self._clock.resume()
+        self._freshness.advance(now)
+        loop_time = self._clock.time()
+        while self._held and self._held[0][0] <= loop_time:
+            self._settle(heappop(self._held)[2], now)
+        if now >= self._ends:
+            self._ends = math.inf
+            for job in [job for job in self._unreported if job.began is None]:
+                self._cancel(job, _TOO_LATE)
+        self._start_following(now)
+        while self._planned and self._planned[-1].moment <= now:
+            job = self._planned.pop()
+            queue = self._queued.setdefault(self._hosts.of(leading(job.check)), [])
+            heappush(queue, (job.interval, next(self._serial), job))
+        has_backlog = self._start_queued(now)
+        pause_s = 0 if self._ends == math.inf else _between(self._length_s / 100, *REPORT_S)
+        if self._report.findings and now - self._reported >= pause_s:
             self._flush()
-        tick = now + self._tick_s
-        if not self._running and not self._report.findings:
-            tick = max(tick, self._due[-1].moment if self._due else math.inf)
-        self._delays.expect(tick)
-        self._stalls.expect(tick)
-        if tick < math.inf:
-            self._timer = asyncio.get_running_loop().call_later(tick - now, self._tick)
+        tick = now if has_backlog else now + self._tick_s
+        if not (self._queued or self._following or self._running or self._held or self._report.findings):
+            tick = max(tick, self._planned[-1].moment if self._planned else math.inf)
+        self._clock.tick_at(tick)
 
-    def _start_due(self) -> None:
-        now = time.monotonic()
-        while self._due and (job := self._due[-1]).moment <= now:
-            if now < job.ends and len(self._running) >= self._slots:
+    # --- starting ---
+
+    def _start_queued(self, now: float) -> bool:
+        """Start the jobs that hosts and slots allow, taking the hosts in turns. Return whether more could."""
+        moments: set[float] = set()
+        self._lacks_slots, refused = False, 0
+        while refused < len(self._queued):
+            host, queue = next(iter(self._queued.items()))
+            job = queue[0][2]
+            if job.result is not None or now + wait_s(job.check, job.length_s) > job.ends:
+                self._cancel(heappop(queue)[2], _TOO_LATE)
+            elif len(moments) >= MOST_STARTS and job.moment not in moments:
+                return True
+            # A job takes all its slots at once, or its silent endpoints could keep the others from starting.
+            elif self._with_slot and len(self._with_slot) + len(job.check.endpoints) > self._slots:
+                self._lacks_slots = True
                 break
-            self._due.pop().began = now
-            if job.check.fresh and job.batch.earlier is None:
-                job.batch.earlier = self._freshness.known(job.check)
-            if now >= job.ends:
-                self._found(job, Result(Saw.BUSY, note=_TOO_LATE))
             else:
-                self._running[job] = asyncio.create_task(self._run(job))
+                self._queued.move_to_end(host)
+                refused += 1
+                if self._hosts.admit(host, now):
+                    refused = 0
+                    moments.add(job.moment)
+                    self._start_job(heappop(queue)[2], now)
+            if not queue:
+                del self._queued[host]
+        return False
 
-    async def _run(self, job: _Job) -> None:
-        result = await self._probe(job, self._length_s)
-        others_wait = len(self._running) >= self._slots
-        if self._running.pop(job, None) is not None:
-            self._found(job, result)
-        if others_wait:
-            self._start_due()
+    def _start_job(self, job: _Job, now: float) -> None:
+        first, *others = probes = _open(job, now)
+        self._with_slot.update(probes)
+        self._start(first, now)
+        for probe in others:
+            self._follow(probe, now)
 
-    async def _probe(self, job: _Job, length_s: float) -> Result:
-        check, began = job.check, time.monotonic()
-        delays_s, stalls_s = self._delays.so_far_s(), self._stalls.so_far_s()
-        full_s = wait_s(check, length_s)
-        given_s = min(full_s, job.ends - began)
-        extra_s = min(slack_s(length_s), job.ends - began - given_s)
+    def _start_following(self, now: float) -> None:
+        following, self._following = self._following, []
+        for probe in following:
+            self._follow(probe, now)
+
+    def _follow(self, probe: _Probe, now: float) -> None:
+        """Start a probe ahead of its host's queue, or keep it for the next tick."""
+        job = probe.job
+        # With the full step, the most trials of one host would not end within their limit.
+        step_s = min(STEP_S / 2, longest_gap_s(job.length_s)) if job.trial else STEP_S
+        if job.result is None:
+            if self._hosts.admit(self._hosts.of(probe.endpoint), now, step_s):
+                self._start(probe, now)
+            else:
+                self._following.append(probe)
+
+    def _start(self, probe: _Probe, now: float) -> None:
+        if now + probe.wait_s > probe.job.ends:
+            self._cancel(probe.job, _TOO_LATE)
+            return
+        probe.began = now
+        if probe.endpoint.fresh:
+            probe.comparison = self._freshness.compare(probe.job.name, probe.endpoint, now)
+        self._running[probe] = asyncio.create_task(self._run(probe))
+
+    async def _run(self, probe: _Probe) -> None:
+        job, opened, began = probe.job, self._clock.time(), time.monotonic()
+        spare_s = job.ends - began - probe.wait_s - 2 * self._tick_s
+        extra_s = _between(spare_s, 0, slack_s(job.length_s))
+        # A probe that times out needs some iterations of the loop to end, and each of them can be late.
+        probe.window_s = probe.wait_s + max(extra_s + self._tick_s, 2 * (self._tick_s + self._clock.slack_s))
         try:
-            result = await self._prober.probe(check, given_s, extra_s)
+            result = await self._prober.probe(probe.endpoint, probe.wait_s, extra_s)
         except Exception as error:  # noqa: BLE001 - a bug here is no miss. Its message could contain a secret
             result = Result(Saw.BUSY, note=f"its probe has failed with {type(error).__name__}")
-        job.took_s = time.monotonic() - began
-        if result.saw in _FOR_LACK_OF_TIME:
-            if given_s < full_s and job.took_s >= given_s:
-                return Result(Saw.BUSY, note=_TOO_LATE)
-            if self._stalls.so_far_s() - stalls_s + result.queued_s > LOST_SHARE * full_s:
-                return Result(Saw.BUSY, note=_DELAYED)
-        if result.service_s is not None:
-            job.took_s = result.service_s
-        if result.saw in PASSED and check.within_ms is not None and job.took_s > check.within_ms / 1000:
-            if job.took_s - (self._delays.so_far_s() - delays_s) <= check.within_ms / 1000:
-                return Result(Saw.BUSY, note=_DELAYED)
-            result.saw = Saw.SLOW
-        return result
+        if self._running.pop(probe, None) is None:
+            return
+        probe.result, probe.ended = result, time.monotonic()
+        if result.service_s is None:
+            result.service_s = probe.ended - began
+        if job.trial:
+            probe.window_s = self._clock.time() - opened
+        else:
+            self._with_slot.remove(probe)
+            self._learn(probe, result)
+        heappush(self._held, (opened + probe.window_s, next(self._serial), probe))
+        if self._lacks_slots:
+            self._clock.tick_at(0)
 
-    def _found(self, job: _Job, result: Result) -> None:
-        job.result = result
-        job.batch.unfinished -= 1
-        if not job.batch.unfinished:
-            self._finish(job.batch)
-
-    def _finish(self, batch: _Batch) -> None:
-        if batch.earlier is not None:
-            results = {job.name: (job.check, job.result) for job in batch.jobs if job.result}
-            self._freshness.judge(batch.interval, results, batch.earlier)
-        if batch.interval == self._report.interval:
-            self._report_on(batch)
-
-    def _report_on(self, batch: _Batch) -> None:
-        report, order = self._report, self._order
-        for job in batch.jobs:
-            result = job.result
-            assert result is not None and job.began is not None
-            saw, number = result.for_finding() if order.tests.seed else result.for_version_8()
-            report.findings[job.name] = pack(
-                saw, number, 1000 * (job.began - order.opened), 1000 * job.took_s
+    def _learn(self, probe: _Probe, result: Result) -> None:
+        if result.address:
+            self._hosts.learn(probe.endpoint, result.address)
+        if comparison := probe.comparison:
+            # A service has one vote in a group: that of its first check there.
+            in_group = (
+                it
+                for it in probe.job.probes
+                if it.endpoint.fresh and peers_of(it.endpoint) == comparison.peers
             )
-            report.busy |= result.saw is Saw.BUSY
-            if result.note and len(report.notes) < MOST_NOTES:
-                cause = job.name if result.saw in (Saw.FORBIDDEN, Saw.UNUSABLE) else result.note
-                prefix = f"{job.name} is not probed, because " if result.saw < Saw.STATUS else ""
-                report.notes[cause] = prefix + result.note
-        self._unreported -= len(batch.jobs)
-        batch.jobs = []  # frees the jobs without the garbage collector
+            if next(in_group) is probe:
+                self._freshness.record(comparison, probe.job.interval, result.value, probe.ended)
+
+    # --- judging and reporting ---
+
+    def _settle(self, probe: _Probe, now: float) -> None:
+        """Judge a probe whose window is over."""
+        job, endpoint, result = probe.job, probe.endpoint, probe.result
+        if job.result is not None:
+            return
+        assert result is not None and result.service_s is not None
+        if result.saw in PASSED and endpoint.within_ms and result.service_s > endpoint.within_ms / 1000:
+            own_s = result.service_s - sum(self._clock.delays_s(probe.began, probe.ended))
+            if own_s > endpoint.within_ms / 1000:
+                result.saw = Saw.SLOW
+            elif job.trial:
+                result.saw, result.number, result.note = Saw.BUSY, 0, _DELAYED
+            else:
+                result.service_s = endpoint.within_ms / 1000
+        if probe.comparison and endpoint.fresh:
+            probe.comparison.judge(result, endpoint.fresh[1])
+        # A trial is no sample, so its pass stands.
+        stands = result.saw < Saw.STATUS or (job.trial and (result.saw in PASSED or result.saw is Saw.SLOW))
+        if not stands and self._was_disturbed(probe, result.queued_s, now):
+            probe.result = Result(Saw.BUSY, note=_DELAYED)
+        job.unsettled -= 1
+        if not job.unsettled:
+            self._finish(job, combine([each.result for each in job.probes if each.result]))
+
+    def _was_disturbed(self, probe: _Probe, queued_s: float, now: float) -> bool:
+        """Whether this node could have failed a healthy service. The probe's result has no part in this."""
+        if max(self._clock.delays_s(probe.began, now), default=0) > LONGEST_STALL_S:
+            return True
+        refunded_s = now - probe.began - probe.window_s
+        if queued_s - refunded_s > QUEUED_SHARE * probe.wait_s:
+            return True
+        if probe.endpoint.within_ms is None:
+            return False
+        within_s = probe.endpoint.within_ms / 1000
+        span_s = min(within_s + BESIDES_WITHIN_S, probe.wait_s)
+        delays_s = self._clock.delays_s(probe.began, probe.began + span_s)
+        return max(delays_s, default=0) > max(within_s / 2, NOISE_S) or sum(delays_s) > max(
+            within_s, span_s / 2
+        )
+
+    def _cancel(self, job: _Job, note: str) -> None:
+        if job.result is None:
+            for probe in job.probes:
+                self._with_slot.discard(probe)
+                if task := self._running.pop(probe, None):
+                    task.cancel()
+            self._finish(job, Result(Saw.BUSY, note=note))
+
+    def _finish(self, job: _Job, result: Result) -> None:
+        job.result, job.probes = result, ()  # frees the probes without the garbage collector
+        if job.trial:
+            job.trial.set_result(result)
+        elif job in self._unreported:
+            self._report_on(job, result)
+
+    def _report_on(self, job: _Job, result: Result) -> None:
+        report, order = self._report, self._order
+        saw, number = result.for_finding() if order.tests.seed else result.for_version_8()
+        after_s = (job.moment if job.began is None else job.began) - order.opened
+        report.findings[job.name] = pack(saw, number, 1000 * after_s, 1000 * (result.service_s or 0))
+        if result.note and len(report.notes) < MOST_NOTES:
+            cause = job.name if result.saw in (Saw.FORBIDDEN, Saw.UNUSABLE) else result.note
+            prefix = f"{job.name} is not probed, because " if result.saw < Saw.STATUS else ""
+            report.notes[cause] = prefix + result.note
+        self._unreported.remove(job)
         if not self._unreported:
             self._flush(last=True)
 
@@ -261,6 +380,13 @@ class Schedule:
         report, self._report = self._report, Report(self._report.interval)
         report.last, self._reported = last, time.monotonic()
         self._send(report)
+
+
+def _open(job: _Job, now: float) -> Sequence[_Probe]:
+    """Create a job's probes, and return them in the order in which they start: see `leading`."""
+    job.probes = [_Probe(job, each, wait_s(each, job.length_s)) for each in job.check.endpoints]
+    job.began, job.unsettled = now, len(job.probes)
+    return sorted(job.probes, key=lambda it: not it.endpoint.fresh) if job.check.also else job.probes
 
 
 def _between(value: float, least: float, most: float) -> float:

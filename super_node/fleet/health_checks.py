@@ -103,7 +103,11 @@ class HealthChecks:
         following = upcoming(self._machine.ledger, interval) if interval.seed else {}
         if (checks or following) and self._tester is not None:
             seed, every = interval.seed, interval.policy.turn_every
-            self._tester.begin(Round(interval.number, length_ms, passed_ms, checks, seed, following, every))
+            voters = sorted(state.configuration.voters)
+            phase = voters.index(state.node_id) / len(voters)
+            self._tester.begin(
+                Round(interval.number, length_ms, passed_ms, checks, seed, following, every, phase)
+            )
         if state.leader_id != state.node_id:  # the leader has pinged all as it opened the interval
             peers = state.configuration.peers(state.node_id)
             own.silent = [peer for peer in peers if member_name(peer) in interval.turns]

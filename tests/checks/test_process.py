@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import math
 import os
 import signal
 import subprocess
@@ -95,7 +94,6 @@ def test_the_child_comes_with_the_first_round_and_has_nothing_of_the_node(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("SUPER_NODE_DATABASE__URI", "mongodb://secret")
-    monkeypatch.setattr(process, "MANY_A_SECOND", math.inf)  # a busy machine has no spare time for MAX_CHECKS
     with running() as tester, service() as it, (tmp_path / "log").open("w") as file:
         os.set_inheritable(file.fileno(), True)
         assert not checkers_of(os.getpid())
@@ -148,21 +146,13 @@ def test_the_log_tells_why_a_child_does_not_start(
         eventually(lambda: words in caplog.text)
 
 
-def test_many_tests_take_spare_time_until_that_is_not_enough() -> None:
-    def policies() -> list[int]:
-        return [os.sched_getscheduler(pid) for pid in checkers_of(os.getpid())]
-
+def test_a_child_with_many_probes_keeps_its_share_of_the_cpu_and_is_not_replaced() -> None:
     with running() as tester, service() as it:
-        many = dict.fromkeys("abcdefghij", Check(it.url("tcp")))
-        for _ in range(2):
-            passes(tester, it.url("tcp"))
-        assert policies() == [os.SCHED_BATCH]
-        tester.begin(Round(0, 300, 300, many))  # too late for all
-        eventually(lambda: policies() == [os.SCHED_IDLE])
-        for _ in range(2):
-            passes(tester, it.url("tcp"))
-        one_round(tester, many)
-        eventually(lambda: policies() == [os.SCHED_BATCH], "a new child that keeps its share")
+        passes(tester, it.url("tcp"))
+        (pid,) = checkers_of(os.getpid())
+        assert one_round(tester, dict.fromkeys("abcdefghij", Check(it.url("tcp"))), 300) == {Saw.BUSY}
+        passes(tester, it.url("tcp"))
+        assert checkers_of(os.getpid()) == [pid] and os.sched_getscheduler(pid) == os.SCHED_BATCH
 
 
 def test_a_ca_that_cannot_be_read_is_refused_at_the_start(tmp_path: Path) -> None:

@@ -3,27 +3,31 @@
 from __future__ import annotations
 
 import asyncio
+import math
+import random
 import selectors
 import socket
 import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
+from heapq import heappop, heappush
+from itertools import pairwise
 from types import SimpleNamespace
 from typing import Any, NamedTuple
 
 import pytest
 from msgspec.structs import replace
 
-from super_node.checks import moments, names, schedule
+from super_node.checks import clock, moments, names, schedule
 from super_node.checks.moments import BATCH, wait_s
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
-from super_node.checks.rounds import Order, Report, Round, Trial, back_by_s
+from super_node.checks.rounds import MOST_TRIALS, Order, Report, Round, Trial, Tried, back_by_s
 from super_node.checks.schedule import Schedule
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import FINDING, Fault, Saw
-from tests.checks.support import setup
+from super_node.ledger.measurement.findings import FINDING, REFERENCE_ANSWERED, Fault, Saw, join_position
+from tests.checks.support import results, setup
 from tests.support.services import service
 
 
@@ -48,20 +52,31 @@ class World(selectors.SelectSelector):
         self.probed: list[tuple[float, Check]] = []
         self.answer: Callable[[Check], Result] = lambda _: Result(Saw.STATUS, 200)
         self.under_way = self.most = 0
-        self.start()
+        self.stalls: list[tuple[float, float]] = []  # a heap: from when, until when
+        self.until = math.inf
 
     def start(self, slots: int = 1000) -> None:
-        self.schedule = Schedule(self, slots, lambda report: self.reports.append((self.now, report)))
+        async def create() -> Schedule:
+            return Schedule(self, slots, lambda report: self.reports.append((self.now, report)))
+
+        self.schedule = self.loop.run_until_complete(create())
 
     def select(self, timeout: float | None = None) -> list[Any]:
-        self.now += timeout + self.late_s if timeout else 0
+        if timeout != 0:
+            wakes = math.inf if timeout is None else self.now + timeout + self.late_s
+            self.now = max(self.now, min(wakes, self.until))
+            while self.stalls and self.stalls[0][0] <= self.now:
+                self.now = max(self.now, heappop(self.stalls)[1])
+            if self.now >= self.until:
+                self.until = math.inf
+                self.loop.stop()
         return []
 
     def stand_still(self, at: float, seconds: float) -> None:
-        self.loop.call_at(at, lambda: setattr(self, "now", self.now + seconds))
+        heappush(self.stalls, (at, at + seconds))
 
     async def probe(self, check: Check, wait_s: float, extra_s: float) -> Result:
-        takes_s = float(check.url)
+        takes_s = float(check.url.rpartition("/")[2])
         self.probed.append((self.now, check))
         self.under_way += 1
         self.most = max(self.most, self.under_way)
@@ -74,7 +89,8 @@ class World(selectors.SelectSelector):
         opened, self.reports = self.now, []
         self.now += passed_s
         self.loop.call_soon(self.schedule.begin, Order(tests, opened))
-        self.loop.run_until_complete(asyncio.sleep((seconds or tests.length_ms / 1000) - passed_s))
+        self.until = opened + (seconds or tests.length_ms / 1000)
+        self.loop.run_forever()
         found = [
             each for _, it in self.reports if it.interval == tests.interval for each in it.findings.items()
         ]
@@ -88,8 +104,13 @@ class World(selectors.SelectSelector):
         return [found[str(n)] for n in range(len(checks))]
 
 
+def taking(seconds: float, **options: Any) -> Check:
+    return Check(f"http://host/{seconds}", **options)
+
+
 def named(checks: list[Check]) -> dict[str, Check]:
-    return {str(n): each for n, each in enumerate(checks)}
+    """Each service gets a host of its own, unless it has CONNECT."""
+    return {str(n): replace(each, connect=each.connect or f"{n}.test") for n, each in enumerate(checks)}
 
 
 def steady(interval: int, checks: dict[str, Check], length_s: int = 60) -> Round:
@@ -99,7 +120,9 @@ def steady(interval: int, checks: dict[str, Check], length_s: int = 60) -> Round
 @pytest.fixture
 def world(monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     it = World()
-    monkeypatch.setattr(schedule, "time", SimpleNamespace(monotonic=lambda: it.now))
+    for module in (schedule, clock):
+        monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: it.now))
+    it.start()
     yield it
     it.run(Round(0, 1000, 0, {}), seconds=1)  # cancels the probes that are left
     it.loop.close()
@@ -123,18 +146,21 @@ def test_how_long_a_service_has(within_ms: int | None, length_s: float, seconds:
 
 @pytest.mark.parametrize("length_s", [0.3, 2, 60])
 def test_tests_are_spread_and_all_are_back_in_time(world: World, length_s: float) -> None:
-    found = world.round([Check("0.001"), Check("99")] * 200, length_s, length_s / 20)
+    found = world.round([taking(0.001), taking(99)] * 200, length_s, length_s / 20)
     assert saws(found) == [Saw.STATUS, Saw.TIMEOUT] * 200
     assert found[1].took_ms == 1000 * min(5, length_s / 2)
     shares = [each.after_ms / 1000 / length_s for each in found]
-    assert 0.05 <= min(shares) < 0.1 and max(shares) > 0.2
+    assert (
+        0.05 <= min(shares) < 0.1
+        and max(shares) > 0.95 * moments.body_s([taking(0)], length_s) / length_s > 0.18
+    )
     assert world.reports[-1][0] <= max(0.85 * length_s, length_s - 2)
     assert len(world.reports) <= 10 * length_s + 1
 
 
 @pytest.mark.parametrize("length_s", [1, 60])
 def test_each_turn_has_one_probe_and_all_time_is_sampled_alike(world: World, length_s: int) -> None:
-    checks = named([Check("0.001", status=n, within_ms=20_000 if n % 2 else None) for n in range(400)])
+    checks = named([taking(0.001, status=n, within_ms=20_000 if n % 2 else None) for n in range(400)])
     starts = []
     for interval in range(21):
         opened = world.now
@@ -152,7 +178,7 @@ def test_each_turn_has_one_probe_and_all_time_is_sampled_alike(world: World, len
 
 
 def test_nodes_probe_at_the_same_moments_which_the_seed_decides(world: World) -> None:
-    checks = named([Check("0.001")] * 50)
+    checks = named([taking(0.001)] * 50)
 
     def node(seed: bytes, passed_s: float) -> list[int]:
         world.start()
@@ -167,12 +193,12 @@ def test_nodes_probe_at_the_same_moments_which_the_seed_decides(world: World) ->
 
 
 def test_a_late_round_spreads_its_overdue_probes(world: World) -> None:
-    world.round([Check("0.01")] * 400, 60, 30)
+    world.round([taking(0.01)] * 400, 60, 30)
     assert world.most < 20
 
 
 def test_probes_in_the_tail_survive_the_next_round_s_arrival(world: World) -> None:
-    checks = named([Check("4")] * 300)
+    checks = named([taking(4)] * 300)
     world.run(steady(1, checks), seconds=59)
     found = world.run(steady(2, checks)).values()
     assert set(saws([*found])) == {Saw.STATUS} and any(-4000 < each.after_ms < 0 for each in found)
@@ -180,13 +206,13 @@ def test_probes_in_the_tail_survive_the_next_round_s_arrival(world: World) -> No
 
 @pytest.mark.parametrize("change", ["interval", "check", "length", "pause", "seed"])
 def test_a_probe_in_the_tail_is_discarded_if_the_next_round_differs(world: World, change: str) -> None:
-    checks = named([Check("0.01")] * 100)
+    checks = named([taking(0.01)] * 100)
     first = steady(1, checks)
     world.run(
         replace(first, seed=b"") if change == "seed" else first, seconds=200 if change == "pause" else 60
     )
     assert (len(world.probed) > 100) == (change != "seed")
-    checks = named([Check("0.02")] * 100) if change == "check" else checks
+    checks = named([taking(0.02)] * 100) if change == "check" else checks
     found = world.run(steady(2 + (change == "interval"), checks, 60 + (change == "length")))
     assert min(each.after_ms for each in found.values()) >= 0
 
@@ -200,21 +226,21 @@ def test_without_a_seed_the_findings_are_those_of_version_8(world: World) -> Non
         (Saw.REFUSED, 1),
     ]
     world.answer = lambda check: Result(*new[check.status])
-    found = world.run(Round(1, 60_000, 0, named([Check("0", status=n) for n in range(5)])))
+    found = world.run(Round(1, 60_000, 0, named([taking(0, status=n) for n in range(5)])))
     old = [Saw.FORBIDDEN, Saw.BUSY, Saw.BUSY, Saw.GARBLED, Saw.REFUSED]
     assert [found[str(n)][:2] for n in range(5)] == [(saw, 0) for saw in old]
 
 
 def test_within_and_the_finding_use_the_service_s_own_time(world: World) -> None:
     world.answer = lambda _: Result(Saw.STATUS, 200, service_s=0.08)
-    found = world.round([Check("2", within_ms=100), Check("2", within_ms=50)], 60)
+    found = world.round([taking(2, within_ms=100), taking(2, within_ms=50)], 60)
     assert [(each.saw, each.took_ms) for each in found] == [(Saw.STATUS, 80), (Saw.SLOW, 80)]
 
 
 def chain(world: World, lags: list[int], path: str = "height") -> dict[str, Check]:
     """Services that are so many blocks behind a chain with one block per second. They may lag by 2."""
     world.answer = lambda check: Result(Saw.STATUS, 200, value=int(world.now) - check.status)
-    return named([Check("0.01", status=lag, fresh=(path, 2)) for lag in lags])
+    return named([taking(0.01, status=lag, fresh=(path, 2)) for lag in lags])
 
 
 def stale(found: dict[str, Finding]) -> dict[str, int]:
@@ -226,8 +252,8 @@ def stale(found: dict[str, Finding]) -> dict[str, int]:
 )
 def test_fresh_compares_with_the_low_median(world: World, lags: list[int], expected: dict[str, int]) -> None:
     checks = chain(world, lags)
-    checks["dead"] = Check("99", fresh=("$.height", 2))
-    checks["other chain"] = Check("0.01", status=10**6, body="{}", fresh=("height", 2))
+    checks["dead"] = taking(99, fresh=("$.height", 2))
+    checks["other chain"] = taking(0.01, status=10**6, body="{}", fresh=("height", 2))
     for interval in range(12):
         assert stale(world.run(steady(interval, checks))) == expected | {"dead": 0}
 
@@ -255,7 +281,7 @@ def test_a_trial_applies_within_and_fresh_and_leaves_no_trace(world: World) -> N
 
     checks = chain(world, [0, 1000])
     ahead = replace(checks["0"], status=-1000)
-    trials = [("a", ahead), ("b", ahead), ("c", checks["0"]), ("0", Check("0.2", status=0, within_ms=100))]
+    trials = [("a", ahead), ("b", ahead), ("c", checks["0"]), ("0", taking(0.2, status=0, within_ms=100))]
     found = [world.loop.run_until_complete(trial(*each)) for each in trials]
     assert found == [Saw.STATUS, Saw.STATUS, Saw.STATUS, Saw.SLOW]  # c is not compared with a and b
     world.run(steady(1, named([checks["0"]] * 2)))
@@ -265,46 +291,208 @@ def test_a_trial_applies_within_and_fresh_and_leaves_no_trace(world: World) -> N
 
 
 def test_an_answer_after_its_time_is_slow(world: World) -> None:
-    found = world.round([Check("0.09", within_ms=100), Check("0.2", within_ms=100)], 60)
+    found = world.round([taking(0.09, within_ms=100), taking(0.2, within_ms=100)], 60)
     assert [each[:2] for each in found] == [(Saw.STATUS, 200), (Saw.SLOW, 200)]
 
 
-@pytest.mark.parametrize(("passed_s", "quick"), [(55, Saw.STATUS), (57.9, Saw.STATUS), (59, Saw.BUSY)])
-def test_a_late_round_finds_no_miss(world: World, passed_s: float, quick: Saw) -> None:
-    assert saws(world.round([Check("0.01"), Check("4")], 60, passed_s)) == [quick, Saw.BUSY]
+@pytest.mark.parametrize("passed_s", [52.4, 55, 57.9, 59])
+def test_a_late_round_counts_passes_and_misses_or_neither(world: World, passed_s: float) -> None:
+    expected = [Saw.STATUS, Saw.STATUS, Saw.TIMEOUT] if passed_s < 53 else [Saw.BUSY] * 3
+    assert saws(world.round([taking(0.01), taking(4), taking(99)], 60, passed_s)) == expected
     assert world.reports[-1][0] < max(58, passed_s) + 0.001
 
 
 def test_tests_wait_for_a_slot_and_are_no_miss_without_one(world: World) -> None:
     world.start(slots=2)
-    found = saws(world.round([Check("99")] * 40, 60))
+    found = saws(world.round([taking(99)] * 40, 60))
     assert world.most == 2 and set(found) == {Saw.TIMEOUT, Saw.BUSY}
-    assert "checks.at_once" in str(world.reports[-1][1].notes)
+    assert "checks.at_once" in str([report.notes for _, report in world.reports])
 
 
 @pytest.mark.usefixtures("_at_once")
-def test_a_process_that_stands_still_finds_no_miss(world: World) -> None:
+def test_a_process_that_stands_still_finds_nothing(world: World) -> None:
     world.stand_still(0.01, 6)
-    checks = [Check("99"), Check("0.05", within_ms=100), Check("0.05")]
-    assert saws(world.round(checks, 60)) == [Saw.BUSY, Saw.BUSY, Saw.STATUS]
+    checks = [taking(99), taking(0.05, within_ms=100), taking(0.05)]
+    assert saws(world.round(checks, 60)) == [Saw.BUSY] * 3
 
 
 def test_small_delays_excuse_no_dead_service(world: World) -> None:
     world.late_s = 0.01
-    assert saws(world.round([Check("99"), Check("2", within_ms=50)], 60)) == [Saw.TIMEOUT, Saw.SLOW]
+    assert saws(world.round([taking(99), taking(2, within_ms=50)], 60)) == [Saw.TIMEOUT, Saw.SLOW]
 
 
 def test_a_mistake_of_ours_is_no_miss_and_ends_no_round(world: World) -> None:
-    assert saws(world.round([Check("no number"), Check("0.01")], 60)) == [Saw.BUSY, Saw.STATUS]
-    assert "ValueError" in str(world.reports) and "no number" not in str(world.reports)
+    assert saws(world.round([Check("http://host/no-number"), taking(0.01)], 60)) == [Saw.BUSY, Saw.STATUS]
+    assert "ValueError" in str(world.reports) and "no-number" not in str(world.reports)
 
 
 @pytest.mark.usefixtures("_at_once")
-def test_a_round_that_is_given_up_tells_what_it_has(world: World) -> None:
-    assert not world.run(Round(1, 60_000, 0, named([Check("0.01"), Check("3")])), seconds=0.2)
+def test_a_round_that_is_given_up_does_not_keep_only_its_quick_results(world: World) -> None:
+    assert not world.run(Round(1, 60_000, 0, named([taking(0.01), taking(99)])), seconds=4)
     world.run(Round(2, 60_000, 0, {}), seconds=60)
-    told = [(report.interval, [*report.findings], report.last) for _, report in world.reports]
-    assert told == [(1, ["0"], False), (2, [], True)]
+    told = [(it.interval, [each[0] for each in it.findings.values()]) for _, it in world.reports]
+    assert told == [(1, [Saw.BUSY] * 2), (2, [])]
+
+
+# --- a busy node ---
+
+
+@pytest.mark.parametrize(
+    ("length_s", "stall_s", "within_ms"), [(1, 0.15, None), (1, 0.4, None), (10, 1.5, None), (10, 0.3, 200)]
+)
+def test_whether_a_probe_counts_does_not_depend_on_its_result(
+    world: World, length_s: int, stall_s: float, within_ms: int | None
+) -> None:
+    def history(takes_s: float) -> list[Saw]:
+        """The same moments and stalls, with other services."""
+        world.run(Round(0, 1000, 0, {}), seconds=100)
+        draw, at = random.Random(1), world.now
+        while (at := at + stall_s * draw.uniform(1, 8)) < world.now + 12 * length_s:
+            world.stand_still(at, stall_s)
+        checks = named([taking(takes_s, within_ms=within_ms)] * 30)
+        rounds = [world.run(steady(n, checks, length_s), seconds=length_s) for n in range(1, 13)]
+        return [found[name].saw if name in found else Saw.BUSY for found in rounds for name in checks]
+
+    world.late_s = 1e-7  # or rounding decides whether a window that ends at a tick is over
+    pairs = Counter(zip(history(0.001), history(0.3 if within_ms else 99), strict=True))
+    counted = (Saw.STATUS, Saw.SLOW if within_ms else Saw.TIMEOUT)
+    assert pairs.keys() - {(Saw.BUSY, Saw.BUSY)} == {counted}, pairs
+
+
+@pytest.mark.usefixtures("_at_once")
+def test_a_short_stall_extends_the_timeout(world: World) -> None:
+    world.stand_still(1, 0.9)
+    (found,) = world.round([taking(99)], 60)
+    assert found.saw == Saw.TIMEOUT and 5600 < found.took_ms <= 5900
+
+
+def test_a_noisy_machine_measures_short_intervals(world: World) -> None:
+    world.late_s, checks = 0.025, named([taking(0.001, connect="one"), taking(99, connect="one")] * 3)
+    for interval in range(20):
+        assert Counter(saws([*world.run(steady(interval, checks, 1)).values()])) == {
+            Saw.STATUS: 3,
+            Saw.TIMEOUT: 3,
+        }
+
+
+def test_a_long_wait_for_a_lookup_discards_a_pass_too(world: World) -> None:
+    world.answer = lambda check: Result(Saw(check.status), queued_s=1)
+    assert (
+        saws(world.round([taking(1, status=Saw.STATUS), taking(1, status=Saw.UNMET)], 60)) == [Saw.BUSY] * 2
+    )
+
+
+# --- the load on a host ---
+
+
+def least_gap_s(world: World) -> float:
+    return min(b - a for a, b in pairwise(at for at, _ in world.probed))
+
+
+@pytest.mark.parametrize("kind", ["plain", "fresh", "names", "several", "late", "stall"])
+def test_a_host_gets_at_most_twice_its_average_rate(world: World, kind: str) -> None:
+    world.answer = lambda _: Result(Saw.WRONG_STATUS, 429, address="192.0.2.1")
+    one = taking(0.01, connect="192.0.2.1")
+    services = {
+        "fresh": [replace(one, fresh=("height", 2))] * 120,
+        "names": [taking(0.01, connect=f"rpc-{n}.example.org") for n in range(120)],
+        "several": [replace(one, also=(one, one))] * 40,
+    }
+    checks = named(services.get(kind, [one] * 120))
+    if kind == "stall":
+        world.stand_still(10, 20)
+    found = [world.run(steady(n, checks), 45 * (kind == "late" and not n)) for n in range(3)]
+    assert least_gap_s(world) > 0.249
+    assert {it.saw for each in found[kind in ("late", "stall") :] for it in each.values()} == {
+        Saw.WRONG_STATUS
+    }
+
+
+def test_unrelated_names_share_a_host_once_their_address_is_known(world: World) -> None:
+    checks = chain(world, [0] * 40)
+    world.answer = lambda _: Result(Saw.STATUS, 200, value=int(world.now), address="192.0.2.1")
+    world.run(steady(0, checks))
+    world.probed.clear()
+    for interval in range(1, 9):
+        assert not stale(world.run(steady(interval, checks)))
+    assert least_gap_s(world) > 0.749
+
+
+def test_a_probe_reports_the_address_of_its_name() -> None:
+    with service() as it:
+        assert results(Check(it.url("tcp", "name.test")))[0].address == "127.0.0.1"
+
+
+def test_nodes_take_turns_at_a_host(world: World) -> None:
+    def node(phase: float) -> int:
+        return world.run(Round(1, 60_000, 0, named([taking(0.01)]), b"seed", phase=phase))["0"].after_ms
+
+    assert [b - a for a, b in pairwise(node(n / 4) for n in range(4))] == [250] * 3
+
+
+def tried(world: World, *checks: Check) -> list[Finding]:
+    async def run() -> list[Tried]:
+        trials = [Trial(1, "", each, 60_000, world.now + 15) for each in checks]
+        return await asyncio.gather(*map(world.schedule.probe_now, trials))
+
+    return [Finding(*FINDING.unpack(each.finding)) for each in world.loop.run_until_complete(run())]
+
+
+def test_the_most_trials_of_one_host_are_spaced_and_end_in_time(world: World) -> None:
+    largest = taking(0.01, also=(taking(0.01),) * 7)
+    assert saws(tried(world, *[largest] * MOST_TRIALS)) == [Saw.PASSED] * MOST_TRIALS
+    assert least_gap_s(world) > 0.124
+
+
+def test_fresh_on_one_host_fails_only_the_stale_service(world: World) -> None:
+    checks = {name: replace(it, connect="one") for name, it in chain(world, [130] + [0] * 39).items()}
+    assert stale(world.run(steady(0, checks))).keys() <= {"0"}
+    for interval in range(1, 6):
+        assert [*stale(world.run(steady(interval, checks)))] == ["0"]
+
+
+def test_peers_that_respond_later_fail_no_quick_service(world: World) -> None:
+    chain(world, [])
+    checks = named([taking(seconds, status=0, fresh=("height", 2)) for seconds in (0.01, 4, 4)])
+    assert not any(stale(world.run(steady(interval, checks))) for interval in range(3))
+
+
+def test_peers_names_the_group_and_a_service_has_one_vote(world: World) -> None:
+    def node(lag: int, peers: str, path: str = "height") -> Check:
+        return taking(0.01, status=lag, fresh=(path, 2), peers=peers)
+
+    chain(world, [])
+    ahead = replace(node(-999, "a"), also=(node(-999, "a"),) * 7)
+    behind = replace(node(0, "a"), also=(node(50, "A", "other.path"),))
+    checks = named([ahead, behind, node(0, "a"), node(10**6, "b")])
+    for interval in range(2):
+        found = world.run(steady(interval, checks))
+        assert [found[name].saw for name in checks] == [Saw.PASSED, Saw.BEHIND, Saw.STATUS, Saw.STATUS]
+
+
+# --- several checks ---
+
+
+def test_several_checks_make_one_finding_in_rounds_and_trials(world: World) -> None:
+    last = [taking(0.2), taking(0.2, within_ms=100), taking(99), taking(7, within_ms=8000)]
+    checks = [taking(0.01, within_ms=100, also=(taking(0.01), each)) for each in last]
+    expected = [
+        (Saw.PASSED, 3, 200),
+        (Saw.SLOW, join_position(3, 200), 200),
+        (Saw.TIMEOUT, join_position(3, REFERENCE_ANSWERED), 5000),
+        (Saw.PASSED, 3, 7000),
+    ]
+    for found in (world.round(checks, 60), tried(world, *checks)):
+        assert [(each.saw, each.number, each.took_ms) for each in found] == expected
+
+
+def test_a_service_s_checks_start_together_and_each_takes_a_slot(world: World) -> None:
+    world.start(slots=7)
+    endpoints = [taking(99, status=n, connect="one") for n in range(8)]
+    world.round([replace(each, also=(each, each)) for each in endpoints], 60)
+    starts = [at for at, _ in sorted(world.probed, key=lambda each: each[1].status)]
+    assert 6 <= world.most <= 7
+    assert all(last - first < 0.61 for first, last in zip(starts[::3], starts[2::3], strict=True))
 
 
 @pytest.mark.usefixtures("_at_once")
@@ -330,9 +518,11 @@ def test_slow_names_make_no_miss_of_others_and_then_keep_out_of_their_way(
         checks = {
             name: Check(url("tcp", host)) for name, host in zip("abc", ["slow", "slow", "quick"], strict=True)
         }
+        reports: list[Report] = []
+        schedule = Schedule(prober, 9, reports.append)
         for _ in range(2):
-            reports: list[Report] = []
-            Schedule(prober, 9, reports.append).begin(Order(Round(1, 1000, 0, checks), time.monotonic()))
+            reports.clear()
+            schedule.begin(Order(Round(1, 1000, 0, checks), time.monotonic()))
             while not any(each.last for each in reports):
                 await asyncio.sleep(0.01)
             found += [each.findings["c"][0] for each in reports if "c" in each.findings]

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import math
+import socket
 import string
 import time
 from contextlib import suppress
@@ -113,7 +114,8 @@ class Transfer:
             self.attempt.if_late = Result(Saw.STALLED, Fault.TLS)
         self.stop()
         self.curl.close()
-        self.line.close()
+        with self.line, suppress(OSError):  # libcurl would keep its duplicate open until the service closes
+            self.line.shutdown(socket.SHUT_RDWR)
 
     def start(self, options: Options) -> asyncio.Future[pycurl.Curl]:
         """Start the transfer. The future raises pycurl.error."""

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from super_node.checks.probe import Prober
 from super_node.ledger.measurement.findings import Fault, Saw
 from super_node.security.tls import Files
-from tests.checks.support import parsed, results, seen
+from tests.checks.support import parsed, results, seen, setup
 from tests.support import servers
 from tests.support.services import service
 
@@ -73,3 +75,15 @@ def test_a_web_server_passes_only_as_a_proxy(tls: Files, tmp_path: Path) -> None
         (Saw.WRONG_STATUS, 502),
         *[(Saw.GARBLED, Fault.GRPC)] * 2,
     ]
+
+
+def test_no_socket_lingers_after_a_call(tls: Files) -> None:
+    async def probe() -> None:
+        prober = Prober(setup(ca=tls.ca.read_text()))
+        for _ in range(5):
+            assert (await prober.probe(parsed(f"grpcs://127.0.0.1:{port}"), 20)).saw is Saw.PASSED
+            rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
+            assert [f"0100007F:{port:04X}", "01"] not in [row[2:4] for row in rows]  # 01: established
+
+    with servers.grpcio({"": True}, tls=tls) as port:
+        asyncio.run(probe())

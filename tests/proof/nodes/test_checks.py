@@ -98,7 +98,7 @@ def test_a_service_with_several_checks_is_paid_once_and_its_failed_check_is_name
     ):
         dns = name_server.enter_context(servers.dnsmasq("--host-record=hub.test,10.0.0.1"))
         checks = (
-            f"grpcs://localhost:{grpc} AND wss://localhost CONNECT 127.0.0.1:{ws} SEND health JSON peers >= 5 "
+            f"grpcs://localhost:{grpc} AND wss://localhost CONNECT 127.0.0.1:{ws} SEND hi JSON peers >= 5 "
             f"AND starttls://localhost:{mail} CERT 7 AND dns://127.0.0.1:{dns}/hub.test TEXT 10.0.0.1"
         )
         interval(cluster, 1)

@@ -538,6 +538,7 @@ commands:
       removed: (integer) 1 if an admin has removed the follower with `FOLLOWER LEAVE`; otherwise 0
       windows:
       former_owners:
+      push:
     errors: *follower_errors
   FOLLOWER LIST:
     arguments:
@@ -550,6 +551,18 @@ commands:
       name: (string) A follower's id. The ids are in the order in which the followers joined
     errors: &invalid
       ERR: An argument is invalid.
+  FOLLOWER PUSH:
+    notes: >-
+      [`fleet push`](../guides/self-reporting.md#push-from-cron) creates a token and sends this command. Omitted options keep
+      their values. The command is idempotent.
+    arguments:
+      hash: The SHA-256 of a random token, in hexadecimal. It replaces the follower's token.
+      period: How often the job runs, such as `300` or `5m`. At first `1m`.
+      time: How late a push may be. By default a tenth of the period, and at least `1m`.
+    reply: OK
+    errors:
+      NOFOLLOWER: *unknown
+      ERR: An argument is invalid, the follower is retired or has no token of its own, or there are too many tokens.
   FOLLOWER WEIGHT:
     arguments:
       n: >-
@@ -1096,7 +1109,7 @@ commands:
       text: (string) Depends on the kind; otherwise empty
       address: &address (string) The follower's current address from `FOLLOWER NOTIFY`; otherwise empty
       state: (string) The follower's current state; empty if the notice is not about a follower
-      has_check: (integer) 1 if the follower has a health check, otherwise 0
+      has_check: (integer) 1 if the follower has a health check, 2 if it pushes instead, otherwise 0
       last_miss: (string) What the nodes observed at the follower's last miss; otherwise empty
     errors: *invalid
   NOTICE FOLLOWERS:
@@ -1657,7 +1670,7 @@ collections:
       health_since: (date)
       outage: (object or null) The current outage, which began at `health_since`; null unless the follower is down
       outage.code: &outage_code >-
-        (string) Why the outage began: `no_report`, `left`, `banned`, or the `code` of the most frequent failure in `seen`
+        (string) Why the outage began: `no_report`, `no_push`, `left`, `banned`, or the `code` of the most frequent failure in `seen`
       outage.reason: &outage_reason (string) The same as readable text
       outage.reason_id: &reason_id (int32) The same as an internal number, which `restore` reads
       passed: (boolean) Whether the follower has ever passed a probe
@@ -1768,7 +1781,7 @@ collections:
       until: (date) When the ban's cooldown ends, or the pardon or retirement if that is earlier
       reason: (`misses` or `spam`) The cause of the ban
       ended_by: >-
-        (string or null) `probe` if a probe passed after the cooldown. `time` if the follower joined or left, and the
+        (string or null) `probe` if a probe passed or a push counted after the cooldown. `time` if the follower joined or left, and the
         cooldown had passed. `retirement`, or `pardon: ` followed by the reason. Null until the ledger has lifted the ban
       applied_index: *index
   terms:
@@ -2193,6 +2206,7 @@ since:
     FOLLOWER OUTAGES, MONEY ENTRIES, NOTICE CONTEXT, REQUEST ACCEPT, REQUEST ACCOUNT, REQUEST DISPUTE, REQUEST HELP,
     REQUEST LIST, REQUEST REJECT, REQUEST URL, REQUEST WITHDRAW,
     FLEET POST, FLEET POSTS, FLEET TESTALL, FLEET UNPOST,
+    FOLLOWER PUSH,
     LOGIN ADD, LOGIN HELP, LOGIN INVITE, LOGIN LINK, LOGIN LIST, LOGIN RESTORE, LOGIN REVOKE, NOTICE LINK,
     MONEY ADJUST, MONEY APPROVE, MONEY BALANCES, MONEY BOOK, MONEY CONFIRM, MONEY EXPORT, MONEY FIND, MONEY HELP,
     MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,

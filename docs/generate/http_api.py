@@ -26,8 +26,8 @@ _INTRODUCTION = """\
 # HTTP API reference
 
 Every node serves these routes on its `http_port`, with HTTPS if `security.client_tls` is set. Except for the
-[pages with forms](#pages-with-forms), they are read-only: any method other than GET and HEAD returns 405.
-Requests have [limits](limits.md#http).
+[pages with forms](#pages-with-forms) and [push reports](#push-reports), they are read-only: any method
+other than GET and HEAD returns 405. Requests have [limits](limits.md#http).
 
 ```sh
 curl http://127.0.0.1:7301/api/v1/followers/node-1
@@ -43,6 +43,19 @@ the route.
 Without a users file, the routes that list a permission require the `Host` header to be an IP address,
 `localhost`, a node's host name or the host of `web.url`, and return 421 otherwise. This prevents DNS
 rebinding. A reverse proxy must send one of these as `Host`."""
+
+_PUSH = """\
+## Push reports
+
+GET, HEAD or POST to `/push/TOKEN` on any node [reports](../guides/self-reporting.md#push-from-cron) that a
+service is up. It needs no login. The query and the body are ignored.
+
+| Status | Meaning |
+| --- | --- |
+| 200 | A majority of the nodes has stored this push, or a push from a moment before that stands for it |
+| 404 | The token is unknown or revoked, or the follower has left |
+| 413 | The body is [too large](limits.md#http), and the push does not count |
+| 503 | The node is busy or has no leader. Retry, or use another node |"""
 
 _FORMS = """\
 ## Pages with forms
@@ -61,8 +74,9 @@ def page() -> Blocks:
     ]
     yield table(("Path", "Description", "Permission"), rows)
     yield _AUTHENTICATION
+    yield _PUSH
     yield _FORMS
-    forms = [each for routes in ROUTES.values() for each in routes if not each.dashboard]
+    forms = [each for routes in ROUTES.values() for each in routes if not each.dashboard and each.csrf]
     yield table(
         ("Path", "Methods", "Permission", "An owner's login"),
         ((code(it.rule), ", ".join(it.methods), _needed(it.needs), _for_owner(it.needs)) for it in forms),

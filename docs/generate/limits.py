@@ -43,6 +43,7 @@ from super_node.ledger.measurement import (
     check_types,
     correction_commands,
     intervals,
+    pushes,
     uptime,
     why,
     windows,
@@ -113,6 +114,14 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             "Followers with a health check",
             terms.MAX_CHECKS,
             "A new check is rejected. `fleet apply` makes room by removing the checks of retired followers",
+        ),
+        ("Followers with a push token", pushes.MAX_TOKENS, "A new token is rejected"),
+        ("Period or grace time of pushes", _time(pushes.LONGEST_S), "The command is rejected"),
+        ("Wait for the first push", _time(pushes.SETUP_S), "The service is down"),
+        (
+            "Logged pushes of a token on one node",
+            f"One in a tenth of its period, or in {_time(pushes.MAX_SPACING_MS // 1000)} if that is shorter",
+            "Further pushes succeed without a log entry. Each logged push is valid for that much longer",
         ),
         ("Owners", owner_commands.MAX_OWNERS, "A new owner is rejected"),
         (

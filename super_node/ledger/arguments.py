@@ -37,6 +37,7 @@ _UNITS_MS = {
 }
 _PART = re.compile(rb"(\d{1,12})(?:\.(\d{1,2}))? ?([a-z]+) ?")
 _CONTROL, _HIGH_CONTROL = re.compile(r"[\x00-\x1f\x7f]"), re.compile(r"[\x80-\x9f]")
+_HASH = re.compile(rb"[0-9a-f]{64}")
 _CLAIM_ID = re.compile(rb"[ -~]{1,128}")
 
 
@@ -80,6 +81,13 @@ def claim_id(raw: bytes, kind: str = "claim") -> str:
             f"ERR invalid {kind} id '{shown(raw)}': 1 to 128 printable ASCII characters wanted"
         )
     return raw.decode("ascii")
+
+
+def secret_hash(raw: bytes) -> bytes:
+    """Return the hash of a link, a session or a token. Raises RefusedError."""
+    if _HASH.fullmatch(raw) is None:
+        raise RefusedError("ERR invalid hash: give the secret's SHA-256 in 64 lowercase hexadecimal digits")
+    return raw
 
 
 def integer(raw: bytes, name: str, low: int = LEAST, high: int = MOST) -> int:

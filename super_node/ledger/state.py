@@ -38,6 +38,7 @@ from super_node.ledger.measurement.intervals import (
     OpenInterval,
     Verdict,
 )
+from super_node.ledger.measurement.pushes import Job, Pushes
 from super_node.ledger.measurement.unmeasured import Unmeasured
 from super_node.ledger.measurement.uptime import (
     DOWN,
@@ -142,6 +143,9 @@ REPLICATED: dict[str, Any] = {
     "announcements.by_id": dict[str, Announcement],
     "logins.by_user": dict[str, Login],
     "logins.in_use": Annotated[bool, Rules.LOGINS],
+    "pushes.jobs": dict[str, Job],
+    "pushes.received_at": Annotated[int, Rules.PUSHES],
+    "pushes.interrupted_at": Annotated[int, Rules.PUSHES],
     "plans.changes": list[PlanChange],
     "plans.files": dict[str, PlanFile],
     "books.journal": list[Transaction],
@@ -233,6 +237,7 @@ class Ledger:
         self.owners: dict[str, Owner] = {}  # by id, for ever
         self.requests = Requests()
         self.logins = Logins()
+        self.pushes = Pushes()
         self.audit_trail = AuditTrail()
         self.edits = Edits()
         self.announcements = Announcements()
@@ -261,7 +266,7 @@ class Ledger:
 
     def set_state(self, follower: Follower, state: str, context: Context, *, retire: bool = False) -> None:
         """Move follower to state. Only active ones have turns. retire: with LEFT, end its enrollment."""
-        if (follower.state, state) == (ACTIVE, BANNED) and self.is_probed(follower):
+        if (follower.state, state) == (ACTIVE, BANNED) and self.is_measured_in_ban(follower):
             self.note_gap(context)  # the probes continue, so its next turn counts this time
         else:
             self.count_time(follower, context)
@@ -306,6 +311,7 @@ class Ledger:
             self.notices.forget(follower)
             self.refused_claims.pop(follower.id, None)
             self.terms.forget(follower.id)
+            self.pushes.put(follower.id, None)
             self.edits.forget(FOLLOWER, follower.id)
             self.trails.pop(follower.id, None)
         return place
@@ -380,13 +386,20 @@ class Ledger:
         """Whether the nodes probe or ping the follower, so that it need not report."""
         return follower.kind == MEMBER or follower.id in self.terms.checked
 
+    def is_measured_in_ban(self, follower: Follower) -> bool:
+        """Whether probes or pushes continue during a ban, and end it without a JOIN."""
+        return self.is_probed(follower) or follower.id in self.pushes.jobs
+
+    def is_pushing(self, name: str) -> bool:
+        """Whether pushes decide a follower's turn in the open interval. A health check takes precedence."""
+        return name in self.pushes.jobs and self.terms.in_force(name).check is None
+
     def absence(self, follower: Follower) -> Measured | None:
         """Return the downtime of a follower that has no turns; None if it has turns."""
         if follower.state == LEFT or (follower.state == BANNED and follower.departed):
             return Measured(DOWN, HAS_LEFT)
-        return (
-            Measured(DOWN, IS_BANNED) if follower.state == BANNED and not self.is_probed(follower) else None
-        )
+        is_shut_out = follower.state == BANNED and not self.is_measured_in_ban(follower)
+        return Measured(DOWN, IS_BANNED) if is_shut_out else None
 
     def note_gap(self, context: Context) -> None:
         """Before time is counted: note a gap if the next ~OPEN or ~CLOSE is overdue."""
@@ -403,6 +416,7 @@ class Ledger:
             due_at = timeline.began
         if context.at_ms - due_at > max(MIN_GAP_MS, policy.interval_ms // 10):
             timeline.add_gap(due_at, context.at_ms)
+            self.pushes.interrupt(context.at_ms)
 
     def count_time(self, follower: Follower, context: Context, measured: Measured | None = None) -> None:
         """Count the follower's time up to now, as before a change of its state. measured: see count_until."""
@@ -651,6 +665,7 @@ class Ledger:
         """Everything REPLICATED has been read from a snapshot: make the rest. Raises InvariantError."""
         self.followers.restored()
         self.terms.restored()
+        self.pushes.restored()
         self.requests.restored()
         self.own_claims.restored(self.claims.in_order)
         self.periods.restored()

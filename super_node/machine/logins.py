@@ -6,7 +6,6 @@ hashes of the secrets. All commands are idempotent. The internal ones are sent b
 
 from __future__ import annotations
 
-import re
 from functools import partial
 from itertools import islice
 from typing import NamedTuple
@@ -30,8 +29,8 @@ MOST_LINKS, MOST_SESSIONS, MOST_FORMS = 5, 10, 100  # of each user; a new one di
 MOST_MAILS = 3  # to each user within LINK_S, so a user who gets no further mail has a valid link
 MOST_USERS_OF_ADDRESS = 20
 USERS_A_PAGE = 1000
-FROM_PAGES = (b"~LOGIN", b"~LOGOUT", b"~MAILLINKS", b"~FORMDONE")  # internal writes that nodes forward
-_HASH = re.compile(rb"[0-9a-f]{64}")
+# The internal writes that nodes forward.
+FROM_PAGES = (b"~LOGIN", b"~LOGOUT", b"~MAILLINKS", b"~FORMDONE", b"~PUSH")
 
 
 class Directory(NamedTuple):
@@ -150,12 +149,6 @@ def _user(raw: bytes) -> str:
     return name
 
 
-def _hash(raw: bytes) -> bytes:
-    if _HASH.fullmatch(raw) is None:
-        raise RefusedError("ERR invalid hash: give the secret's SHA-256 in 64 lowercase hexadecimal digits")
-    return raw
-
-
 _command = partial(command, on=Directory, nested=False, rules=Rules.LOGINS)
 _admin = partial(_command, group="fleet", admin=True, granted_with="acl|setuser")
 _internal = partial(_command, group="internal")
@@ -195,7 +188,7 @@ def invite(directory: Directory, words: Words) -> Reply:
 
 @_admin("LOGIN LINK user hash seconds", WRITE, words=5, help="Registers the secret of a login link")
 def link(directory: Directory, words: Words) -> Reply:
-    user, key = _user(words[2]), _hash(words[3])
+    user, key = _user(words[2]), arguments.secret_hash(words[3])
     seconds = arguments.integer(words[4], "seconds", 1, LONGEST_LINK_S)
     links = directory.admitted(user).links
     if directory.find(links, key) is None:
@@ -267,7 +260,7 @@ def list_logins(directory: Directory, words: Words) -> Reply:
     help="Registers the secret of a login link that was requested for this address within the last day",
 )
 def mailed_link(directory: Directory, words: Words) -> Reply:
-    user, key = _user(words[2]), _hash(words[3])
+    user, key = _user(words[2]), arguments.secret_hash(words[3])
     login, since = directory.login(user), directory.context.at_ms - DAY_MS
     if max(login.mailed_at, default=since) <= since or directory.email(user).encode() != words[4]:
         return 0
@@ -293,7 +286,7 @@ def mail_links(directory: Directory, words: Words) -> Reply:
 @_internal("~LOGIN user session mark [link]", WRITE, words=(4, 5), help="Begins a session, and spends a link")
 def log_in(directory: Directory, words: Words) -> Reply:
     """Without a link, the node has verified a password. mark: of the user's rules, as the node knows them."""
-    user, session = _user(words[1]), _hash(words[2])
+    user, session = _user(words[1]), arguments.secret_hash(words[2])
     if directory.find(directory.login(user).sessions, session):
         return 1
     if len(words) == 5:
@@ -317,7 +310,7 @@ def log_out(directory: Directory, words: Words) -> Reply:
 @_internal("~FORMDONE user key outcome", WRITE, words=4, help="Records the outcome of a form")
 def complete_form(directory: Directory, words: Words) -> Reply:
     forms = directory.admitted(_user(words[1])).forms
-    directory.issue(forms, MOST_FORMS, _hash(words[2]), SESSION_S, words[3])
+    directory.issue(forms, MOST_FORMS, arguments.secret_hash(words[2]), SESSION_S, words[3])
     return OK
 
 

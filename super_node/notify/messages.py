@@ -201,6 +201,8 @@ def as_text(text: str) -> str:
 
 
 def _advice(event: Event) -> str:
+    if event.checked == notices.PUSHING:
+        return "Check that the machine and its cron job are running. Run the job's command to see any error."
     if event.checked:
         return "Check that the service is running, and that the nodes can reach it."
     if event.about.startswith(MEMBER_PREFIX):
@@ -226,6 +228,8 @@ def _told(event: Event, network: Network) -> tuple[str, list[str]]:
         if by_itself
         else "scoring resumes after its program sends JOIN"
     )
+    if event.checked == notices.PUSHING:
+        back = "it earns points again as soon as its pushes arrive"
     now = {ACTIVE: "Scoring has resumed.", LEFT: "It has left the cluster, and is not scored."}.get(
         event.state
     )

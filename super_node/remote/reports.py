@@ -59,6 +59,10 @@ _UNMEASURED = {
         "a restore lost the secrets of the health check",
         "Apply the fleet file again, or repeat FOLLOWER CHECK",
     ),
+    unmeasured.TOKENS: (
+        "a transfer or a restore has ended the push token",
+        "Create a new token with `fleet push NAME`, and give the cron line to the owner",
+    ),
     unmeasured.DARK: (
         "the nodes reach no service, so either the fleet or their own network is down",
         "Check both. Set checks.reference so that the nodes can tell the difference",

@@ -53,6 +53,8 @@ class Rules(IntEnum):
 
     LOGINS = 10  # login links and sessions for the pages
 
+    PUSHES = 10  # followers report to /push/TOKEN
+
     PAYEE_DETAILS = 10  # an owner has an account holder and a postal address
 
     REQUESTS = 10  # owners' disputes and proposals; the first failed probe of each outage is kept

@@ -42,7 +42,7 @@ from super_node.web.views import ROUTES
 from super_node.web.visit import ENVIRON_KEY, Visit, visit
 from super_node.web.wsgi import HttpRequest, Rest, Segment, decoded_path, environ_of
 
-# Requests that are running or waiting. Those of monitors and those that hold a file are counted separately.
+# Requests that are running or waiting. Pushes, uploads and those of monitors are counted separately.
 MOST_REQUESTS, MOST_UPLOADED = 128, 4
 _OF_MONITORS = ("/metrics", "/status")
 _INSTANT = ("/health/", "/static/")  # these never wait, and must be answered however busy the node is
@@ -125,7 +125,7 @@ class Application:
     def __init__(self, site: Site) -> None:
         self._site, self._app = site, flask_app()
         self._pages, self._monitors = threading.Semaphore(MOST_REQUESTS), threading.Semaphore(MOST_REQUESTS)
-        self._uploads = threading.Semaphore(MOST_UPLOADED)
+        self._uploads, self._pushes = threading.Semaphore(MOST_UPLOADED), threading.Semaphore(MOST_REQUESTS)
 
     def begin(self, http: HttpRequest) -> Page | Later:
         """Answer a request on a thread of its own. This call does not wait."""
@@ -134,6 +134,8 @@ class Application:
             return self.answer(http, job)
         is_upload = len(http.body or b"") > MAX_BODY_BYTES
         places = self._uploads if is_upload else self._monitors if path in _OF_MONITORS else self._pages
+        if path.startswith("/push/"):
+            places = self._pushes
         if not places.acquire(blocking=False):
             return refusal(BUSY)
         thread = threading.Thread(

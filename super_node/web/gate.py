@@ -56,7 +56,7 @@ def run(route: Route, arguments: Mapping[str, Any]) -> Any:
     admit(route, arguments)
     if visit.http.body is None:
         return judge_large_body(route.upload and request.method == "POST")
-    if request.method == "POST" and not sessions.is_own_form():
+    if request.method == "POST" and route.csrf and not sessions.is_own_form():
         return refusal(_FOREIGN)
     if route.dashboard or route.needs is PUBLIC:
         return route.view(**arguments)

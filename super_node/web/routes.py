@@ -53,7 +53,7 @@ WHOLE_FLEET = Needs("FOLLOWER LIST")
 
 class Route(NamedTuple):
     """dashboard: see Routes. slow: the work grows with the fleet. upload: the body may be large. menu: the
-    text of its link in the navigation."""
+    text of its link in the navigation. csrf: a POST must come from one of our forms."""
 
     endpoint: str
     rule: str
@@ -64,6 +64,7 @@ class Route(NamedTuple):
     slow: bool = False
     upload: bool = False
     menu: str = ""
+    csrf: bool = True
 
 
 class Routes:

@@ -84,7 +84,7 @@ def is_own_form() -> bool:
 
 
 def ask(*command: str) -> Any:
-    """Send a command of machine/logins.py, and repeat it during an election. Raises RefusedError."""
+    """Send a command for logins or pushes, and repeat it during an election. Raises RefusedError."""
     deadline = time.monotonic() + _RETRY_S
     while True:
         try:

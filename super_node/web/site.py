@@ -26,6 +26,7 @@ from super_node.web.overview import Overview
 from super_node.web.owners import OwnerPages
 from super_node.web.pages import Page
 from super_node.web.public import PublicStatus
+from super_node.web.push_receiver import PushReceiver
 from super_node.web.rate_limit import RateLimit
 from super_node.web.reader import WorkerAsker
 
@@ -52,6 +53,7 @@ class Site:
         self.root = urlsplit(settings.web.url or "").path
         self.logo = read_logo(settings.web.logo)
         self.lanes, self.jobs, self.limit = Lanes(), Jobs(), RateLimit()
+        self.pushes = PushReceiver()
         self.reader = reader = WorkerAsker(self.submit)
         self.boards = Boards(self.board, reader)
         self.history = History(self.records)

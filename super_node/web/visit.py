@@ -25,7 +25,7 @@ from super_node.web.wsgi import HttpRequest
 ENVIRON_KEY = "super_node.visit"
 RETRY_S = 15.0  # longer than an election
 _LOCAL = re.compile(r"/(?![/\\])[!-~]*")  # browsers read //host and /\host as another site
-_FOR_PROGRAMS = ("/api/", "/health/", "/static/", "/status", "/metrics")
+_FOR_PROGRAMS = ("/api/", "/health/", "/static/", "/push/", "/status", "/metrics")
 
 
 class Visit:

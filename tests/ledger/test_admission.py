@@ -67,6 +67,7 @@ def test_join_admits_an_active_follower(book: Driver) -> None:
         "removed": 0,
         "windows": [],
         "former_owners": [],
+        "push": None,
     }
     assert book.events("cluster") == ["joined alice"]
 

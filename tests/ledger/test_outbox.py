@@ -197,6 +197,7 @@ def test_a_reward_row_is_the_follower_as_it_stands(book: Driver) -> None:
     for name in Totals().percentages():
         assert float(info.pop(name)) == document[name]
     assert info.pop("outages") == []
+    assert info.pop("push") is None
     assert {name: getattr(row, name) for name in info} == info
 
 

@@ -24,7 +24,7 @@ USERS = {*READERS, "ann", "bob"}
 ALL = {*USERS, "nobody"}
 # Who is admitted, by endpoint. It is written apart from the views' declarations. The URLs name Ann's things.
 ADMITTED = {
-    "dashboard.static dashboard.logo api.description monitoring.health": ALL,
+    "dashboard.static dashboard.logo api.description monitoring.health push.receive": ALL,
     "login.log_in login.link login.log_out public.page public.feed public.badge public.data": ALL,
     "dashboard.fleet api.me api.fleet jobs.watch": USERS,
     "dashboard.service api.one_follower api.records api.turns": {*READERS, "ann"},
@@ -39,6 +39,7 @@ ADMITTED = {
     "own_money.account own_service.*": {"operator", "ann"},
     "payouts.* exports.* books.* plan.edit sheet.export sheet.example": STAFF,
     "sheet.upload services.* requests.decide plan.change announcements.* people.*": OPERATOR,
+    "push.edit push.revoke": OPERATOR,
 }
 NAMES = {"owner": "ann", "typed": "ann", "follower": "roof", "request_id": "of-ann", "node": "1"}
 IBAN, PROPOSED = "DE89370400440532013000", "AT611904300234573201"
@@ -94,7 +95,7 @@ def test_every_route_admits_only_its_roles(net: Network, who: str, request: pyte
     audited = net.cluster.ask("FLEET", "AUDIT")
     for method, url, endpoint in sorted(requests(), key=lambda each: each[1] == "/logout"):
         is_admitted = endpoint is not None and who in admitted(endpoint)
-        if is_admitted and method == "POST":
+        if is_admitted and method == "POST" and endpoint != "push.receive":
             assert b"another site" in visitor.request(method, url, {}).body, url
         page = visitor.request(method, url, None if method in ("GET", "HEAD") else token)
         if (page.code in (401, 403, 405)) == is_admitted or page.code == 500:

@@ -80,6 +80,7 @@ class Restored(msgspec.Struct, frozen=True):
     later: the changes recovered from after the backup, or None if recovery was skipped.
     leftovers: directories of earlier, interrupted restores, which the operator should remove.
     users, addresses: how many cluster users and FOLLOWER NOTIFY addresses the backup contains.
+    push_tokens: the followers whose push token from the backup is valid.
     """
 
     file: str
@@ -96,6 +97,7 @@ class Restored(msgspec.Struct, frozen=True):
     later: RecoveredChanges | None
     users: int = 0
     addresses: int = 0
+    push_tokens: tuple[str, ...] = ()
 
 
 def restore(
@@ -125,6 +127,7 @@ def restore(
             _build(built, settings, configuration, machine, stage, advance)
             keys, followers = len(machine.kv.values), len(machine.ledger.followers.in_order)
             users, addresses = len(machine.users.lines), len(machine.ledger.notices.addresses)
+            push_tokens = tuple(sorted(machine.ledger.pushes.by_key.values()))
             del machine, loaded  # the check loads what was written, and memory may be short
             _check_built(built, stage, advance)
             _move(built, targets)
@@ -150,6 +153,7 @@ def restore(
         later=later,
         users=users,
         addresses=addresses,
+        push_tokens=push_tokens,
     )
 
 
@@ -362,6 +366,11 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
             f"{5 + bool(restored.users)}. The addresses of {counted(restored.addresses, 'follower')} are as "
             "in the backup: messages would go to a former owner. Repeat each later FOLLOWER NOTIFY before "
             f"you start notify. The addresses:\n   {listing}"
+        )
+    if restored.push_tokens and (restored.later is None or restored.later.warning):
+        lines.append(
+            "Warning: push tokens are as in the backup: revoked tokens work again, and newer tokens do not. "
+            "Repeat each later `fleet push`. These followers have a token: " + ", ".join(restored.push_tokens)
         )
     if restored.leftovers:
         lines += [

@@ -22,6 +22,7 @@ from super_node.database.later import (
     read_later,
 )
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
+from super_node.ledger.measurement import pushes
 from super_node.ledger.points.claims import Claim, OwnClaim, Payout, PayoutClaim
 from super_node.ledger.points.payouts import add_from_list
 from super_node.ledger.restore.later_books import complete_books
@@ -72,6 +73,7 @@ class RecoveredChanges(msgspec.Struct, frozen=True):
     secrets_lost: tuple[str, ...] = ()  # followers that are not probed until FOLLOWER CHECK is repeated
     accounts: tuple[str, ...] = ()  # owners whose account was taken from a payout's list
     undone: tuple[str, ...] = ()  # payouts of the backup that a listed payout has replaced
+    tokens_lost: tuple[str, ...] = ()  # followers that are unmeasured until they get a new push token
 
 
 def roll_forward(
@@ -94,6 +96,8 @@ def roll_forward(
         rules = max(rules, Rules.PERIODS)
     if later is not None and _has_books(later):
         rules = max(rules, Rules.BOOKS)
+    if later is not None and any(each.action == pushes.AUDITED for each in later.audit):
+        rules = max(rules, Rules.PUSHES)
     if later is not None:  # a payout that lacks its document is rebuilt from the audit trail
         rules = max(rules, rules_needed(audited_payouts(later)))
     context = Context(index, machine.applied_term, now_ms, rules, Actor("(restore)"))
@@ -135,6 +139,7 @@ def roll_forward(
         secrets_lost=_without_secrets(ledger),
         accounts=tuple(sorted(set(listed.accounts))),
         undone=tuple(listed.undone),
+        tokens_lost=tuple(sorted(name for name, job in ledger.pushes.jobs.items() if not job.key)),
     )
 
 
@@ -233,9 +238,9 @@ def to_warning(later: RecoveredChanges) -> str:
         f"{later.warning}. Payouts and claims since the backup that are not named here are unknown and would "
         "be paid again. If there were any, remove the new directories and restore again: with MongoDB and "
         "its data running, or with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
-        "changes of accounts, checks, weights, maintenance and the plan, and mark own claims that were paid "
-        "since as paid again. A list has the balances as of its payout: repeat only the adjustments and "
-        "returns that came after the last list, and reconcile no earlier reply of the bank"
+        "changes of accounts, checks, push tokens, weights, maintenance and the plan, and mark own claims "
+        "that were paid since as paid again. A list has the balances as of its payout: repeat only the "
+        "adjustments and returns that came after the last list, and reconcile no earlier reply of the bank"
     )
 
 
@@ -262,6 +267,11 @@ def describe_changes(later: RecoveredChanges | None) -> list[str]:
             "Warning: MongoDB does not store header values or passwords, and the backup does not have the "
             "current ones. These followers are not probed until you repeat their FOLLOWER CHECK: "
             + ", ".join(later.secrets_lost)
+        )
+    if later.tokens_lost:
+        lines.append(
+            "Warning: MongoDB does not store push tokens, and the backup has no current token for these "
+            "followers. They are unmeasured until you run `fleet push NAME`: " + ", ".join(later.tokens_lost)
         )
     for each in later.payouts:
         state = "" if each.complete else f": interrupted, `payout {each.payout}` resumes it"

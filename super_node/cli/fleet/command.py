@@ -18,6 +18,7 @@ SUBCOMMANDS = {
     "export": ("export", "write the fleet to a file"),
     "list": ("listing", "list the followers with their health, uptime and owner"),
     "test": ("trial", "probe a service from every node now, and print the results"),
+    "push": ("push", "print a cron line with which a service reports over HTTP, or revoke its token"),
     "window": ("windows", "announce, cancel or list maintenance windows for a group or the fleet"),
     "excuse": ("excuse", "turn the downtime in a past window into maintenance"),
 }

@@ -6,13 +6,14 @@ import argparse
 import os
 from collections.abc import Sequence
 
+from super_node.cli.fleet.push import print_trial
 from super_node.cli.options import add_json
 from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.operations.fleet.roster import RETRY_S
-from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, checked_follower, decide
+from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, decide, tested_follower
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.remote.trials import probe_everywhere
@@ -46,11 +47,13 @@ def run(options: argparse.Namespace) -> int:
             hint = "" if "://" in options.service else "; quote a name that has spaces; options require a URL"
             failed("fleet test", refused.error.removeprefix("ERR ") + hint)
             return 2
+    if "://" not in options.service:
+        with connect(settings, RETRY_S) as cluster:
+            follower, push = tested_follower(cluster, options.service)
+        if push:
+            return print_trial(follower, push, as_json=options.json)
     with progress_bar() as (stage, _advance):
         stage("probing", None)
-        if "://" not in options.service:
-            with connect(settings, RETRY_S) as cluster:
-                follower = checked_follower(cluster, options.service)
         seen = probe_everywhere(settings, [follower] if follower else words, fresh_state=bool(follower))
     if all(each.code == ERROR and "NOPERM" in each.saw for each in seen):
         return failed("fleet test", "this user lacks the permission: log in as an admin")

@@ -20,6 +20,7 @@ from super_node.ledger.enrollment.followers import (
     Follower,
 )
 from super_node.ledger.events import BanEvent
+from super_node.ledger.measurement import push_commands
 from super_node.ledger.measurement.intervals import PIECE
 from super_node.ledger.measurement.uptime import DOWN, HAS_LEFT, UNKNOWN, Measured
 from super_node.ledger.notification.notices import BY_PROBE, BY_RETIREMENT
@@ -127,7 +128,7 @@ def leave(ledger: Ledger, context: Context, words: Words) -> Reply:
     window. If its last health continued, LEAVE and JOIN just before a close would hide a failed probe."""
     follower = ledger.known(arguments.outside_id(words[2]))
     before = _standing(ledger, follower)
-    if ledger.is_probed(follower) and not ledger.absence(follower):
+    if ledger.is_measured_in_ban(follower) and not ledger.absence(follower):
         is_away = ledger.terms.away_between(follower.id, context.at_ms, context.at_ms + 1)
         ledger.count_time(follower, context, Measured(UNKNOWN) if is_away else Measured(DOWN, HAS_LEFT))
     if follower.state == BANNED and follower.seconds_left(context.at_ms):
@@ -167,6 +168,7 @@ def retire(ledger: Ledger, context: Context, words: Words) -> Reply:
         if follower.state == BANNED:
             end_ban(ledger, context, follower, BY_RETIREMENT)
         _depart(ledger, context, follower, retire=True)
+        push_commands.revoke(ledger, context, follower)
     return OK
 
 
@@ -227,7 +229,7 @@ def end_ban(ledger: Ledger, context: Context, follower: Follower, by: str = "tim
 
 def ends_by_itself(ledger: Ledger, context: Context, follower: Follower) -> bool:
     """Whether the ledger will end this follower's ban without a JOIN, at some time after the cooldown."""
-    return context.rules >= Rules.UPTIME and (follower.departed or ledger.is_probed(follower))
+    return context.rules >= Rules.UPTIME and (follower.departed or ledger.is_measured_in_ban(follower))
 
 
 def _record_ban(ledger: Ledger, context: Context, follower: Follower, ended_by: str | None) -> None:
@@ -311,11 +313,13 @@ def readmit(ledger: Ledger, context: Context) -> None:
 
 
 def banned_to_probe(ledger: Ledger, number: int, turn_every: int) -> list[Follower]:
-    """Return the banned members and services that the nodes probe in an interval, in join order."""
+    """Return the banned members and services that are measured in an interval, in join order."""
     followers = ledger.followers
     if not followers.counts[BANNED]:
         return []
-    probed = map(followers.by_id.__getitem__, (*followers.members, *ledger.terms.checked))
+    probed = map(
+        followers.by_id.__getitem__, {*followers.members, *ledger.terms.checked, *ledger.pushes.jobs}
+    )
     banned = [each for each in probed if each.state == BANNED and not each.departed]
     return sorted(
         (each for each in banned if (number + each.ordinal) % turn_every == 0), key=attrgetter("ordinal")

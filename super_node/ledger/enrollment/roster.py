@@ -24,6 +24,7 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment import admission, edits, owner_commands, services
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
+from super_node.ledger.measurement import push_commands
 from super_node.ledger.measurement.check_parser import parse_change
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Timesheet
@@ -94,6 +95,7 @@ def set_follower(ledger: Ledger, context: Context, words: Words) -> Reply:
         ledger.put_terms(follower, context, former_owners=_with_former(ledger, context, follower, before))
         if context.rules >= Rules.OWN_POINTS:
             _remove_private_details(ledger, context, follower)
+        push_commands.end_token(ledger, context, follower)
     # The owner comes first: the former owner may read the audit entries up to the transfer.
     ledger.set_terms(follower, context, owner=changes.pop("owner", before.owner))
     ledger.set_terms(follower, context, **changes)

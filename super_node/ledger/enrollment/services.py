@@ -11,7 +11,7 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment import admission
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.enrollment.terms import MAX_CHECKS, MOST_POINTS, Terms
-from super_node.ledger.measurement import unmeasured
+from super_node.ledger.measurement import pushes, unmeasured
 from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import MOST_WORDS_8, USE_8, parse_check, parse_check_8
 from super_node.ledger.measurement.check_types import Check
@@ -174,11 +174,26 @@ def decide(
         elif name not in outcomes:
             is_member = name in answered and name.startswith(arguments.MEMBER_PREFIX)
             outcomes[name] = HIT if is_member or turns[name] is not None else MISSED
+    pushed = _push_states(ledger, context, interval, outcomes)
+    outcomes |= {name: pushes.OUTCOMES[state] for name, state in pushed.items()}
     if context.rules >= Rules.OUTAGE_NOTICES:
         undecided = unmeasured.by_cause(findings, cut_off, tested) | {unmeasured.SECRETS: secrets_lost}
+        undecided[unmeasured.TOKENS] = [name for name, state in pushed.items() if state == pushes.NO_TOKEN]
+        probed += len(undecided[unmeasured.TOKENS])
         ledger.notices.services_probed(context, interval, undecided, probed, in_maintenance)
     banned = {name: outcomes.get(name, HIT if name in answered else EXCUSED) for name in interval.banned}
     return Decided(outcomes | dict.fromkeys(banned, EXCUSED), findings, cut_off, banned)
+
+
+def _push_states(
+    ledger: Ledger, context: Context, interval: OpenInterval, outcomes: dict[str, int]
+) -> dict[str, str]:
+    """Return the states of the jobs whose turns no check, report or maintenance decides."""
+    return {
+        name: ledger.pushes.state(name, context.at_ms, ledger.terms)
+        for name in (interval.turns if ledger.pushes.jobs else ())
+        if ledger.is_pushing(name) and interval.turns[name] is None and outcomes.get(name) != EXCUSED
+    }
 
 
 class Explainer:
@@ -186,6 +201,7 @@ class Explainer:
 
     def __init__(self, ledger: Ledger, interval: OpenInterval, closed: ClosedInterval) -> None:
         self._ledger, self._interval, self._excuse = ledger, interval, closed.excuse
+        self._closed_at = closed.closed_at
         self._decided = ledger.intervals.decided or Decided({}, Findings([], {}), [])
         self._places = {name: place for place, name in enumerate(self._decided.findings.names)}
 
@@ -194,13 +210,22 @@ class Explainer:
         place, terms = self._places.get(name), self._ledger.terms.in_force(name)
         if terms.excuse_in(self._interval) or (place is None and terms.check is not None):
             return {}
+        if self._ledger.is_pushing(name) and self._decided.outcomes[name] == EXCUSED:
+            return {}
         return None if place is None else self._decided.findings.at(place)
+
+    def _push_excuse(self, name: str) -> str | None:
+        terms = self._ledger.terms
+        away = terms.in_force(name).excuse_in(self._interval) or self._interval.windows.get("")
+        return away or pushes.EXCUSES.get(self._ledger.pushes.state(name, self._closed_at, terms))
 
     def explain(self, name: str, found: int, outcome: int, seen: dict[int, bytes]) -> bytes:
         """found: the outcome before any excuse. seen: from findings_of(). Returns the packed Why."""
         interval = self._interval
         excuse = self._excuse if outcome == EXCUSED else None
-        if found == EXCUSED:
+        if found == EXCUSED and self._ledger.is_pushing(name):
+            excuse = self._push_excuse(name)
+        elif found == EXCUSED:
             terms = self._ledger.terms.in_force(name)
             away, check = terms.excuse_in(interval), terms.check
             excuse = away or (SECRETS_LOST if check and check.secrets_lost else NO_MAJORITY)

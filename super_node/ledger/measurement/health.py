@@ -17,7 +17,7 @@ from super_node.ledger.enrollment.followers import (
 )
 from super_node.ledger.measurement.findings import FAILED, FINDING, NOT_DIALED, PASSED, Saw
 from super_node.ledger.measurement.intervals import PIECE, OpenInterval, Verdict
-from super_node.ledger.measurement.uptime import DOWN, NO_REPORT, UNKNOWN, UP, Measured, reason_of
+from super_node.ledger.measurement.uptime import DOWN, NO_PUSH, NO_REPORT, UNKNOWN, UP, Measured, reason_of
 from super_node.ledger.state import Ledger
 
 MAX_SWEPT = 10_000  # followers that one log entry looks at
@@ -35,6 +35,18 @@ def of_report(interval: OpenInterval, verdict: Verdict, found: int, outcome: int
     return (
         _SILENT if outcome == MISSED or (found == MISSED and verdict.mass and interval.answered) else _UNKNOWN
     )
+
+
+def of_push(ledger: Ledger, follower: Follower, found: int, outcome: int) -> Measured:
+    """Measure a turn that pushes decide. found: its outcome before any excuse.
+
+    An excused mass miss is unmeasured if no push at all has got through since this follower's was due."""
+    if found != MISSED:
+        return _REPORTED if found == HIT else _UNKNOWN
+    job = ledger.pushes.jobs[follower.id]
+    got_through = ledger.pushes.received_at >= (job.pushed_at or 0) + 1000 * job.every_s
+    is_down = outcome == MISSED or follower.state == BANNED or got_through
+    return Measured(DOWN, NO_PUSH) if is_down else _UNKNOWN
 
 
 def of_probes(ledger: Ledger, follower: Follower, found: int, findings: Mapping[int, bytes]) -> Measured:

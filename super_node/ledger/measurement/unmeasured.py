@@ -14,6 +14,7 @@ from super_node.ledger.measurement.findings import SILENT, Findings, Saw
 
 FORBIDDEN, UNDIALABLE, UNUSABLE, SECRETS = "forbidden", "undialable", "unusable", "secrets"
 DARK, OVERLOADED, SPLIT = "dark", "overloaded", "split"
+TOKENS = "tokens"
 LASTING_TURNS = 3  # with a cause until it is announced, and without it until it is over
 EXAMPLES = 5
 # A large fleet always has a few turns that are undecided by chance, so these causes need a share of it.

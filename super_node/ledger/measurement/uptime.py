@@ -26,11 +26,12 @@ UNKNOWN, UP, DOWN, MAINTENANCE = range(4)
 HEALTH_NAMES = ("unknown", "up", "down", "maintenance")
 
 # Why a follower is down: a finding's code and number (see reason_of), or one of these.
-NO_REPORT, HAS_LEFT, IS_BANNED = 1, 2, 3
+NO_REPORT, HAS_LEFT, IS_BANNED, NO_PUSH = 1, 2, 3, 4
 _REASONS = {
     NO_REPORT: ("no_report", "it did not report"),
     HAS_LEFT: ("left", "it left, or an admin removed it"),
     IS_BANNED: ("banned", "it cannot report while it is banned"),
+    NO_PUSH: ("no_push", "no push arrived in time"),
 }
 
 MAX_OUTAGES, MIN_OUTAGES = 100, 2  # kept for each follower

@@ -34,6 +34,7 @@ from super_node.ledger.notification.notices import (
     MOST_WATCHED,
     OF_FOLLOWER,
     PLACE_MARK,
+    PUSHING,
     Notice,
     request_lease,
 )
@@ -129,16 +130,17 @@ def _as_now(ledger: Ledger, notice: Notice, rules: int) -> list[Reply]:
         return [notice.to, "", 0, ""]
     address, _ = _address_of(ledger, follower.id)
     checked, trail = follower.id in ledger.terms.checked, ledger.trails.get(follower.id)
+    source = PUSHING if follower.id in ledger.pushes.jobs and not checked else int(checked)
     if notice.kind in (DOWN, FLAPPING):
         since = notice.number if notice.kind == DOWN else 0
         return [
             address,
             follower.state,
-            int(checked),
+            source,
             Outage(since, notice.at, notice.of).shown(trail)["reason"],
         ]
     miss = trail.miss() if trail is not None and (checked or follower.kind == MEMBER) else None
-    return [address, follower.state, int(checked), miss.sentence(rules=rules) if miss else ""]
+    return [address, follower.state, source, miss.sentence(rules=rules) if miss else ""]
 
 
 @_command(

@@ -65,6 +65,7 @@ PLACE_MARK, DOWN_AFTER_MARK = "place", "down after"  # see notify/marks.py
 LINKS_MARK = "mails links"  # likewise
 IN_OUTAGE = "outage"
 REPEATED_BAN = 2  # in `of`
+PUSHING = 2  # in NOTICE LIST, where a follower with a health check has 1
 
 WARNING, BAN, BAN_OVER, PARDON = "warning", "ban", "ban over", "pardon"
 PAYOUT, PAID, UNDONE = "payout", "paid", "undone"

@@ -25,7 +25,7 @@ from super_node.ledger.enrollment.followers import (
     OUTSIDE,
     Follower,
 )
-from super_node.ledger.measurement import health
+from super_node.ledger.measurement import health, push_commands
 from super_node.ledger.measurement.findings import Findings
 from super_node.ledger.measurement.intervals import PIECE, ClosedInterval, OpenInterval, Verdict
 from super_node.ledger.measurement.uptime import DOWN
@@ -96,6 +96,7 @@ def begin_term(ledger: Ledger, context: Context, words: Words) -> Reply:
     members = admission.decode_members(words[3])
     if ledger.intervals.open is not None:
         ledger.intervals.open.excuse = LEADER_CHANGED
+    ledger.pushes.interrupt(context.at_ms)
     ledger.policy = policy
     admission.set_members(ledger, context, members)
     return OK
@@ -172,6 +173,7 @@ def report(ledger: Ledger, context: Context, words: Words) -> Reply:
             interval.turns[follower_id] = data
             interval.answered += 1
             ledger.intervals.silent_and_gone -= interval.is_gone(follower)
+            push_commands.reported(ledger, context, follower)
             if follower.spam:
                 follower.spam = 0
                 ledger.changed(follower, context)
@@ -215,6 +217,8 @@ def close_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     if interval is None or interval.number != number or intervals.verdict is not None:
         raise RefusedError(f"ERR interval {number} is not open")
     ledger.note_gap(context)
+    if excused:
+        ledger.pushes.interrupt(context.at_ms)
     intervals.deal(ledger.followers, intervals.undealt)  # none, if a leader has waited for its pieces
     if context.rules >= Rules.HEALTH_CHECKS:
         intervals.decided = services.decide(ledger, context, interval, findings, answered)
@@ -368,7 +372,9 @@ def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Ve
             findings = explainer.findings_of(name)
             why = None if findings is None else explainer.explain(name, found, outcome, findings)
         measured = None
-        if counts_time and findings is None:
+        if name in decided and ledger.is_pushing(name):
+            measured = health.of_push(ledger, follower, found, outcome)
+        elif counts_time and findings is None:
             measured = health.of_report(interval, verdict, found, outcome)
         elif counts_time and findings is not None:
             measured = health.of_probes(ledger, follower, found, findings)

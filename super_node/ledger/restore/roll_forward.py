@@ -28,6 +28,7 @@ from super_node.ledger.enrollment.followers import (
 )
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Terms, Window
+from super_node.ledger.measurement import pushes
 from super_node.ledger.measurement.correction_commands import new_correction
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
@@ -105,6 +106,7 @@ def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     _take_terms(ledger, later, context)
     _take_records(ledger, later)
     _take_timesheets(ledger, later, context)
+    _take_pushes(ledger, later)
     _take_corrections(ledger, later)
     _take_periods(ledger, later, context)
     claims = sorted(later.claims, key=lambda each: each.applied_index)
@@ -213,6 +215,18 @@ def _take_records(ledger: Ledger, later: Later) -> None:
             ledger.corrections[new["id"]] = new_correction(
                 ledger, span, b"%d %d" % span, new["reason"], name, group
             )
+
+
+def _take_pushes(ledger: Ledger, later: Later) -> None:
+    """The database may have a transfer or a retirement, but not yet its entries in the audit trail."""
+    for entry in later.audit:
+        if entry.action == pushes.AUDITED and entry.follower and entry.follower in ledger.followers.by_id:
+            ledger.pushes.recover(entry.follower, entry.new)
+    for name, job in list(ledger.pushes.jobs.items()):
+        if ledger.timesheet_of(ledger.known(name)).retired:
+            ledger.pushes.put(name, None)
+        elif any(each.until > (job.issued_at or 0) for each in ledger.terms.of(name).former_owners):
+            ledger.pushes.put(name, pushes.Job(job.every_s, job.grace_s))
 
 
 def _take_corrections(ledger: Ledger, later: Later) -> None:

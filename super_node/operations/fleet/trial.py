@@ -14,6 +14,7 @@ import msgspec
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.measurement.findings import FAILED, PASSED, Findings, Saw, pack
 from super_node.operations.fleet.roster import NotFoundError, read_roster
+from super_node.operations.pushes import Status, read_service
 from super_node.runtime.asking import Asker, ClusterError, fields
 
 UNREACHABLE, ERROR = "unreachable", "error"  # codes for a node that has not probed
@@ -32,15 +33,16 @@ class Seen(msgspec.Struct):
     passed: bool | None = None
 
 
-def checked_follower(cluster: Asker, name: str) -> str:
-    """Return the id of the follower with this name or id, which must have a check. Raises ClusterError."""
+def tested_follower(cluster: Asker, name: str) -> tuple[str, Status | None]:
+    """Return a follower's id, and the status of its pushes unless it has a check. Raises ClusterError."""
     try:
         follower = read_roster(cluster).follower(name)
     except NotFoundError as error:
         raise NotFoundError(f"{error}{' (a URL begins with https:// or tcp://)' * ('.' in name)}") from None
-    if follower.check is None:
+    push = None if follower.check else read_service(cluster, follower.id).push
+    if follower.check is None and push is None:
         raise ClusterError(f"{follower.name!r} has no health check: specify a URL instead")
-    return follower.id
+    return follower.id, push
 
 
 def probe_from_all(cluster: Asker, follower_id: str, check: Sequence[str] = ()) -> list[Seen]:

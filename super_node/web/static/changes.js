@@ -2,14 +2,14 @@
 
 import { ask } from "./asking.js";
 import { element, show } from "./elements.js";
-import { time } from "./words.js";
+import { length, time } from "./words.js";
 
 const SHOWN = 20;
 const EVERY_MS = 60_000;
 const ACTIONS = {
   add: "Added", enroll: "Enrolled again", remove: "Removed", retire: "Retired", pardon: "Pardoned", name: "Name",
   group: "Group", owner: "Owner", weight: "Weight", check: "Health check", maintenance: "Maintenance", excuse: "Downtime excused",
-  correction: "Correction", adjustment: "Points adjusted", claim: "Claim", notify: "Notifications",
+  correction: "Correction", adjustment: "Points adjusted", claim: "Claim", notify: "Notifications", push: "Push reports",
 };
 
 /** Shows the newest changes, and keeps them current. The section stays hidden from a user who may not read them. */
@@ -55,6 +55,7 @@ function line({ at, user, action, old, new: now }) {
 function words(value) {
   if (value === null || typeof value !== "object") return String(value ?? "");
   if (Array.isArray(value)) return value.map(words).join(" ");
+  if (value.every_s) return words({ period: length(value.every_s), grace_time: length(value.grace_s), token: value.token ?? null });
   const given = Object.entries(value).filter(([name, each]) => each !== null && each !== "" && name !== "secrets_index");
   return given.map(([name, each]) => `${name.replaceAll("_", " ")} ${name === "from" || name === "until" ? time(each) : words(each)}`).join(", ");
 }

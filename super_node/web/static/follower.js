@@ -6,7 +6,7 @@ import { element, show } from "./elements.js";
 import { me, ownerPage } from "./frame.js";
 import { drawHeader, drawStale } from "./header.js";
 import { awayNow, drawFindings, drawMaintenance, drawTests } from "./terms.js";
-import { change, count, duration, number, percent, time } from "./words.js";
+import { change, count, duration, length, number, percent, time } from "./words.js";
 import { title } from "./site.js";
 
 const id = decodeURIComponent(location.pathname.split("/").pop());
@@ -50,9 +50,19 @@ function draw(follower) {
   show("next", nextTurn(follower));
   drawTurns();
   drawTests(follower);
+  drawPush(follower);
   drawMaintenance(follower);
   show("rules", rules(follower).filter(Boolean).map((rule) => element("li", {}, rule)));
   explain();
+}
+
+function drawPush({ push, check }) {
+  show("push", push && [
+    `A push is expected every ${length(push.every_s)}, with a grace time of ${length(push.grace_s)}. `,
+    push.state === "no_token" ? "The service needs a new token from the operator."
+      : push.pushed_at ? `Last push: ${time(push.pushed_at)}.` : "No push has arrived yet.",
+    check && " Pushes do not count while the service has a health check.",
+  ]);
 }
 
 function drawProfile({ owner, owner_name: name = owner, group }, reader) {
@@ -203,7 +213,7 @@ function standing(follower) {
     return ["unknown", sentence, `This follower gets no turns until ${comeback(follower)}.${counted}`];
   }
   if (isProbedInBan(follower)) {
-    const outlook = `The nodes still probe it. It neither earns nor loses points until ${comeback(follower)}.`;
+    const outlook = `${isPushing(follower) ? "Its pushes still count for its uptime" : "The nodes still probe it"}. It neither earns nor loses points until ${comeback(follower)}.`;
     return ["critical", `Banned, because ${cause(ban_reason)}`, outlook];
   }
   if (state === "banned") {
@@ -223,9 +233,13 @@ function standing(follower) {
   return [misses >= left ? "warning" : "ok", `Active, but missed its last ${turns}`, next];
 }
 
-/** Whether the nodes' tests decide its turns, not its reports. */
-function isTested({ kind, check }) {
-  return kind === "member" || Boolean(check);
+/** Whether the nodes' tests or its pushes decide its turns, not a follower program's reports. */
+function isTested({ kind, check, push }) {
+  return kind === "member" || Boolean(check || push);
+}
+
+function isPushing({ check, push }) {
+  return Boolean(push) && !check;
 }
 
 /** Whether an admin has retired it. A removed member has `retired` too. */
@@ -241,9 +255,9 @@ function isProbedInBan(follower) {
 function comeback(follower) {
   if (isRetired(follower) || follower.removed) return "an admin enrolls it again";
   if (isProbedInBan(follower)) {
-    return `a probe passes${follower.banned_until > Date.now() ? ` after ${time(follower.banned_until)}` : ""}`;
+    return `${isPushing(follower) ? "its pushes arrive" : "a probe passes"}${follower.banned_until > Date.now() ? ` after ${time(follower.banned_until)}` : ""}`;
   }
-  if (!isTested(follower)) return "it joins again";
+  if (!isTested(follower) || isPushing(follower)) return "it joins again";
   if (follower.state === "banned" && !follower.departed) return "its ban expires";
   return follower.check ? "it joins again, or an admin sets its health check again" : "it is a member of the cluster again";
 }
@@ -282,11 +296,12 @@ function silences(history) {
   return found;
 }
 
-function reason(period, { kind, check }) {
+function reason(period, { kind, check, push }) {
   const [newest, oldest] = [period[0], period.at(-1)];
   const from = newest === oldest ? "" : `${began(oldest)} to `;
   const lost = period.reduce((sum, turn) => sum + turn.delta, 0);
   const silence = kind === "member" ? "the node did not respond to pings"
+    : push && !check ? "no push arrived in time"
     : `no ${check ? "valid response" : "report"} arrived before the interval ended`;
   const why = newest.outcome === "missed"
     ? `missed${newest.why ? ` (${newest.why})` : `: ${silence}`}. ${change(lost)} points.`
@@ -300,7 +315,7 @@ function rules(follower) {
   const { policy, kind, check, weight = 1 } = follower;
   const { interval_ms, turn_every, reward, penalty, ban_threshold, ban_cooldown_s, max_spam } = policy;
   const [earned, lost] = [reward, penalty].map((points) => Math.min(points * Number(weight), MOST_POINTS));
-  const banEnds = countsTime(follower)
+  const banEnds = isPushing(follower) ? ". The ban ends when pushes arrive after that time." : countsTime(follower)
     ? ". The probes continue, their turns are excused, and the ban ends when a probe passes after that time."
     : ", which expires automatically.";
   const byMajority = "weight" in follower; // under older rules the leader alone judges a member
@@ -308,6 +323,7 @@ function rules(follower) {
     `Each follower is scored in one turn every ${duration(interval_ms * turn_every / 1000)}.`,
     check && "Each voting node runs the health check once per turn, and the majority of the results decides. " +
       "If there are too few results, or no majority, the turn is excused. The service needs no follower program.",
+    isPushing(follower) && "A turn is answered if the last push is no older than the period plus the grace time.",
     kind === "member" && (byMajority
       ? "The other nodes ping this node in each turn, and the majority decides. If any node reaches it, its own vote counts too."
       : "The leader pings this node in each turn."),

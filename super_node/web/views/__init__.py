@@ -14,6 +14,7 @@ MODULES = (
     "own_service",
     "sheet",
     "services",
+    "push",
     "requests",
     "payouts",
     "exports",

@@ -1,0 +1,79 @@
+"""Receives push reports, and lets an operator create and revoke their tokens."""
+
+from __future__ import annotations
+
+from flask import request, url_for
+from werkzeug import Response
+from wtforms import HiddenField, StringField
+
+from super_node.commands import RefusedError
+from super_node.ledger import arguments
+from super_node.ledger.measurement.push_commands import UNKNOWN_TOKEN
+from super_node.ledger.measurement.pushes import EVERY_S, LONGEST_S
+from super_node.operations import pushes
+from super_node.runtime.asking import OldRulesError
+from super_node.security.users import hash_of
+from super_node.web import sessions
+from super_node.web.forms import Form, done, refusals, refuse, show
+from super_node.web.pages import TEXT, Page, refusal
+from super_node.web.routes import PUBLIC, Needs, Routes
+from super_node.web.visit import visit
+
+_NEEDS = Needs("FOLLOWER PUSH", "FOLLOWER INFO")
+
+pages = Routes("push")
+
+
+@pages.form("/push/<token>", PUBLIC, csrf=False)
+def receive(token: str) -> Page:
+    try:
+        visit.site.pushes.receive(hash_of(token), sessions.ask)
+    except OldRulesError:
+        return refusal(UNKNOWN_TOKEN)
+    return Page(200, TEXT, b"OK\n")
+
+
+class ScheduleForm(Form):
+    """issued_at: of the token that the page described. Reloading must not replace a token that is in use."""
+
+    issued_at = HiddenField()
+    every = StringField("Period", description="How often the job runs, such as 1m, 5m or 1h.")
+    grace = StringField(
+        "Grace time",
+        description="Optional: how late a push may be. At first a tenth of the period, and at least 1m.",
+    )
+
+    def seconds(self, field: StringField) -> int | None:
+        """Return a field's duration; None if it is empty or refused."""
+        typed = (field.data or "").strip()
+        try:
+            return arguments.duration(typed.encode(), field.name, 1, LONGEST_S) if typed else None
+        except RefusedError:
+            refuse(self, field, "Enter a duration from 1s to 24h, such as 5m.")
+            return None
+
+
+@pages.form("/services/<follower>/push", _NEEDS)
+def edit(follower: str) -> Response:
+    service, issued = pushes.read_service(visit.cluster, follower), None
+    form = ScheduleForm(every=pushes.as_typed(service.push.every_s if service.push else EVERY_S))
+    issued_at = str(service.push and service.push.issued_at)
+    if form.validate_on_submit():
+        schedule = form.seconds(form.every), form.seconds(form.grace)
+        if form.issued_at.data != issued_at:
+            refuse(form, None, "The token has changed since you opened this form, so nothing was done.")
+        if not form.errors:
+            with refusals(form):
+                if request.form.get("action") == "schedule":
+                    pushes.reschedule(visit.cluster, follower, *schedule)
+                    return done("The schedule is saved.", url_for("push.edit", follower=follower))
+                issued = pushes.issue(visit.cluster, visit.settings, follower, *schedule)
+    form.issued_at.data = issued_at
+    warning = service.has_check and pushes.CHECK_DECIDES
+    return show("push.html", form=form, follower=follower, service=service, issued=issued, warning=warning)
+
+
+@pages.post("/services/<follower>/push/revoke", _NEEDS)
+def revoke(follower: str) -> Response:
+    pushes.revoke(visit.cluster, follower)
+    return done("The token is revoked.", url_for("push.edit", follower=follower))

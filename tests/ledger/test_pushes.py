@@ -1,0 +1,200 @@
+"""Jobs that push on their own schedule, against intervals of a minute."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterable
+from typing import Any
+
+import pytest
+
+from super_node.commands import Error
+from super_node.ledger.measurement import pushes
+from super_node.ledger.restore.roll_forward import Later, apply_history
+from super_node.machine.machine import Machine
+from super_node.notify.messages import Event, of_events
+from super_node.notify.network import Network
+from super_node.security.users import hash_of
+from tests.ledger.findings_support import allow_maintenance, check, judge
+from tests.ledger.ledger_driver import Driver
+from tests.support.policy import START_MS
+
+
+class Fleet(Driver):
+    """Each follower's first token is its name. Times are seconds from the start."""
+
+    def __init__(self, every_s: int = 60, names: Iterable[str] = "a", **policy: Any) -> None:
+        super().__init__()
+        self.take_office(interval_ms=60_000, **policy)
+        self.ok("OWNER SET ann")
+        self.ok("OWNER SET bob")
+        for name in names:
+            self.ok("FOLLOWER SET", name, "ENROLL", "OWNER", "ann")
+            self.ok("FOLLOWER PUSH", name, "TOKEN", hash_of(name), "EVERY", every_s)
+
+    def run(
+        self, minutes: int, at: Iterable[float] = (), tokens: Iterable[str] = "a", excused: int = 0
+    ) -> None:
+        moments = sorted(START_MS + int(1000 * each) for each in at)
+        for _ in range(minutes):
+            self.interval, end = self.interval + 1, self.at_ms + 60_000
+            self.ok("~OPEN", self.interval, end, 1, self.policy)
+            for moment in [each for each in moments if self.at_ms <= each < end]:
+                self.at_ms = moment
+                assert all(map(self.accepts, tokens))
+            self.at_ms = end
+            self.ok("~CLOSE", self.interval, 1, excused)
+
+    def accepts(self, token: str) -> bool:
+        return self.do("~PUSH", hash_of(token)) == "OK"
+
+    def of(self, fields: str, name: str = "a") -> tuple[Any, ...]:
+        return tuple(map(self.info(name).__getitem__, fields.split()))
+
+
+@pytest.mark.parametrize("turn_every", [1, 7])
+@pytest.mark.parametrize("every_s", [60, 300, 3600])
+def test_jitter_around_the_close_costs_nothing(every_s: int, turn_every: int) -> None:
+    fleet, rng = Fleet(every_s, turn_every=turn_every), random.Random(1)
+    fleet.run(200, [max(0, due + rng.uniform(-30, 30)) for due in range(0, 12_000, every_s)])
+    assert fleet.of("uptime_percent unmeasured_s penalties") == ("100.00", 0, 0)
+    assert fleet.of("earned") == (10 * len(range(0, 200, turn_every)),)
+
+
+@pytest.mark.parametrize(("every_s", "turn_every"), [(60, 1), (300, 1), (60, 3)])
+def test_uptime_follows_the_pushes_through_a_ban(every_s: int, turn_every: int) -> None:
+    fleet = Fleet(every_s, turn_every=turn_every, ban_cooldown_s=3600)
+    moments = [each for each in range(30, 7200, every_s) if not 600 <= each < 2400]
+    fleet.run(50, moments)
+    assert fleet.of("state health") == ("banned", "up")
+    fleet.run(70, moments)
+    assert fleet.of("state health unmeasured_s penalties") == ("active", "up", 0, 15)
+    assert fleet.info("a")["down_s"] == pytest.approx(1800 - 60, abs=60 * turn_every)
+    assert [each["code"] for each in fleet.info("a")["outages"]] == ["no_push"]
+
+
+def test_the_owner_is_advised_to_check_the_job() -> None:
+    fleet = Fleet()
+    fleet.run(6, [0])
+    events = [Event(*each) for each in fleet.read("NOTICE LIST 0")[1]]
+    assert {"down", "ban"} <= {each.kind for each in events}
+    for event in events:
+        body = of_events("c", "", [event], Network()).body
+        assert "cron" in body and "JOIN" not in body
+
+
+def test_the_first_push_is_awaited_for_a_day() -> None:
+    fleet = Fleet()
+    fleet.run(1440)
+    assert fleet.of("unmeasured_s balance") == (86_400, 0) and "first push" in fleet.info("a")["why"]
+    assert fleet.ledger.events.undecided == 0
+    fleet.run(1)
+    fleet.ok("FOLLOWER PUSH a TOKEN", hash_of("b"))  # a new token hides no outage
+    fleet.run(1)
+    assert fleet.of("down_s") == (120,)
+
+
+def test_a_service_that_was_banned_before_it_had_a_token_returns() -> None:
+    fleet = Fleet(names="")
+    fleet.ok("FOLLOWER SET a ENROLL")
+    fleet.run(20)
+    fleet.ok("FOLLOWER PUSH a TOKEN", hash_of("a"))
+    fleet.run(2, [1210])
+    assert fleet.of("state down_s up_s earned") == ("active", 1200, 120, 10)
+
+
+@pytest.mark.parametrize("fault", ["leader", "quorum", "stop", "maintenance"])
+@pytest.mark.parametrize("returns", [True, False])
+def test_a_lost_push_is_excused_until_the_next_is_overdue(fault: str, returns: bool) -> None:
+    fleet = Fleet(3600)
+    allow_maintenance(fleet)
+    fleet.run(60, [30])
+    if fault == "leader":
+        fleet.take_office(interval_ms=60_000, leader=2)
+    elif fault == "maintenance":
+        fleet.ok("FOLLOWER AWAY a now 60 reboot")
+    fleet.at_ms += 60_000 * (fault == "stop")
+    fleet.run(1, excused=int(fault == "quorum"))
+    fleet.run(62, [7230] * returns)
+    assert fleet.of("down_s penalties") == (0, 0)
+    fleet.ok("FOLLOWER AWAY a now 60 again")  # a second window excuses only itself
+    fleet.run(10)
+    assert fleet.of("health") == ("up" if returns else "down",)
+
+
+@pytest.mark.parametrize(("others", "health"), [("", "unknown"), ("bcd", "down")])
+def test_mass_silence_is_downtime_only_if_other_pushes_arrive(others: str, health: str) -> None:
+    fleet = Fleet(names="abcdefghij")
+    fleet.run(1, [0], "abcdefghij")
+    fleet.run(3, [70, 130, 190], others)
+    assert fleet.of("health penalties") == (health, 0)
+
+
+def test_a_health_check_decides_until_it_is_removed() -> None:
+    fleet = Fleet()
+    check(fleet, "a")
+    assert fleet.accepts("a")
+    judge(fleet, a="555")
+    assert fleet.of("health") == ("down",)
+    fleet.ok("FOLLOWER CHECK a OFF")
+    fleet.run(1)
+    assert fleet.of("health") == ("up",)
+
+
+@pytest.mark.parametrize("restored", [False, True])
+@pytest.mark.parametrize(
+    ("change", "down_s"),
+    [
+        ("FOLLOWER PUSH a OFF", 300),
+        (f"FOLLOWER PUSH a TOKEN {hash_of('b')}", 0),
+        ("FOLLOWER SET a OWNER bob", 0),
+        ("FOLLOWER RETIRE a", None),
+    ],
+)
+def test_an_ended_token_stays_ended(change: str, down_s: int | None, restored: bool) -> None:
+    fleet = Fleet(names="ac")
+    fleet.run(1, [0])
+    backup, since = Machine.load("test", fleet.machine().dump()).ledger, fleet.index
+    fleet.ok(change)
+    fleet.ok("FOLLOWER PUSH c EVERY 1h")
+    assert not [each for each in "abc" if hash_of(each) in repr(fleet.ledger.pull(1000))]
+    if restored:
+        audit = fleet.ledger.audit_trail.entries[backup.audit_trail.newest :]
+        later = Later(since, since, fleet.index, 1, [], {}, {}, {}, [], [], [], [], audit=audit)
+        apply_history(backup, later, fleet.context)
+        fleet.ledger = backup
+    assert not fleet.accepts("a") and fleet.accepts("c") and fleet.info("c")["push"]["grace_s"] == 360
+    fleet.run(5)
+    assert down_s is None or fleet.of("down_s") == (down_s,)
+
+
+def test_after_a_transfer_the_operator_is_notified_until_the_new_owner_reports() -> None:
+    fleet = Fleet()
+    fleet.ok("FOLLOWER SET a OWNER bob")
+    fleet.run(3)
+    assert [each[2:4] for each in fleet.read("NOTICE LIST 0")[1]] == [["unmeasured", "tokens"]]
+    fleet.round("a")
+    fleet.round()
+    assert fleet.of("push health") == (None, "down")
+
+
+def test_a_push_does_not_reverse_a_removal() -> None:
+    fleet = Fleet()
+    fleet.by("olga", "admin", "FOLLOWER LEAVE a")
+    assert not fleet.accepts("a")
+    fleet.ok("FOLLOWER PARDON a mistake")
+    assert fleet.accepts("a")
+
+
+def test_retries_and_invalid_commands_change_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pushes, "MAX_TOKENS", 2)
+    fleet, new = Fleet(names="ab"), f"TOKEN {hash_of('new')}"
+    fleet.join("c")
+    fleet.at_ms += 1000
+    assert fleet.read("FOLLOWER PUSH a TOKEN", hash_of("a")) == fleet.read("FOLLOWER PUSH c OFF") == "OK"
+    for wrong in (
+        *("a TOKEN s3cret", "a EVERY 0", "a GRACE 2d", "a OFF EVERY 1m", "a EVERY", "c EVERY 1m"),
+        *(f"a TOKEN {hash_of('b')}", f"c {new}", f"node-1 {new}", f"nobody {new}"),
+    ):
+        reply = fleet.read(f"FOLLOWER PUSH {wrong}")
+        assert isinstance(reply, Error) and "s3cret" not in reply, wrong

@@ -241,7 +241,7 @@ outputs:
       changes[].id: (string) The follower's or owner's id
       changes[].name: (string) Its name after the change
       changes[].row: (integer or null) Its row in the file
-      changes[].fields: (object) The `old` and `new` for each field that changes. Secrets are replaced by `(not shown)`
+      changes[].fields: (object) The `old` and `new` for each field that changes. Secrets are replaced by `(not shown)`. Several checks add fields such as `checks` (their number), `check 2 url` and `former check 3`
       unchanged: (integer) The number of followers in the file that do not change
       missing: (array) The `id` and `name` of each enrolled follower that the file lacks
       variables: (array) The names of the environment variables that the file uses
@@ -255,7 +255,8 @@ outputs:
       owner: (string or null) The owner's name
       owner_id: (string or null) The owner's id
       group: (string or null) Its group
-      url: (string or null) The check's URL without credentials; null for a self-reporting follower
+      url: (string or null) The first check's URL without credentials; null for a self-reporting follower
+      urls: (array) The URLs of all its checks
       weight: (integer) The factor for its rewards and penalties
       state: (`active`, `banned` or `left`) Its state
       retired: (boolean) Whether it is retired
@@ -1356,6 +1357,7 @@ commands:
         (string) JSON with `cursor` and `followers`, without the cluster's own nodes. Each follower has `id`, `name`,
         `group`, `owner`, `weight`, `state`, `retired`, `removed`, `health`, `health_since`, `uptime_percent` and `check`
         as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets.
+        With several checks, `check_secrets` has a hash for each.
         `max_weight` is the highest weight that the cluster accepts; it is missing until all nodes are upgraded to 0.10.0.
         A follower with [values from a browser form](../guides/fleet.md#changes-made-in-the-browser) has `edits`, each with
         `field`, `user`, `at` and the `former` names or owners

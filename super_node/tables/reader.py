@@ -34,6 +34,7 @@ from super_node.tables.xlsx import SAVE_AS_XLSX, Sheet, Workbook
 
 __all__ = [
     "LIMITS",
+    "UNREADABLE",
     "WHOLE_LEDGER",
     "Limits",
     "NoHeaderError",
@@ -51,6 +52,7 @@ __all__ = [
 LIMITS = Limits()
 # For a table with a row for each follower, of which a cluster can have a million.
 WHOLE_LEDGER = Limits(rows=2_000_000, cells=10_000_000, file_bytes=256 * MB, unpacked_bytes=512 * MB)
+UNREADABLE = "\0"  # see `tolerated` of parse_table
 _NO_VALUES: Mapping[str, str] = MappingProxyType({})
 _HEADER_WITHIN = 200  # filled rows
 _MAX_LINES = 3_000_000  # with the empty ones, of which a spreadsheet may write a million
@@ -132,6 +134,7 @@ def parse_table(
     lenient: bool = False,
     limits: Limits = LIMITS,
     split: Collection[str] = (),
+    tolerated: Collection[str] = (),
     sheet: str | None = None,
     encoding: str | None = None,
 ) -> Table:
@@ -140,12 +143,13 @@ def parse_table(
     comments: skip a row if its first filled required cell, or else its first cell, begins with #.
     lenient: a repeated column, and text beyond the last column, count as unknown columns and not as errors.
     split: the columns of which a file may have several synonyms, if each row fills only one of them.
+    tolerated: columns that cause no error. If repeated they are unknown, and a cell like #N/A is UNREADABLE.
     sheet: the sheet of an xlsx file to read. encoding: that of a text file which is not Unicode.
     """
     for magic, problem in _OTHER_FORMATS.items():
         if content.startswith(magic):
             raise TableError(problem)
-    reader = _Reader(columns, required, comments, lenient, limits, split)
+    reader = _Reader(columns, required, comments, lenient, limits, split, tolerated)
     if content.startswith(b"PK\x03\x04"):
         return reader.from_xlsx(content, sheet)
     return reader.from_text(content, encoding)
@@ -192,8 +196,9 @@ class _Reader:
         lenient: bool,
         limits: Limits,
         split: Collection[str],
+        tolerated: Collection[str],
     ) -> None:
-        self._split = split
+        self._split, self._tolerated = split, tolerated
         self._columns, self._comments, self._lenient, self._limits = columns, comments, lenient, limits
         self._most_characters = limits.file_bytes
         self._required = [name for name in columns if name in required]
@@ -282,6 +287,7 @@ class _Reader:
                     places.setdefault(self._names[key], []).append(at)
             for name, found in places.items():  # beside a column's own name, a synonym means something else
                 places[name] = [at for at in found if keys[at] == _key(name)] or found
+            places = {name: at for name, at in places.items() if not (at[1:] and name in self._tolerated)}
             best = max(best, _Header(line, cells, places), key=self._rank)
         return best
 
@@ -323,7 +329,7 @@ class _Reader:
                 if width is not None and max(cells) >= width:
                     self._check_surplus(line, cells, width, separator)
                 chosen = {name: _filled_place(line, cells, header, found) for name, found in split.items()}
-                rows.append(_row(line, cells, places | chosen if chosen else places))
+                rows.append(_row(line, cells, places | chosen if chosen else places, self._tolerated))
             except TableError as problem:
                 problems += problem.problems
                 if len(problems) >= _MAX_PROBLEMS:
@@ -395,7 +401,7 @@ def _filled_place(line: int, cells: dict[int, Cell], header: _Header, places: li
     return next(iter(filled.values()), places[0])
 
 
-def _row(line: int, cells: dict[int, Cell], places: dict[str, int]) -> Row:
+def _row(line: int, cells: dict[int, Cell], places: dict[str, int], tolerated: Collection[str]) -> Row:
     texts: dict[str, str] = {}
     values: dict[str, str] = {}
     protected: tuple[str, ...] = ()
@@ -410,6 +416,8 @@ def _row(line: int, cells: dict[int, Cell], places: dict[str, int]) -> Row:
         elif isinstance(cell, Value):
             texts[name], values[name] = cell
             zeros += (name,) * (cell is COMPUTED_ZERO)
+        elif name in tolerated:
+            texts[name] = UNREADABLE
         else:
             problems.append(f"line {line}: the column {name} {cell.why}")
     if problems:

@@ -169,7 +169,7 @@ def test_a_service_is_tested_added_retired_and_enrolled_again(olga: Operator) ->
 
 def test_secrets_are_hidden_kept_and_not_sent_elsewhere(olga: Operator) -> None:
     page, before = olga.get(ROOF), olga.service("roof").secrets
-    assert b"s3cret" not in page.body and page.form("Save").values.keys() >= OPTION_COLUMNS.keys()
+    assert b"s3cret" not in page.body and all(f'name="{it}"'.encode() in page.body for it in OPTION_COLUMNS)
     probed(olga, page, "Passed", text="live")
     for button in ("Test", "Save"):
         assert olga.send(page, button, url=f"http://127.0.0.1:{olga.net.ports[1]}/").invalid == ["url"]
@@ -187,6 +187,30 @@ def test_a_stale_form_changes_only_what_it_touched(olga: Operator) -> None:
     olga.send(page, "Save")
     roof = olga.service("roof")
     assert (roof.weight, roof.group, roof.check["within_ms"], roof.check["redirects"]) == (7, "west", 900, 1)
+
+
+def test_further_checks_are_added_tested_protected_and_removed(olga: Operator) -> None:
+    second = f"{olga.url}?2"
+    assert olga.send(ROOF, "Save", text_2="x").invalid == ["url_2"]
+    assert olga.send(ROOF, "Save", url_2=second, age_2="3").invalid == ["age_2"]
+    assert olga.send(ROOF, "Save", url_2=second, insecure_2="yes").invalid == ["insecure_2"]
+    page = probed(olga, ROOF, "Failed", url_2=second, header_2="X-Key: other", status_2="201")
+    stale = olga.send(page, "Save", status_2="")
+    roof = olga.service("roof")
+    assert roof.urls == [olga.url, second]
+    probed(olga, stale, "Passed", text_2="live")
+    preview = olga.preview(SHEET).text
+    assert "By olga" in preview and "nothing to apply" in preview
+    olga.send(ROOF, "Save", remove_1="y")
+    page = olga.send(stale, "Save", text="meant for the removed check", remove_1="y")
+    assert page.code == 422 and "Nothing has changed" in olga.send(page, "Save").text
+    assert (olga.service("roof").urls, olga.service("roof").secrets) == ([second], roof.check_secrets[1])
+
+
+def test_a_form_warns_when_fresh_spans_groups(olga: Operator) -> None:
+    assert "AGE" in olga.send(ROOF, "Save", fresh="h 5").text
+    assert "(none), 'north'" in olga.send("/services/barn/edit", "Save", fresh="$.h 5").text
+    olga.send(olga.preview("name,fresh\nroof,\nbarn,", overwrite_all="y"), "Apply")
 
 
 def test_an_owner_is_edited(olga: Operator) -> None:

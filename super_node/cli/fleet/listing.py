@@ -60,6 +60,7 @@ def _as_json(roster: Roster, follower: Follower) -> dict[str, Any]:
         "owner_id": owner and owner.id,
         "group": follower.group or None,
         "url": follower.url or None,
+        "urls": follower.urls,
         "weight": follower.weight,
         "state": follower.state,
         "retired": follower.retired,

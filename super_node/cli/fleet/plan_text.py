@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TextIO
 
 from super_node.cli.output import printable
+from super_node.operations.fleet.check_change import COUNT
 from super_node.operations.fleet.conflicts import Conflict
 from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
 from super_node.operations.fleet.sheet import Problem
@@ -29,6 +30,7 @@ _TITLES = {
 }
 _OWN_SECTIONS = {
     (FOLLOWER, "name"): _RENAMED,
+    (FOLLOWER, COUNT): "! Number of checks (rows with the same name are one follower, which is paid once)",
     (OWNER, "name"): _RENAMED_OWNERS,
     (FOLLOWER, "owner"): _TRANSFERS,
     (OWNER, "email"): "! Changed e-mail addresses",
@@ -58,7 +60,7 @@ def _lines(change: Change) -> Iterator[tuple[str, str]]:
     label, details = _label(change.name, change.id), []
     for column, (old, new) in change.fields.items():
         step = f"{old or '(none)'} -> {new or '(none)'}"
-        if change.action == ADD:
+        if change.action == ADD and column != COUNT:
             details += [f"{column} {new}"] * (column != "name")
         elif title := _OWN_SECTIONS.get((change.kind, column)):
             yield title, f"{step} [{change.id}]" if column == "name" else f"{label}: {step}"

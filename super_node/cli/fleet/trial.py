@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import sys
 from collections.abc import Sequence
 
 from super_node.cli.fleet.push import print_trial
@@ -12,11 +13,13 @@ from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import parse_check
+from super_node.ledger.measurement.check_types import TYPES
 from super_node.operations.fleet.roster import RETRY_S
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, decide, tested_follower
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.remote.trials import probe_everywhere
+from super_node.runtime.rules import Rules
 
 _VERDICTS = {
     "passed": "Passed: a majority of the nodes found the service up.",
@@ -31,7 +34,10 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "Probe a follower or a URL from every node now. The result does not affect points or uptime. "
         "The exit code is 0 only if the service passes."
     )
-    parser.add_argument("service", metavar="NAME|URL", help="a follower's name or id, or a URL")
+    text = (
+        f"a follower's name or id, for all of its checks; or a URL with one of the schemes {', '.join(TYPES)}"
+    )
+    parser.add_argument("service", metavar="NAME|URL", help=text)
     text = f"with a URL, the options of FOLLOWER CHECK: {SYNTAX}"
     parser.add_argument("check", nargs="*", metavar="OPTION", help=text)
     add_json(parser)
@@ -57,12 +63,22 @@ def run(options: argparse.Namespace) -> int:
         seen = probe_everywhere(settings, [follower] if follower else words, fresh_state=bool(follower))
     if all(each.code == ERROR and "NOPERM" in each.saw for each in seen):
         return failed("fleet test", "this user lacks the permission: log in as an admin")
+    if not follower and any(each.code == ERROR for each in seen) and not _fits_version_9(words):
+        print("note: this URL or option requires release 0.10.0: upgrade any older node", file=sys.stderr)
     result = decide(seen)
     if options.json:
         print_json({"follower": follower, "result": result, "nodes": seen})
     else:
         _print(seen, result)
     return 0 if result == "passed" else 1
+
+
+def _fits_version_9(words: Sequence[str]) -> bool:
+    try:
+        parse_check(os.fsencode(words[0]), [os.fsencode(each) for each in words[1:]], Rules.CHECK_OPTIONS)
+    except RefusedError:
+        return False
+    return True
 
 
 def _print(seen: Sequence[Seen], result: str) -> None:

@@ -26,7 +26,7 @@ from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
 from super_node.ledger.measurement import push_commands
 from super_node.ledger.measurement.check_parser import parse_change
-from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Timesheet
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money import booking
@@ -192,8 +192,21 @@ def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) 
         "uptime_percent": timesheet.totals.percentages(context.rules)["uptime_percent"],
         "check": check and check.shown(context.rules),
         "secrets": check.secrets_digest(follower.id) if check and not context.actor.owner else None,
+        **(
+            {"check_secrets": [own_digest(each, follower.id) for each in check.endpoints]}
+            if check and check.also and not context.actor.owner
+            else {}
+        ),
         **owner_commands.listed_edits(ledger, context, edits.FOLLOWER, follower.id),
     }
+
+
+def own_digest(endpoint: Endpoint, follower_id: str) -> str | None:
+    """Return Check.secrets_digest as if this were the follower's only check."""
+    if not endpoint.has_secrets:
+        return None
+    alone = Check(endpoint.url, headers=endpoint.headers, credentials=endpoint.credentials)
+    return alone.secrets_digest(follower_id)
 
 
 def why_not_up(ledger: Ledger, follower: Follower, timesheet: Timesheet) -> str | None:

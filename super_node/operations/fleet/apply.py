@@ -113,6 +113,7 @@ def _compare(
         roster,
         prune=prune,
         max_weight=max_weight,
+        is_upgraded=roster.is_upgraded,
         sharing=sharing,
         overwrite=overwrite,
         advance=advance,

@@ -6,6 +6,7 @@
     ${"text"}     a JSON string, for text that a cell cannot hold, such as a leading space
     \\r \\n \\t \\\\   in the column send
 
+A cell of header, text or json has one use of its option on each line. So has send, for a WebSocket.
 No error repeats a cell of SECRET_COLUMNS.
 """
 
@@ -13,11 +14,12 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable
+from typing import NamedTuple
 
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
-from super_node.ledger.measurement.check_options import OPTIONS
+from super_node.ledger.measurement.check_options import OPTIONS, uses_of
+from super_node.ledger.measurement.check_types import Endpoint
 
 _OPTION_SYNONYMS = {
     "status": ("status code", "http status", "expected status"),
@@ -52,10 +54,37 @@ ADDRESS_COLUMNS = {f"owner {part}": part for part in ADDRESS_LENGTHS}
 PAYEE_COLUMNS = {"account holder": "holder", **ADDRESS_COLUMNS}
 SPLIT_COLUMNS = ("account",)  # a file may have a column for each kind, such as iban and paypal
 SECRET_COLUMNS = ("url", "header", "body", "send")
+ADD_SCHEME = (
+    "a URL begins with a scheme such as https://, tcp:// or icmp://; "
+    "for gRPC, write grpcs://host:443 with TLS or grpc://host:9090 without"
+)
 UNCHANGED = "${unchanged}"
 
 Values = tuple[str, ...]  # the arguments of one use of an option
+Options = dict[str, list[Values]]  # by column
 Variables = Callable[[str], str]  # returns a variable's value. Raises ValueError
+
+
+class Looks(NamedTuple):
+    """What an option's cell looks like, even with a typo. form: for messages."""
+
+    pattern: str
+    form: str
+
+
+_YES = ("yes", "y", "true", "x", "1", "on", "✓", "✔", "ja", "wahr", "oui", "vrai", "sí", "verdadero")
+_NO = ("no", "n", "false", "-", "0", "off", "nein", "falsch", "non", "faux", "falso")
+# Releases up to 0.9.0 ignored these columns, so a file may have other data in them: see ambiguous.py.
+AMBIGUOUS_COLUMNS = {
+    "peers": Looks(r"^[^\W\d]|^\w+-?[^\W\d]", "a name such as chain-1"),
+    "age": Looks(
+        r"^\$|^\w*[a-z]{2}[.\[]\w\w|^[a-z_]\w* +[0-9]+[smhd]$", "a path and a duration, as in $.time 2m"
+    ),
+    "connect": Looks(r"\w\.\w|:.*[0-9a-f]|^localhost$", "an IP address or a full host name"),
+    "pin": Looks(r"^sha-?256|[0-9a-f: ]{30}|^[0-9a-z+/]{40,}=$", "a SHA-256 fingerprint"),
+    "insecure": Looks(f"^({'|'.join(_YES)})$", "yes or no"),
+}
+RENAME_COLUMN = "If the column has other data, rename it"
 
 _STRING = r'"(?:\\.|[^"\\])*"'
 _REFERENCE = rf"\$\$\{{|\$\{{(?:(?P<string>{_STRING})\}}|(?P<variable>[A-Za-z_][A-Za-z0-9_]*)\}})?"
@@ -95,6 +124,11 @@ def encode(column: str, text: str) -> str:
     cell = (text.translate(_SEND_ESCAPES) if column == "send" else text).replace("${", "$${")
     if cell == cell.strip() and _is_plain(cell):
         return cell
+    return quoted(text)
+
+
+def quoted(text: str) -> str:
+    """Return a text in the notation ${"text"}."""
     escaped = (json.dumps(each, ensure_ascii=not _is_plain(each))[1:-1] for each in text)
     return '${"' + "".join(escaped) + '"}'
 
@@ -103,20 +137,58 @@ def _is_plain(text: str) -> bool:
     return (text if text.isascii() else text.translate(_EXCEPTIONS)).isprintable()
 
 
+def resembles_option(column: str, cell: str) -> bool:
+    """Whether a cell of AMBIGUOUS_COLUMNS seems to be meant as the option."""
+    return cell.startswith('${"') or bool(re.search(AMBIGUOUS_COLUMNS[column].pattern, cell[:300].lower()))
+
+
+def _lines(cell: str) -> list[str]:
+    lines = re.split("[\r\n]", cell)
+    return [each.strip() for each in lines if each.strip()] if lines[1:] else lines
+
+
+def _is_json(cell: str) -> bool:
+    try:
+        json.loads(cell)
+    except (ValueError, RecursionError):
+        return False
+    return True
+
+
 def split_option(column: str, cell: str) -> list[Values]:
     """Return the uses of an option in a cell, not yet decoded. Raises ValueError."""
     if column == "header":
-        lines = [line.partition(":") for line in re.split("[\r\n]", cell) if line.strip()]
+        lines = [line.partition(":") for line in _lines(cell)]
         if not all(colon for _, colon, _ in lines):
             raise ValueError("write each header on a separate line, as in Authorization: Bearer ${TOKEN}")
         return [(name.strip(), value.strip()) for name, _, value in lines]
     if column == "json":
-        return [_split_comparison(cell)]
-    names = OPTION_COLUMNS[column].values
+        whole = _split_comparison(cell)  # one condition may have line breaks around its operator
+        is_one = not re.search("[\r\n]", "".join(whole))
+        return [whole] if is_one else [_split_comparison(line) for line in _lines(cell)]
+    if column == "send" and "\n" in cell and _is_json(cell):  # one indented message
+        return [(cell.strip(),)]
+    if column in ("text", "send"):
+        return [(line,) for line in _lines(cell)]
+    if column == "status":
+        return [(_status_codes(cell),)]
+    if not (names := OPTION_COLUMNS[column].values):
+        if cell.lower() not in _YES + _NO:
+            raise ValueError("write yes or no")
+        return [()] * (cell.lower() in _YES)
     values = tuple(cell.rsplit(None, len(names) - 1)) if len(names) > 1 else (cell,)
     if len(values) < len(names):
         raise ValueError(f"write `{' '.join(names)}`, separated by a space")
     return [values]
+
+
+def _status_codes(cell: str) -> str:
+    """A spreadsheet takes 200,401 for the number 200401 or 200.401, and then drops the zeros of 200.400."""
+    if re.fullmatch(r"[2-5][0-9]{2}(\.?[2-5][0-9]{2}){1,4}", cell):
+        return ",".join(re.findall("[0-9]{3}", cell))
+    if re.fullmatch(r"[2-5][0-9]{2}[.,][2-5][0-9]?|[2-5]([0-9]{15,}|[.,][0-9]+[eE]\+?[0-9]+)", cell):
+        raise ValueError("a spreadsheet has made a number of these codes: separate them as in 200; 400")
+    return cell
 
 
 def _split_comparison(cell: str) -> Values:
@@ -133,17 +205,19 @@ def join_option(column: str, uses: list[Values]) -> str:
     """Return the cell for the uses of an option. A header's value is never written."""
     if column == "header":
         return "\n".join(f"{name}: {UNCHANGED}" for name, _ in uses)
-    return " ".join(encode(column, value) for values in uses for value in values)
+    lines = [" ".join(encode(column, value) for value in values) or "yes" for values in uses]
+    if column == "send" and lines[1:] and _is_json("\n".join(lines)):
+        lines[0] = quoted(uses[0][0])
+    return "\n".join(lines)
 
 
-def options_of(shown: Mapping[str, Any]) -> dict[str, list[Values]]:
-    """Return, by column, the options that a check has. `shown` is the result of Check.shown."""
-    options: dict[str, list[Values]] = {}
-    for column, option in OPTION_COLUMNS.items() if shown else ():
-        if not (value := shown.get(option.field)):
-            continue
-        if column == "header":
-            options[column] = [(name, UNCHANGED) for name in value]
-        else:
-            options[column] = [tuple(map(str, value.values() if isinstance(value, dict) else [value]))]
+def options_of(endpoint: Endpoint) -> Options:
+    """Return the options that a check has, with ${unchanged} for each header's value."""
+    options = {name.lower(): uses for name, uses in uses_of(endpoint).items()}
+    if endpoint.headers:
+        options["header"] = [(name, UNCHANGED) for name, _ in endpoint.headers]
+    if endpoint.age:
+        path, seconds = endpoint.age
+        size, unit = next(each for each in ((3600, "h"), (60, "m"), (1, "s")) if seconds % each[0] == 0)
+        options["age"] = [(path, f"{seconds // size}{unit}")]
     return options

@@ -1,20 +1,33 @@
-"""Compares the check in a row with the follower's current check, without showing a secret of either."""
+"""Compares the checks in a follower's rows with its current checks, without showing a secret of either."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from itertools import combinations
 from typing import Any, NamedTuple
 
 from super_node.commands import RefusedError
-from super_node.ledger.measurement.check_parser import parse_check
-from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, TYPES, Check
-from super_node.operations.fleet.cells import SECRET_COLUMNS, UNCHANGED, Values, join_option, options_of
+from super_node.ledger.enrollment.roster import own_digest
+from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS, SCHEMES_9, parse_change, parse_check
+from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, TYPES, Check, Endpoint
+from super_node.operations.fleet.cells import (
+    AMBIGUOUS_COLUMNS,
+    RENAME_COLUMN,
+    SECRET_COLUMNS,
+    UNCHANGED,
+    Options,
+    Values,
+    join_option,
+    options_of,
+)
+from super_node.operations.fleet.pairing import Pair, Stored, differing, pair, stored_checks
 from super_node.operations.fleet.roster import Follower
-from super_node.operations.fleet.sheet import Entry, as_bytes, reason
-from super_node.runtime.rules import NEWEST
+from super_node.operations.fleet.sheet import Entry, Problem, as_bytes, follower_noun, reason
 from super_node.runtime.wording import worded
 
 HIDDEN = "(not shown)"
-_SECRET_FIELDS = ("headers", "credentials", "secrets_lost")
+COUNT = "checks"  # the field for their number, if there are or were several
+_hide_query = PRIVATE_FIELDS["url"]
 
 Fields = dict[str, tuple[Any, Any]]  # the old and the new value, by column. None: there is none
 
@@ -22,9 +35,9 @@ Fields = dict[str, tuple[Any, Any]]  # the old and the new value, by column. Non
 class CheckError(Exception):
     """The row's cells, together with what the file leaves unchanged, are no valid check."""
 
-    def __init__(self, column: str, message: str) -> None:
+    def __init__(self, row: Entry, column: str, message: str) -> None:
         super().__init__(message)
-        self.column = column
+        self.problem = Problem(row.row, column, message)
 
 
 class CheckChange(NamedTuple):
@@ -35,109 +48,259 @@ class CheckChange(NamedTuple):
     fields: Fields
 
 
-def check_change(entry: Entry, current: Follower) -> CheckChange:
-    """Return how the row changes the follower's check. Raises CheckError."""
-    url, before = entry.fields.get("url", current.url), current.check or {}
-    if not url:
+class _Wanted(NamedTuple):
+    """A row's check. `endpoint` and `words` lack kept secrets, which are those of `source`."""
+
+    row: Entry
+    stored: Stored | None
+    endpoint: Check
+    words: list[str]
+    source: Stored | None
+    options: Options
+    digest: str | None
+
+
+def check_change(entry: Entry, current: Follower, *, is_upgraded: bool = True) -> CheckChange:
+    """Return how a follower's rows change its checks. is_upgraded: see Roster. Raises CheckError."""
+    rows, stored = entry.rows, stored_checks(current)
+    if len(stored) >= max(2, len(rows)) and all("url" not in each.fields for each in rows):
+        _refuse_changes_without_url(rows, stored)
+        return CheckChange(Check.from_shown(current.check or {}), [], {})
+    if entry.also:
+        _require_urls(rows)
+    elif not entry.fields.get("url", current.url):
         if column := next(filter(entry.options.get, entry.options), None):
-            raise CheckError(column, f"requires a URL: add one, or {_clear()}")
-        if not before:
+            raise CheckError(entry, column, f"requires a URL: add one, or {_clear()}")
+        if not stored:
             return CheckChange(None, [], {})
-        return CheckChange(None, ["CHECK", "OFF"], {"url": (PRIVATE_FIELDS["url"](current.url), None)})
-    old_options = options_of(before)
-    options = {column: uses for column, uses in (old_options | entry.options).items() if uses}
-    bare = entry.bare_check or Check(url)
-    if options:
-        _refuse_foreign_options(entry, bare.target.scheme, options)
-    keeps = _keeps_secrets(entry, bare, options.get("header", []), before)
-    if keeps:
-        _parse(url, options | {"header": [(name, "x") for name, _ in options.pop("header", [])]})
-    check = _parse(url, options) if options else bare
-    shown = check.shown(NEWEST)
-    if keeps:
-        shown |= {field: before[field] for field in _SECRET_FIELDS}
-    same_secrets = keeps or check.secrets_digest(current.id) == current.secrets
-    if shown == before and same_secrets:
+        removal: Fields = {"url": (_hide_query(current.url), None)}
+        return CheckChange(None, ["CHECK", "OFF"], removal | _count(len(stored), 0))
+    wanted = [_wanted(each, at, stored, current) for at, each in enumerate(pair(rows, stored))]
+    words = list(wanted[0].words)
+    for each in wanted[1:]:
+        words += ["AND", *["KEEPSECRETS"] * bool(each.source), *each.words]
+    check = _together(wanted, words) if entry.also else wanted[0].endpoint
+    fields = _all_changes(wanted, stored)
+    if current.check and current.check["secrets_lost"] and not any(each.source for each in wanted):
+        fields = fields or {"secrets": (HIDDEN, HIDDEN)}
+    if not fields:
         return CheckChange(check, [], {})
-    fields = _shown_changes(entry, before, shown)
-    if not same_secrets and not fields.keys() & {"header", "credentials"}:
-        fields["secrets"] = (HIDDEN, HIDDEN)
-    return CheckChange(check, ["KEEPSECRETS"] * keeps + ["CHECK", url, *_words(options)], fields)
+    if not is_upgraded:
+        _refuse_newer_features(wanted)
+    return CheckChange(check, ["KEEPSECRETS"] * bool(wanted[0].source) + ["CHECK", *words], fields)
+
+
+def _refuse_changes_without_url(rows: Sequence[Entry], stored: Sequence[Stored]) -> None:
+    for row in rows:
+        columns = min((differing(row, each) for each in stored), key=len)
+        columns += ["header" for _, value in row.options.get("header", []) if value != UNCHANGED]
+        if columns:
+            fix = "add the column url, and a row for each check"
+            raise CheckError(row, columns[0], f"this {follower_noun()} has {len(stored)} checks: {fix}")
+
+
+def _require_urls(rows: Sequence[Entry]) -> None:
+    for row in rows:
+        if not row.url:
+            first, second = rows[0], rows[1] if row is rows[0] else row
+            column = "name" if second.fields.get("name") else "id"
+            fix = "rename or delete one row, or give each row the URL of one check"
+            raise CheckError(second, column, f"is also the {column} in row {first.row}: {fix}")
+    if len(rows) > MAX_ENDPOINTS:
+        message = f"a {follower_noun()} can have at most {MAX_ENDPOINTS} checks, but has {len(rows):,} rows"
+        raise CheckError(rows[MAX_ENDPOINTS], "name", f"{message}: rename or delete some")
+
+
+def _wanted(paired: Pair, position: int, stored: Sequence[Stored], current: Follower) -> _Wanted:
+    row, old, is_guess = paired
+    if is_guess:
+        raise CheckError(
+            row,
+            "url",
+            "it is unclear which stored check this row continues, and so which options and secrets it keeps: "
+            "change one row at a time, or give all columns of an export and the secrets",
+        )
+    url = row.fields.get("url", current.url)
+    bare = row.bare_check or Check(url)
+    scheme = bare.target.scheme
+    given = (old.options if old else {}) | row.options_for(scheme)
+    options = {column: uses for column, uses in given.items() if uses}
+    _refuse_foreign_options(row, scheme, options)
+    check = _parse(row, url, _with_short_headers(options)) if options else bare
+    source = _source(paired, check, options.get("header", []), stored)
+    if source is None:
+        shown = options_of(check) if options else {}
+        return _Wanted(row, old, check, [url, *_words(options)], None, shown, own_digest(check, current.id))
+    if options.pop("header", None):
+        check = _parse(row, url, options)
+    if stored[1:]:  # the ledger makes its own choice
+        before = Check.from_shown(current.check or {})
+        chosen = before.source_of_secrets(check, position)
+        if any(it is chosen and stored[at].digest != source.digest for at, it in enumerate(before.endpoints)):
+            raise _unclear_secrets(row)
+    shown = options_of(check) | {name: uses for name, uses in source.options.items() if name == "header"}
+    return _Wanted(row, old, check, [url, *_words(options)], source, shown, source.digest)
+
+
+def _with_short_headers(options: Options) -> Options:
+    """The text ${unchanged} must not count against the size limit."""
+    headers = options.get("header", [])
+    return options | {"header": [(name, "x" if value == UNCHANGED else value) for name, value in headers]}
+
+
+def _together(wanted: Sequence[_Wanted], words: list[str]) -> Check:
+    """Return the check of several rows. Duplicates that the cluster has may stay, so an export applies."""
+    for one, other in combinations(sorted(wanted, key=lambda each: each.row.row), 2):
+        is_same = (one.endpoint.target, one.options, one.digest) == (
+            other.endpoint.target,
+            other.options,
+            other.digest,
+        )
+        if is_same and (_changes(one) or _changes(other)):
+            if other.row.position is not None:
+                raise CheckError(other.row, "url", f"repeats check {one.row.row}: change or remove one")
+            message = f"is also the name in row {one.row.row}, with the same check: rename or delete one row"
+            raise CheckError(other.row, "name", message)
+    try:
+        return parse_change([as_bytes(word) for word in words])[0]
+    except RefusedError as error:
+        raise CheckError(wanted[-1].row, "url", reason(error)) from None
+
+
+def _refuse_newer_features(wanted: Sequence[_Wanted]) -> None:
+    """Refuse what rules version 9 cannot store."""
+    fix = "requires release 0.10.0 on every node: upgrade the nodes that run an older release"
+    row, check = wanted[-1].row, wanted[-1].endpoint
+    if wanted[1:]:
+        raise CheckError(row, "url", f"a further check for the same name {fix}")
+    if check.target.scheme not in SCHEMES_9:
+        raise CheckError(row, "url", f"{check.target.scheme}:// {fix}")
+    for column, uses in wanted[0].options.items():
+        if column in AMBIGUOUS_COLUMNS:
+            raise CheckError(
+                row, column, f"this option {fix}" + f". {RENAME_COLUMN}" * (row.position is None)
+            )
+        if (uses[1:] and column != "header") or (column == "status" and check.statuses):
+            raise CheckError(row, column, f"more than one value {fix}")
 
 
 def _clear() -> str:
     return worded("clear this cell", page="remove this value")
 
 
-def _words(options: dict[str, list[Values]]) -> list[str]:
-    return [word for column, uses in options.items() for values in uses for word in (column.upper(), *values)]
+def _words(options: Options) -> list[str]:
+    return [
+        word
+        for column, uses in options.items()
+        for at, values in enumerate(uses)
+        for word in (*["AND"] * (at > 0 and column == "text"), column.upper(), *values)
+    ]
 
 
-def _parse(url: str, options: dict[str, list[Values]]) -> Check:
+def _parse(row: Entry, url: str, options: Options) -> Check:
     try:
         return parse_check(as_bytes(url), [as_bytes(word) for word in _words(options)])
     except RefusedError as error:
         named = (word.lower() for word in reason(error).split() if word.isupper())
-        raise CheckError(next((each for each in named if each in options), "url"), reason(error)) from None
+        raise CheckError(row, next(filter(options.get, named), "url"), reason(error)) from None
 
 
-def _refuse_foreign_options(entry: Entry, scheme: str, options: dict[str, list[Values]]) -> None:
+def _refuse_foreign_options(row: Entry, scheme: str, options: Options) -> None:
     for column in options:
         if column.upper() not in TYPES[scheme].options:
             fix = _clear()
-            if column not in entry.options:
+            if column not in row.options:
                 fix = f"add an empty column {column} to remove it from the current check"
-            raise CheckError(column, f"{scheme}:// does not support the option {column}: {fix}")
+            raise CheckError(row, column, f"{scheme}:// does not support the option {column}: {fix}")
 
 
-def _keeps_secrets(entry: Entry, bare: Check, headers: list[Values], before: dict[str, Any]) -> bool:
-    """Return whether the row keeps the stored secrets. KEEPSECRETS keeps either all of them or none."""
-    had_credentials = bool(before.get("credentials"))
-    keeps_credentials = entry.keeps_credentials or ("url" not in entry.fields and had_credentials)
+def _source(paired: Pair, check: Check, headers: list[Values], stored: Sequence[Stored]) -> Stored | None:
+    """Return the check whose secrets the row keeps, if any. KEEPSECRETS keeps all of a check's secrets."""
+    row, old, _ = paired
+    keeps_credentials = row.keeps_credentials or ("url" not in row.fields and _has_credentials(old))
     kept = [name for name, value in headers if value == UNCHANGED]
     if not kept and not keeps_credentials:
-        return False
+        return None
     column = "header" if kept else "url"
-    if not had_credentials and not before.get("headers"):
+    # A copy of a row may share that row's secrets.
+    having = [old] if old and old.endpoint.has_secrets else [it for it in stored if it.endpoint.has_secrets]
+    if not having:
         fix = worded("use a variable like ${TOKEN}", page="enter the value itself")
-        raise CheckError(column, f"the cluster has no secret for {UNCHANGED}: {fix}")
-    if TYPES[bare.target.scheme].web and not bare.has_origin_of(before["url"]):
-        raise CheckError(
-            "url",
-            "changes the scheme, host or port, and stored secrets are not sent to a new address: enter them "
-            + worded(
-                "again, as in ${TOKEN}, or remove them with an empty cell in the column header",
-                page=f"again in place of {UNCHANGED}, or remove them",
-            ),
-        )
+        raise CheckError(row, column, f"the cluster has no secret for {UNCHANGED}: {fix}")
+    if not (allowed := [each for each in having if check.may_get_secrets_of(each.endpoint)]):
+        raise _other_server(row, check, [each.endpoint for each in having])
+    if len({each.digest for each in allowed}) > 1:
+        raise _unclear_secrets(row)
+    names, had_credentials = [name for name, _ in allowed[0].endpoint.headers], _has_credentials(allowed[0])
     if (
         len(kept) < len(headers)
-        or bare.credentials is not None
+        or check.credentials is not None
         or keeps_credentials != had_credentials
-        or sorted(map(str.lower, kept)) != sorted(map(str.lower, before["headers"]))
-        or not TYPES[bare.target.scheme].web
+        or sorted(map(str.lower, kept)) != sorted(map(str.lower, names))
     ):
-        stored = [f"the header {name}" for name in before["headers"]] + ["credentials"] * had_credentials
+        secrets = [f"the header {name}" for name in names] + ["credentials"] * had_credentials
         raise CheckError(
+            row,
             column,
-            f"a check's secrets are kept or replaced together, and this one has {', '.join(stored)}: in "
+            f"a check's secrets are kept or replaced together, and this one has {', '.join(secrets)}: in "
             f"the URL and the headers, either write {UNCHANGED} for exactly these, or enter all values",
         )
-    return True
+    return allowed[0]
 
 
-def _shown_changes(entry: Entry, before: dict[str, Any], after: dict[str, Any]) -> Fields:
+def _has_credentials(check: Stored | _Wanted | None) -> bool:
+    return check is not None and check.endpoint.credentials is not None
+
+
+def _other_server(row: Entry, check: Check, having: Sequence[Endpoint]) -> CheckError:
+    column, change = "url", "the scheme, host or port"
+    if old := next((each for each in having if check.has_origin_of(each.url)), None):
+        column = "connect" if check.connect != old.connect else "insecure" if check.insecure else "pin"
+        change = "which server may answer"
+    fix = worded(
+        "again, as in ${TOKEN}, or remove them with an empty cell in the column header",
+        page=f"again in place of {UNCHANGED}, or remove them",
+    )
+    message = f"changes {change}, and stored secrets are not sent to a new address: enter them {fix}"
+    return CheckError(row, column, message)
+
+
+def _unclear_secrets(row: Entry) -> CheckError:
+    problem = "several checks have different secrets for this server"
+    return CheckError(row, "url", f"{problem}: enter this check's secrets, or make one change at a time")
+
+
+def _count(old: int, new: int) -> Fields:
+    return {COUNT: (old or None, new or None)} if old != new and max(old, new) > 1 else {}
+
+
+def _all_changes(wanted: Sequence[_Wanted], stored: Sequence[Stored]) -> Fields:
+    """The first check's fields have the names of their columns."""
+    fields = _count(len(stored), len(wanted))
+    for number, each in enumerate(wanted, 1):
+        fields |= {f"check {number} " * (number > 1) + name: step for name, step in _changes(each).items()}
+    staying = {each.stored.position for each in wanted if each.stored}
+    for old in stored:
+        if old.position not in staying:
+            url = HIDDEN if any(each.row.secret_url for each in wanted) else _hide_query(old.endpoint.url)
+            fields[f"former check {old.position + 1}"] = (url, None)
+    return fields
+
+
+def _changes(new: _Wanted) -> Fields:
     fields: Fields = {}
-    if before.get("url") != after["url"]:
-        hide_query = PRIVATE_FIELDS["url"]
-        old = (HIDDEN if entry.secret_url else hide_query(before["url"])) if before else None
-        fields["url"] = (old, hide_query(entry.secret_url or after["url"]))
-    if before.get("credentials", 0) != after["credentials"]:
-        fields["credentials"] = (None, HIDDEN) if after["credentials"] else (HIDDEN, None)
-    old_options, new_options = options_of(before), options_of(after)
-    for column in old_options | new_options:
-        if (old_uses := old_options.get(column)) != (new_uses := new_options.get(column)):
+    old, secret_url = new.stored, new.row.secret_url
+    if old is None or old.endpoint.url != new.endpoint.url:
+        before = old and (HIDDEN if secret_url else _hide_query(old.endpoint.url))
+        fields["url"] = (before, _hide_query(secret_url or new.endpoint.url))
+    if _has_credentials(old) != _has_credentials(new.source or new):
+        fields["credentials"] = (HIDDEN, None) if _has_credentials(old) else (None, HIDDEN)
+    old_options = old.options if old else {}
+    for column in old_options | new.options:
+        if (old_uses := old_options.get(column)) != (new_uses := new.options.get(column)):
             fields[column] = (_shown_option(column, old_uses), _shown_option(column, new_uses))
+    if old and old.digest != new.digest and not fields.keys() & {"header", "credentials"}:
+        fields["secrets"] = (HIDDEN, HIDDEN)
     return fields
 
 
@@ -146,4 +309,4 @@ def _shown_option(column: str, uses: list[Values] | None) -> str | None:
         return None
     if column == "header":
         return ", ".join(name for name, _ in uses)
-    return HIDDEN if column in SECRET_COLUMNS else join_option(column, uses)
+    return HIDDEN if column in SECRET_COLUMNS else join_option(column, uses).replace("\n", " AND ")

@@ -13,15 +13,19 @@ import yaml
 
 from super_node.database.xlsx import to_xlsx
 from super_node.operations.fleet.cells import (
+    AMBIGUOUS_COLUMNS,
     COLUMNS,
     OPTION_COLUMNS,
     PAYEE_COLUMNS,
     UNCHANGED,
     encode,
     join_option,
-    options_of,
+    quoted,
+    resembles_option,
 )
+from super_node.operations.fleet.pairing import stored_checks
 from super_node.operations.fleet.roster import Follower, Owner, Roster, folded
+from super_node.operations.fleet.yaml_table import LISTS
 from super_node.tables.reader import protect
 
 Cells = dict[str, str | int]
@@ -39,14 +43,20 @@ def export(roster: Roster, suffix: str) -> bytes:
     """Return the content of a fleet file with one of the SUFFIXES.
 
     An owner's id is written only if their name is not unique. So a transfer is an edit of the owner's
-    own cells, and a forgotten id cannot turn it into a rename of the former owner."""
+    own cells, and a forgotten id cannot turn it into a rename of the former owner.
+    Each check has a row with all cells of its follower, so that any row can be deleted."""
     names = Counter(folded(each.name) for each in roster.owners.values())
     rows = []
     for follower in roster.followers.values():
         if not follower.retired:
             owner = roster.owner_of(follower) or Owner("")
-            rows.append(cells_of(follower, owner, owner.id if names[folded(owner.name)] > 1 else ""))
-    optional = {"owner id", *PAYEE_COLUMNS} | (OPTION_COLUMNS.keys() if _WRITERS[suffix] is _yaml else set())
+            cells = cells_of(follower, owner, owner.id if names[folded(owner.name)] > 1 else "")
+            rows += [cells | each for each in check_cells(follower, for_file=True)] or [cells]
+    optional = {
+        "owner id",
+        *PAYEE_COLUMNS,
+        *(OPTION_COLUMNS if _WRITERS[suffix] is _yaml else AMBIGUOUS_COLUMNS),
+    }
     head = [column for column in COLUMNS if column not in optional or any(row.get(column) for row in rows)]
     return _WRITERS[suffix](head, [[row.get(column, "") for column in head] for row in rows])
 
@@ -64,20 +74,29 @@ def example_file() -> bytes:
 
 
 def cells_of(follower: Follower, owner: Owner, owner_id: str = "") -> Cells:
-    """Return a follower's row by column, without the options that its check lacks."""
-    check = follower.check or {}
-    scheme, slashes, rest = follower.url.partition("//")
-    rest += "#" * rest.endswith(" ")  # the ledger strips spaces first, and then the fragment
-    url = scheme + slashes + (f"{UNCHANGED}@" if check.get("credentials") else "") + encode("url", rest)
+    """Return a follower's cells by column, without those of its checks."""
     texts = {"name": follower.name, "owner": owner.name, "group": follower.group}
     texts |= {column: getattr(owner, field) for column, field in PAYEE_COLUMNS.items()}
     cells: Cells = {column: encode(column, text) for column, text in texts.items()}
-    cells |= {"url": url, "email": owner.email, "account": owner.account, "weight": follower.weight}
-    cells |= {"id": follower.id, "owner id": owner_id}
-    for column, uses in options_of(check).items():
-        value = check[OPTION_COLUMNS[column].field]
-        cells[column] = value if isinstance(value, int) else join_option(column, uses)
-    return cells
+    cells |= {"email": owner.email, "account": owner.account, "weight": follower.weight}
+    return cells | {"id": follower.id, "owner id": owner_id}
+
+
+def check_cells(follower: Follower, *, for_file: bool = False) -> list[Cells]:
+    """Return the filled cells of each check. for_file: quote an option that would be taken for other data."""
+    rows = []
+    for _, endpoint, options, _ in stored_checks(follower):
+        scheme, slashes, rest = endpoint.url.partition("//")
+        rest += "#" * rest.endswith(" ")  # the ledger strips spaces first, and then the fragment
+        credentials = "" if endpoint.credentials is None else f"{UNCHANGED}@"
+        cells: Cells = {"url": scheme + slashes + credentials + encode("url", rest)}
+        for column, uses in options.items():
+            value, cell = getattr(endpoint, OPTION_COLUMNS[column].field), join_option(column, uses)
+            if for_file and column in AMBIGUOUS_COLUMNS and not resembles_option(column, cell):
+                cell = " ".join([quoted(uses[0][0]), *uses[0][1:]])
+            cells[column] = value if type(value) is int else cell
+        rows.append(cells)
+    return rows
 
 
 def as_csv(head: list[str], rows: list[list[str | int]]) -> bytes:
@@ -100,9 +119,13 @@ def _xlsx(head: list[str], rows: list[list[str | int]]) -> bytes:
 
 def _yaml(head: list[str], rows: list[list[str | int]]) -> bytes:
     """Each follower is dumped by itself, because libyaml holds the GIL for a whole document."""
-    items = ([dict(zip(head, row, strict=True))] for row in rows)
+    items = ([dict(map(_yaml_item, head, row))] for row in rows)
     texts = (yaml.dump(it, Dumper=_DUMPER, allow_unicode=True, sort_keys=False, width=10_000) for it in items)
     return f"followers:\n{''.join(texts)}".encode() if rows else b"followers: []\n"
+
+
+def _yaml_item(column: str, cell: str | int) -> tuple[str, object]:
+    return column, str(cell).split("\n") if column in LISTS and "\n" in str(cell) else cell
 
 
 _WRITERS = {".csv": as_csv, ".xlsx": _xlsx, ".yaml": _yaml, ".yml": _yaml}

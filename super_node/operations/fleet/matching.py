@@ -86,14 +86,8 @@ class Matching:
         self.absent.pop(known.id, None)
 
     def _by_id(self) -> None:
-        rows: dict[str, int] = {}
         for each in self._wanted:
             self.absent.pop(each.id, None)
-            if each.id in rows:
-                message = f"row {rows[each.id]} also has the id {each.id}: clear this cell to get a new id"
-                self.errors.append(Problem(each.row, self._kind.id_column, message))
-            elif each.id:
-                rows[each.id] = each.row
 
     def _by_name(self, key: Callable[[str], str]) -> None:
         if not (unmatched := self._unmatched()):

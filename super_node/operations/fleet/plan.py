@@ -6,7 +6,7 @@ Each change is one atomic, idempotent command. After any prefix of them, plannin
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
 
 import msgspec
 
@@ -20,7 +20,9 @@ from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
+from super_node.operations.fleet.ambiguous import ignored_columns, without
 from super_node.operations.fleet.check_change import HIDDEN, CheckError, Fields, check_change
+from super_node.operations.fleet.comparisons import Compared, comparison_warnings
 from super_node.operations.fleet.conflicts import Conflict, Conflicts, Overwrite, keep_all, replaced
 from super_node.operations.fleet.handover import (
     inherited,
@@ -41,6 +43,7 @@ from super_node.operations.fleet.matching import (
 )
 from super_node.operations.fleet.payees import payee_fields
 from super_node.operations.fleet.roster import Follower, Owner, Roster
+from super_node.operations.fleet.rows import join_rows
 from super_node.operations.fleet.sheet import STEP, Entry, Problem, Sheet, follower_noun
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import worded
@@ -104,17 +107,20 @@ def make_plan(
     *,
     prune: bool = False,
     max_weight: int = MAX_WEIGHT,
+    is_upgraded: bool = True,
     sharing: Collection[str] = (),
     overwrite: Overwrite = keep_all,
     advance: Callable[[int], None] = lambda _count: None,
 ) -> Plan:
     """Return the plan, with the sheet's own errors and warnings. `advance` counts rows.
 
+    is_upgraded: see Roster.
     sharing: the names or ids of owners that may get the account or e-mail address of a former owner.
     overwrite: decides which changes from the browser the file replaces."""
     plan = Plan(errors=list(sheet.errors), warnings=list(sheet.warnings))
     conflicts = Conflicts(plan.conflicts, overwrite)
     entries = [each for each in sheet.entries if each.fields.get("name") or each.fields.get("id")]
+    entries = join_rows(entries, roster, plan.errors)
     owners = plan_owners(plan, entries, roster, sharing, overwrite)
     advance(0)
     matching = _match_followers(plan, entries, roster, prune=prune)
@@ -123,6 +129,7 @@ def make_plan(
         _Row(entry, follower_id, roster.followers.get(follower_id), owner, at in matching.by_trait)
         for at, (entry, follower_id, owner) in enumerate(zip(entries, matching.ids, owners, strict=True))
     ]
+    _drop_other_data(plan, rows)
     _check_transfers(plan, rows, roster, sharing)  # a buyer's details apply even if the transfer does not
     for row in rows:
         if row.current and row.current.edits:
@@ -130,10 +137,12 @@ def make_plan(
     if prune:
         _keep_additions(plan, matching, conflicts)
     _refuse_similar_groups(plan, rows, roster, prune=prune)
-    changes = _plan_followers(plan, rows, roster, max_weight, advance)
+    changes = _plan_followers(plan, rows, roster, max_weight, is_upgraded, advance)
     if "url" in sheet.headers:
         _warn_of_missing_urls(plan, changes.values())
     _order(plan, changes, matching, roster, prune=prune)
+    if not plan.errors:
+        plan.warnings += comparison_warnings(_compared(plan, rows, roster))
     if sheet.is_doubtful:
         _refuse_guessed_letters(plan)
     for problems in (plan.errors, plan.warnings):
@@ -144,15 +153,53 @@ def make_plan(
 def _match_followers(plan: Plan, entries: list[Entry], roster: Roster, *, prune: bool) -> Matching:
     """Find each entry's follower, and add the followers without an entry to `plan.missing`."""
     wanted = [
-        Wanted(each.row, each.fields.get("id", ""), each.fields.get("name", ""), each.url) for each in entries
+        Wanted(
+            each.row,
+            each.fields.get("id", ""),
+            each.fields.get("name", ""),
+            _trait(it.url for it in each.rows),
+        )
+        for each in entries
     ]
     known = (
-        Known(each.id, each.name, each.url, each.retired, replaced(each, "name"))
+        Known(each.id, each.name, _trait(each.urls), each.retired, replaced(each, "name"))
         for each in roster.followers.values()
     )
     matching = _note(plan, Matching(_FOLLOWERS._replace(noun=follower_noun()), wanted, known, prune=prune))
     plan.missing = [roster.followers[each.id] for each in matching.absent.values() if not each.retired]
     return matching
+
+
+def _trait(urls: Iterable[str]) -> str:
+    return "\n".join(sorted(filter(None, urls)))
+
+
+def _drop_other_data(plan: Plan, rows: list[_Row]) -> None:
+    """Remove the columns that only have the name of a check option."""
+    if any(each.doubts for row in rows for each in row.entry.rows):
+        services = [(row.entry, row.current or Follower(row.id)) for row in rows]
+        ignored = ignored_columns(services, plan.errors, plan.warnings)
+        for row in rows if ignored else ():
+            row.entry = without(row.entry, ignored)
+
+
+def _compared(plan: Plan, rows: list[_Row], roster: Roster) -> Iterator[Compared]:
+    """Yield the services that may have FRESH after the plan, including those that the file lacks."""
+    changes = {each.id: each for each in plan.changes if each.kind == FOLLOWER}
+    lines = {each.id: each.entry.row for each in rows}
+    for its_id in roster.followers | changes:
+        old = roster.followers.get(its_id) or Follower(its_id)
+        change = changes.get(its_id) or Change(FOLLOWER, CHANGE, its_id, old.name, [])
+        if change.action in (RETIRE, FREE) or (
+            change.action == CHANGE and (old.retired or old.state == LEFT)
+        ):
+            continue
+        check = change.check
+        if not check and "url" not in change.fields and any(each["fresh"] for each in old.checks):
+            check = Check.from_shown(old.checks[0])
+        if check:
+            group = change.fields.get("group", (None, old.group))[1] or ""
+            yield Compared(its_id, change.name, group, check, lines.get(its_id), change.check is not None)
 
 
 def _keep_edits(row: _Row, current: Follower, roster: Roster, conflicts: Conflicts) -> None:
@@ -178,6 +225,7 @@ def _keep_edits(row: _Row, current: Follower, roster: Roster, conflicts: Conflic
     if conflicts.keeps(current, "check", entry.row, check):
         entry.fields.pop("url", None)
         entry.options, entry.bare_check, entry.keeps_credentials = {}, None, False
+        entry.also, entry.whole_send = (), ""
 
 
 def _keep_additions(plan: Plan, matching: Matching, conflicts: Conflicts) -> None:
@@ -197,12 +245,17 @@ def _check_transfers(plan: Plan, rows: list[_Row], roster: Roster, sharing: Coll
 
 
 def _plan_followers(
-    plan: Plan, rows: list[_Row], roster: Roster, max_weight: int, advance: Callable[[int], None]
+    plan: Plan,
+    rows: list[_Row],
+    roster: Roster,
+    max_weight: int,
+    is_upgraded: bool,
+    advance: Callable[[int], None],
 ) -> dict[int, Change]:
     """Return the changes by the index of their rows, and count the other rows in `plan.unchanged`."""
     changes = {}
     for at, row in enumerate(rows):
-        entry, current, change = row.entry, row.current, _plan_follower(plan, row, roster)
+        entry, current, change = row.entry, row.current, _plan_follower(plan, row, roster, is_upgraded)
         if row.matched_by_url and current and current.owner and "owner" in change.fields:
             message = (
                 f"{change.name!r} has the URL of {current.name!r}, but a different owner. To rename and "
@@ -373,7 +426,7 @@ def _words(fields: Fields) -> list[str]:
     return [word for name, (_, new) in fields.items() for word in (name.upper(), str(new or ""))]
 
 
-def _plan_follower(plan: Plan, row: _Row, roster: Roster) -> Change:
+def _plan_follower(plan: Plan, row: _Row, roster: Roster, is_upgraded: bool = True) -> Change:
     entry, follower_id, current, owner = row.entry, row.id, row.current, row.owner
     old, cells = current or Follower(follower_id), entry.fields
     returns = old.retired and not old.removed and not row.stays_retired
@@ -396,16 +449,16 @@ def _plan_follower(plan: Plan, row: _Row, roster: Roster) -> Change:
         message = f"{name!r} {how} and is not scored: to reinstate it, {fix}"
         plan.warnings.append(Problem(entry.row, None, message))
     try:
-        if not entry.has_invalid_url:
-            check, words, check_fields = check_change(entry, old)
+        if not any(each.has_invalid_url for each in entry.rows):
+            check, words, check_fields = check_change(entry, old, is_upgraded=is_upgraded)
             command += words
             fields |= check_fields
             change.check = check if words else None
             if check and not words and old.check and old.check["secrets_lost"]:
-                message = f"a restore lost the secrets of {name!r}, so it is not probed: enter them again"
+                message = f"a restore lost the secrets of {name!r}, so it is not probed: enter all again"
                 plan.warnings.append(Problem(entry.row, None, message))
     except CheckError as error:
-        plan.errors.append(Problem(entry.row, error.column, str(error)))
+        plan.errors.append(error.problem)
     return change
 
 

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from super_node.operations.fleet.check_change import Fields
+from super_node.operations.fleet.check_change import COUNT, Fields
 from super_node.operations.fleet.export import as_csv
 from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
 from super_node.operations.fleet.sheet import follower_noun
@@ -22,6 +22,7 @@ _TITLES = {
     (FOLLOWER, "owner"): "Transfers to another owner",
     (OWNER, "email"): "Changed email addresses",
     (OWNER, "name"): "Renamed owners",
+    (FOLLOWER, COUNT): "Number of checks: rows with the same name are one service, which is paid once",
     (OWNER, ADD): "New owners",
     (FOLLOWER, ADD): "New services",
     (FOLLOWER, ENROLL): "Retired services to enroll again",
@@ -46,7 +47,7 @@ def sections_of(plan: Plan, *, prune: bool) -> dict[str, list[Line]]:
     sections: dict[tuple[str, str], list[Line]] = {key: [] for key in _TITLES}
     for change in plan.changes:
         for key, fields in _parts(change):
-            sections[change.kind, key].append(Line(change.name, change.row, fields, change.action == ADD))
+            sections[change.kind, key].append(Line(change.name, change.row, fields, key == ADD))
     if not prune:
         sections[FOLLOWER, _MISSING] = [Line(each.name, None, {}) for each in plan.missing]
     return {_TITLES[key]: lines for key, lines in sections.items() if lines}
@@ -54,7 +55,12 @@ def sections_of(plan: Plan, *, prune: bool) -> dict[str, list[Line]]:
 
 def _parts(change: Change) -> Iterator[tuple[str, Fields]]:
     if change.action == ADD:
-        yield ADD, {field: (None, new) for field, (_, new) in change.fields.items() if field != "name"}
+        yield (
+            ADD,
+            {field: (None, new) for field, (_, new) in change.fields.items() if field not in ("name", COUNT)},
+        )
+        if COUNT in change.fields:
+            yield COUNT, {COUNT: change.fields[COUNT]}
         return
     rest = dict(change.fields)
     for field in change.fields:

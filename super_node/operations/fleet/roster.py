@@ -56,6 +56,7 @@ class Follower(msgspec.Struct, gc=False):
     uptime_percent: float | None = None
     check: dict[str, Any] | None = None  # Check.shown
     secrets: str | None = None  # Check.secrets_digest
+    check_secrets: tuple[str | None, ...] = ()  # the same for each check, if there are several
     edits: tuple[Edit, ...] = ()
 
     def __post_init__(self) -> None:
@@ -66,6 +67,16 @@ class Follower(msgspec.Struct, gc=False):
         """The check's URL without credentials, or "" if the follower sends its own reports."""
         return str(self.check["url"]) if self.check else ""
 
+    @property
+    def checks(self) -> list[dict[str, Any]]:
+        """Endpoint.shown of each check."""
+        return [self.check, *self.check.get("also", ())] if self.check else []
+
+    @property
+    def urls(self) -> list[str]:
+        """The URL of each check."""
+        return [each["url"] for each in self.checks]
+
 
 class Roster(msgspec.Struct):
     """The followers, in join order and without the cluster's members, and the owners. Both are by id."""
@@ -73,6 +84,11 @@ class Roster(msgspec.Struct):
     followers: dict[str, Follower] = {}
     owners: dict[str, Owner] = {}
     max_weight: int | None = None  # None before Rules.LARGE_WEIGHTS
+
+    @property
+    def is_upgraded(self) -> bool:
+        """Whether Rules.CHECK_TYPES is in force, which is the same version as Rules.LARGE_WEIGHTS."""
+        return self.max_weight is not None
 
     def follower(self, name: str) -> Follower:
         """Return the follower with this id or name; an enrolled one comes first. Raises NotFoundError."""

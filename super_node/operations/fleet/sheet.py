@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Mapping
 from fractions import Fraction
 from functools import cache
 from pathlib import PurePath
+from types import MappingProxyType
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -28,15 +29,19 @@ from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_types import Check
 from super_node.operations.fleet import yaml_table
 from super_node.operations.fleet.cells import (
+    ADD_SCHEME,
     ADDRESS_COLUMNS,
+    AMBIGUOUS_COLUMNS,
     COLUMNS,
     OPTION_COLUMNS,
     PAYEE_COLUMNS,
     SECRET_COLUMNS,
     SPLIT_COLUMNS,
     UNCHANGED,
+    Options,
     Values,
     decode,
+    resembles_option,
     split_option,
 )
 from super_node.operations.fleet.roster import did_you_mean
@@ -45,13 +50,13 @@ from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import worded
 from super_node.tables.numbers import number_reader
-from super_node.tables.reader import Row, Table, TableError, check_size, column_of, parse_table
+from super_node.tables.reader import UNREADABLE, Row, Table, TableError, check_size, column_of, parse_table
 
 STEP = 100  # rows between two reports of progress
 _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum:?|summe:?|gesamt:?", re.IGNORECASE)
 _DIVIDER = re.compile(r"[-=_*`~–—]{3,}")
 _SPREADSHEET_DIGITS = 15  # that a spreadsheet keeps of a number
-_MAY_BE_ZERO = ("id", "redirects", "weight")  # an id can be a running number; a weight has its own error
+_MAY_BE_ZERO = ("id", "redirects", "insecure", "weight")  # an id can be a number; a weight has its own error
 _COMPUTED_ZERO = (
     'has a formula whose result is 0, as for an empty cell: add &"" to the formula, or type the value'
 )
@@ -74,18 +79,44 @@ class SheetError(Exception):
         self.problems = [Problem(None, None, each) for each in messages]
 
 
+class Doubt(NamedTuple):
+    """A filled cell of AMBIGUOUS_COLUMNS. error: why it is no valid option, or ""."""
+
+    resembles: bool
+    error: str = ""
+
+
+_NO_DOUBTS: Mapping[str, Doubt] = MappingProxyType({})
+
+
 class Entry(msgspec.Struct, gc=False):
     """A row of the file."""
 
     row: int
     fields: dict[str, str]  # the valid cells of the columns that are no check options, decoded
-    options: dict[str, list[Values]]  # the same of the check options; [] for an empty cell
+    options: Options  # the same of the check options; [] for an empty cell
     weight: int | None = None
     bare_check: Check | None = None  # the URL without options
     keeps_credentials: bool = False  # the URL has ${unchanged}@, which `fields` leaves out
     has_invalid_url: bool = False
     secret_url: str | None = None  # the URL as typed but without credentials, if it has a variable
     ignored: tuple[str, ...] = ()  # the PAYEE_COLUMNS whose cells are invalid
+    has_weight: bool = False  # the cell is filled and valid
+    whole_send: str = ""  # the cell send as one text
+    doubts: Mapping[str, Doubt] = _NO_DOUBTS  # by column
+    also: tuple[Entry, ...] = ()  # the follower's further rows, after rows.py has joined them
+    position: int | None = None  # of the stored check that the row edits, which only a form knows
+
+    @property
+    def rows(self) -> tuple[Entry, ...]:
+        """All rows of the follower."""
+        return (self, *self.also)
+
+    def options_for(self, scheme: str) -> Options:
+        """Return the options for a type of check. In tcp, a line break is part of the text to send."""
+        if scheme == "tcp" and self.whole_send:
+            return self.options | {"send": [(self.whole_send,)]}
+        return self.options
 
     @property
     def url(self) -> str:
@@ -161,7 +192,13 @@ def read_fleet_table(
         if PurePath(file_name).suffix.lower() in yaml_table.SUFFIXES or re.match(rb"followers:\s", content):
             return yaml_table.parse_yaml_table(content)
         return parse_table(
-            content, COLUMNS, ["name"], split=SPLIT_COLUMNS, sheet=sheet_name, encoding=encoding
+            content,
+            COLUMNS,
+            ["name"],
+            split=SPLIT_COLUMNS,
+            tolerated=AMBIGUOUS_COLUMNS,
+            sheet=sheet_name,
+            encoding=encoding,
         )
     except TableError as error:
         raise SheetError(*error.problems) from None
@@ -183,8 +220,10 @@ def validate(
         message = f"is skipped as a dividing line: if it is a {follower_noun()}, give it an id"
         sheet.warnings += [Problem(line, None, message) for line in dividers]
         table = table._replace(rows=[row for row in table.rows if row.line not in dividers])
-    if (urls := sum(bool(row.cells.get("url")) for row in table.rows)) > MAX_CHECKS:
-        message = f"{urls:,} rows have a URL, but the limit is {MAX_CHECKS:,} checks: split the fleet"
+    checked = {row.cells.get("name") or row.cells.get("id") for row in table.rows if row.cells.get("url")}
+    if len(checked) > MAX_CHECKS:
+        have = f"{len(checked):,} {follower_noun()}s have a URL"
+        message = f"{have}, but the limit is {MAX_CHECKS:,}: split the fleet"
         raise SheetError(message)
     has_owners = "owner" in table.columns or "owner id" in table.columns
     for column in () if has_owners else ("email", "account"):
@@ -204,6 +243,8 @@ def _why_ignored(header: str, table: Table) -> str:
         read = table.columns[column]
         fix = f"to read {header!r} instead, rename or delete {read!r}"
         return f"the column {header!r} is ignored, because the {column} is read from {read!r}: {fix}"
+    if column in AMBIGUOUS_COLUMNS:
+        return f"the column {header!r} is ignored, because there are several: keep one for the check option"
     lacking = [
         word for name, others in COLUMNS.items() if name not in table.columns for word in (name, *others)
     ]
@@ -265,7 +306,7 @@ class _RowReader:
                 if column in row.zeros and column not in _MAY_BE_ZERO:
                     self._sheet.warnings.append(Problem(row.line, column, _COMPUTED_ZERO))
                 if column in OPTION_COLUMNS:
-                    entry.options[column] = self._option(column, cell) if cell else []
+                    self._read_option(entry, row, column)
                 elif column == "url":
                     self._read_url(entry, cell)
                 elif column != "weight":
@@ -275,7 +316,7 @@ class _RowReader:
                 entry.has_invalid_url |= column == "url"
         cells = row.cells
         if not cells.get("name") and not cells.get("id"):
-            self._reject(entry, "name", f"is empty: give the {follower_noun()} a name, or delete the row")
+            self._reject(entry, "name", f"is empty: give the {follower_noun()}'s name, or delete the row")
         elif entry.fields.get("name") == "" and not cells.get("id"):
             self._reject(entry, "name", f"has only spaces: give the {follower_noun()} a name")
         elif _TOTAL.fullmatch(cells.get("name", "")) and not cells.get("url") and not cells.get("id"):
@@ -303,6 +344,21 @@ class _RowReader:
                 Problem(row.line, column, f"{reason(error)}. The {kept} is unchanged")
             )
 
+    def _read_option(self, entry: Entry, row: Row, column: str) -> None:
+        cell, error = row.cells[column], ""
+        if column == "status" and "." in row.values.get(column, ""):  # the format may hide the decimals
+            cell = row.values[column]
+        try:
+            entry.options[column] = self._option(column, cell) if cell else []
+        except (RefusedError, ValueError) as refused:
+            if column not in AMBIGUOUS_COLUMNS:
+                raise
+            error = "is a list or a formula's error: enter text" if cell == UNREADABLE else reason(refused)
+        if column in AMBIGUOUS_COLUMNS and (error or entry.options[column]):
+            entry.doubts = {**entry.doubts, column: Doubt(resembles_option(column, cell), error)}
+        elif column == "send" and cell:
+            entry.whole_send = decode(column, cell, self._variable)
+
     def _read_url(self, entry: Entry, cell: str) -> None:
         scheme, userinfo, rest = found.groups() if (found := _USERINFO.fullmatch(cell)) else ("", "", cell)
         entry.keeps_credentials = userinfo == UNCHANGED
@@ -314,6 +370,8 @@ class _RowReader:
         else:
             userinfo = ""
         url = decode("url", scheme, self._variable) + userinfo + decode("url", rest, self._variable)
+        if url and ":/" not in url:
+            raise ValueError(f"invalid URL: {ADD_SCHEME}")
         entry.bare_check = parse_check(as_bytes(url), []) if url else None
         entry.fields["url"] = url
 
@@ -324,7 +382,7 @@ class _RowReader:
             is_kept = column == "header" and typed[1] == UNCHANGED
             values = typed if is_kept else tuple(decode(column, each, variables) for each in typed)
             option.parse(column.upper(), *map(as_bytes, values))
-            if option.values[0] == "path":
+            if "path" in option.values:
                 compile_path(values[0])
             uses.append(values)
         return uses
@@ -357,8 +415,16 @@ def _read_weights(table: Table, sheet: Sheet, factor: Fraction | int, rounded: b
         sheet.errors.append(Problem(None, None, f"has no column weight: add it, or omit {option}"))
     read, numbers = number_reader(table, "weight"), {}
     cells: list[tuple[Entry, str, Fraction]] = []
+    weighted = {
+        key: {it.cells.get(key) for it in table.rows if it.cells.get("weight")} for key in ("name", "id")
+    }
     for row, entry in zip(table.rows, sheet.entries, strict=True):
         if (cell := row.cells.get("weight")) is None:
+            continue
+        is_further = not cell and any(
+            row.cells.get(key) and row.cells[key] in weighted[key] for key in weighted
+        )
+        if is_further and factor.denominator > 1:  # another row has the weight, and 1 could not be scaled
             continue
         try:
             if (key := (cell, row.values.get("weight"))) not in numbers:
@@ -379,7 +445,7 @@ def _read_weights(table: Table, sheet: Sheet, factor: Fraction | int, rounded: b
         elif weight.denominator != 1:
             problem = f"is not an integer{scaled}: {fix}"
         else:
-            entry.weight = int(weight)
+            entry.weight, entry.has_weight = int(weight), bool(cell)
             continue
         sheet.errors.append(Problem(entry.row, "weight", f"{cell[:40]!r} {problem}"))
 

@@ -1,7 +1,8 @@
-"""Changes one service or owner, with the validation and the plan of a fleet file that has one row.
+"""Changes one service or owner, with the validation and the plan of a fleet file that has only its rows.
 
-Values are cells by column, as in an export. The commands are not sent inside FLEET APPLY, so the ledger
-records them as edits (conflicts.py). All functions that take a cluster raise ClusterError.
+Values are cells by column, as in an export; a further check has columns such as "url 2". The commands are not
+sent inside FLEET APPLY, so the ledger records them as edits (conflicts.py).
+All functions that take a cluster raise ClusterError.
 """
 
 from __future__ import annotations
@@ -13,9 +14,10 @@ import msgspec
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.followers import ACTIVE
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
+from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
 from super_node.operations.fleet.cells import OPTION_COLUMNS, PAYEE_COLUMNS
 from super_node.operations.fleet.check_change import CheckError, check_change
-from super_node.operations.fleet.export import cells_of
+from super_node.operations.fleet.export import cells_of, check_cells
 from super_node.operations.fleet.handover import newly_shared
 from super_node.operations.fleet.ids import new_ids
 from super_node.operations.fleet.lease import Lease
@@ -27,7 +29,8 @@ from super_node.runtime.asking import Asker, BatchAsker
 from super_node.tables.reader import Row, Table
 
 CHECK_COLUMNS = ("url", *OPTION_COLUMNS)
-SERVICE_COLUMNS = ("name", "owner", "group", "weight", *CHECK_COLUMNS)
+SERVICE_COLUMNS = ("name", "owner", "group", "weight")
+CHECK_NUMBERS = range(1, MAX_ENDPOINTS + 1)
 OWNER_COLUMNS = ("owner", "email", "account", *PAYEE_COLUMNS)
 _DRAFT = Follower("draft")  # stands in where a row needs a service
 
@@ -35,17 +38,22 @@ Cells = Mapping[str, str]
 
 
 class CellsError(Exception):
-    """Some cells are invalid, and nothing has changed."""
+    """Some cells are invalid, and nothing has changed. A problem's row is the number of its check."""
 
     def __init__(self, *problems: Problem) -> None:
         super().__init__(*(each.message for each in problems))
         self.problems = problems
 
 
+def numbered(column: str, number: int) -> str:
+    """Return the name of a column in one of a service's checks."""
+    return f"{column} {number}" if number > 1 and column in CHECK_COLUMNS else column
+
+
 def service_cells(service: Follower, roster: Roster) -> dict[str, str]:
-    """Return a service's SERVICE_COLUMNS. They have ${unchanged} in place of each secret."""
+    """Return a service's SERVICE_COLUMNS and those of its checks, with ${unchanged} for each secret."""
     cells = cells_of(service, roster.owner_of(service) or Owner(""))
-    return {column: str(cells.get(column, "")) for column in SERVICE_COLUMNS}
+    return {column: str(cells.get(column, "")) for column in SERVICE_COLUMNS} | _check_cells(service)
 
 
 def owner_cells(owner: Owner) -> dict[str, str]:
@@ -83,7 +91,13 @@ def plan_service(roster: Roster, service_id: str, changed: Cells, *, new_owner: 
         owners = {its_id: msgspec.structs.replace(each, edits=()) for its_id, each in roster.owners.items()}
         roster = msgspec.structs.replace(roster, owners=owners)
     max_weight = roster.max_weight or MAX_WEIGHT_9
-    plan = make_plan(_sheet(cells), roster, max_weight=max_weight, overwrite=lambda _conflict: True)
+    plan = make_plan(
+        _sheet(cells),
+        roster,
+        max_weight=max_weight,
+        is_upgraded=roster.is_upgraded,
+        overwrite=lambda _conflict: True,
+    )
     if problems or plan.errors:
         raise CellsError(*problems, *plan.errors)
     return plan
@@ -113,12 +127,13 @@ def probe_service(cluster: Asker, current: Follower | None, changed: Cells) -> l
     sheet = _sheet({"id": service.id, **cells})
     if sheet.errors:
         raise CellsError(*sheet.errors)
-    if not cells["url"]:
+    first, *others = sheet.entries
+    if not first.url:
         raise CellsError(Problem(1, "url", "is empty: enter the URL to test"))
     try:
-        words = check_change(sheet.entries[0], service).words
+        words = check_change(msgspec.structs.replace(first, also=tuple(others)), service).words
     except CheckError as error:
-        raise CellsError(Problem(1, error.column, str(error))) from None
+        raise CellsError(error.problem) from None
     return probe_from_all(cluster, service.id, words)
 
 
@@ -134,9 +149,27 @@ def enroll_service(cluster: Asker, service_id: str) -> None:
 
 
 def _check_cells(service: Follower) -> dict[str, str]:
-    cells = cells_of(service, Owner(""))
-    return {column: str(cells.get(column, "")) for column in CHECK_COLUMNS}
+    checks = dict(enumerate(check_cells(service), 1))
+    return {
+        numbered(column, number): str(checks.get(number, {}).get(column, ""))
+        for number in CHECK_NUMBERS
+        for column in CHECK_COLUMNS
+    }
 
 
-def _sheet(cells: dict[str, str]) -> Sheet:
-    return validate(Table({column: column for column in cells}, [], [Row(1, cells)]), {})
+def _sheet(cells: Cells) -> Sheet:
+    """Return a sheet with a row for each check that has a filled cell. Raises CellsError."""
+    rest = dict(cells)
+    checks = [Row(at, {it: rest.pop(numbered(it, at), "") for it in CHECK_COLUMNS}) for at in CHECK_NUMBERS]
+    rows = [each for each in checks if any(each.cells.values())] or checks[:1]
+    for row in rows:
+        if rows[1:] and not row.cells["url"]:
+            raise CellsError(Problem(row.line, "url", "is empty: enter a URL, or remove this check"))
+        row.cells.update(rest if row is rows[0] else {"id": rest["id"]})
+    sheet = validate(Table({column: column for column in cells}, [], rows), {})
+    for entry in sheet.entries:  # a form's fields are never ambiguous
+        sheet.errors += [
+            Problem(entry.row, column, it.error) for column, it in entry.doubts.items() if it.error
+        ]
+        entry.doubts, entry.position = {}, entry.row - 1
+    return sheet

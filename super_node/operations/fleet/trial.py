@@ -13,6 +13,7 @@ import msgspec
 
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.measurement.findings import FAILED, PASSED, Findings, Saw, pack
+from super_node.operations.fleet.cells import ADD_SCHEME
 from super_node.operations.fleet.roster import NotFoundError, read_roster
 from super_node.operations.pushes import Status, read_service
 from super_node.runtime.asking import Asker, ClusterError, fields
@@ -38,7 +39,7 @@ def tested_follower(cluster: Asker, name: str) -> tuple[str, Status | None]:
     try:
         follower = read_roster(cluster).follower(name)
     except NotFoundError as error:
-        raise NotFoundError(f"{error}{' (a URL begins with https:// or tcp://)' * ('.' in name)}") from None
+        raise NotFoundError(f"{error}{f' ({ADD_SCHEME})' * ('.' in name or ':' in name)}") from None
     push = None if follower.check else read_service(cluster, follower.id).push
     if follower.check is None and push is None:
         raise ClusterError(f"{follower.name!r} has no health check: specify a URL instead")

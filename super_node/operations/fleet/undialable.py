@@ -28,40 +28,43 @@ def address_warnings(
     checks: Mapping[str, Check], networks: Iterable[str], resolve: Resolve = resolve, limit_s: float = LIMIT_S
 ) -> list[str]:
     """Return at most three warnings, after at most limit_s of lookups. checks: by the follower's name."""
-    hosts = {name: _host(check) for name, check in checks.items()}
-    found = _addresses(dict.fromkeys(hosts.values()), resolve, limit_s)
+    hosts = [(name, each.dialed_host) for name, check in checks.items() for each in check.endpoints]
+    encoded = {host: _encoded(host) for _, host in hosts}
+    resolved = _addresses(dict.fromkeys(encoded.values()), resolve, limit_s)
+    found = {host: resolved[each] for host, each in encoded.items() if each in resolved}
     guard = Guard(networks)
     # As in a probe, one allowed address is enough.
     refused = {host: each[0] for host, each in found.items() if each and not any(map(guard.allows, each))}
-    forbidden = [name for name, host in hosts.items() if host in refused]
-    unknown = [name for name, host in hosts.items() if found.get(host) == []]
-    unchecked = [name for name, host in hosts.items() if host not in found]
+    forbidden = [name for name, host in hosts if host in refused]
+    unknown = [name for name, host in hosts if found.get(host) == []]
+    unchecked = [name for name, host in hosts if host not in found]
     warnings = []
     if forbidden:
-        addresses = _some(list(dict.fromkeys(str(refused[hosts[name]]) for name in forbidden)))
+        addresses = some(list(dict.fromkeys(map(str, refused.values()))))
         warnings.append(
-            f"the nodes will not probe {_services(forbidden)}: checks.networks in this configuration does "
-            f"not allow {addresses}. Add the addresses or their network to checks.networks on every node, "
-            "and restart the nodes"
+            f"the nodes will not probe {some_services(forbidden)}: checks.networks in this configuration "
+            f"does not allow {addresses}. Add the addresses or their network to checks.networks on every "
+            "node, and restart the nodes"
         )
     if unknown:
-        names = _some(list(dict.fromkeys(repr(checks[name].target.host) for name in unknown)))
+        names = some([repr(host) for host, each in found.items() if not each])
         warnings.append(
-            f"this machine cannot resolve the address of {_services(unknown)}: check the spelling of {names}"
+            f"this machine cannot resolve the address of {some_services(unknown)}: "
+            f"check the spelling of {names}"
         )
     if unchecked:
         warnings.append(
-            f"checks.networks was not verified for {_services(unchecked)}, because this machine's "
+            f"checks.networks was not verified for {some_services(unchecked)}, because this machine's "
             f"resolver did not finish within {limit_s:g} s; "
             + worded("`fleet test NAME` asks the nodes", page="“Test” in a service's form asks the nodes")
         )
     return warnings
 
 
-def _host(check: Check) -> str:
+def _encoded(host: str) -> str:
     """Return the host as a probe resolves it, or "" if it is invalid."""
     try:
-        return ascii_host(check.target.host)
+        return ascii_host(host)
     except ValueError:
         return ""
 
@@ -96,10 +99,13 @@ def _addresses(hosts: Collection[str], resolve: Resolve, limit_s: float) -> dict
     return found.copy()
 
 
-def _services(names: Sequence[str]) -> str:
-    listed = _some([repr(each) for each in names])
+def some_services(names: Sequence[str]) -> str:
+    """Return the number of different services, with the first names."""
+    names = list(dict.fromkeys(names))
+    listed = some([repr(each) for each in names])
     return listed if len(names) == 1 else f"{len(names):,} services ({listed})"
 
 
-def _some(items: Sequence[str]) -> str:
+def some(items: Sequence[str]) -> str:
+    """Return the first items, and the number of the others."""
     return ", ".join(items[:SHOWN]) + (f" and {len(items) - SHOWN:,} more" if len(items) > SHOWN else "")

@@ -12,13 +12,14 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from super_node.operations.fleet.cells import COLUMNS, SPLIT_COLUMNS
+from super_node.operations.fleet.cells import AMBIGUOUS_COLUMNS, COLUMNS, SPLIT_COLUMNS
 from super_node.runtime.threads import free_in_steps
 from super_node.settings import NOT_UTF_8, decode_text, is_misread, yaml_problem
 from super_node.tables.cells import MAX_COLUMNS, too_large
-from super_node.tables.reader import LIMITS, Row, Table, TableError
+from super_node.tables.reader import LIMITS, UNREADABLE, Row, Table, TableError
 
 SUFFIXES = (".yaml", ".yml")
+LISTS = ("text", "json", "send")  # a list may stand for the lines of these cells
 _LOADER: Any = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
 _MAX_DEPTH = 6
 _NULLS = ("~", "null", "Null", "NULL")
@@ -30,6 +31,7 @@ _NAMES = {_IGNORED.sub("", word): column for column, others in COLUMNS.items() f
 class _Node(NamedTuple):
     line: int
     value: str | list[_Node] | dict[str, _Node]
+    is_inline: bool = False  # in brackets
 
 
 def parse_yaml_table(content: bytes) -> Table:
@@ -84,7 +86,8 @@ def _table(entries: list[_Node], unknown: list[str]) -> Table:
             if (column := known[key]) is None:
                 continue
             if (cell := _cell(column, node)) is None:
-                problems.append(f"line {node.line}: {column} must be text: put its value in single quotes")
+                fix = "put its value in single quotes" + ", and several on `- ` lines" * (column in LISTS)
+                problems.append(f"line {node.line}: {column} must be text: {fix}")
             if column in cells and (
                 column not in SPLIT_COLUMNS or (cell and cells[column] not in ("", cell))
             ):
@@ -104,6 +107,15 @@ def _cell(column: str, node: _Node) -> str | None:
     value = node.value
     if isinstance(value, str):
         return value if column in _VERBATIM else value.strip()
+    if column in AMBIGUOUS_COLUMNS:
+        return UNREADABLE
+    if column in (*LISTS, "status") and isinstance(value, list):
+        items = [each.value.strip() for each in value if isinstance(each.value, str)]
+        if column == "send":
+            items = [each.replace("\n", r"\n") for each in items]
+        # `text: [OK]` is more likely a text that lacks its quotes.
+        is_list = len(items) == len(value) and (column == "status" or not node.is_inline)
+        return ("," if column == "status" else "\n").join(items) if is_list else None
     pairs = value.items() if isinstance(value, dict) else [("", each) for each in value]
     if column != "header" or not all(isinstance(each.value, str) for _, each in pairs):
         return None
@@ -144,7 +156,8 @@ class _Composer:
                 items.append(self._node(item, depth + 1))
                 if len(items) > LIMITS.rows and isinstance(event, yaml.SequenceStartEvent):
                     raise too_large(LIMITS.rows, "rows")
-            node = _Node(line, _mapping(items) if isinstance(event, yaml.MappingStartEvent) else items)
+            value = _mapping(items) if isinstance(event, yaml.MappingStartEvent) else items
+            node = _Node(line, value, bool(event.flow_style))
         self._count(1, len(node.value))
         if event.anchor:
             self._anchors[event.anchor] = node, self._nodes - nodes, self._characters - characters

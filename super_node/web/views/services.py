@@ -5,11 +5,13 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import NamedTuple
 
 from flask import abort, request, url_for
 from werkzeug import Response
 from wtforms import BooleanField, Field, HiddenField, StringField, TextAreaField
 from wtforms.validators import DataRequired
+from wtforms.widgets import CheckboxInput
 
 from super_node.ledger.measurement.check_options import Option
 from super_node.ledger.measurement.check_types import TYPES
@@ -18,13 +20,15 @@ from super_node.operations.fleet.apply import warn_of_addresses
 from super_node.operations.fleet.cells import OPTION_COLUMNS
 from super_node.operations.fleet.plan import Plan
 from super_node.operations.fleet.roster import Follower, Roster, read_roster
-from super_node.operations.fleet.single import Cells, CellsError
+from super_node.operations.fleet.single import CHECK_COLUMNS, CHECK_NUMBERS, Cells, CellsError, numbered
 from super_node.operations.fleet.trial import decide
 from super_node.web.forms import Form, done, refusals, refuse, sentence, show
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
 _SUGGESTED = 500  # owners and groups
+_URL_HINT = f"As in https://example.org/health. The types are {', '.join(TYPES)}."
+_REARRANGED = "Someone has changed this service's checks meanwhile. They are shown below: edit them again."
 _EDIT_OWNER = Needs("FLEET LIST", "OWNER LIST", "FLEET LEASE", "OWNER SET")
 _EDIT = Needs(*_EDIT_OWNER.commands, "FOLLOWER SET")
 
@@ -38,17 +42,20 @@ class CellsForm(Form):
 
     def field_of(self, column: str | None) -> Field | None:
         """Return a column's field, if the form has one."""
-        return getattr(self, (column or "").replace(" ", "_"), None)
+        return getattr(self, _field_name(column or ""), None)
+
+    def _hashes(self) -> dict[str, str]:
+        return dict(each.partition("=")[::2] for each in (self.shown.data or "").split(","))
 
     def merge(self, current: Cells) -> dict[str, str]:
         """Validate a submitted form, and return the cells that the user has changed.
 
         All other fields get the current cells. A cell that someone else has changed too is refused once."""
-        shown = dict(each.partition("=")[::2] for each in (self.shown.data or "").split(","))
+        shown = self._hashes()
         self.validate_on_submit()
         changed = {}
         for column, cell in current.items():
-            field, before = self[column.replace(" ", "_")], shown.get(column)
+            field, before = self[_field_name(column)], shown.get(column)
             typed = (field.data or "").replace("\r\n", "\n").strip()
             if before is None or _hash(typed) == before or typed == cell:
                 field.data = cell
@@ -67,37 +74,88 @@ class CellsForm(Form):
                 yield
         except CellsError as error:
             for each in error.problems:
-                refuse(self, self.field_of(each.column), sentence(each.message))
+                refuse(
+                    self, self.field_of(numbered(each.column or "", each.row or 1)), sentence(each.message)
+                )
 
 
 def _hash(cell: str) -> str:
     return hashlib.sha256(cell.encode()).hexdigest()[:16]
 
 
+class CheckFields(NamedTuple):
+    """The fields of one check."""
+
+    url: Field
+    options: list[Field]
+    remove: Field
+
+    @property
+    def is_used(self) -> bool:
+        """Whether any field has a value or an error."""
+        return any(each.data or each.errors for each in (self.url, *self.options))
+
+
 class ServiceForm(CellsForm):
-    """It also has a field for each option of a check."""
+    """It also has the CheckFields of every possible check."""
 
     name = StringField("Name", [DataRequired()])
     url = StringField(
         "URL",
-        description=f"Begins with one of {', '.join(f'{each}://' for each in TYPES)}. A service without a "
-        "URL must send its own reports.",
+        description=f"{_URL_HINT} A service without a URL must send its own reports.",
     )
     owner = StringField("Owner", description="Who is paid for this service from now on.")
     new_owner = BooleanField("Add this name as a new owner")
     group = StringField("Group")
     weight = StringField("Weight", description="Weight 2 counts twice as much as weight 1.")
 
+    def checks(self) -> list[CheckFields]:
+        """Return the checks to show: up to the last used check, and an empty check if there is room."""
+        checks = []
+        for number in CHECK_NUMBERS:
+            url, *options = (self[_field_name(column, number)] for column in CHECK_COLUMNS)
+            checks.append(CheckFields(url, options, self[f"remove_{number}"]))
+        return checks[: max((at for at, each in enumerate(checks) if each.is_used), default=0) + 2]
+
+    def merge(self, current: Cells) -> dict[str, str]:
+        """Also empty the cells of removed checks, and refuse edits of checks whose numbers may be stale."""
+        shown, urls = self._hashes(), [numbered("url", number) for number in CHECK_NUMBERS]
+        has_several = current[urls[1]] or shown.get(urls[1]) != _hash("")
+        is_stale = has_several and any(shown[it] != _hash(current[it]) for it in urls if it in shown)
+        changed = super().merge(current)
+        for number in CHECK_NUMBERS:
+            if self[f"remove_{number}"].data:
+                changed |= {numbered(column, number): "" for column in CHECK_COLUMNS}
+                self[f"remove_{number}"].data = not is_stale
+        if is_stale and (edited := changed.keys() - single.SERVICE_COLUMNS):
+            for column in edited:
+                field = self[_field_name(column)]
+                field.data, field.errors = current[column], []
+            refuse(self, None, _REARRANGED)
+        return changed
+
+
+def _field_name(column: str, number: int = 1) -> str:
+    return numbered(column, number).replace(" ", "_")
+
 
 def _option_field(name: str, option: Option) -> Field:
     schemes = [scheme for scheme, each in TYPES.items() if name in each.options]
     only = f" Only for {', '.join(schemes)}." if len(schemes) < len(TYPES) else ""
+    if not option.values:
+        return StringField(
+            option.label, description=option.hint + only, widget=CheckboxInput(), render_kw={"value": "yes"}
+        )
     kind = TextAreaField if option.most > 1 else StringField
     return kind(option.label or name.capitalize(), description=option.hint + only)
 
 
-for _column, _option in OPTION_COLUMNS.items():
-    setattr(ServiceForm, _column, _option_field(_column.upper(), _option))
+for _number in CHECK_NUMBERS:
+    if _number > 1:
+        setattr(ServiceForm, _field_name("url", _number), StringField("URL"))
+    setattr(ServiceForm, f"remove_{_number}", BooleanField(f"Remove check {_number}"))
+    for _column, _option in OPTION_COLUMNS.items():
+        setattr(ServiceForm, _field_name(_column, _number), _option_field(_column.upper(), _option))
 
 
 class OwnerForm(CellsForm):
@@ -147,7 +205,7 @@ def _service_form(roster: Roster, service: Follower | None) -> Response:
         form=form,
         service=service,
         owner=service and roster.owner_of(service),
-        options=[form[column] for column in OPTION_COLUMNS],
+        checks=form.checks(),
         owners=sorted(each.name for each in roster.owners.values())[:_SUGGESTED],
         groups=roster.groups()[:_SUGGESTED],
         seen=seen,

@@ -6,6 +6,7 @@ import contextlib
 import io
 import json
 import os
+import re
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from types import SimpleNamespace
@@ -28,6 +29,12 @@ from tests.support.policy import members_json, policy_json
 
 IBAN, OTHER_IBAN = "DE89370400440532013000", "GB82WEST12345698765432"
 HOST = "http://127.0.0.1:9"
+
+
+def guide_sheets() -> list[tuple[str, str]]:
+    """Return the format and the text of each sheet in the guide of networks."""
+    guide = Path(__file__).parents[3] / "docs/guides/networks.md"
+    return re.findall(r"```(yaml|csv)\n(.*?)```", guide.read_text(), re.DOTALL)
 
 
 def is_read(words: Sequence[str]) -> bool:

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import contextlib
+from itertools import chain, combinations
+from random import Random
 from typing import Any
 
-from hypothesis import example, given, settings
+from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
+from super_node.commands import Error
 from super_node.operations.fleet.cells import COLUMNS
 from super_node.operations.fleet.export import export
+from super_node.operations.fleet.pairing import stored_checks
 from super_node.operations.fleet.plan import make_plan
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetError, read_fleet_table, validate
@@ -49,6 +53,37 @@ _WEB = _options(
     REDIRECTS=st.sampled_from([("0",), ("2",)]),
 )
 _URL = st.tuples(st.sampled_from([HOST, "HTTPS://me:secret@127.0.0.1"]), TEXT).map("/".join)
+_COMMON = _options(CONNECT=st.tuples(st.sampled_from(["gw", "::1", "127.0.0.2:8", "12"])))
+_TRUST = st.sampled_from([[], ["INSECURE"], ["PIN", "1" * 64], ["PIN", "ab" * 32]])
+_CONDITIONS = st.lists(
+    st.tuples(st.just("TEXT"), TEXT) | st.tuples(st.just("JSON"), st.just("a"), st.just("!="), TEXT),
+    max_size=3,
+)
+_REPLY = _options(
+    AGE=st.tuples(st.sampled_from(["t", "$['a 1']", "[0]"]), st.sampled_from(["90", "2h"])),
+    FRESH=st.tuples(st.just("a"), st.just("1"), st.just("PEERS"), TEXT | IDS),
+)
+_SENDS = st.lists(st.tuples(st.just("SEND"), LINES | st.sampled_from("[]")), max_size=3)
+_KEY = _options(HEADER=st.tuples(st.just("K"), st.sampled_from(["secret", "secret2"])))
+
+
+def _and(parts: list[Any]) -> list[str]:
+    return [word for each in parts for word in ("AND", *each)]
+
+
+def _endpoint(urls: list[str], *options: st.SearchStrategy[list[str]]) -> st.SearchStrategy[list[str]]:
+    return st.builds(lambda url, *rest: [url, *chain(*rest)], st.sampled_from(urls), _COMMON, *options)
+
+
+_ENDPOINT = st.one_of(
+    _endpoint([HOST, f"{HOST}/", "http://me:secret@127.0.0.1:9", "grpc://h:1/a.B/C", "grpcs://h"], _KEY),
+    _endpoint(
+        ["https://h"], _TRUST, _KEY, _REPLY, _CONDITIONS.map(_and), _options(STATUS=st.just(("200,400",)))
+    ),
+    _endpoint(["ws://h", "wss://h/a"], _KEY, _REPLY, _CONDITIONS.map(_and), _SENDS.map(_and)),
+    _endpoint(["tls://h", "starttls://h:587"], _TRUST),
+    _endpoint(["icmp://h", "dns://h/a.example?type=MX"]),
+)
 COMMANDS = st.one_of(
     st.builds(lambda *each: ["FOLLOWER", "CHECK", *each[:2], *each[2]], IDS, _URL, _WEB),
     st.tuples(IDS, LINES).map(lambda each: ["FOLLOWER", "CHECK", each[0], "tcp://[::1]:9", "SEND", each[1]]),
@@ -81,6 +116,33 @@ def test_an_export_applies_without_a_change(owners: tuple[list[str], ...], comma
         content = export(cluster.roster(), suffix)
         plan = cluster.plan(_read(content, suffix), prune=True)
         assert (plan.errors, plan.changes, b"secret" in content) == ([], [], False), content
+
+
+@settings(max_examples=examples(50))
+@example([[HOST, "HEADER", "K", "secret"], [HOST, "HEADER", "K", "secret2"]], Random(0))
+@example([["ws://h", "SEND", "[", "SEND", "]"]], Random(0))
+@given(st.lists(_ENDPOINT, min_size=1, max_size=5), st.randoms())
+def test_exported_checks_can_be_sorted_and_deleted(endpoints: list[list[str]], random: Random) -> None:
+    cluster = LocalCluster()
+    assume(not isinstance(cluster.do("FOLLOWER", "CHECK", "a", *_and(endpoints)[1:]), Error))
+    before = [each[2:] for each in stored_checks(cluster.roster().followers["a"])]
+    for suffix in (".csv", ".xlsx", ".yaml"):
+        content = export(cluster.roster(), suffix)
+        table = _read(content, suffix)
+        order = random.sample(range(len(before)), len(before))
+        rows = [table.rows[at] for at in order]
+        plan = cluster.plan(table._replace(rows=rows))
+        assert (plan.errors, plan.changes, plan.warnings, b"secret" in content) == ([], [], [], False), (
+            content
+        )
+    plan = cluster.plan(table._replace(rows=rows[1:]))
+    if plan.errors:  # only rows that look alike cannot be told apart
+        assert any(one.cells == other.cells for one, other in combinations(rows, 2))
+    elif rows[1:]:
+        cluster.ok(*plan.changes[0].command)
+        del before[order[0]]
+        after = [each[2:] for each in stored_checks(cluster.roster().followers["a"])]
+        assert sorted(after, key=repr) == sorted(before, key=repr)
 
 
 def _table(rows: list[dict[str, str]]) -> Table:

@@ -1,0 +1,108 @@
+"""Decides which stored check of a follower each of its rows continues.
+
+A row inherits the secrets of that check, and the options for which the file has no column. Rows are paired by
+their content and never by their order, so that a sheet can be sorted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from super_node.ledger.measurement.check_types import TYPES, Check, Endpoint
+from super_node.operations.fleet.cells import OPTION_COLUMNS, UNCHANGED, Options, Values, options_of
+from super_node.operations.fleet.roster import Follower
+from super_node.operations.fleet.sheet import Entry, as_bytes
+
+
+class Stored(NamedTuple):
+    """A check in the cluster. `endpoint` has empty secrets, and `digest` stands for the real ones."""
+
+    position: int
+    endpoint: Endpoint
+    options: Options
+    digest: str | None
+
+
+class Pair(NamedTuple):
+    """A row and its stored check, if any. is_guess: an equally good pairing would inherit other values."""
+
+    row: Entry
+    stored: Stored | None
+    is_guess: bool = False
+
+
+def stored_checks(follower: Follower) -> list[Stored]:
+    """Return a follower's checks."""
+    endpoints = Check.from_shown(follower.check).endpoints if follower.check else ()
+    digests = follower.check_secrets or [follower.secrets] * len(endpoints)
+    return [Stored(at, each, options_of(each), digests[at]) for at, each in enumerate(endpoints)]
+
+
+def pair(rows: Sequence[Entry], stored: Sequence[Stored]) -> list[Pair]:
+    """Return a pair for each row, in the order of the stored checks. New checks come last."""
+    if len(rows) == len(stored) == 1 and rows[0].position is None:
+        return [Pair(rows[0], stored[0])]
+    scores = {
+        (at, each.position): _similarity(row, each)
+        for at, row in enumerate(rows)
+        for each in stored
+        if row.position in (None, each.position)
+    }
+    pairs = [Pair(row, None) for row in rows]
+    while scores:
+        at, position = max(scores, key=scores.__getitem__)
+        row, ties = rows[at], [key for key, score in scores.items() if score == scores[at, position]]
+        checks = [stored[other] for its_row, other in ties if its_row == at]
+        rivals = [rows[its_row] for its_row, other in ties if other == position]
+        inherited = _inherited(row, stored[position])
+        if len(rivals) > len(checks):  # one of these rows inherits nothing
+            is_guess = bool(inherited[0]) or any(_inherited(row, each) != inherited for each in checks)
+        else:
+            are_twins = len(rivals) == len(checks) and all(_is_like(row, each) for each in rivals)
+            is_guess = not are_twins and any(_inherited(row, each) != inherited for each in checks)
+        pairs[at] = Pair(row, stored[position], is_guess)
+        scores = {key: score for key, score in scores.items() if key[0] != at and key[1] != position}
+    return sorted(pairs, key=lambda each: each.stored.position if each.stored else len(stored))
+
+
+def differing(row: Entry, stored: Stored) -> list[str]:
+    """Return the row's option columns that differ from a stored check, apart from header values."""
+    return [
+        column
+        for column, uses in row.options_for(stored.endpoint.target.scheme).items()
+        if uses != (old := stored.options.get(column, [])) and _parsed(column, uses) != _parsed(column, old)
+    ]
+
+
+def _parsed(column: str, uses: list[Values]) -> list[object]:
+    if column in ("header", "send"):
+        return [values[0] for values in uses]
+    parse = OPTION_COLUMNS[column].parse
+    return list(filter(None, (parse(column.upper(), *map(as_bytes, values)) for values in uses)))
+
+
+def _similarity(row: Entry, stored: Stored) -> tuple[int, ...]:
+    old, new, columns = stored.endpoint.target, Endpoint(row.url).target, differing(row, stored)
+    has_credentials = row.keeps_credentials or bool(row.bare_check and row.bare_check.credentials)
+    return (
+        new == old,
+        new[:3] == old[:3],
+        TYPES[new.scheme].module == TYPES[old.scheme].module,
+        "connect" not in columns,
+        -len(columns) - (has_credentials != (stored.endpoint.credentials is not None)),
+        new.host == old.host,
+        new.path == old.path,
+        row.url == stored.endpoint.url,
+    )
+
+
+def _is_like(row: Entry, other: Entry) -> bool:
+    return (row.url, row.options) == (other.url, other.options)
+
+
+def _inherited(row: Entry, stored: Stored) -> tuple[Options, str | None]:
+    options = {column: uses for column, uses in stored.options.items() if column not in row.options}
+    headers = (options | row.options).get("header", [])
+    keeps = row.keeps_credentials or any(value == UNCHANGED for _, value in headers)
+    return options, stored.digest if keeps else None

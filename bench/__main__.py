@@ -45,7 +45,7 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "clients": (comeback.clients, 300),
     "distance": (distance.distance, 900),
     "followers": (followers.ten_thousand, 90),
-    "probes": (probes.beside_exporter, 210),
+    "probes": (probes.beside_exporter, 480),
     "checks": (checks.beside_sets, 390),
     "periods": (periods.close_and_pay, 240),
     "dashboards": (dashboards.open_and_watch, 750),
@@ -63,6 +63,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if options.render:
         PAGE.write_text(page(yaml.safe_load(RESULTS.read_text())))
         return 0
+    os.environ["PATH"] += ":/usr/sbin"  # where dnsmasq is
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
     amounts = Amounts(**{field.name: getattr(options, field.name) for field in fields(Amounts)})
@@ -76,16 +77,24 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 results["cases"][name] = measure(name, options, amounts, began, deadline)
                 results["machine"]["minutes"] = round((time.monotonic() - began) / 60, 1)
                 if not options.only:
-                    RESULTS.write_text(
-                        yaml.safe_dump(results, default_flow_style=None, sort_keys=False, width=200)
-                    )
+                    _save(results)
     except KeyboardInterrupt:
         print("bench: interrupted", file=sys.stderr)
         return 130
     if not options.only:
         PAGE.write_text(page(results))
+    elif options.record:
+        recorded = yaml.safe_load(RESULTS.read_text())
+        recorded["cases"] |= results["cases"]
+        recorded.setdefault("repeated", {}).update({name: dict(results["machine"]) for name in names})
+        _save(recorded)
+        PAGE.write_text(page(recorded))
     print(sections(results))
     return int(any("failed" in found for found in results["cases"].values()))
+
+
+def _save(results: dict[str, Any]) -> None:
+    RESULTS.write_text(yaml.safe_dump(results, default_flow_style=None, sort_keys=False, width=200))
 
 
 def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
@@ -93,6 +102,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
     add = parser.add_argument
     add("--only", type=_cases, metavar="CASE,…", help=f"print these, and write nothing: {', '.join(CASES)}")
+    add("--record", action="store_true", help="with --only: replace these cases in the results and the page")
     add("--render", action="store_true", help="only write the page, from the recorded results")
     add(
         "--program",
@@ -122,6 +132,12 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     for name in ("minutes", *asdict(Amounts())):
         if not getattr(options, name) > 0:
             parser.error(f"--{name.replace('_', '-')} wants more than 0")
+    if options.record:
+        for name, amount in yaml.safe_load(RESULTS.read_text())["amounts"].items():
+            if getattr(options, name) != amount:
+                parser.error(
+                    f"--record requires the recorded amounts: give --{name.replace('_', '-')} {amount}"
+                )
     if not Path(options.dir).is_dir():
         parser.error(f"--dir: {options.dir} is no directory")
     if not options.render and _first_line("stat", "-f", "-c", "%T", options.dir) in IN_MEMORY:

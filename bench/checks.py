@@ -35,7 +35,8 @@ class Served:
     """A web server that costs little: each of its threads takes one connection after the other."""
 
     def __init__(self, listener: socket.socket, tls: Files | None) -> None:
-        self.url = f"{'https' if tls else 'http'}://{HOST}:{listener.getsockname()[1]}/"
+        self.port = listener.getsockname()[1]
+        self.url = f"{'https' if tls else 'http'}://{HOST}:{self.port}/"
         self.requests, self._counting = 0, threading.Lock()
         self._listener, self._tls = listener, tls and ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         if tls and self._tls:
@@ -101,7 +102,7 @@ class Intervals:
 
 
 class Children:
-    """The nodes' processes that test. A node replaces its child if spare time is not enough for it."""
+    """The nodes' processes that probe. A node replaces a child that hangs."""
 
     def __init__(self, nodes: Server) -> None:
         self._nodes = nodes
@@ -141,8 +142,7 @@ def beside_sets(run: Run) -> dict[str, Any]:
         load = f"redis-benchmark -h {HOST} -p {leader.port} -c 50 -n 2000000000 -r {keys} -d 64 -t set --csv"
         with running(load.split(), run.directory / "load.log"):
             marks, received = [intervals.next()], [http.requests]
-            children, first = Children(leader), intervals.number
-            children.cpu_s()
+            first = intervals.number
             for done, change in enumerate([*(http.url, None, "OFF") * rounds, "OFF"]):
                 run.tell(f"round {done // 3 + 1}", done, 3 * rounds + 1)
                 if change:
@@ -150,7 +150,6 @@ def beside_sets(run: Run) -> dict[str, Any]:
                     intervals.check(change)
                 marks.append(intervals.next())
                 received.append(http.requests)
-                children.cpu_s()
         if intervals.number != first + 3 * rounds + 1:
             raise RuntimeError("the machine is too slow for intervals of this length")
         turns: Counter[str] = Counter()
@@ -163,6 +162,5 @@ def beside_sets(run: Run) -> dict[str, Any]:
         "without": [rounded((a + b) / 2) for a, b in pairwise(rates[::3])],
         "checks": count,
         "tests": [sum(probes[2::3]), count * rounds * len(leader.pids)],
-        "replaced": len(children.seen) - len(leader.pids),
         "turns": dict(turns),
     }

@@ -36,8 +36,8 @@ OVER_MINIMUM = 1.05  # of a read's latency between continents
 HEAD = """\
 # Benchmarks
 
-`make bench` generates this page from a single run, whose raw results are in `bench/results.yaml`. The
-[performance page](internals/performance.md) explains where the time goes.
+`make bench` generates this page from `bench/results.yaml`. Unless a section names its own run, the results
+are from the run below. The [performance page](internals/performance.md) explains where the time goes.
 
 - **Run:** started {started}, took {minutes} minutes; load average before the run: {load}.
 - **Machine:** {cores} cores ({cpu}), {memory_gib} GiB, Linux {kernel}, Python {python}.
@@ -63,6 +63,7 @@ make bench-quick                                    # only the five ratios to re
 make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # compare two builds
 make bench BENCH="--only million --million 200000"  # selected cases with other sizes; see --help
 make bench BENCH="--only clients"                   # client failover: 4 minutes
+sudo make bench BENCH="--only probes --record"      # repeat one case, and rewrite its section
 sudo make bench BENCH="--only distance"             # three continents, beside etcd: 10 minutes
 .venv/bin/python -m bench --render                  # regenerate this page from bench/results.yaml
 ```"""
@@ -82,6 +83,10 @@ def sections(results: Found) -> str:
         title, section = _SECTIONS[case]
         failed = [f"**Not measured:** `{found[key]}`" for key in ("failed", "skipped") if key in found]
         parts += [f"## {title}", *(failed or section(found, results["amounts"]))]
+        if run := results.get("repeated", {}).get(case):
+            parts.append(
+                "Run: {started}, {program}, {cores} cores ({cpu}), load average {load}.".format(**run)
+            )
     return "\n\n".join(
         part if part.startswith("|") else fill(part, 120, break_on_hyphens=False) for part in parts
     )
@@ -236,7 +241,6 @@ def _checks(found: Found, amounts: Found) -> list[str]:
             _verdict(median(ratios) > BESIDE_CHECKS and made >= 0.98 * due and not found["turns"]["excused"]),
         ],
         ["probes that reached the server", f"{made:,} of about {due:,}", "", ""],
-        ["nodes whose probes needed more than idle CPU time", str(found["replaced"]), "", ""],
         ["turns answered / excused / missed", turns, "", ""],
     ]
     return [
@@ -251,7 +255,7 @@ def _checks(found: Found, amounts: Found) -> list[str]:
     ]
 
 
-def _probes(found: Found, amounts: Found) -> list[str]:
+def _probes(found: Found, _amounts: Found) -> list[str]:
     rows = []
     for scheme, each in found["schemes"].items():
         ours, theirs = each["cpu_us"][probes.OURS], each["cpu_us"][probes.EXPORTER]
@@ -260,9 +264,13 @@ def _probes(found: Found, amounts: Found) -> list[str]:
         verdict = _verdict(
             median(ratios) < 1 and not each["turns"]["excused"] and not each["turns"]["missed"]
         )
-        rows.append([scheme, _number(median(ours)), _number(median(theirs)), _spread(ratios), turns, verdict])
+        load = f"{each['checks']:,} in {each['interval_s']:g} s"
+        rows.append(
+            [scheme, load, _number(median(ours)), _number(median(theirs)), _spread(ratios), turns, verdict]
+        )
     head = [
         "",
+        "services",
         "CPU of a probe, µs",
         f"{probes.EXPORTER}, µs",
         "ratio",
@@ -270,13 +278,12 @@ def _probes(found: Found, amounts: Found) -> list[str]:
         "",
     ]
     return [
-        f"A single node probes {found['checks']:,} services in each interval of "
-        f"{amounts['checks_interval_s']:g} s, a rate of {A_MINUTE:,} per minute. At the same time, Debian's "
-        f"{probes.EXPORTER} probes an equal web server at the same rate, with its default HTTP prober. Every "
-        "probe opens a new connection, and verifies the certificate for https. CPU time is that of the "
-        "node's probing process, and that of the exporter, including the request that starts the probe. "
-        "The goal is a ratio below 1, with no turn excused or missed. The turns include the node's "
-        "own.",
+        f"A single node probes the services of one type. At the same time, Debian's {probes.EXPORTER} probes "
+        "an equal server, one probe after another, at up to the same rate. Every probe opens a new socket, "
+        "and with TLS verifies the certificate. CPU time is that of the node's probing process for each "
+        "measured turn, and that of the exporter, including the request that starts the probe. The goal is "
+        "a ratio below 1, with no turn excused or missed. The turns include the node's own, but not the "
+        "services' first. icmp is measured only as root, in a network namespace.",
         _table(head, rows),
     ]
 

@@ -1,35 +1,79 @@
-"""What a probe costs one node at 10,000 checks a minute, beside Prometheus' blackbox_exporter."""
+"""What a probe of each type costs one node, beside Prometheus' blackbox_exporter."""
 
 from __future__ import annotations
 
 import http.client
+import json
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
-from itertools import pairwise
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-from bench.checks import A_MINUTE, Children, Intervals, Served, served
+from bench.checks import A_MINUTE, Children, Intervals, served
 from bench.figures import rounded
 from bench.run import Run
 from bench.servers import HOST, Server, cluster, running, until
+from bench.sites import network_with_pings, why_unavailable
 from super_node.remote.link import Link
-from super_node.security.tls import node_name
+from super_node.security.tls import Files, node_name
 from tests.support.certificates import Authority
 from tests.support.ports import free_port
+from tests.support.servers import aiosmtpd, dnsmasq, grpcio
 
 OURS, EXPORTER = "super node", "blackbox_exporter"
+NAME = "service.test"
+_SMTP = [
+    {"expect": "^220 "},
+    {"send": "EHLO prober\r"},
+    {"expect": "^250 "},
+    {"send": "STARTTLS\r"},
+    {"expect": "^220 "},
+    {"starttls": True},
+]
+
+
+class Kind(NamedTuple):
+    """server: yields a port. prober, options: the exporter's module. a_minute: the rate of each program.
+    pace: the length of an interval, as a share of --checks-interval-s."""
+
+    server: Callable[[Files], AbstractContextManager[int]]
+    prober: str
+    options: dict[str, Any]
+    a_minute: int = A_MINUTE
+    pace: float = 1 / 3
 
 
 @contextmanager
-def exporter(directory: Path, ca: Path) -> Iterator[Server]:
-    """Run blackbox_exporter with its default HTTP prober. It trusts `ca` like a CA of the system."""
+def _web(tls: Files | None) -> Iterator[int]:
+    with served(tls) as server:
+        yield server.port
+
+
+# The lower rate leaves CPU time for the servers, which are written in Python.
+KINDS = {
+    "http": Kind(lambda _: _web(None), "http", {}),
+    "https": Kind(_web, "http", {}, pace=1),
+    "tcp": Kind(lambda _: _web(None), "tcp", {}),
+    "tls": Kind(_web, "tcp", {"tls": True}, A_MINUTE // 4),
+    "starttls": Kind(aiosmtpd, "tcp", {"query_response": _SMTP}, A_MINUTE // 4),
+    "grpc": Kind(lambda _: grpcio({"": True}), "grpc", {}, A_MINUTE // 4),
+    "grpcs": Kind(lambda tls: grpcio({"": True}, tls=tls), "grpc", {"tls": True}, A_MINUTE // 4),
+    "dns": Kind(
+        lambda _: dnsmasq(f"--host-record={NAME},192.0.2.1"), "dns", {"query_name": NAME, "query_type": "A"}
+    ),
+    "icmp": Kind(lambda _: nullcontext(0), "icmp", {}),
+}
+
+
+@contextmanager
+def exporter(directory: Path, ca: Path, kind: Kind) -> Iterator[Server]:
+    """Run blackbox_exporter with one module. It trusts `ca` like a CA of the system."""
     port, config = free_port(), directory / "blackbox.yml"
-    config.write_text("modules: {http_2xx: {prober: http}}\n")
+    config.write_text(json.dumps({"modules": {"it": {"prober": kind.prober, kind.prober: kind.options}}}))
     command = ["env", f"SSL_CERT_FILE={ca}", "prometheus-blackbox-exporter", f"--config.file={config}"]
     with running([*command, f"--web.listen-address={HOST}:{port}"], directory / "blackbox.log") as pid:
         with closing(http.client.HTTPConnection(HOST, port, timeout=5)) as connection:
@@ -38,23 +82,25 @@ def exporter(directory: Path, ca: Path) -> Iterator[Server]:
 
 
 @contextmanager
-def scraped(blackbox: Server, url: str) -> Iterator[None]:
-    """Have the exporter probe the URL at the node's rate. Raises RuntimeError if a probe fails."""
-    done = threading.Event()
+def scraped(blackbox: Server, target: str, a_minute: int) -> Iterator[Callable[[], int]]:
+    """Have the exporter probe the target, and yield its count of probes. Raises RuntimeError if one fails."""
+    done, probes = threading.Event(), 0
 
     def scrape() -> None:
+        nonlocal probes
         due = time.monotonic()
         with closing(http.client.HTTPConnection(HOST, blackbox.port, timeout=10)) as connection:
             while not done.wait(max(due - time.monotonic(), 0)):
-                due += 60 / A_MINUTE
-                connection.request("GET", f"/probe?target={url}")
+                due += 60 / a_minute
+                connection.request("GET", f"/probe?module=it&target={target}")
                 if b"\nprobe_success 1" not in connection.getresponse().read():
                     raise RuntimeError(f"a probe of {EXPORTER} has failed")
+                probes += 1
 
     with ThreadPoolExecutor(1) as thread:
         scraping = thread.submit(scrape)
         try:
-            yield
+            yield lambda: scraping.result() if scraping.done() else probes
         finally:
             done.set()
         scraping.result()
@@ -62,54 +108,72 @@ def scraped(blackbox: Server, url: str) -> Iterator[None]:
 
 def beside_exporter(run: Run) -> dict[str, Any]:
     """By scheme: the CPU time of a probe in each interval, for both programs, and the node's turns."""
-    interval_s = run.amounts.checks_interval_s
-    count = round(A_MINUTE * interval_s / 60)
     tls = Authority(run.directory / "ca").files("web", node_name("web", 1))
-    rewards, checks = {"interval_ms": round(1000 * interval_s)}, {"networks": [HOST], "ca": str(tls.ca)}
     schemes = {}
+    for done, scheme in enumerate(KINDS):
+        run.tell(scheme, done, len(KINDS))
+        if scheme != "icmp":
+            schemes[scheme] = _compare(run, scheme, tls)
+        elif not why_unavailable():
+            with network_with_pings():
+                schemes[scheme] = _compare(run, scheme, tls)
+    return {"schemes": schemes}
+
+
+def _compare(run: Run, scheme: str, tls: Files) -> dict[str, Any]:
+    kind, directory = KINDS[scheme], run.directory / scheme
+    interval_s = kind.pace * run.amounts.checks_interval_s
+    count = round(kind.a_minute * interval_s / 60)
+    rewards, checks = {"interval_ms": round(1000 * interval_s)}, {"networks": [HOST], "ca": str(tls.ca)}
     with (
-        cluster(run.directory, run.program, 1, rewards=rewards, checks=checks) as nodes,
+        kind.server(tls) as our_port,
+        kind.server(tls) as their_port,
+        cluster(directory, run.program, 1, rewards=rewards, checks=checks) as nodes,
         Link((HOST, (node := nodes.server()).port), 30) as link,
-        exporter(run.directory, tls.ca) as blackbox,
-        served() as plain, served() as its_plain, served(tls) as secure, served(tls) as its_secure,
-    ):  # fmt: skip
-        intervals, children = Intervals(link, count), Children(node)
-        for done, (scheme, servers) in enumerate(
-            {"http": (plain, its_plain), "https": (secure, its_secure)}.items()
-        ):
-            run.tell(scheme, done, 2)
-            schemes[scheme] = _measure(run, intervals, children, blackbox, *servers)
-    return {"checks": count, "schemes": schemes}
+        exporter(directory, tls.ca, kind) as blackbox,
+    ):
+        ours, theirs = (f"{HOST}:{port}" if port else HOST for port in (our_port, their_port))
+        intervals = Intervals(link, count)
+        intervals.check(f"{scheme}://{ours}" + f"/{NAME}?type=A" * (scheme == "dns"))
+        until(
+            lambda: intervals.next() and _turns(intervals, intervals.number - 1)["answered"] > 1,
+            "probes",
+            300,
+        )
+        with scraped(blackbox, f"{scheme}://" * (kind.prober == "http") + theirs, kind.a_minute) as probes:
+            found = _measure(run, intervals, Children(node), lambda: (blackbox.cpu_s()[0], probes()))
+    return {"checks": count, "interval_s": rounded(interval_s), **found}
+
+
+def _turns(intervals: Intervals, number: int) -> dict[str, int]:
+    def scored() -> dict[str, int] | None:
+        shown = intervals.shown(number)
+        turns = {key: shown[key] for key in ("answered", "excused", "missed")}
+        return None if None in turns.values() else {key: int(each) for key, each in turns.items()}
+
+    return until(scored, "the scores of an interval")
 
 
 def _measure(
-    run: Run, intervals: Intervals, children: Children, blackbox: Server, ours: Served, theirs: Served
+    run: Run, intervals: Intervals, children: Children, their_mark: Callable[[], tuple[float, int]]
 ) -> dict[str, Any]:
-    intervals.check(ours.url)
-    until(lambda: intervals.next() and ours.requests, "the first probes", 300)
-    first = intervals.number
-    marks: list[dict[str, tuple[float, int]]] = []
-
-    def next_mark() -> dict[str, tuple[float, int]] | None:
-        """On a busy machine an interval can pass without a probe. It is then measured with the next one."""
-        if marks:
-            intervals.next()
-        mark = {OURS: (children.cpu_s(), ours.requests), EXPORTER: (blackbox.cpu_s()[0], theirs.requests)}
-        idle = marks and any(
-            a == b for name in mark for a, b in zip(mark[name], marks[-1][name], strict=True)
-        )
-        return None if idle else mark
-
-    with scraped(blackbox, theirs.url):
-        while len(marks) <= run.amounts.intervals:
-            marks.append(until(next_mark, "an interval with probes", 300))
+    """The node's CPU time is divided by its services' measured turns, so a wasted probe raises the cost."""
     turns: Counter[str] = Counter()
-    for shown in map(intervals.shown, range(first, intervals.number)):
-        turns.update({key: int(shown[key]) for key in ("answered", "excused", "missed")})
-    cpu_us = {
-        name: [
-            rounded(1e6 * (b[name][0] - a[name][0]) / (b[name][1] - a[name][1])) for a, b in pairwise(marks)
-        ]
-        for name in (OURS, EXPORTER)
-    }
+    cpu_us: dict[str, list[float]] = {OURS: [], EXPORTER: []}
+    first, before = intervals.number, {OURS: (children.cpu_s(), 0), EXPORTER: their_mark()}
+    while len(cpu_us[OURS]) < run.amounts.intervals:
+        counted = intervals.number
+        intervals.next()
+        cpu_s, theirs = children.cpu_s(), their_mark()
+        for number in range(counted, intervals.number):
+            turns.update(_turns(intervals, number))
+        mark = {
+            OURS: (cpu_s, turns["answered"] + turns["missed"] - (intervals.number - first)),
+            EXPORTER: theirs,
+        }
+        # On a busy machine an interval can pass without a probe. It is then measured with the next one.
+        if all(mark[name][1] > before[name][1] for name in mark):
+            for name, (seconds, probes) in mark.items():
+                cpu_us[name].append(rounded(1e6 * (seconds - before[name][0]) / (probes - before[name][1])))
+            before = mark
     return {"cpu_us": cpu_us, "turns": dict(turns)}

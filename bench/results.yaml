@@ -336,14 +336,17 @@ cases:
     lost: 0
     errors: {NOTURN: 104}
   probes:
-    checks: 2500
     schemes:
       http:
+        checks: 2500
+        interval_s: 15.0
         cpu_us:
           super node: [1026, 975.1, 970.0, 1025]
           blackbox_exporter: [2574, 2563, 2601, 2654]
         turns: {answered: 10004, excused: 0, missed: 0}
       https:
+        checks: 2500
+        interval_s: 15.0
         cpu_us:
           super node: [4082, 4144, 4266, 4966]
           blackbox_exporter: [4627, 4615, 4666, 4712]
@@ -353,7 +356,6 @@ cases:
     without: [11986, 12393, 13032, 14268, 13969, 11230]
     checks: 2500
     tests: [50153, 45000]
-    replaced: 3
     turns: {answered: 14868, excused: 150, missed: 0}
   periods:
     sizes:

@@ -24,6 +24,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from multiprocessing.connection import Connection
+from pathlib import Path
 
 SITES = (1, 2, 3)
 _CLONE_NEWNET = 0x40000000
@@ -126,6 +127,16 @@ def three_sites(links: Links) -> Iterator[Sites]:
         stack.callback(process.join)
         stack.callback(process.kill)
         yield Sites({site: namespace for site, (namespace, _) in made.items()}, ours)
+
+
+@contextmanager
+def network_with_pings() -> Iterator[None]:
+    """Move this thread, and what it starts, to a network of only loopback, in which its group may ping."""
+    with _returning():
+        _check(_LIBC.unshare(_CLONE_NEWNET))
+        subprocess.run([str(_IP), "link", "set", "lo", "up"], check=True)
+        Path("/proc/sys/net/ipv4/ping_group_range").write_text(f"{os.getegid()} {os.getegid()}")
+        yield
 
 
 def _new_site(site: int, stack: ExitStack) -> tuple[int, int]:

@@ -24,7 +24,7 @@ from super_node.checks.schedule import Schedule
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
 from super_node.runtime.sockets import end_with_parent, give_way
 
-NICE = 10  # at 19 a busy machine would leave it nothing, and no service would be probed
+NICE = 3  # half the weight of the node. With much less, a busy machine leaves turns unmeasured
 # The resolver has up to two sockets in a lookup. The constant part includes checks.reference.
 _OWN_FILES = 64 + 4 * LOOKUPS + 2 * CONTROL_LOOKUPS + MOST_TRIALS * MAX_ENDPOINTS * MOST_ADDRESSES
 _decode = msgspec.msgpack.Decoder(Order | Trial).decode

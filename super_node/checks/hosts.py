@@ -18,6 +18,7 @@ from super_node.ledger.measurement.check_types import Check, Endpoint
 PEAK = 2  # a crowded host gets at most this multiple of its average rate
 GAP_S = 1.0  # between two services, if the host has few checks
 STEP_S = 0.25  # between two checks of one service, at most
+TRIAL_STEP_S = 0.125  # with more, the most trials of one host would not start within their limit
 BUNCH_S = 0.1  # ticks cannot keep a shorter gap exactly, so the probes of this span may start together
 
 
@@ -48,6 +49,7 @@ class Hosts:
         self._hosts: dict[str, str] = {}  # by name; fixed for a round, because the gaps depend on it
         self._gaps_s: dict[str, float] = {}
         self._probed: dict[str, float] = {}
+        self._tried_until: dict[str, float] = {}
         self._interval = 0
 
     def begin(self, tests: Round) -> None:
@@ -88,11 +90,24 @@ class Hosts:
         """Return whether a probe may start now, and if so record it. most_s: limits the gap."""
         gap_s = min(self.gap_s(host), most_s)
         free = self._probed.get(host, -math.inf) + gap_s
-        if now < free:
+        if now < free or now < self._tried_until.get(host, now):
             return False
         self._probed[host] = max(free, now - max(BUNCH_S - gap_s, 0))
+        return True
+
+    def admit_trial(self, host: str, now: float, length_s: float) -> bool:
+        """Like admit(), which must be asked first. A trial delays a scheduled probe only briefly, so that no
+        number of trials leaves a turn unmeasured."""
+        gap_s = min(self.gap_s(host), longest_gap_s(length_s), TRIAL_STEP_S)
+        if now < self._tried_until.get(host, now):
+            return False
+        # A crowded host may have no pause between its scheduled probes.
+        if self.gap_s(host) >= STEP_S and now < self._probed.get(host, -math.inf) + gap_s:
+            return False
+        self._tried_until[host] = now + gap_s
         return True
 
     def forget_idle(self, now: float) -> None:
         """Drop the times that no longer delay a probe."""
         self._probed = {host: at for host, at in self._probed.items() if at > now - GAP_S}
+        self._tried_until = {host: at for host, at in self._tried_until.items() if at > now}

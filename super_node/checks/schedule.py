@@ -23,7 +23,7 @@ from msgspec.structs import replace
 
 from super_node.checks.clock import JITTER_S, Clock
 from super_node.checks.fresh import Comparison, Freshness, peers_of
-from super_node.checks.hosts import STEP_S, Hosts, longest_gap_s
+from super_node.checks.hosts import STEP_S, Hosts
 from super_node.checks.moments import BESIDES_WITHIN_S, WAIT_S, in_body, in_tail, leading, slack_s, wait_s
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result, combine
@@ -96,6 +96,7 @@ class Schedule:
         self._planned: list[_Job] = []  # the earliest last
         self._queued: OrderedDict[str, list[tuple[int, int, _Job]]] = OrderedDict()  # a heap for each host
         self._following: list[_Probe] = []  # their jobs have begun, and they wait for their hosts
+        self._to_try: list[_Probe] = []  # the same for trials
         self._running: dict[_Probe, asyncio.Task[None]] = {}
         self._held: list[tuple[float, int, _Probe]] = []  # a heap, by the end of the window
 
@@ -137,7 +138,7 @@ class Schedule:
         self._hosts.forget_idle(now)
         if not self._length_s:
             self._set_pace(trial.length_ms / 1000, [trial.check])
-        self._following += _open(job, now)
+        self._to_try += _open(job, now)
         self._tick()
         result = await future
         finding = pack(*result.for_finding(), 0, 1000 * (result.service_s or 0))
@@ -195,17 +196,19 @@ class Schedule:
             self._ends = math.inf
             for job in [job for job in self._unreported if job.began is None]:
                 self._cancel(job, _TOO_LATE)
-        self._start_following(now)
+        self._following = self._start_admitted(self._following, now)
         while self._planned and self._planned[-1].moment <= now:
             job = self._planned.pop()
             queue = self._queued.setdefault(self._hosts.of(leading(job.check)), [])
             heappush(queue, (job.interval, next(self._serial), job))
         has_backlog = self._start_queued(now)
+        self._to_try = self._start_admitted(self._to_try, now)
         pause_s = 0 if self._ends == math.inf else _between(self._length_s / 100, *REPORT_S)
         if self._report.findings and now - self._reported >= pause_s:
             self._flush()
         tick = now if has_backlog else now + self._tick_s
-        if not (self._queued or self._following or self._running or self._held or self._report.findings):
+        stages = self._queued, self._following, self._to_try, self._running, self._held, self._report.findings
+        if not any(stages):
             tick = max(tick, self._planned[-1].moment if self._planned else math.inf)
         self._clock.tick_at(tick)
 
@@ -241,24 +244,20 @@ class Schedule:
         first, *others = probes = _open(job, now)
         self._with_slot.update(probes)
         self._start(first, now)
-        for probe in others:
-            self._follow(probe, now)
+        self._following += self._start_admitted(others, now)
 
-    def _start_following(self, now: float) -> None:
-        following, self._following = self._following, []
-        for probe in following:
-            self._follow(probe, now)
-
-    def _follow(self, probe: _Probe, now: float) -> None:
-        """Start a probe ahead of its host's queue, or keep it for the next tick."""
-        job = probe.job
-        # With the full step, the most trials of one host would not end within their limit.
-        step_s = min(STEP_S / 2, longest_gap_s(job.length_s)) if job.trial else STEP_S
-        if job.result is None:
-            if self._hosts.admit(self._hosts.of(probe.endpoint), now, step_s):
+    def _start_admitted(self, probes: list[_Probe], now: float) -> list[_Probe]:
+        """Start the probes that their hosts allow, past the queues. Return those that must wait."""
+        waiting, hosts = [], self._hosts
+        for probe in probes:
+            job, host = probe.job, hosts.of(probe.endpoint)
+            if job.result is not None:
+                continue
+            if hosts.admit_trial(host, now, job.length_s) if job.trial else hosts.admit(host, now, STEP_S):
                 self._start(probe, now)
             else:
-                self._following.append(probe)
+                waiting.append(probe)
+        return waiting
 
     def _start(self, probe: _Probe, now: float) -> None:
         if now + probe.wait_s > probe.job.ends:

@@ -444,6 +444,15 @@ def test_the_most_trials_of_one_host_are_spaced_and_end_in_time(world: World) ->
     assert least_gap_s(world) > 0.124
 
 
+def test_trials_cannot_keep_a_service_from_being_measured(world: World) -> None:
+    dead = taking(99, connect="one")
+    for at in range(500):
+        world.loop.call_at(at * 0.12, world.schedule.probe_now, Trial(at, "", dead, 60_000, 100))
+    assert saws(world.round([dead] * 5, 60)) == [Saw.TIMEOUT] * 5
+    world.run(Round(8, 60_000, 0, {}))
+    assert least_gap_s(world) > 0.124
+
+
 def test_fresh_on_one_host_fails_only_the_stale_service(world: World) -> None:
     checks = {name: replace(it, connect="one") for name, it in chain(world, [130] + [0] * 39).items()}
     assert stale(world.run(steady(0, checks))).keys() <= {"0"}

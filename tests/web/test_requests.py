@@ -40,8 +40,13 @@ def net(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Netwo
 
 def test_a_dispute_shows_its_evidence_and_cost_and_the_first_decision_wins(net: Network) -> None:
     ann, operator, treasurer = net.visitor(owner="ann"), net.visitor("operator"), net.visitor("treasurer")
-    url = eventually(lambda: ann.get("/f/a/outages").links.get("See the evidence and dispute"), "an outage")
-    eventually(lambda: ann.get(url).text.count("Failed: connection refused") > 2, "probes from MongoDB")
+
+    def outage_with_probes() -> str | None:
+        """An unmeasured turn can end the first outage early."""
+        url = ann.get("/f/a/outages").links.get("See the evidence and dispute")
+        return url if url and ann.get(url).text.count("Failed: connection refused") > 2 else None
+
+    url = eventually(outage_with_probes, "an outage with probes from MongoDB")
     form = ann.get(url)
     assert ann.send(form, "Send", note=" ").invalid == ["note"]
     sent, again = (ann.send(form, "Send", note="<b>not\r\nus</b>") for _ in range(2))

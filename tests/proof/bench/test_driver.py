@@ -73,6 +73,11 @@ def test_a_case_that_fails_or_hangs_does_not_lose_the_others(
     assert driver.main(["--render"]) == 0
     assert driver.PAGE.read_text() == written
 
+    cases["failover"] = (lambda _run: {"gaps_ms": [7.0]}, 1)
+    assert driver.main(["--only", "failover", "--record", "--dir", str(tmp_path)]) == 0
+    written = driver.PAGE.read_text()
+    assert "nobody leads" in written and "| 7.0" in row(written, "1 |") and written.count("\nRun: ") == 1
+
 
 def test_the_page_is_that_of_the_recorded_results() -> None:
     assert driver.PAGE.read_text() == page(recorded()), "`python -m bench --render` writes it"

@@ -16,8 +16,10 @@ from bench import distance, etcd_client
 from bench.__main__ import CASES
 from bench.loads import OTHER, OURS, REDIS
 from bench.page import sections
+from bench.probes import KINDS
 from bench.run import ROOT, SOURCES, Amounts, Run
 from bench.servers import etcd, etcd_metric
+from bench.sites import why_unavailable
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
@@ -77,9 +79,10 @@ def test_dashboards_are_answered_under_load(tmp_path: Path) -> None:
 
 
 @pytest.mark.needs_tool("prometheus-blackbox-exporter")
+@pytest.mark.needs_tool("dnsmasq")
 def test_probes_are_measured_beside_the_exporter(tmp_path: Path) -> None:
     found, section = measured("probes", tmp_path)
-    assert "| https |" in section
+    assert all(f"| {scheme} |" in section for scheme in KINDS if scheme != "icmp" or not why_unavailable())
     assert all(min(times) > 0 for each in found["schemes"].values() for times in each["cpu_us"].values())
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 import json
+import logging
 import threading
 import time
 from collections import Counter
@@ -109,6 +110,7 @@ def scraped(blackbox: Server, target: str, a_minute: int) -> Iterator[Callable[[
 def beside_exporter(run: Run) -> dict[str, Any]:
     """By scheme: the CPU time of a probe in each interval, for both programs, and the node's turns."""
     tls = Authority(run.directory / "ca").files("web", node_name("web", 1))
+    logging.getLogger("mail.log").disabled = True  # aiosmtpd logs each probe that a stopping node cuts off
     schemes = {}
     for done, scheme in enumerate(KINDS):
         run.tell(scheme, done, len(KINDS))

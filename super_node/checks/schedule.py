@@ -13,17 +13,16 @@ import asyncio
 import math
 import time
 from collections import OrderedDict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
 from itertools import count
-from operator import attrgetter
 
 from msgspec.structs import replace
 
 from super_node.checks.clock import JITTER_S, Clock
 from super_node.checks.fresh import Comparison, Freshness, peers_of
-from super_node.checks.hosts import STEP_S, Hosts
+from super_node.checks.hosts import STEP_S, Hosts, name_of
 from super_node.checks.moments import BESIDES_WITHIN_S, WAIT_S, in_body, in_tail, leading, slack_s, wait_s
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result, combine
@@ -34,6 +33,7 @@ from super_node.ledger.measurement.findings import PASSED, Saw, pack
 TICK_S = (0.005, 0.05)  # shortest, longest. Probes start at ticks: several together cost less than each alone
 REPORT_S = (0.1, 1.0)  # between two reports: shortest, longest
 MOST_STARTS = 24  # of different moments in one tick: a backlog that starts at once would stall the process
+PLANNING_S = 0.02  # in one tick, for the same reason
 LONGEST_STALL_S = 1.0  # during a longer one, a healthy service may give up on the connection
 NOISE_S = 0.05  # a shorter delay does not prevent the measurement of any WITHIN
 QUEUED_SHARE = 0.1  # of a probe's timeout: how long its lookups may wait for a thread
@@ -88,12 +88,14 @@ class Schedule:
         self._tick_s, self._ends = TICK_S[1], math.inf
         self._report, self._serial = Report(0), count()
         self._unreported: set[_Job] = set()  # of the current round
+        self._missing = 0  # its findings, including those of jobs that are not planned yet
         self._upcoming: list[_Job] = []  # jobs in the tail, for the next round
         self._trials: set[asyncio.Task[Tried]] = set()  # the loop has only weak references to its tasks
         self._with_slot: set[_Probe] = set()
         self._lacks_slots = False
         # The stages of a job and its probes:
-        self._planned: list[_Job] = []  # the earliest last
+        self._planning: Iterator[None] = iter(())
+        self._planned: list[tuple[float, int, _Job]] = []  # a heap, by moment
         self._queued: OrderedDict[str, list[tuple[int, int, _Job]]] = OrderedDict()  # a heap for each host
         self._following: list[_Probe] = []  # their jobs have begun, and they wait for their hosts
         self._to_try: list[_Probe] = []  # the same for trials
@@ -107,21 +109,17 @@ class Schedule:
         self._order, self._length_s = order, tests.length_ms / 1000
         self._report, self._reported = Report(tests.interval), time.monotonic()
         self._ends = order.opened + back_by_s(self._length_s)
-        self._hosts.begin(tests)
         self._freshness.forget_before(tests.interval - tests.turn_every)
         self._set_pace(self._length_s, tests.checks.values())
-        # The child may have started, or read the order, long after the node sent it.
-        now = replace(tests, passed_ms=round(1000 * (time.monotonic() - order.opened)))
-        own = [*carried.values(), *self._jobs(in_body(now, carried), tests.checks, tests.interval)]
-        self._upcoming = self._jobs(in_tail(tests), tests.upcoming, tests.interval + 1)
-        self._unreported = set(own)
-        for job in own:
+        self._unreported, self._missing = set(carried.values()), len(tests.checks)
+        self._planning, self._planned, self._upcoming = self._plan(order, carried), [], []
+        for job in carried.values():
             job.ends = self._ends
             if job.result is not None:
                 self._report_on(job, job.result)
-        waiting = [job for job in (*own, *self._upcoming) if job.began is None]
-        self._planned = sorted(waiting, key=attrgetter("moment"))[::-1]
-        if not own:
+            elif job.began is None:
+                heappush(self._planned, (job.moment, next(self._serial), job))
+        if not tests.checks:
             self._flush(last=True)
         self._tick()
 
@@ -163,6 +161,8 @@ class Schedule:
         note = _DELAYED if now >= self._order.opened + back_by_s(self._length_s) else ""
         for job in (*self._unreported, *(job for job in self._upcoming if job.name not in carried)):
             self._cancel(job, note)
+        if self._report.findings:
+            self._flush()
         self._queued.clear()
         self._hosts.forget_idle(now)
 
@@ -175,18 +175,37 @@ class Schedule:
         self._clock.slack_s = max(JITTER_S, usual_wait_s / 25)
         self._freshness.prompt_s = usual_wait_s / 5
 
+    def _plan(self, order: Order, carried: dict[str, _Job]) -> Iterator[None]:
+        """Create a round's jobs in small steps."""
+        tests, ends = order.tests, self._ends
+        for check in tests.checks.values():
+            for each in check.endpoints:
+                name_of(each)  # fills the cache
+            yield
+        self._hosts.begin(tests)
+        # The child may have started, or read the order, long after the node sent it.
+        now = replace(tests, passed_ms=round(1000 * (time.monotonic() - order.opened)))
+        for batch in in_body(now, carried):
+            self._unreported.update(self._jobs(*batch, tests.checks, tests.interval, ends))
+            yield
+        for batch in in_tail(tests):
+            self._upcoming += self._jobs(*batch, tests.upcoming, tests.interval + 1, math.inf)
+            yield
+
     def _jobs(
-        self, moments: Iterable[tuple[float, list[str]]], checks: dict[str, Check], interval: int
+        self, after_s: float, names: list[str], checks: dict[str, Check], interval: int, ends: float
     ) -> list[_Job]:
-        jobs, hosts, phase = [], self._hosts, self._order.tests.phase
-        for after_s, names in moments:
-            moment = self._order.opened + after_s
-            if phase:
-                moment += phase * max(hosts.gap_s(hosts.of(leading(checks[name]))) for name in names)
-            jobs += [_Job(name, checks[name], interval, self._length_s, moment, math.inf) for name in names]
+        hosts, moment = self._hosts, self._order.opened + after_s
+        if phase := self._order.tests.phase:
+            moment += phase * max(hosts.gap_s(hosts.of(leading(checks[name]))) for name in names)
+        jobs = [_Job(name, checks[name], interval, self._length_s, moment, ends) for name in names]
+        for job in jobs:
+            heappush(self._planned, (moment, next(self._serial), job))
         return jobs
 
     def _tick(self) -> None:
+        until = time.monotonic() + PLANNING_S
+        is_planning = any(time.monotonic() >= until for _ in self._planning)
         now = self._clock.resume()
         self._freshness.advance(now)
         loop_time = self._clock.time()
@@ -197,8 +216,8 @@ class Schedule:
             for job in [job for job in self._unreported if job.began is None]:
                 self._cancel(job, _TOO_LATE)
         self._following = self._start_admitted(self._following, now)
-        while self._planned and self._planned[-1].moment <= now:
-            job = self._planned.pop()
+        while self._planned and self._planned[0][0] <= now:
+            job = heappop(self._planned)[2]
             queue = self._queued.setdefault(self._hosts.of(leading(job.check)), [])
             heappush(queue, (job.interval, next(self._serial), job))
         has_backlog = self._start_queued(now)
@@ -206,11 +225,11 @@ class Schedule:
         pause_s = 0 if self._ends == math.inf else _between(self._length_s / 100, *REPORT_S)
         if self._report.findings and now - self._reported >= pause_s:
             self._flush()
-        tick = now if has_backlog else now + self._tick_s
+        tick = now + self._tick_s
         stages = self._queued, self._following, self._to_try, self._running, self._held, self._report.findings
         if not any(stages):
-            tick = max(tick, self._planned[-1].moment if self._planned else math.inf)
-        self._clock.tick_at(tick)
+            tick = max(tick, self._planned[0][0] if self._planned else math.inf)
+        self._clock.tick_at(now if is_planning or has_backlog else tick)
 
     # --- starting ---
 
@@ -372,7 +391,8 @@ class Schedule:
             prefix = f"{job.name} is not probed, because " if result.saw < Saw.STATUS else ""
             report.notes[cause] = prefix + result.note
         self._unreported.remove(job)
-        if not self._unreported:
+        self._missing -= 1
+        if not self._missing:
             self._flush(last=True)
 
     def _flush(self, last: bool = False) -> None:

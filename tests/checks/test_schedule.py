@@ -20,7 +20,7 @@ import pytest
 from msgspec.structs import replace
 
 from super_node.checks import clock, moments, names, schedule
-from super_node.checks.moments import BATCH, wait_s
+from super_node.checks.moments import BATCH, body_s, wait_s
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.checks.rounds import MOST_TRIALS, Order, Report, Round, Trial, Tried, back_by_s
@@ -150,10 +150,7 @@ def test_tests_are_spread_and_all_are_back_in_time(world: World, length_s: float
     assert saws(found) == [Saw.STATUS, Saw.TIMEOUT] * 200
     assert found[1].took_ms == 1000 * min(5, length_s / 2)
     shares = [each.after_ms / 1000 / length_s for each in found]
-    assert (
-        0.05 <= min(shares) < 0.1
-        and max(shares) > 0.95 * moments.body_s([taking(0)], length_s) / length_s > 0.18
-    )
+    assert 0.05 <= min(shares) < 0.1 and max(shares) > 0.95 * body_s([taking(0)], length_s) / length_s > 0.18
     assert world.reports[-1][0] <= max(0.85 * length_s, length_s - 2)
     assert len(world.reports) <= 10 * length_s + 1
 
@@ -364,6 +361,16 @@ def test_a_short_stall_extends_the_timeout(world: World) -> None:
     world.stand_still(1, 0.9)
     (found,) = world.round([taking(99)], 60)
     assert found.saw == Saw.TIMEOUT and 5600 < found.took_ms <= 5900
+
+
+def test_planning_a_large_round_costs_no_running_probe(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def slow_body_s(*arguments: Any) -> float:
+        world.now += 0.005
+        return body_s(*arguments)
+
+    monkeypatch.setattr(moments, "body_s", slow_body_s)
+    checks = named([taking(0.01)] * 200)
+    assert {it.saw for n in range(2) for it in world.run(steady(n, checks)).values()} == {Saw.STATUS}
 
 
 def test_a_noisy_machine_measures_short_intervals(world: World) -> None:

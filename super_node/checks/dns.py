@@ -11,7 +11,7 @@ from ipaddress import ip_address
 import dns.exception
 import dns.message
 from dns.rdata import Rdata
-from dns.rdatatype import AAAA, A
+from dns.rdatatype import AAAA, SOA, A
 from dns.rdtypes.txtbase import TXTBase
 
 from super_node.checks.content import JSON_CPU_S, cpu_limit
@@ -89,7 +89,11 @@ def judge(check: Endpoint, query: dns.message.Message, data: bytes) -> Result:
         return Result(Saw.GARBLED, Fault.DNS)
     if not query.is_response(reply):
         return Result(Saw.GARBLED, Fault.DNS)
-    if reply.rcode() or not records:
+    # An alias alone is a full answer from a server that lacks the target's zone. With an SOA record, the
+    # server states that the target has no such record (RFC 2308, 2.2).
+    has_type = any(each.rdtype == query.question[0].rdtype for each in records)
+    is_denied = not has_type and any(each.rdtype == SOA for each in reply.authority)
+    if reply.rcode() or not records or is_denied:
         return Result(Saw.DNS_ERROR, reply.rcode())
     if not all(found):
         return Result(Saw.UNMET, join_condition(Fault.NO_TEXT, found.index(False)))

@@ -13,6 +13,7 @@ from contextlib import suppress
 import pycurl
 from wsproto.connection import Connection, ConnectionState, ConnectionType
 from wsproto.events import CloseConnection, Event, Message, Ping, TextMessage
+from wsproto.utilities import generate_accept_token, generate_nonce
 
 from super_node.checks.content import Body, Conditions, take_turn
 from super_node.checks.curl import Client, Transfer, header_lines, judge_expiry
@@ -22,7 +23,10 @@ from super_node.ledger.measurement.check_types import Endpoint, Target
 from super_node.ledger.measurement.findings import Fault, Saw
 
 MOST_FRAMES = 2000
+FRAMES_IN_A_ROW = 50  # before the loop runs: a stall would cost other probes their results
 _OLDEST_LIBCURL = 0x081000  # 8.16, the first that sends on a WebSocket from a read callback
+_CLOSED = (pycurl.E_GOT_NOTHING, pycurl.E_SEND_ERROR, pycurl.E_RECV_ERROR)
+_KEY = "Sec-WebSocket-Key"
 _SWITCHING, _NORMAL_CLOSURE = 101, 1000
 
 
@@ -45,7 +49,10 @@ class _Session(Transfer):
         self._received = Body(keep=True)
         self._unsent = b""
         self._has_news = asyncio.Event()
-        self._is_switching = False
+        self._key = {name.lower(): value.encode() for name, value in check.headers}.get(
+            _KEY.lower(), generate_nonce()
+        )
+        self._is_switching = self._is_accepted = False
         self._upgraded_at = self._last_byte_at = 0.0
         self._parsed = self._frame_count = 0
 
@@ -69,7 +76,7 @@ class _Session(Transfer):
         self._ended = self.start(
             {
                 pycurl.WS_OPTIONS: pycurl.WS_RAW_MODE,
-                pycurl.HTTPHEADER: header_lines(self.check, {}),
+                pycurl.HTTPHEADER: header_lines(self.check, {_KEY: self._key.decode()}),
                 pycurl.UPLOAD: 1,  # after the upgrade, libcurl sends what it reads
                 pycurl.READFUNCTION: self._on_read,
             }
@@ -77,10 +84,14 @@ class _Session(Transfer):
         self._ended.add_done_callback(lambda _: self._has_news.set())
         await self._has_news.wait()
         if self._upgraded_at:
+            if not self._is_accepted:  # libcurl takes any response with status 101
+                raise ProbeError(Saw.GARBLED, Fault.WEBSOCKET)
             return
         if self.status() >= 200:
             raise ProbeError(Saw.NO_UPGRADE, self.status())
-        raise self.setup_failure(self._ended.exception()) or ProbeError(Saw.GARBLED, Fault.WEBSOCKET)
+        error = self._ended.exception()
+        fault = Fault.NO_RESPONSE if error and error.args[0] in _CLOSED else Fault.WEBSOCKET
+        raise self.setup_failure(error) or ProbeError(Saw.GARBLED, fault)
 
     async def _converse(self) -> Result:
         conditions, result = (
@@ -118,6 +129,8 @@ class _Session(Transfer):
 
     async def _next_event(self) -> Event | None:
         self._frame_count += 1
+        if self._frame_count % FRAMES_IN_A_ROW == 0:
+            await asyncio.sleep(0)
         while self._frame_count <= MOST_FRAMES:
             if (event := next(self._frames.events(), None)) is not None:
                 return event
@@ -146,6 +159,8 @@ class _Session(Transfer):
     def on_header(self, line: bytes) -> None:
         if line.startswith(b"http/"):
             self._is_switching = line.split()[1:2] == [b"%d" % _SWITCHING]
+        elif line.startswith(b"sec-websocket-accept:"):
+            self._is_accepted = line.partition(b":")[2].strip() == generate_accept_token(self._key).lower()
         elif self._is_switching and line.isspace():
             self._upgraded_at = time.monotonic()
             self._has_news.set()

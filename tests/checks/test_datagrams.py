@@ -50,6 +50,14 @@ def answer(query: bytes) -> bytes:
     return reply.to_wire()
 
 
+def alias(query: bytes, *, is_dangling: bool) -> bytes:
+    reply = dns.message.make_response(dns.message.from_wire(query))
+    reply.answer.append(dns.rrset.from_text("a.test.", 1, "IN", "CNAME", "b.example."))
+    if is_dangling:
+        reply.authority.append(dns.rrset.from_text("example.", 1, "IN", "SOA", ". . 1 1 1 1 1"))
+    return reply.to_wire()
+
+
 # The datagrams that a server sends for each query in turn.
 SCRIPTS = {
     "a lost packet": ([lambda _: [], lambda query: [answer(query)]], PASSED),
@@ -57,6 +65,8 @@ SCRIPTS = {
     "an echo": ([lambda query: [query]], (Saw.GARBLED, Fault.DNS)),
     "another question": ([lambda query: [answer(query).replace(b"test", b"best")]], (Saw.GARBLED, Fault.DNS)),
     "half a reply": ([lambda query: [answer(query)[:20]]], (Saw.GARBLED, Fault.DNS)),
+    "an alias into another zone": ([lambda query: [alias(query, is_dangling=False)]], PASSED),
+    "an alias without the record": ([lambda query: [alias(query, is_dangling=True)]], (Saw.DNS_ERROR, 0)),
     "silence": ([], (Saw.NO_REPLY, 0)),
 }
 

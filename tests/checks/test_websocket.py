@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import time
 from pathlib import Path
@@ -10,6 +11,7 @@ from queue import SimpleQueue
 import pytest
 from websockets.sync.server import ServerConnection
 
+from super_node.checks.content import Conditions
 from super_node.ledger.measurement.findings import Fault, Saw
 from super_node.security.tls import Files
 from tests.checks.support import parsed, results, saw, seen
@@ -96,6 +98,39 @@ def test_a_web_page_is_no_websocket() -> None:
         assert seen(parsed(page.url("ws"))) == (Saw.NO_UPGRADE, 200)
         assert seen(parsed(other.url("ws"))) == (Saw.GARBLED, Fault.WEBSOCKET)
         assert seen(parsed(page.url("wss"))) == (Saw.GARBLED, Fault.TLS)
+
+
+@pytest.mark.parametrize(
+    ("answer", "fault"),
+    [
+        (b"HTTP/1.1 101 X\r\nUpgrade: h2c\r\n\r\n", Fault.WEBSOCKET),
+        (b"HTTP/1.1 101 X\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: abc=\r\n\r\n", Fault.WEBSOCKET),
+        (b"", Fault.NO_RESPONSE),
+    ],
+)
+def test_an_upgrade_that_clients_reject_fails(answer: bytes, fault: Fault) -> None:
+    with service(answer) as broken:
+        assert seen(parsed(broken.url("ws"))) == (Saw.GARBLED, fault)
+
+
+def test_the_headers_of_a_curl_command_can_stay_in_a_check() -> None:
+    headers = f"HEADER Connection Upgrade HEADER Upgrade websocket HEADER sec-websocket-key {'A' * 22}=="
+    with servers.websockets(list) as port:
+        assert saw(f"ws://localhost:{port} {headers}") == ["passed"]
+
+
+def test_other_probes_run_between_many_small_replies(monkeypatch: pytest.MonkeyPatch) -> None:
+    in_iteration, counts, apply = [], [], Conditions.apply
+
+    def counting(*arguments: object, **options: object) -> None:
+        in_iteration.append(asyncio.get_running_loop().call_soon(in_iteration.clear))
+        counts.append(len(in_iteration))
+        apply(*arguments, **options)
+
+    monkeypatch.setattr(Conditions, "apply", counting)
+    with servers.websockets(lambda it: it.socket.sendall(b"\x81\x01a" * 999 + b"\x81\x01b")) as port:
+        assert saw(f"ws://localhost:{port} TEXT b") == ["passed"]
+    assert len(counts) == 1000 and max(counts) <= 100
 
 
 @pytest.mark.needs_tool("nginx")

@@ -49,6 +49,7 @@ def turn(book: Driver, *results: Result) -> None:
         ("CONNECT b.example:8443", "dialed", ("https", "b.example", 8443, "/")),
         (f"PIN {':'.join(['FF'] * 32)}", "pin", "ff" * 32),
         (f"PIN sha256//{'/' * 42}8=", "pin", "ff" * 32),
+        ("PIN AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=", "pin", bytes(range(32)).hex()),
         ("AGE t 1h30m", "age", ("t", 5400)),
     ],
 )

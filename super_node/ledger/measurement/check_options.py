@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import re
 from collections.abc import Callable
 from functools import partial
@@ -21,9 +20,10 @@ OPERATORS = ("==", "!=", "<", "<=", ">", ">=")
 
 _TOKEN = re.compile(rb"[!#$%&'*+.^_`|~0-9A-Za-z-]{1,64}")  # RFC 9110, 5.6.2
 _STATUS_RANGE = re.compile(r"([2-5][0-9]{2})(?:-([2-5][0-9]{2}))?")
+_BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 _PIN = re.compile(
     r"(?:sha-?256(?: fingerprint=|[:=]|//?))?"
-    r"(?:(?P<hex>(?:[0-9a-f]{2}[: ]?){32})|(?P<base64>[0-9a-z+/]{43}=))",
+    r"(?:(?P<hex>(?:[0-9a-f]{2}[: ]?){32})|(?P<base64>[0-9a-z+/]{43})=)",
     re.ASCII | re.IGNORECASE,
 )
 
@@ -116,9 +116,10 @@ def _pin(name: str, raw: bytes) -> str:
             f"ERR invalid {name}: give the SHA-256 fingerprint of the certificate or of its public key, "
             "as 64 hexadecimal digits or in base64"
         )
-    return (
-        re.sub("[: ]", "", found["hex"].lower()) if found["hex"] else base64.b64decode(found["base64"]).hex()
-    )
+    if found["hex"]:
+        return re.sub("[: ]", "", found["hex"].lower())
+    bits = "".join(f"{_BASE64.index(each):06b}" for each in found["base64"])
+    return f"{int(bits[:256], 2):064x}"
 
 
 def _peers(name: str, raw: bytes) -> str:

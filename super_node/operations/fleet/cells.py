@@ -78,9 +78,13 @@ _NO = ("no", "n", "false", "-", "0", "off", "nein", "falsch", "non", "faux", "fa
 AMBIGUOUS_COLUMNS = {
     "peers": Looks(r"^[^\W\d]|^\w+-?[^\W\d]", "a name such as chain-1"),
     "age": Looks(
-        r"^\$|^\w*[a-z]{2}[.\[]\w\w|^[a-z_]\w* +[0-9]+[smhd]$", "a path and a duration, as in $.time 2m"
+        r"^\$\D|^\w*[a-z]{2}(\.[a-z_]|\[\w)\w|^[a-z_]\w* +[0-9]+[smhd]$",
+        "a path and a duration, as in $.time 2m",
     ),
-    "connect": Looks(r"\w\.\w|:.*[0-9a-f]|^localhost$", "an IP address or a full host name"),
+    "connect": Looks(  # not 2.4GHz, 802.11ac, a date or a MAC address
+        r"([0-9]+\.){3}[0-9]|\w\.[^\W\d]{2}|::|(:[0-9a-f]+){7}|^[a-z][\w-]*:[0-9]+$|^localhost$",
+        "an IP address or a full host name",
+    ),
     "pin": Looks(r"^sha-?256|[0-9a-f: ]{30}|^[0-9a-z+/]{40,}=$", "a SHA-256 fingerprint"),
     "insecure": Looks(f"^({'|'.join(_YES)})$", "yes or no"),
 }

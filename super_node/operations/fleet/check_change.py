@@ -62,6 +62,8 @@ class _Wanted(NamedTuple):
 
 def check_change(entry: Entry, current: Follower, *, is_upgraded: bool = True) -> CheckChange:
     """Return how a follower's rows change its checks. is_upgraded: see Roster. Raises CheckError."""
+    if is_upgraded and (plain := _plain_change(entry, current)):
+        return plain
     rows, stored = entry.rows, stored_checks(current)
     if len(stored) >= max(2, len(rows)) and all("url" not in each.fields for each in rows):
         _refuse_changes_without_url(rows, stored)
@@ -88,6 +90,17 @@ def check_change(entry: Entry, current: Follower, *, is_upgraded: bool = True) -
     if not is_upgraded:
         _refuse_newer_features(wanted)
     return CheckChange(check, ["KEEPSECRETS"] * bool(wanted[0].source) + ["CHECK", *words], fields)
+
+
+def _plain_change(entry: Entry, current: Follower) -> CheckChange | None:
+    """Return the change for a bare URL that is new or unchanged. Most rows of a large file end here."""
+    check = entry.bare_check
+    if not check or check.has_secrets or entry.keeps_credentials or entry.also or any(entry.options.values()):
+        return None
+    if current.check is None:
+        fields: Fields = {"url": (None, _hide_query(entry.secret_url or check.url))}
+        return CheckChange(check, ["CHECK", entry.fields["url"]], fields)
+    return CheckChange(check, [], {}) if list(filter(None, current.check.values())) == [check.url] else None
 
 
 def _refuse_changes_without_url(rows: Sequence[Entry], stored: Sequence[Stored]) -> None:

@@ -120,7 +120,7 @@ def make_plan(
     plan = Plan(errors=list(sheet.errors), warnings=list(sheet.warnings))
     conflicts = Conflicts(plan.conflicts, overwrite)
     entries = [each for each in sheet.entries if each.fields.get("name") or each.fields.get("id")]
-    entries = join_rows(entries, roster, plan.errors)
+    entries = _without_other_data(plan, join_rows(entries, roster, plan.errors), roster)
     owners = plan_owners(plan, entries, roster, sharing, overwrite)
     advance(0)
     matching = _match_followers(plan, entries, roster, prune=prune)
@@ -129,7 +129,6 @@ def make_plan(
         _Row(entry, follower_id, roster.followers.get(follower_id), owner, at in matching.by_trait)
         for at, (entry, follower_id, owner) in enumerate(zip(entries, matching.ids, owners, strict=True))
     ]
-    _drop_other_data(plan, rows)
     _check_transfers(plan, rows, roster, sharing)  # a buyer's details apply even if the transfer does not
     for row in rows:
         if row.current and row.current.edits:
@@ -152,35 +151,51 @@ def make_plan(
 
 def _match_followers(plan: Plan, entries: list[Entry], roster: Roster, *, prune: bool) -> Matching:
     """Find each entry's follower, and add the followers without an entry to `plan.missing`."""
+    in_file, in_cluster = _traits(entries, roster.followers.values())
     wanted = [
-        Wanted(
-            each.row,
-            each.fields.get("id", ""),
-            each.fields.get("name", ""),
-            _trait(it.url for it in each.rows),
-        )
-        for each in entries
+        Wanted(each.row, each.fields.get("id", ""), each.fields.get("name", ""), trait)
+        for each, trait in zip(entries, in_file, strict=True)
     ]
     known = (
-        Known(each.id, each.name, _trait(each.urls), each.retired, replaced(each, "name"))
-        for each in roster.followers.values()
+        Known(each.id, each.name, trait, each.retired, replaced(each, "name"))
+        for each, trait in zip(roster.followers.values(), in_cluster, strict=True)
     )
     matching = _note(plan, Matching(_FOLLOWERS._replace(noun=follower_noun()), wanted, known, prune=prune))
     plan.missing = [roster.followers[each.id] for each in matching.absent.values() if not each.retired]
     return matching
 
 
-def _trait(urls: Iterable[str]) -> str:
-    return "\n".join(sorted(filter(None, urls)))
+def _traits(entries: list[Entry], followers: Collection[Follower]) -> tuple[list[str], list[str]]:
+    """Return what identifies each entry and each follower after a rename: the URLs, and also CONNECT unless
+    an entry with those URLs lacks that column."""
+    in_file = [_trait([it.url for it in each.rows]) if each.also else each.url for each in entries]
+    in_cluster = [_trait(each.urls) for each in followers]
+    by_url = {""} | {
+        urls
+        for each, urls in zip(entries, in_file, strict=True)
+        if "connect" not in each.options and all("connect" not in it.options for it in each.also)
+    }
+    for at, entry in enumerate(entries):
+        if in_file[at] not in by_url:
+            in_file[at] = _trait([f"{it.url} {it.connect}" for it in entry.rows])
+    for at, follower in enumerate(followers):
+        if in_cluster[at] not in by_url:
+            in_cluster[at] = _trait([f"{it['url']} {it.get('connect', '')}" for it in follower.checks])
+    return in_file, in_cluster
 
 
-def _drop_other_data(plan: Plan, rows: list[_Row]) -> None:
-    """Remove the columns that only have the name of a check option."""
-    if any(each.doubts for row in rows for each in row.entry.rows):
-        services = [(row.entry, row.current or Follower(row.id)) for row in rows]
-        ignored = ignored_columns(services, plan.errors, plan.warnings)
-        for row in rows if ignored else ():
-            row.entry = without(row.entry, ignored)
+def _trait(checks: list[str]) -> str:
+    return "\n".join(sorted(checks))
+
+
+def _without_other_data(plan: Plan, entries: list[Entry], roster: Roster) -> list[Entry]:
+    """Remove the columns that only have the name of a check option. Until then, CONNECT cannot be matched."""
+    if not any(row.doubts for each in entries for row in each.rows):
+        return entries
+    ids = _match_followers(Plan(), [without(each, {"connect"}) for each in entries], roster, prune=False).ids
+    current = (roster.followers.get(each) or Follower(each) for each in ids)
+    ignored = ignored_columns(list(zip(entries, current, strict=True)), plan.errors, plan.warnings)
+    return [without(each, ignored) for each in entries] if ignored else entries
 
 
 def _compared(plan: Plan, rows: list[_Row], roster: Roster) -> Iterator[Compared]:
@@ -189,15 +204,18 @@ def _compared(plan: Plan, rows: list[_Row], roster: Roster) -> Iterator[Compared
     lines = {each.id: each.entry.row for each in rows}
     for its_id in roster.followers | changes:
         old = roster.followers.get(its_id) or Follower(its_id)
+        had_fresh = any(each["fresh"] for each in old.checks)
+        if not had_fresh and its_id not in changes:
+            continue
         change = changes.get(its_id) or Change(FOLLOWER, CHANGE, its_id, old.name, [])
         if change.action in (RETIRE, FREE) or (
             change.action == CHANGE and (old.retired or old.state == LEFT)
         ):
             continue
         check = change.check
-        if not check and "url" not in change.fields and any(each["fresh"] for each in old.checks):
+        if not check and "url" not in change.fields and had_fresh:
             check = Check.from_shown(old.checks[0])
-        if check:
+        if check and (check.fresh or check.also):
             group = change.fields.get("group", (None, old.group))[1] or ""
             yield Compared(its_id, change.name, group, check, lines.get(its_id), change.check is not None)
 
@@ -319,7 +337,11 @@ def _warn_of_missing_urls(plan: Plan, changes: Iterable[Change]) -> None:
     added = [each for each in changes if each.action == ADD and not each.check]
     if added and not plan.errors:
         others = f" (and {len(added) - 1:,} more)" if len(added) > 1 else ""
-        message = f"{added[0].name!r}{others} is new and has no URL, so it must send its own reports"
+        how = worded("run `super-node fleet push NAME`", page="choose “Push reports” on its page")
+        message = (
+            f"{added[0].name!r}{others} is new and has no URL, so it must send its own reports and is down "
+            f"until then: to get a cron line, {how}"
+        )
         plan.warnings.append(Problem(added[0].row, None, message))
 
 

@@ -123,6 +123,12 @@ class Entry(msgspec.Struct, gc=False):
         """The URL as the cluster stores it; "" if the row has no valid one."""
         return self.bare_check.url if self.bare_check else ""
 
+    @property
+    def connect(self) -> str:
+        """CONNECT as the cluster stores it, or ""."""
+        uses = self.options.get("connect")
+        return str(OPTION_COLUMNS["connect"].parse("CONNECT", as_bytes(uses[0][0]))) if uses else ""
+
 
 class Sheet(msgspec.Struct):
     """A fleet file. `variables`: the names that it uses as ${NAME}."""

@@ -102,7 +102,7 @@ class ServiceForm(CellsForm):
     name = StringField("Name", [DataRequired()])
     url = StringField(
         "URL",
-        description=f"{_URL_HINT} A service without a URL must send its own reports.",
+        description=f"{_URL_HINT} Without a URL, save the service and then choose “Push reports”.",
     )
     owner = StringField("Owner", description="Who is paid for this service from now on.")
     new_owner = BooleanField("Add this name as a new owner")

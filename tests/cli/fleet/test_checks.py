@@ -78,6 +78,27 @@ def test_two_followers_with_one_name_stay_apart(admin: Admin) -> None:
     assert admin.apply("name,url,id\na,HOST/1,1\na,HOST/2,") == {}
 
 
+def test_connect_tells_a_new_member_from_a_renamed_member(admin: Admin) -> None:
+    head = "name,url,connect\n"
+    admin.apply(head + "a,HOST,127.0.0.2")
+    assert list(admin.apply("name,url\nb,HOST")) == [("change", "a")]
+    assert list(admin.apply(head + "c,HOST,localhost")) == [("add", "c")]
+    assert admin.apply(head + "d,HOST,LocalHost\ne,HOST,127.0.0.2") == {
+        ("change", "c"): {"name": ("c", "d")},
+        ("change", "a"): {"name": ("b", "e")},
+    }
+
+
+def test_other_data_in_connect_does_not_prevent_a_rename(admin: Admin) -> None:
+    admin.apply("name,url\na,HOST/1\nb,HOST/2")
+    assert list(admin.apply("name,url,connect\nc,HOST/1,127.0.0.2\nb,HOST/2,fiber")) == [("change", "a")]
+
+
+def test_a_new_row_without_a_url_is_pointed_to_push_reports(admin: Admin) -> None:
+    (warning,) = json.loads(admin.run("name,url\na,", "--json").out)["warnings"]
+    assert "fleet push" in warning["message"]
+
+
 def test_sorting_and_deleting_rows_moves_no_secret(admin: Admin) -> None:
     admin.apply(KEYS)
     head, *rows = admin.cluster.fleet("export").out.splitlines()
@@ -122,6 +143,10 @@ def test_each_line_is_a_condition_or_a_message_except_for_tcp(admin: Admin) -> N
     ("column", "cells"),
     [
         ("age", ("3 years", "since 2019")),
+        ("age", ("ca.2019", "$5")),
+        ("connect", ("2.4GHz", "802.11ac")),
+        ("connect", ("12.03.2021", "2.5")),
+        ("connect", ("00:1a:2b:3c:4d:5e", "10:30")),
         ("pin", ("560001", "")),
         ("peers", ("12", "7")),
         ("peers", ("roof", "barn")),

@@ -5,11 +5,11 @@ from __future__ import annotations
 import secrets
 import shlex
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
-from super_node.ledger.measurement.pushes import EXCUSES, NO_TOKEN, ON_TIME, OVERDUE
+from super_node.ledger.measurement.pushes import EXCUSES, NO_TOKEN, ON_TIME, OVERDUE, WAITING
 from super_node.operations.people import site_url
 from super_node.runtime.asking import Asker, ClusterError, fields
 from super_node.runtime.formatting import utc_minute
@@ -18,6 +18,10 @@ from super_node.settings import Settings
 
 CA_FILE = "super-node-ca.pem"  # cron runs a job in its user's home directory
 CHECK_DECIDES = "This service has a health check. Its pushes count only after you remove its URL."
+EXCUSE_SETUP = (
+    "This service was down before it had a token. Its pushes end any ban after the cooldown, and "
+    "REWARD ADJUST can refund penalties. To excuse the downtime, run:"
+)
 _STATES = {ON_TIME: "on time", OVERDUE: "overdue", **EXCUSES}
 
 
@@ -38,11 +42,12 @@ class Status(msgspec.Struct, frozen=True):
 
 
 class Service(NamedTuple):
-    """push: None if the service does not push."""
+    """push: None if the service does not push. excuse: the command that EXCUSE_SETUP introduces, or ""."""
 
     name: str
     has_check: bool
     push: Status | None
+    excuse: str
 
     @property
     def has_token(self) -> bool:
@@ -76,7 +81,17 @@ def read_service(cluster: Asker, follower: str) -> Service:
     """Return a follower's name and the status of its pushes."""
     info = fields(cluster.ask("FOLLOWER", "INFO", follower))
     push = msgspec.convert(fields(info["push"]), Status) if info.get("push") else None
-    return Service(info.get("name", follower), bool(info.get("check")), push)
+    return Service(info.get("name", follower), bool(info.get("check")), push, _excuse(info, push))
+
+
+def _excuse(info: dict[str, Any], push: Status | None) -> str:
+    """Return the command that excuses the time before the token, if the service has only ever been down."""
+    if not push or push.state != WAITING or info["check"] or float(info["up_s"]) or not float(info["down_s"]):
+        return ""
+    return (
+        f"super-node fleet excuse setup-{push.issued_at} --follower={shlex.quote(info['node'])} "
+        f"--from {info['joined_at']} --until {push.issued_at} --reason 'waiting for a push token'"
+    )
 
 
 def reschedule(cluster: Asker, follower: str, every_s: int | None, grace_s: int | None) -> None:

@@ -122,6 +122,25 @@ def test_a_lost_push_is_excused_until_the_next_is_overdue(fault: str, returns: b
     assert fleet.of("health") == ("up" if returns else "down",)
 
 
+@pytest.mark.parametrize("turn_every", [1, 3])
+def test_an_election_in_each_period_does_not_hide_a_dead_job(turn_every: int) -> None:
+    def hours(count: int) -> tuple[Any, ...]:
+        for _ in range(count):
+            fleet.take_office(interval_ms=60_000, turn_every=turn_every)
+            fleet.run(60, [30, 5 * 3600 + 30])
+        return fleet.of("health")
+
+    fleet = Fleet(3600, turn_every=turn_every)
+    assert hours(3) + hours(2) + hours(1) + hours(1) == ("unknown", "down", "up", "unknown")
+
+
+def test_a_long_loss_of_quorum_is_never_downtime() -> None:
+    fleet = Fleet()
+    fleet.run(30, [0], excused=1)
+    fleet.run(2)
+    assert fleet.of("down_s penalties") == (0, 0)
+
+
 @pytest.mark.parametrize(("others", "health"), [("", "unknown"), ("bcd", "down")])
 def test_mass_silence_is_downtime_only_if_other_pushes_arrive(others: str, health: str) -> None:
     fleet = Fleet(names="abcdefghij")

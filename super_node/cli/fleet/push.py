@@ -58,6 +58,8 @@ def run(options: argparse.Namespace) -> int:
             print(issued.cron or issued.command, flush=True)
         advice = issued.advice() if issued else "The token is unchanged. --replace prints a new cron line."
         print(advice, service.push.describe(), sep="\n", file=sys.stderr)
+    if service.excuse:
+        print(pushes.EXCUSE_SETUP, service.excuse, sep="\n  ", file=sys.stderr)
     if service.push and service.has_check:
         print(pushes.CHECK_DECIDES, file=sys.stderr)
     return 0

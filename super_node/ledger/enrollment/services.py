@@ -188,9 +188,10 @@ def decide(
 def _push_states(
     ledger: Ledger, context: Context, interval: OpenInterval, outcomes: dict[str, int]
 ) -> dict[str, str]:
-    """Return the states of the jobs whose turns no check, report or maintenance decides."""
+    """Close the jobs' turns that no check, report or maintenance decides, and return the jobs' states."""
+    turn_ms = interval.policy.interval_ms * interval.policy.turn_every
     return {
-        name: ledger.pushes.state(name, context.at_ms, ledger.terms)
+        name: ledger.pushes.close_turn(name, context.at_ms, turn_ms, ledger.terms)
         for name in (interval.turns if ledger.pushes.jobs else ())
         if ledger.is_pushing(name) and interval.turns[name] is None and outcomes.get(name) != EXCUSED
     }

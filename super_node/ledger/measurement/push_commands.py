@@ -120,5 +120,5 @@ def spacing(ledger: Ledger, _context: Context, words: Words) -> Reply:
 def push(ledger: Ledger, context: Context, words: Words) -> Reply:
     job = _job_of(ledger, words[1])
     job.pushed_at = ledger.pushes.received_at = context.at_ms
-    job.waits_until = 0
+    job.waits_until = job.silent_ms = 0
     return OK

@@ -19,6 +19,7 @@ MAX_TOKENS = 20_000
 EVERY_S, LONGEST_S = 60, 86_400  # the default period; the longest period or grace time
 SETUP_S = 86_400  # for installing a new token
 MAX_SPACING_MS = 10_000
+DOUBTED = 2  # periods with their grace times: interruptions excuse no longer silence
 AUDITED = "push"  # the action in the audit trail
 NEW, KEPT, ENDED = "new", "kept", "ended"  # what an audited change did to the token
 
@@ -47,6 +48,7 @@ class Job(msgspec.Struct, array_like=True, gc=False):
     issued_at: int | None = None
     pushed_at: int | None = None
     waits_until: int = 0  # for the first push with a new token or schedule
+    silent_ms: int = 0  # since the last push expired: the turns during which the cluster worked
 
     @property
     def spacing_ms(self) -> int:
@@ -102,7 +104,16 @@ class Pushes:
         due_at = last + job.valid_ms
         windows = terms.away_of(name, terms.of(name), last, due_at)
         was_away = any(each.begins_at < due_at and each.until >= since for each in windows)
-        return INTERRUPTED if was_away or self.interrupted_at >= since else OVERDUE
+        may_be_lost = self.interrupted_at >= since and job.silent_ms < DOUBTED * job.valid_ms
+        return INTERRUPTED if was_away or may_be_lost else OVERDUE
+
+    def close_turn(self, name: str, at_ms: int, turn_ms: int, terms: AllTerms) -> str:
+        """Return the state at the close of a turn, and count the job's silence. Without that count, a nightly
+        restart of the cluster would hide a dead daily job forever."""
+        state = self.state(name, at_ms, terms)
+        if state in (INTERRUPTED, OVERDUE) and self.interrupted_at < at_ms - turn_ms:
+            self.jobs[name].silent_ms += turn_ms
+        return state
 
     def shown(self, name: str, at_ms: int, terms: AllTerms) -> dict[str, Any] | None:
         """Return a follower's job as FOLLOWER INFO has it."""

@@ -68,8 +68,9 @@ def edit(follower: str) -> Response:
                     pushes.reschedule(visit.cluster, follower, *schedule)
                     return done("The schedule is saved.", url_for("push.edit", follower=follower))
                 issued = pushes.issue(visit.cluster, visit.settings, follower, *schedule)
+                service = pushes.read_service(visit.cluster, follower)
     form.issued_at.data = issued_at
-    warning = service.has_check and pushes.CHECK_DECIDES
+    warning = pushes.EXCUSE_SETUP if service.excuse else service.has_check and pushes.CHECK_DECIDES
     return show("push.html", form=form, follower=follower, service=service, issued=issued, warning=warning)
 
 

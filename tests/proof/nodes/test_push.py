@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import shutil
 import subprocess
 import threading
@@ -15,6 +16,7 @@ from typing import Any
 
 import pytest
 
+from super_node.cli.main import main
 from super_node.database.client import new_client
 from super_node.security.users import hash_of
 from tests.conftest import require_tool
@@ -59,6 +61,28 @@ def issue(cluster: Cluster, name: str, every: str) -> dict[str, Any]:
     follower(cluster, "SET", name, "ENROLL")
     follower(cluster, "PUSH", name, "TOKEN", hash_of(name), "GRACE", str(GRACE_S))  # before its first turn
     return json.loads(program(cluster, "fleet", "push", name, "--every", every, "--replace", "--json"))
+
+
+def test_a_late_token_costs_no_uptime_after_the_printed_excuse(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def page() -> Any:
+        return api(cluster, "followers/barn")
+
+    require_tool("curl")
+    (tmp_path / "fleet.csv").write_text("name,url,owner\nbarn,,Ann\n")
+    with running(tmp_path, rewards=REWARDS) as cluster:
+        interval(cluster, cluster.leader())
+        program(cluster, "fleet", "apply", str(tmp_path / "fleet.csv"))
+        eventually(lambda: page()["state"] == "banned", "a ban", 60)
+        assert (
+            main(["fleet", "push", "barn", "--every", "1h", "--json", "--config", str(cluster.config)]) == 0
+        )
+        out, err = capsys.readouterr()
+        program(cluster, *shlex.split(err.partition("super-node")[2]))
+        assert push(json.loads(out))
+        eventually(lambda: page()["earned"], "a reward", 60)
+        assert (page()["state"], page()["uptime_percent"]) == ("active", 100)
 
 
 def test_only_a_stopped_job_is_down(tmp_path: Path) -> None:

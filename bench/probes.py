@@ -159,7 +159,7 @@ def _turns(intervals: Intervals, number: int) -> dict[str, int]:
 def _measure(
     run: Run, intervals: Intervals, children: Children, their_mark: Callable[[], tuple[float, int]]
 ) -> dict[str, Any]:
-    """The node's CPU time is divided by its services' measured turns, so a wasted probe raises the cost."""
+    """The node's CPU time is divided by its services' measured turns: exact only if none is excused."""
     turns: Counter[str] = Counter()
     cpu_us: dict[str, list[float]] = {OURS: [], EXPORTER: []}
     first, before = intervals.number, {OURS: (children.cpu_s(), 0), EXPORTER: their_mark()}

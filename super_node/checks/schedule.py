@@ -32,7 +32,7 @@ from super_node.ledger.measurement.findings import PASSED, Saw, pack
 
 TICK_S = (0.005, 0.05)  # shortest, longest. Probes start at ticks: several together cost less than each alone
 REPORT_S = (0.1, 1.0)  # between two reports: shortest, longest
-MOST_STARTS = 24  # of different moments in one tick: a backlog that starts at once would stall the process
+MOST_STARTS = 4  # of different moments in one tick: a backlog that starts at once would stall the process
 PLANNING_S = 0.02  # in one tick, for the same reason
 LONGEST_STALL_S = 1.0  # during a longer one, a healthy service may give up on the connection
 NOISE_S = 0.05  # a shorter delay does not prevent the measurement of any WITHIN

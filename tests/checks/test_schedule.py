@@ -67,9 +67,9 @@ class World(selectors.SelectSelector):
             self.now = max(self.now, min(wakes, self.until))
             while self.stalls and self.stalls[0][0] <= self.now:
                 self.now = max(self.now, heappop(self.stalls)[1])
-            if self.now >= self.until:
-                self.until = math.inf
-                self.loop.stop()
+        if self.now >= self.until:
+            self.until = math.inf
+            self.loop.stop()
         return []
 
     def stand_still(self, at: float, seconds: float) -> None:
@@ -371,6 +371,16 @@ def test_planning_a_large_round_costs_no_running_probe(world: World, monkeypatch
     monkeypatch.setattr(moments, "body_s", slow_body_s)
     checks = named([taking(0.01)] * 200)
     assert {it.saw for n in range(2) for it in world.run(steady(n, checks)).values()} == {Saw.STATUS}
+
+
+def test_an_overloaded_node_measures_as_much_as_its_cpu_allows(world: World) -> None:
+    async def costly(*_: object) -> Result:
+        world.now += 0.05
+        return Result(Saw.STATUS, 200)
+
+    world.probe, checks = costly, named([taking(0)] * 600)
+    *_, found = (world.run(steady(n, checks, 10), seconds=10) for n in range(3))
+    assert saws([*found.values()]).count(Saw.STATUS) > 100  # of at most 200
 
 
 def test_a_noisy_machine_measures_short_intervals(world: World) -> None:

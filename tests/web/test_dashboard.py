@@ -12,6 +12,8 @@ from urllib.parse import unquote, urlsplit
 import pytest
 from playwright.sync_api import Page, Request, Route, expect
 
+from super_node.checks.result import Result
+from super_node.ledger.measurement.findings import Saw
 from super_node.ledger.measurement.why import KEPT_TURNS
 from super_node.ledger.points.rewards import FEWEST_TURNS
 from super_node.runtime.rules import Rules
@@ -19,6 +21,7 @@ from super_node.settings import PayoutSettings, Settings
 from super_node.web.site import Site
 from tests.ledger.findings_support import allow_maintenance, judge
 from tests.ledger.ledger_driver import Driver
+from tests.ledger.test_several_checks import set_check, turn
 from tests.support.cluster import running
 from tests.support.followers import join
 from tests.web import web_support
@@ -430,6 +433,18 @@ def test_a_banned_service_waits_for_a_probe_after_its_cooldown(page: Page) -> No
     expect(page.locator("#seen")).to_contain_text("Banned, because it missed too many turns in a row")
     expect(page.locator("#next")).to_have_text("No points until a probe passes")
     expect(page.locator("#reasons li").first).to_contain_text("1 turn excused: banned")
+
+
+def test_a_reason_that_names_one_of_several_checks_is_readable_on_a_phone(page: Page) -> None:
+    book, url = checked(), f"wss://rpc.example/{'asset-hub-' * 6}"
+    set_check(book, f"CHECK icmp://a AND {url}")
+    turn(book, Result(Saw.PASSED), Result(Saw.NO_UPGRADE, 502))
+    page.set_viewport_size({"width": 360, "height": 640})
+    visit(page, book, "svc")
+    expect(page.locator("#check li code")).to_have_text(["icmp://a", url])
+    expect(page.locator("#seen")).to_contain_text(url)
+    expect(page.locator("#health")).not_to_contain_text(url)
+    expect(page.locator("#findings td").first).to_have_css("width", re.compile(r"^3\d\d"))
 
 
 def test_an_owner_reads_uptime_and_outages(page: Page) -> None:

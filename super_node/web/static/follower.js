@@ -5,7 +5,7 @@ import { keepChanges } from "./changes.js";
 import { element, show } from "./elements.js";
 import { me, ownerPage } from "./frame.js";
 import { drawHeader, drawStale } from "./header.js";
-import { awayNow, drawFindings, drawMaintenance, drawTests } from "./terms.js";
+import { awayNow, drawFindings, drawMaintenance, drawTests, isLong } from "./terms.js";
 import { change, count, duration, length, number, percent, time } from "./words.js";
 import { title } from "./site.js";
 
@@ -193,7 +193,10 @@ function headline(follower) {
   if (!countsTime(follower) || retired || (state === "active" && awayNow(follower))) return [level, sentence, outlook];
   const onlyPoints = follower.paid_for_time && (isProbedInBan(follower) || (state === "active" && isTested(follower)));
   const more = onlyPoints ? "" : state !== "active" ? `${sentence}. ${outlook}` : misses ? outlook : "";
-  if (health === "down") return ["critical", `Down since ${time(since)}: ${outages[0].reason}`, more];
+  if (health === "down") {
+    const [down, { reason }] = [`Down since ${time(since)}`, outages[0]];
+    return isLong(reason) ? ["critical", down, `Reason: ${reason}. ${more}`] : ["critical", `${down}: ${reason}`, more];
+  }
   if (health === "up") return [state === "active" || onlyPoints ? "ok" : "warning", `Up since ${time(since)}`, more];
   if (health === "maintenance") return ["warning", "Maintenance has ended. Waiting for its next turn", more];
   const why = history[0]?.why ?? history[0]?.excuse;

@@ -7,6 +7,9 @@ import { change, count, length, number, time } from "./words.js";
 const PASSED = ["status", "connected", "passed", "pong"];
 const UNTESTED = ["nothing", "forbidden", "busy", "undialable", "offline", "unusable"];
 
+/** Whether a reason is too long for a headline or a narrow column, as when it names a check's URL. */
+export const isLong = (reason) => reason.length > 60;
+
 /** The maintenance that is under way, if any. */
 export function awayNow({ away = [], windows = [] }) {
   return [...away, ...windows].find(({ from, until }) => from <= Date.now() && Date.now() < until);
@@ -86,7 +89,7 @@ function request({ method, body, headers = [], credentials, redirects, send, mor
 export function drawFindings(turns, withPoints) {
   const tested = turns.filter(({ seen }) => seen?.length);
   const nodes = [...new Set(tested.flatMap(({ seen }) => seen.map(({ node }) => node)))].sort((one, other) => one - other);
-  const row = ({ interval, opened_at, outcome, delta, seen }) => element("tr", {},
+  const row = ({ interval, opened_at, outcome, delta, seen }) => element("tr", { class: seen.some(({ saw }) => isLong(saw)) && "long" },
     element("th", { scope: "row" }, withPoints || !opened_at ? [
       `${outcome === "hit" ? "answered" : outcome}, ${change(delta)}`,
       element("small", {}, `interval ${interval}${opened_at ? `, ${time(opened_at)}` : ""}`),

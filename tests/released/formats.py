@@ -61,7 +61,7 @@ SINCE = {
     "PayoutRecord": 3,
     **dict.fromkeys(("OwnClaim", "PaidClaim"), 9),
     "Verdict": 5,
-    **dict.fromkeys(("Request", "Login", "Ticket"), 10),
+    **dict.fromkeys(("Request", "Login", "Ticket", "Job", "Endpoint"), 10),
     "users.lines": 6,
     **dict.fromkeys(("Decided", "Findings", "Terms", "Check", "Away", "AwayRules", "Trail", "Why"), 8),
     **dict.fromkeys(("Notice", "Lease", *(each for each in snapshot.REPLICATED if ".notices." in each)), 8),

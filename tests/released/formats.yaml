@@ -2527,6 +2527,9 @@ state in a snapshot 12:
   ledger.announcements.by_id: dict[str, Announcement]
   ledger.logins.by_user: dict[str, Login]
   ledger.logins.in_use: bool
+  ledger.pushes.jobs: dict[str, Job]
+  ledger.pushes.received_at: int
+  ledger.pushes.interrupted_at: int
   ledger.plans.changes: list[PlanChange]
   ledger.plans.files: dict[str, PlanFile]
   ledger.books.journal: list[Transaction]
@@ -2806,6 +2809,14 @@ state in a snapshot 12:
   - interval ClosedInterval
   - outcome_count int
   - outcomes bytes
+  Job:
+  - every_s int
+  - grace_s int
+  - key str
+  - issued_at int | None
+  - pushed_at int | None
+  - waits_until int
+  - silent_ms int
   Lease:
   - run str
   - turn int

@@ -21,6 +21,7 @@ _UNMISTAKABLE = ("age", "pin")  # other data does not resemble a JSONPath or a d
 _EFFECTS = {  # of the options that other data can be valid for
     "connect": "probes go to this address in place of the URL's host",
     "insecure": "the certificate is not verified",
+    "age": "the response must have a timestamp at this JSONPath",
 }
 
 
@@ -45,7 +46,8 @@ def ignored_columns(
             warnings.append(Problem(misfits[0][0], column, f"{message}. {RENAME_COLUMN}"))
             continue
         errors += [Problem(row.row, column, why) for row, _ in filled if (why := row.doubts[column].error)]
-        if column in _EFFECTS and not is_in_use:
+        has_path = any(use[0][0] == "$" for row, _ in filled for use in row.options.get(column, ()) if use)
+        if column in _EFFECTS and not is_in_use and not has_path:
             message = f"is read as {option}, so {_EFFECTS[column]}. {RENAME_COLUMN}"
             warnings.append(Problem(filled[0][0].row, column, message))
     return ignored

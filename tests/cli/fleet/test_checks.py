@@ -162,6 +162,10 @@ def test_other_data_in_a_column_is_ignored_with_a_warning(
     assert checks(admin) == (Check(HOST),)
 
 
+def test_an_age_that_could_be_prose_is_not_read_silently(admin: Admin) -> None:
+    assert "AGE" in warnings(admin, "name,url,age\na,HOST,about 5m")["age"]
+
+
 def test_other_data_may_have_any_shape_and_clears_nothing(admin: Admin) -> None:
     admin.apply("name,url,age\na,HOST,$.time 2m")
     assert list(admin.apply("name,age,pin,PIN\na,,1,2\nb,3,,")) == [("add", "b")]

@@ -59,7 +59,7 @@ KINDS = {
     "http": Kind(lambda _: _web(None), "http", {}),
     "https": Kind(_web, "http", {}, pace=1),
     "tcp": Kind(lambda _: _web(None), "tcp", {}),
-    "tls": Kind(_web, "tcp", {"tls": True}, A_MINUTE // 4),
+    "tls": Kind(_web, "tcp", {"tls": True}, pace=1),
     "starttls": Kind(aiosmtpd, "tcp", {"query_response": _SMTP}, A_MINUTE // 4),
     "grpc": Kind(lambda _: grpcio({"": True}), "grpc", {}, A_MINUTE // 4),
     "grpcs": Kind(lambda tls: grpcio({"": True}, tls=tls), "grpc", {"tls": True}, A_MINUTE // 4),

@@ -19,16 +19,20 @@ import pycurl
 
 from super_node.checks.content import MOST_BYTES
 from super_node.checks.dial import Attempt, Line
+from super_node.checks.guard import MOST_CACHED
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
 from super_node.checks.trust import Trust
 from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
-from super_node.ledger.measurement.findings import PASSED, Fault, Saw
+from super_node.ledger.measurement.findings import CERTIFICATE_NOTICE_DAYS, PASSED, Fault, Saw
 from super_node.runtime.program import VERSION
 
 # Ends a stream that decodes to nothing. The count includes what waits in the socket's buffer.
 MOST_WIRE_BYTES = 16 * MOST_BYTES
 MOST_HEADER_LINES = 5000
+# libcurl takes long to describe certificates. Without CERT, their dates serve only the owner's notice, so
+# after a distant expiry this many probes leave the dates unread. Every probe still verifies the certificates.
+UNREAD_CHAINS = 9
 # The same on every node. The first is offered in the handshake, and is the cheapest.
 _KEY_EXCHANGES = "X25519:P-256:P-384:P-521:X448:ffdhe2048:ffdhe3072:ffdhe4096"
 _OTHER_NAME = 62  # X509_V_ERR_HOSTNAME_MISMATCH; libcurl compares the name itself
@@ -37,10 +41,11 @@ Options = dict[int, object]  # of libcurl
 
 
 class Client:
-    """What all transfers share. judging: see content.take_turn."""
+    """What all transfers share. judging: see content.take_turn. unread: see UNREAD_CHAINS."""
 
     def __init__(self, setup: Setup) -> None:
         self.judging = asyncio.Lock()
+        self.unread: dict[object, int] = {}  # by the origins of the URL and of CONNECT
         self.trust = Trust(setup.ca)
         self.multi = pycurl.AsyncCurlMulti()
         self.multi.setopt(pycurl.M_PIPELINING, pycurl.PIPE_NOTHING)
@@ -57,7 +62,6 @@ class Client:
             pycurl.NOPROGRESS: 0,
             pycurl.CAINFO: self.trust.bundle,
             pycurl.CAPATH: None,
-            pycurl.OPT_CERTINFO: 1,
             pycurl.SSL_SESSIONID_CACHE: 0,
             pycurl.SSL_EC_CURVES: _KEY_EXCHANGES,
         }
@@ -103,8 +107,17 @@ class Transfer:
         self.read_at = 0.0  # when libcurl last worked on the transfer
         self._has_tls = TYPES[target.scheme].tls
         self._verifies = not ((check.pin or check.insecure) and _is_own_tls(target, attempt))
+        self._reads_chain = self._has_tls and bool(
+            check.pin or check.certificate_days or (self._verifies and self._is_chain_due())
+        )
         self._header_lines = self._progress_calls = 0
         self._done: asyncio.Future[pycurl.Curl] | None = None
+
+    def _is_chain_due(self) -> bool:
+        key, unread = (self.target[:3], self.attempt.dialed[:3]), self.client.unread
+        if left := unread.pop(key, 0):
+            unread[key] = left - 1
+        return not left
 
     def __enter__(self) -> Self:
         return self
@@ -124,6 +137,7 @@ class Transfer:
         options = self.client.options | options
         options |= {
             pycurl.URL: origin + quote(path, safe=string.punctuation),
+            pycurl.OPT_CERTINFO: self._reads_chain,
             pycurl.OPENSOCKETFUNCTION: self._on_open,
             pycurl.HEADERFUNCTION: self._on_header,
             pycurl.WRITEFUNCTION: self.on_body,
@@ -192,7 +206,7 @@ class Transfer:
         """Return the whole days until a certificate expires; None if that does not matter to the check.
 
         Raises ProbeError if the certificate does not match PIN."""
-        if not self._has_tls:
+        if not self._reads_chain:
             return None
         chain = [dict(each) for each in self.curl.getinfo_raw(pycurl.INFO_CERTINFO)]
         if not self._verifies:
@@ -201,7 +215,15 @@ class Transfer:
             if self.check.certificate_days is None:
                 return None
             del chain[1:]
-        return math.floor((self.client.trust.expiry(chain) - time.time()) / 86_400)
+        days, unread = (
+            math.floor((self.client.trust.expiry(chain) - time.time()) / 86_400),
+            self.client.unread,
+        )
+        if self._verifies and days > 2 * CERTIFICATE_NOTICE_DAYS:
+            if len(unread) >= MOST_CACHED:
+                unread.clear()
+            unread[self.target[:3], self.attempt.dialed[:3]] = UNREAD_CHAINS
+        return days
 
 
 def judge_expiry(result: Result, check: Endpoint, days_left: int | None) -> Result:

@@ -6,11 +6,13 @@ The tables are ours, since `is_global` of ipaddress means something else from on
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
 from super_node.settings import PUBLIC
 
 Address = IPv4Address | IPv6Address
+MOST_CACHED = 32_768  # addresses or URLs: each turn needs the same ones again
 
 
 def _networks(*texts: str) -> list[IPv4Network | IPv6Network]:
@@ -44,6 +46,7 @@ _NOT_PUBLIC = _networks(
 _NAT64 = IPv6Network("64:ff9b::/96")  # how a machine without IPv4 reaches the address in the last 32 bits
 
 
+@lru_cache(MOST_CACHED)
 def address_of(text: str) -> Address:
     """::ffff:10.0.0.1 is 10.0.0.1, to the kernel too. Raises ValueError."""
     address = ip_address(text)
@@ -57,9 +60,13 @@ class Guard:
         words = {each.lower() for each in networks}
         self._public = PUBLIC in words
         self._listed = _networks(*words - {PUBLIC})
+        self._verdict = lru_cache(MOST_CACHED)(self._decide)
 
     def allows(self, address: Address, /) -> bool:
         """address: from address_of."""
+        return self._verdict(address)
+
+    def _decide(self, address: Address) -> bool:
         translated = address in _NAT64
         if translated:
             address = IPv4Address(address.packed[-4:])

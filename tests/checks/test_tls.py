@@ -17,6 +17,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
+from super_node.checks.result import Result
 from super_node.ledger.measurement.check_types import TYPES
 from super_node.ledger.measurement.findings import PASSED, Fault, Saw
 from super_node.security.tls import Files
@@ -132,6 +133,20 @@ def test_cert_counts_the_intermediates_that_are_needed(chain: list, days: int, t
             Saw.CERTIFICATE_ENDS,
             days,
         )
+
+
+def test_a_replaced_certificate_fails_at_once_and_its_expiry_is_noticed_soon(tmp_path: Path) -> None:
+    def after_replacement(days: int, options: str = "") -> list[Result]:
+        first, second = shop(tmp_path / "a"), shop(tmp_path / "b", days)
+        context = servers.server_context(first)
+        with service(
+            lambda it: (context.load_cert_chain(second.cert, second.key), it.sendall(page())), context
+        ) as site:
+            return results(*[parsed(f"{site.url('https', 'shop.test')} {options}")] * 12, ca=first.ca)[1:]
+
+    assert {each.saw for each in after_replacement(-2)} == {Saw.BAD_CERTIFICATE}
+    assert {each.saw for each in after_replacement(3, "CERT 7")} == {Saw.CERTIFICATE_ENDS}
+    assert [each.certificate_days for each in after_replacement(3)[-2:]] == [3, 3]
 
 
 def test_damaged_cas_are_skipped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

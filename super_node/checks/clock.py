@@ -53,7 +53,14 @@ class Clock:
         self._due = max(due, self.resume())
         self._stops = self._due + self.slack_s
         if due < math.inf:
-            self._timer = self._loop.call_at(self._due - self._behind_s, self._tick)
+            self._timer = self._loop.call_at(self._due - self._behind_s, self._run_tick)
+
+    def _run_tick(self) -> None:
+        try:
+            self._tick()
+        except Exception:
+            self.tick_at(time.monotonic() + self.slack_s)  # without a next tick, no timeout would ever end
+            raise
 
     def delays_s(self, since: float, until: float) -> list[float]:
         """Return the delays of the late ticks that were due in this span."""

@@ -18,8 +18,8 @@ from itertools import count
 
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.result import Number, Result
-from super_node.ledger.measurement.check_types import Endpoint
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.check_types import TYPES, Endpoint
+from super_node.ledger.measurement.findings import LARGEST_NUMBER, Saw
 
 Peers = tuple[str, str, str]  # see Endpoint.peer_group
 
@@ -46,10 +46,14 @@ class Comparison:
     began: float
     median: Number | None = None
 
-    def judge(self, result: Result, lag: int) -> None:
-        """Change the result to STALE if its number is more than `lag` behind."""
-        if self.median is not None and result.value is not None and self.median - result.value > lag:
-            result.saw, result.number = Saw.STALE, min(math.ceil(self.median - result.value), 0xFFFF)
+    def judge(self, result: Result, endpoint: Endpoint) -> None:
+        """Change the result to a failure if its number is further behind than FRESH allows."""
+        if self.median is None or result.value is None or endpoint.fresh is None:
+            return
+        if (lag := self.median - result.value) > endpoint.fresh[1]:
+            is_http = TYPES[endpoint.target.scheme].module == "http"
+            result.saw, largest = (Saw.STALE, 0xFFFF) if is_http else (Saw.BEHIND, LARGEST_NUMBER)
+            result.number = min(math.ceil(lag), largest)
 
 
 @dataclass(slots=True)

@@ -340,8 +340,8 @@ class Schedule:
                 result.saw, result.number, result.note = Saw.BUSY, 0, _DELAYED
             else:
                 result.service_s = endpoint.within_ms / 1000
-        if probe.comparison and endpoint.fresh:
-            probe.comparison.judge(result, endpoint.fresh[1])
+        if probe.comparison:
+            probe.comparison.judge(result, endpoint)
         # A trial is no sample, so its pass stands.
         stands = result.saw < Saw.STATUS or (job.trial and (result.saw in PASSED or result.saw is Saw.SLOW))
         if not stands and self._was_disturbed(probe, result.queued_s, now):

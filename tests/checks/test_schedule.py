@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 import pytest
 from msgspec.structs import replace
 
-from super_node.checks import clock, moments, names, schedule
+from super_node.checks import clock, hosts, moments, names, schedule
 from super_node.checks.moments import BATCH, body_s, wait_s
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
@@ -255,6 +255,17 @@ def test_fresh_compares_with_the_low_median(world: World, lags: list[int], expec
         assert stale(world.run(steady(interval, checks))) == expected | {"dead": 0}
 
 
+@pytest.mark.parametrize(
+    ("scheme", "expected"),
+    [("HTTPS", (Saw.STALE, 5000)), ("ws", (Saw.BEHIND, 4095)), ("wss", (Saw.BEHIND, 4095))],
+)
+def test_only_http_has_the_stale_code_that_names_http(
+    world: World, scheme: str, expected: tuple[Saw, int]
+) -> None:
+    checks = [replace(it, url=f"{scheme}://host/0.01") for it in chain(world, [5000, 0, 0]).values()]
+    assert world.round(checks, 60)[0][:2] == expected
+
+
 def test_a_large_group_is_probed_in_batches_and_compared_fairly(world: World) -> None:
     checks = chain(world, [1000] + [0] * 5 * BATCH)
     for interval in range(4):
@@ -329,6 +340,16 @@ def test_a_round_that_is_given_up_does_not_keep_only_its_quick_results(world: Wo
     world.run(Round(2, 60_000, 0, {}), seconds=60)
     told = [(it.interval, [each[0] for each in it.findings.values()]) for _, it in world.reports]
     assert told == [(1, [Saw.BUSY] * 2), (2, [])]
+
+
+def test_the_clock_runs_on_after_an_exception_in_a_tick(world: World) -> None:
+    errors: list[Exception] = []
+    world.loop.set_exception_handler(lambda _, context: errors.append(context["exception"]))
+    world.answer = lambda check: Result(Saw.STATUS, 200, queued_s=None if check.status else 0)
+    checks = named([taking(0.01, status=1), *[taking(0.01), taking(99)] * 20])
+    found = world.run(Round(1, 60_000, 0, checks, b"seed"), seconds=60)
+    assert Counter(saws([*found.values()])) == {Saw.STATUS: 20, Saw.TIMEOUT: 20}
+    assert [type(each) for each in errors] == [TypeError]
 
 
 # --- a busy node ---
@@ -423,6 +444,20 @@ def test_a_host_gets_at_most_twice_its_average_rate(world: World, kind: str) -> 
     assert {it.saw for each in found[kind in ("late", "stall") :] for it in each.values()} == {
         Saw.WRONG_STATUS
     }
+
+
+@pytest.mark.parametrize("length_s", [1, 10, 20])
+def test_a_crowded_host_is_measured_without_a_seed(world: World, length_s: int) -> None:
+    found = world.run(Round(1, 1000 * length_s, 0, named([taking(0.01, connect="one")] * 96)))
+    assert set(saws([*found.values()])) == {Saw.STATUS}
+
+
+def test_a_large_round_parses_each_url_once() -> None:
+    urls = [[Check(f"tcp://{n}.test:{port}") for port in range(1, 9)] for n in range(5001)]
+    checks = {first.url: replace(first, also=tuple(others)) for first, *others in urls}
+    hosts._dialed_host.cache_clear()
+    hosts.Hosts().begin(steady(1, checks))
+    assert hosts._dialed_host.cache_info().misses == 8 * len(checks)
 
 
 def test_unrelated_names_share_a_host_once_their_address_is_known(world: World) -> None:

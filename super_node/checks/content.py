@@ -67,11 +67,12 @@ async def take_turn(body: Body, attempt: Attempt, judging: asyncio.Lock) -> None
 
     Several in a row would stall this process, and a stall costs all running probes their results."""
     if len(body.data) >= LARGE_BODY:
-        began = time.monotonic()
+        loop = asyncio.get_running_loop()
+        began = loop.time()
         attempt.timeout.reschedule(None)  # the service has responded in time
         async with judging:
             await asyncio.sleep(0)
-        attempt.deadline += time.monotonic() - began
+        attempt.deadline += loop.time() - began
         attempt.timeout.reschedule(attempt.deadline)
 
 

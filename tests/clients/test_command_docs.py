@@ -7,7 +7,7 @@ import pty
 import select
 import subprocess
 import termios
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import pytest
@@ -20,23 +20,27 @@ from tests.machine.machine_support import RealRedis
 from tests.support.waiting import eventually
 
 
-def ways(sequence: Sequence[Argument]) -> Iterator[list[Argument]]:
-    """Every way to say these arguments, an Argument for each word; what may repeat, up to three times."""
+def ways(sequence: Sequence[Argument]) -> set[tuple[str, ...]]:
+    """Every way to give these arguments, with the role of each word; what may repeat, up to three times."""
     if not sequence:
-        yield []
-        return
-    first = sequence[0]
+        return {()}
+    first, rests = sequence[0], ways(sequence[1:])
     if first.type == "oneof":
-        bodies = [way for part in first.parts for way in ways([part])]
+        bodies = {way for part in first.parts for way in ways([part])}
     elif first.type == "block":
-        bodies = list(ways(first.parts))
+        bodies = ways(first.parts)
     else:
-        bodies = [[] if first.type == "pure-token" else [first]]
-    token = [Argument(first.token, "pure-token")] if first.token else []
+        bodies = {() if first.type == "pure-token" else (role(first),)}
+    token = ("other",) * bool(first.token)
     heads = [token + body * times for body in bodies for times in ((1, 2, 3) if first.multiple else (1,))]
-    for head in heads + [[]] * first.optional:
-        for rest in ways(sequence[1:]):
-            yield head + rest
+    return {head + rest for head in heads + [()] * first.optional for rest in rests}
+
+
+def role(word: Argument) -> str:
+    """Cluster clients route a sharded channel as they do a key."""
+    if word.type == "key" or word.name == "shardchannel":
+        return "key"
+    return "numkeys" if word.name == "numkeys" else "other"
 
 
 @pytest.mark.parametrize("spec", COMMANDS.values(), ids=lambda spec: spec.name.decode())
@@ -48,15 +52,12 @@ def test_the_syntax_agrees_with_the_words_and_the_keys(spec: Command) -> None:
     assert min(counts) == spec.fewest
     assert spec.most in (max(counts), ANY)  # with ANY the command itself refuses the rest, as in Redis
     for way in all_ways:
-        # Cluster clients route a sharded channel as they do a key.
-        places = [
-            at for at, word in enumerate(way, named) if word.type == "key" or word.name == "shardchannel"
-        ]
+        places = [at for at, word in enumerate(way, named) if word == "key"]
         first, last, step = spec.keys
         if spec.keys != NO_KEY:
             assert places == list(range(named + len(way)))[first : last + 1 or None : step]
         elif places and spec.container != b"PUBSUB":
-            assert way[places[0] - named - 1].name == "numkeys"
+            assert way[places[0] - named - 1] == "numkeys"
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from copy import copy
 from functools import partial
 
-from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.followers import LEFT, Follower
 from super_node.ledger.measurement import pushes
@@ -21,7 +21,7 @@ _command = partial(command, on=Ledger, rules=Rules.PUSHES)
 @_command(
     "FOLLOWER PUSH name [TOKEN hash] [EVERY period] [GRACE time] [OFF]",
     WRITE,
-    words=(4, 9),
+    words=(3, ANY),
     reach=Reach.FOLLOWER,
     admin=True,
     group="followers",

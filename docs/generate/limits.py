@@ -409,7 +409,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Messages in flight to one node", f"About {_size(relay.WINDOW)}", "Publishers wait"),
         (
             f"Wait for a node to deliver the next {_size(relay.PARCEL)}",
-            _time(relay.PATIENCE_MS / 1000),
+            f"{_time(relay.PATIENCE_MS / 1000)}, or the longest election timeout if that is more",
             "Publishers stop waiting, and that node misses messages until it catches up",
         ),
     ],

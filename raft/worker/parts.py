@@ -93,7 +93,9 @@ class Parts:
         self.full_disk = FullDisk(core, storage.log, router, meter)
         self.pings = PingBoard(meter)
         self.placement = Placement(state, self.pings, meter, settings.member(node.node_id).priority)
-        self.relay = Relay(state, network, node.mailbox, int(node.run_id[:12], 16) << 14)
+        self.relay = Relay(
+            state, network, node.mailbox, int(node.run_id[:12], 16) << 14, node.clock.monotonic_ms
+        )
         self.digests = DigestComparison(core, machine, network, interval_s=settings.raft.digest_interval_s)
         self.applier = Applier(
             core,

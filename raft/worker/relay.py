@@ -3,8 +3,8 @@
 They share a connection with Raft's messages, so little of them may be under way: a member confirms what it
 has given to its subscribers, and gets at most WINDOW more. While one has no room, messages stay in the
 mailbox, and once that is full publishers wait. A member that has confirmed nothing for PATIENCE_MS and four
-round trips is not waited for. It loses what it has no room for, as does one that is not connected. Nothing is
-sent twice.
+round trips, and for the longest election timeout, is not waited for. It loses what it has no room for, as
+does one that is not connected. Nothing is sent twice.
 
 Sizes are weights: clients/mailbox.py.
 """
@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import logging
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from super_node.clients.mailbox import Mailbox, Parcel, weight, why_unfit
@@ -47,11 +48,19 @@ class _Window:
 class Relay:
     """Owned by the worker. first_position: far from an earlier run's, which may yet be confirmed."""
 
-    def __init__(self, state: CoreState, network: Network, mailbox: Mailbox, first_position: int) -> None:
+    def __init__(
+        self,
+        state: CoreState,
+        network: Network,
+        mailbox: Mailbox,
+        first_position: int,
+        monotonic_ms: Callable[[], float],
+    ) -> None:
         self._state = state
         self._network = network
         self._mailbox = mailbox
         self._first_position = first_position
+        self._monotonic_ms = monotonic_ms
         self._windows: dict[int, _Window] = {}
         self._incoming = 0  # the weight of the parcels that the handler has
         self._connected_by_ms = state.now + PATIENCE_MS  # a node that has just started still dials
@@ -67,28 +76,29 @@ class Relay:
         for _ in range(WINDOW // PARCEL):
             if self.next_deadline() > now:
                 return
-            self._send_parcel(now)
+            self._send_parcel()
 
     def next_deadline(self) -> float:
         """Monotonic ms: when the next messages leave, unless a confirmation lets them go sooner."""
         if not self._mailbox.outgoing:
             return NEVER
-        due = 0.0
+        due, options = 0.0, self._state.options
+        patience_ms = max(PATIENCE_MS + 4 * options.round_trip_ms, options.election_timeout_max_ms)
         for peer in self._state.configuration.peers(self._state.node_id):
             if not self._reaches(peer):
                 due = max(due, self._connected_by_ms)
             elif (window := self._window(peer)).full:
-                due = max(due, window.since_ms + PATIENCE_MS + 4 * self._state.options.round_trip_ms)
+                due = max(due, window.since_ms + patience_ms)
         return due
 
-    def _send_parcel(self, now: float) -> None:
+    def _send_parcel(self) -> None:
         messages, size = self._mailbox.take(PARCEL)
         for peer in self._state.configuration.peers(self._state.node_id):
             window = self._window(peer)
             has_room = self._reaches(peer) and not window.full
             if has_room and self._network.send(peer, Published(window.sent + size, messages)):
                 if window.sent == window.confirmed:
-                    window.since_ms = now
+                    window.since_ms = self._monotonic_ms()  # the iteration's time is from before its fsync
                 window.sent += size
             else:
                 self._mailbox.lost += len(messages)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from super_node.clients.mailbox import Message
@@ -60,6 +62,25 @@ def test_a_silent_member_holds_the_others_up_once_and_is_served_when_it_is_back(
     bench.turn((3, Pong(1, 1)))
     assert got(bench, 3, confirms=True) == [], "it is asked for the confirmation that was lost"
     assert post(bench, 1) == got(bench, 3)
+
+
+def test_a_member_is_waited_for_during_a_long_election_timeout(bench: Bench) -> None:
+    bench.state.options = replace(bench.state.options, election_timeout_max_ms=4000)
+    post(bench, FIT + 1)
+    bench.turn(after_ms=3990)
+    assert bench.node.mailbox.lost == 0
+    bench.turn(after_ms=10)
+    assert bench.node.mailbox.lost == 2
+
+
+def test_the_senders_slow_fsync_does_not_count_against_a_member(bench: Bench) -> None:
+    for _ in range(FIT + 1):
+        bench.node.mailbox.post((b"c", bytes(PARCEL), False))
+    iteration_began = bench.clock.now
+    bench.clock.now += 2 * PATIENCE_MS
+    bench.node.parts.relay.advance(iteration_began)
+    bench.turn()
+    assert (len(got(bench, 2)), bench.node.mailbox.lost) == (FIT, 0)
 
 
 def test_a_new_connection_begins_with_an_empty_window(bench: Bench) -> None:

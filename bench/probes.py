@@ -143,7 +143,8 @@ def _compare(run: Run, scheme: str, tls: Files) -> dict[str, Any]:
             300,
         )
         with scraped(blackbox, f"{scheme}://" * (kind.prober == "http") + theirs, kind.a_minute) as probes:
-            found = _measure(run, intervals, Children(node), lambda: (blackbox.cpu_s()[0], probes()))
+            samples = round(run.amounts.intervals / kind.pace)  # every type is measured equally long
+            found = _measure(samples, intervals, Children(node), lambda: (blackbox.cpu_s()[0], probes()))
     return {"checks": count, "interval_s": rounded(interval_s), **found}
 
 
@@ -157,13 +158,13 @@ def _turns(intervals: Intervals, number: int) -> dict[str, int]:
 
 
 def _measure(
-    run: Run, intervals: Intervals, children: Children, their_mark: Callable[[], tuple[float, int]]
+    samples: int, intervals: Intervals, children: Children, their_mark: Callable[[], tuple[float, int]]
 ) -> dict[str, Any]:
     """The node's CPU time is divided by its services' measured turns: exact only if none is excused."""
     turns: Counter[str] = Counter()
     cpu_us: dict[str, list[float]] = {OURS: [], EXPORTER: []}
     first, before = intervals.number, {OURS: (children.cpu_s(), 0), EXPORTER: their_mark()}
-    while len(cpu_us[OURS]) < run.amounts.intervals:
+    while len(cpu_us[OURS]) < samples:
         counted = intervals.number
         intervals.next()
         cpu_s, theirs = children.cpu_s(), their_mark()

@@ -338,25 +338,74 @@ cases:
   probes:
     schemes:
       http:
-        checks: 2500
-        interval_s: 15.0
+        checks: 833
+        interval_s: 5.0
         cpu_us:
-          super node: [1026, 975.1, 970.0, 1025]
-          blackbox_exporter: [2574, 2563, 2601, 2654]
-        turns: {answered: 10004, excused: 0, missed: 0}
+          super node: [1007, 1052, 1190, 1009, 1088, 994.2, 935.8, 1012, 1018, 929.9, 1032, 942.3]
+          blackbox_exporter: [2262, 2327, 2468, 2186, 2322, 2235, 1997, 2119, 2105, 2008, 2220, 2129]
+        turns: {answered: 10008, excused: 0, missed: 0}
       https:
         checks: 2500
         interval_s: 15.0
         cpu_us:
-          super node: [4082, 4144, 4266, 4966]
-          blackbox_exporter: [4627, 4615, 4666, 4712]
-        turns: {answered: 8178, excused: 1826, missed: 0}
+          super node: [3448, 3593, 3446, 3566]
+          blackbox_exporter: [4359, 4351, 4442, 4164]
+        turns: {answered: 10004, excused: 0, missed: 0}
+      tcp:
+        checks: 833
+        interval_s: 5.0
+        cpu_us:
+          super node: [668.6, 457.5, 418.6, 430.3, 452.2, 444.2, 437.0, 395.5, 412.4, 403.2, 400.2, 448.6]
+          blackbox_exporter: [1734, 1442, 1333, 1227, 1381, 1355, 1293, 1253, 1219, 1174, 1206, 1318]
+        turns: {answered: 10008, excused: 0, missed: 0}
+      tls:
+        checks: 2500
+        interval_s: 15.0
+        cpu_us:
+          super node: [3006, 2735, 2410, 2579]
+          blackbox_exporter: [3134, 2918, 2632, 2761]
+        turns: {answered: 10004, excused: 0, missed: 0}
+      starttls:
+        checks: 208
+        interval_s: 5.0
+        cpu_us:
+          super node: [3640, 3338, 2903, 2483, 3218, 3261, 3595, 3242, 3327, 3573, 3602, 3513]
+          blackbox_exporter: [4366, 3468, 3480, 3203, 3580, 3903, 3992, 3678, 3900, 3955, 4235, 4197]
+        turns: {answered: 2508, excused: 0, missed: 0}
+      grpc:
+        checks: 208
+        interval_s: 5.0
+        cpu_us:
+          super node: [1571, 1836, 1642, 1726, 1681, 1662, 1722, 1719, 1823, 1793, 1948, 1818]
+          blackbox_exporter: [2951, 3434, 3034, 3470, 3381, 3215, 3398, 3278, 4364, 3540, 3813, 3888]
+        turns: {answered: 2508, excused: 0, missed: 0}
+      grpcs:
+        checks: 208
+        interval_s: 5.0
+        cpu_us:
+          super node: [4661, 4240, 4010, 4011, 3995, 3908, 4096, 3833, 3793, 4067, 4411, 4182]
+          blackbox_exporter: [5449, 5147, 4837, 5056, 5010, 4898, 4773, 4926, 4762, 5194, 5338, 5087]
+        turns: {answered: 2508, excused: 0, missed: 0}
+      dns:
+        checks: 833
+        interval_s: 5.0
+        cpu_us:
+          super node: [942.8, 887.1, 855.7, 853.8, 847.0, 828.5, 803.6, 919.1, 840.1, 771.8, 754.7, 818.4]
+          blackbox_exporter: [1672, 1589, 1537, 1563, 1557, 1526, 1558, 1571, 1495, 1483, 1358, 1469]
+        turns: {answered: 10008, excused: 0, missed: 0}
+      icmp:
+        checks: 833
+        interval_s: 5.0
+        cpu_us:
+          super node: [363.0, 360.8, 344.4, 391.6, 375.4, 397.1, 377.9, 401.8, 392.8, 384.0, 407.6, 378.6]
+          blackbox_exporter: [1401, 1383, 1330, 1462, 1460, 1565, 1567, 1618, 1603, 1593, 1646, 1590]
+        turns: {answered: 10008, excused: 0, missed: 0}
   checks:
-    rate: [8311, 9543, 10225, 10771, 11801, 9112]
-    without: [11986, 12393, 13032, 14268, 13969, 11230]
+    rate: [8375, 7386, 6190, 5749, 7718, 10429]
+    without: [9961, 6229, 8392, 10372, 11088, 12946]
     checks: 2500
-    tests: [50153, 45000]
-    turns: {answered: 14868, excused: 150, missed: 0}
+    tests: [45219, 45000]
+    turns: {answered: 15018, excused: 0, missed: 0}
   periods:
     sizes:
     - {services: 5000, paid: 5000, owners: 2000, close_s: 1.334, pay_s: 2.378, statements_s: 3.284, before_clock_ms: 121.0, before_cpu_ms: 55.7, closing_clock_ms: 92.8, closing_cpu_ms: 41.5, paying_clock_ms: 47.2,
@@ -415,3 +464,8 @@ cases:
     acknowledged: 216672
     lost: 0
     errors: {NOTURN: 11880, LOST: 118}
+repeated:
+  probes: {started: '2026-12-30 01:27 UTC', commit: cea42f59-dirty, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.9.0,
+      compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 0.58, minutes: 11.5}
+  checks: {started: '2026-12-30 01:09 UTC', commit: cea42f59, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.9.0, compiled',
+    redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.33, minutes: 12.8}

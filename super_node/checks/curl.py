@@ -107,6 +107,7 @@ class Transfer:
         self.read_at = 0.0  # when libcurl last worked on the transfer
         self._has_tls = TYPES[target.scheme].tls
         self._verifies = not ((check.pin or check.insecure) and _is_own_tls(target, attempt))
+        self._origins = target[:3], attempt.dialed[:3]
         self._reads_chain = self._has_tls and bool(
             check.pin or check.certificate_days or (self._verifies and self._is_chain_due())
         )
@@ -114,9 +115,8 @@ class Transfer:
         self._done: asyncio.Future[pycurl.Curl] | None = None
 
     def _is_chain_due(self) -> bool:
-        key, unread = (self.target[:3], self.attempt.dialed[:3]), self.client.unread
-        if left := unread.pop(key, 0):
-            unread[key] = left - 1
+        if left := self.client.unread.pop(self._origins, 0):
+            self.client.unread[self._origins] = left - 1
         return not left
 
     def __enter__(self) -> Self:
@@ -215,14 +215,11 @@ class Transfer:
             if self.check.certificate_days is None:
                 return None
             del chain[1:]
-        days, unread = (
-            math.floor((self.client.trust.expiry(chain) - time.time()) / 86_400),
-            self.client.unread,
-        )
+        days = math.floor((self.client.trust.expiry(chain) - time.time()) / 86_400)
         if self._verifies and days > 2 * CERTIFICATE_NOTICE_DAYS:
-            if len(unread) >= MOST_CACHED:
-                unread.clear()
-            unread[self.target[:3], self.attempt.dialed[:3]] = UNREAD_CHAINS
+            if len(self.client.unread) >= MOST_CACHED:
+                self.client.unread.clear()
+            self.client.unread[self._origins] = UNREAD_CHAINS
         return days
 
 

@@ -120,7 +120,8 @@ def _is_required(action: argparse.Action) -> bool:
 
 
 def _syntax(action: argparse.Action) -> str:
-    value = str(action.metavar or "|".join(map(str, action.choices or ())) or action.dest.upper())
+    metavar = " ".join(action.metavar) if isinstance(action.metavar, tuple) else action.metavar
+    value = str(metavar or "|".join(map(str, action.choices or ())) or action.dest.upper())
     if action.nargs in ("+", "*", argparse.REMAINDER):
         value += " ..."
     if not action.option_strings:

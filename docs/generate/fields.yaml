@@ -279,7 +279,7 @@ routes:
     The [page of one owner](../guides/owners.md#the-owners-page), by their id or name.
     That owner's login needs only `FLEET LIST`.
   /o/{owner}/{payout}: The owner's statement of a period's payout, for the same users.
-  /public: The [public status page](../guides/status-page.md). Returns 404 unless `web.public` is true.
+  /public: The [public status page](../guides/dashboard.md#the-public-status-page). Returns 404 unless `web.public` is true.
   /public/feed.atom: The announcements and planned maintenance, as an Atom feed. Requires `web.public`.
   /public/badge/{id}.svg: A picture of one service's name and health. Requires `web.public`.
   /static/{file}: The scripts and styles of the pages.
@@ -312,7 +312,7 @@ groups:
   REWARD: >-
     For every follower, balance = earned − penalties − claimed + adjusted. Claim ids, adjustment ids and payout names
     have 1 to 128 printable ASCII characters. [`super-node payout`](cli.md#payout) runs the payout commands for you;
-    see [Pay points](../guides/points-payouts.md).
+    see [Pay points](../guides/rewards.md#pay-points).
   PERIOD: >-
     A pay period is a month, week or day, named as in `2026-12`, `2026-W52` or `2026-12-24`.
     [`super-node payout --period`](cli.md#payout) runs these commands for you; see the
@@ -347,7 +347,7 @@ groups:
   pubsub: >-
     A message published on any node reaches the subscribers on all nodes, at most once. Messages do not go through the
     log. The replies of `PUBLISH` and `PUBSUB` count only the subscribers of the node that you ask. The
-    [publish and subscribe guide](../guides/pubsub.md) describes delivery.
+    [publish and subscribe guide](../redis.md#publish-and-subscribe) describes delivery.
   connection: >-
     Nodes do not track keys for client-side caching. `CLIENT TRACKING` accepts only node-redis 6.4 or later and redis-py
     8.2 or later, and invalidates every key that they read.
@@ -1420,7 +1420,7 @@ commands:
       next: (integer or null) When the current or next occurrence begins; null until the leader has computed it
   FLEET POST:
     notes: >-
-      The [status page](../guides/status-page.md) and its feed show the announcement to anybody. The command is idempotent.
+      The [status page](../guides/dashboard.md#the-public-status-page) and its feed show the announcement to anybody. The command is idempotent.
       The number and length of announcements are [limited](limits.md#the-fleet).
     arguments:
       id: 1 to 64 letters, digits, `_` and `-`. An existing id corrects that announcement.

@@ -1,4 +1,4 @@
-"""The three locks of docs/guides/locks.md, run unchanged, with contenders on all nodes."""
+"""The three locks of docs/redis.md, run unchanged, with contenders on all nodes."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from super_node.runtime.rules import NEWEST
 from tests.support.cluster import ROOT, Cluster, running
 from tests.support.waiting import eventually
 
-PAGE = (ROOT / "docs/guides/locks.md").read_text()
+PAGE = (ROOT / "docs/redis.md").read_text()
 WAYS = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 TURNS = 10
 

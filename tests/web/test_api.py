@@ -167,7 +167,7 @@ def test_the_description_is_true(node: RaftNode) -> None:
 
 @pytest.mark.needs_tool("curl")
 def test_the_cashiers_recipe_saves_no_error_as_the_file(node: RaftNode, tmp_path: Path) -> None:
-    (recipe,) = re.findall(r"(?m)^\$ (curl .*)", (ROOT / "docs/guides/points-payouts.md").read_text())
+    (recipe,) = re.findall(r"(?m)^\$ (curl .*)", (ROOT / "docs/guides/rewards.md").read_text())
     address = f"{node.member.host}:{node.member.http_port}"
     for day, code, files in (("9999-12-31", 22, 0), ("2020-01-31", 0, 1)):
         *command, url = shlex.split(recipe.replace("127.0.0.1:7301", address))

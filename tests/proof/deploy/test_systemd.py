@@ -135,7 +135,7 @@ def test_a_follower_runs_under_the_unit_of_the_manual(machine: Machine) -> None:
     install_all(machine)
     machine.type(f"umask 077; {OPERATOR} follower-access w-1 > /etc/follower.access")
     unit_file = machine.root / "etc/systemd/system/super-node-follower.service"
-    manual = (ROOT / "docs/operating/systemd.md").read_text(encoding="utf-8")
+    manual = (ROOT / "docs/guides/self-reporting.md").read_text(encoding="utf-8")
     unit_file.write_text(re.findall(r"(?s)```ini\n(.*?)```", manual)[0])
     machine.type("systemctl enable --now super-node-follower")
     eventually(lambda: "w-1" in ask(machine, 1, "FOLLOWER LIST"), "the follower")

@@ -30,7 +30,7 @@ def type_in(machine: Path, lines: str) -> tuple[int, str]:
 
 
 def test_the_commands_work_on_a_nodes_machine_and_write_no_errors(tmp_path: Path) -> None:
-    recipe = (ROOT / "docs/operating/enable-security.md").read_text()
+    recipe = (ROOT / "docs/operating/tls.md").read_text().partition("## Secure a running cluster")[2]
     make, security = CODE_BLOCK.findall(recipe)
     users = CODE_BLOCK.findall((ROOT / "docs/operating/users.md").read_text())[0]
     # As they are after the last step of the switch.

@@ -1,4 +1,4 @@
-"""A running cluster gets TLS and users as in docs/operating/enable-security.md, and stays available."""
+"""A running cluster gets TLS and users as in docs/operating/tls.md, and stays available."""
 
 from __future__ import annotations
 
